@@ -14,7 +14,7 @@ internal sealed class IsolatedNode : IIsolatedNode
     public IsolatedNode(ServerOptions options) =>
         (_host, State) = Node.CreateIsolated(options, NullLoggerFactory.Instance);
 
-    public IConsensus Consensus => _host.Consensus;
+    public Consensus Consensus => _host.Consensus;
 
     public CommandContext State { get; }
 
@@ -25,7 +25,7 @@ internal sealed class IsolatedNode : IIsolatedNode
     public async Task OpenAsync()
     {
         _host.Open();
-        while (_host.Admission is { State: NodeState.Loading, HasStarted: false } && !_host.Ended.IsCompleted)
+        while (_host.Status is { State: NodeState.Loading, HasStarted: false } && !_host.Ended.IsCompleted)
             await Task.Delay(PollInterval).ConfigureAwait(false);
 
         if (_host.Ended.IsCompleted)

@@ -72,7 +72,7 @@ internal static class Program
         using EarlyStop stop = new();
         ServerOptions options = CommandLine.Parse(ModuleList.All, args, input);
         HeapBudget.Apply(options, HeapBudget.Limit);
-        foreach (ServerModule module in options.Modules)
+        foreach (ServerModule module in ModuleList.All)
             module.OnOptionsLoaded(options);
 
         ContainerHostName.Apply(options, Environment.GetEnvironmentVariable(ContainerHostName.Variable));

@@ -1,6 +1,7 @@
 using NUnit.Framework;
 using Raft.Storage;
 using Redis.Server.Engine;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Data;
 

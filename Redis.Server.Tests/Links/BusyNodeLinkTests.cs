@@ -139,7 +139,7 @@ internal sealed class BusyNodeLinkTests
         using SimulatedCluster cluster = SimulatedCluster.Start();
         cluster.Network.Cut(2, 1);
         byte[] write = TestClient.Encode(new Request("SET", "k", new string('x', 8 << 20)));
-        for (int sent = 0; cluster[2].Server.Host.BackpressureCount == 0; sent++)
+        for (int sent = 0; cluster[2].Server.Host.Consensus.Backpressure.HoldCount == 0; sent++)
         {
             Assert.That(sent, Is.LessThan(40));
             cluster[2].Connect().SendBytes(write);

@@ -7,10 +7,10 @@ namespace Redis.Server.Tests.Requests;
 /// <summary>The slots of a connection's requests.</summary>
 internal sealed class RequestLifeCycleTests
 {
-    private RequestStream _stream = null!;
+    private RequestQueue _stream = null!;
 
     [SetUp]
-    public void Create() => _stream = new RequestStream(null!, null!);
+    public void Create() => _stream = new RequestQueue(null!, null!);
 
     [Test]
     public void ARequest_IsAnsweredOnce_InOrder_AndOnlyWhenItHasWhatItWaitsFor()

@@ -1,6 +1,7 @@
 using NUnit.Framework;
 using Redis.Server.Engine;
 using Redis.Server.Modules.Sharding;
+using Redis.Server.Protocol;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Shards;
@@ -38,7 +39,7 @@ internal sealed class CoordinatorTests
         Start();
         _shards[0].Stop();
 
-        Assert.That(_shards[1].Call("ACL DELUSER bob"), Is.EqualTo($"-{SlotGuard.ForCoordinator}"));
+        Assert.That(_shards[1].Call("ACL DELUSER bob"), Is.EqualTo($"-{Refusal.NoCoordinator.Text}"));
         Assert.That(_shards[1].Call("SET c 1"), Is.EqualTo("OK"));
         _shards[0].Start();
         _shards.Settle();

@@ -319,7 +319,7 @@ internal sealed class ShardedRun : IDisposable
 
         // A node that belongs to no cluster yet would change its own users.
         SimulatedNode node = AnyNode;
-        if (!node.IsUp || node.Server.Host.Admission.State != NodeState.Up)
+        if (!node.IsUp || node.Server.Host.Status.State != NodeState.Up)
         {
             After(100, ChangeUser);
             return;

@@ -209,7 +209,7 @@ public sealed class DivergenceTests
             SimulatedNode node = cluster.Nodes[random.Next(cluster.Nodes.Count)];
             if (i == crashAt)
                 node.Restart(CrashKind.Lost);
-            else if (node.Server.Host.Admission.State == NodeState.Up && node.Call($"SET k{i} new") == "OK")
+            else if (node.Server.Host.Status.State == NodeState.Up && node.Call($"SET k{i} new") == "OK")
                 acknowledged.Add($"k{i}");
 
             cluster.RunFor(random.Next(10));

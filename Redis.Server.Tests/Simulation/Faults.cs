@@ -146,7 +146,7 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
     private void FlipBit(SimulatedNode node, DamagedFile file, int place)
     {
         if (node.Id <= cluster.Settings.Nodes && node is { IsUp: true, IsInstallingSnapshot: false }
-            && node.Server.Host.Admission.State == NodeState.Up)
+            && node.Server.Host.Status.State == NodeState.Up)
         {
             node.Damage.Flip(file, place);
         }

@@ -293,7 +293,7 @@ internal sealed class GeneratedRun : IDisposable
 
         (Node?, long, long) sample = (node.Server, host.Snapshots.ReceivedCount, node.AppliedIndex / DigestInterval);
         if (sample != _sampled.GetValueOrDefault(node.Id) && node.AppliedIndex > 0
-            && host.Admission.State == NodeState.Up
+            && host.Status.State == NodeState.Up
             && !node.HasBlockedThread)
         {
             _sampled[node.Id] = sample;
@@ -324,7 +324,7 @@ internal sealed class GeneratedRun : IDisposable
         TimeSpan now = _cluster.Now;
         SimulatedNode? leader = _cluster.CurrentLeader;
         if (_faults.IsAnyActive || leader?.Term != _term || _cluster.Members.Any(node => node.IsStopping)
-            || _cluster.Members.Any(node => !node.IsUp || node.Server.Host.Admission.State != NodeState.Up))
+            || _cluster.Members.Any(node => !node.IsUp || node.Server.Host.Status.State != NodeState.Up))
         {
             if (now - _disturbedAt > ElectionTimeout)
                 _history.DisturbedSince = now - MonitorInterval;

@@ -151,7 +151,7 @@ internal sealed class LocalStateTests
         if (row is { EntersLog: true } and not LocalCommand && !row.Has(CommandFlags.Blocking))
             yield return [Prefixed(call, "RAFT.ONCE", $"t{++_tokens}")];
 
-        bool endsQueue = row is LocalCommand { IsNeverQueued: true } || row == ConnectionCommands.Peer
+        bool endsQueue = row is LocalCommand { IsNeverQueued: true } || row == PeerHandshake.Row
             || call.Name is "exec" or "discard";
         if (!endsQueue)
             yield return [new("MULTI"), new("RAFT.ONCE", $"t{++_tokens}"), call, new("DEL", "none"), new("EXEC")];

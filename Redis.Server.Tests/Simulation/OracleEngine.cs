@@ -27,7 +27,7 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
     public OracleEngine(List<LogEntry> log, byte[]? file)
     {
         Scripts.Of(Context).Monitor.Host = new LoggedScriptAnswers(log);
-        Scripts.Of(Context).NodeLocalHandlers = static command => command is LocalCommand { InScript: not null }
+        Scripts.Of(Context).NodeLocalHandlers = static command => command is LocalCommand { RunsInScripts: true }
             ? static (_, reply) => reply.Error("ERR the leader's reply replaces this one") : null;
         if (file is not null)
             Load(file);

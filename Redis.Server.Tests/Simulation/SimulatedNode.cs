@@ -94,7 +94,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     public Digest Digest => Digest.Of(Server.Context.Databases);
 
     /// <summary>Whether it is loading a snapshot that the leader has sent.</summary>
-    public bool IsInstallingSnapshot => IsUp && Server.Host.Admission.IsInstalling;
+    public bool IsInstallingSnapshot => IsUp && Server.Host.Status.IsInstalling;
 
     /// <summary>Starts the process, unless it runs. It then loads its data as time passes.</summary>
     public void Start() => cluster.Scheduler.Invoke(() =>

@@ -1,3 +1,5 @@
+using System.Text;
+
 namespace Redis.Server.Protocol;
 
 /// <summary>A reply that a <see cref="RespClient"/> has received.</summary>
@@ -6,19 +8,20 @@ namespace Redis.Server.Protocol;
 /// <param name="IsError">Whether it is an error reply.</param>
 internal sealed record RespReply(string Text, IReadOnlyList<RespReply> Items, bool IsError)
 {
+    /// <summary>The kind of refusal that the error is; null for any other reply.</summary>
+    public Refusal? Refusal => IsError ? Refusal.Parse(Encoding.UTF8.GetBytes($"-{Text}\r\n")) : null;
+
     /// <summary>The address in a MOVED error; null for any other reply.</summary>
-    public string? MovedTo =>
-        IsError && Text.StartsWith("MOVED ", StringComparison.Ordinal) ? Text.Split(' ')[^1] : null;
+    public string? MovedTo => Refusal is { } refusal && refusal.Is(Refusal.Moved) ? refusal.Address : null;
 
     /// <summary>
     /// Whether this is an error from a node that is not the leader, or is not ready yet. The request had no effect and
     /// can be retried elsewhere.
     /// </summary>
-    public bool IsFromNonLeader => IsError && (Text == "ERR not leader"
-        || Text.Split(' ')[0] is "MOVED" or "CLUSTERDOWN" or "TRYAGAIN" or "LOADING" or "NOTLEADER");
+    public bool IsFromNonLeader => Refusal?.Has(RefusalTraits.NotLeader) == true;
 
     /// <summary>Whether the outcome of the request is unknown.</summary>
-    public bool IsOutcomeUnknown => IsError && Text.StartsWith("TIMEOUT", StringComparison.Ordinal);
+    public bool IsOutcomeUnknown => Refusal == Refusal.InDoubt;
 
     public override string ToString() => Items.Count > 0 ? string.Join(' ', Items) : Text;
 }

@@ -32,7 +32,7 @@ internal sealed class CleanStop(
         // Requests finish fastest under the present leader, but a slow client must not hold up the transfer. A removed
         // node commits nothing, and uses this time for the requests that it has relayed to other groups.
         bool isDrained = await drain.StopAsync(() => Elapsed() < limit / 2 && Elapsed() < options.ElectionTimeout
-            && (CanCommit || (host.Ended.IsCompleted && host.Router?.Topology is not null))).ConfigureAwait(false);
+            && (CanCommit || (host.Ended.IsCompleted && host.Hooks.Topology is not null))).ConfigureAwait(false);
 
         // The port stays open so long, because a load balancer may cut all connections when its check fails.
         if (isDrained)

@@ -53,7 +53,7 @@ internal sealed class GroupOptions
 
     private IEnumerable<Option> Options => _table.All.Where(option => option.Has(OptionFlags.Group));
 
-    /// <inheritdoc cref="IServerHost.ShareOptions"/>
+    /// <inheritdoc cref="INodeControl.ShareOptions"/>
     public bool Share(IEnumerable<Option> changed, Action done)
     {
         if (!_table.IsMember)

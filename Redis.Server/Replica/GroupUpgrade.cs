@@ -13,18 +13,7 @@ internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, 
     // The version that this node has proposed as the leader; 0 if there is none, or the proposal was not confirmed.
     private int _proposed;
 
-    /// <summary>
-    /// The group version. On the leader it includes an increase that is proposed but not yet applied, because every
-    /// member applies the increase before any entry that this leader appends later.
-    /// </summary>
-    public int Version => Math.Max(context.Version, Volatile.Read(ref _proposed));
-
-    /// <summary>
-    /// The version as of the last applied entry. Use this instead of <see cref="Version"/> before proposing an entry
-    /// that older members cannot skip. After a leader change, such an entry may be proposed again, and the new leader's
-    /// log may lack the unapplied increase.
-    /// </summary>
-    public int AppliedVersion => context.Version;
+    public int Proposed => Volatile.Read(ref _proposed);
 
     /// <summary>The highest version to propose. The simulator lowers it, as an older member would.</summary>
     public int Limit { get; set; } = GroupVersion.Newest;
@@ -41,7 +30,7 @@ internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, 
         common = Math.Max(common, GroupVersion.OldestPeer);
         common = Math.Min(common, Limit);
         int before = Volatile.Read(ref _proposed);
-        if (common > Version && Interlocked.CompareExchange(ref _proposed, common, before) == before
+        if (common > consensus.GroupVersion && Interlocked.CompareExchange(ref _proposed, common, before) == before
             && !consensus.ProposeAsLeader([EntryPayload.Version, (byte)common], OnResolved))
         {
             Volatile.Write(ref _proposed, 0);

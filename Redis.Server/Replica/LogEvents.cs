@@ -10,10 +10,7 @@ internal sealed class LogEvents(
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
 
-    /// <summary>Called with the duration of each sync.</summary>
-    public Action<TimeSpan>? SyncMeasured { get; set; }
-
-    public void ListenTo(RaftLog log) => log.Statistics.Measured = elapsed => SyncMeasured?.Invoke(elapsed);
+    public void ListenTo(RaftLog log) => log.Statistics.Measured = elapsed => meter.SyncMeasured?.Invoke(elapsed);
 
     /// <summary>
     /// Reports a slow sync to the latency monitor, under the event name that Redis uses with appendfsync always.

@@ -16,7 +16,7 @@ internal sealed class MembershipHost(RaftHost host, ServerOptions options) : IMe
 
     public MembershipPhase Phase
     {
-        get => host.Admission.State switch
+        get => host.Status.State switch
         {
             NodeState.Uninitialized => MembershipPhase.None,
             NodeState.Joining => MembershipPhase.Joining,
@@ -25,7 +25,7 @@ internal sealed class MembershipHost(RaftHost host, ServerOptions options) : IMe
         };
 
         // The library sets the phase only before this node is a member.
-        set => host.Admission.State = value == MembershipPhase.Joining ? NodeState.Joining : NodeState.Uninitialized;
+        set => host.Status.State = value == MembershipPhase.Joining ? NodeState.Joining : NodeState.Uninitialized;
     }
 
     public string Address => options.AdvertisedAddress;

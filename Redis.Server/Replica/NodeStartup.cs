@@ -9,7 +9,7 @@ namespace Redis.Server;
 /// as a new member of one.
 /// </summary>
 internal sealed class NodeStartup(
-    Consensus consensus, Admission admission, NodeIdentity self, RdbLoader loader,
+    Consensus consensus, NodeStatus nodeStatus, NodeIdentity self, RdbLoader loader,
     ClusterBootstrap bootstrap, ClusterMembership membership, LogEvents logEvents,
     CoreOptions core, Action<Exception> fail, ServerOptions options, ILogger logger) : IDisposable
 {
@@ -45,7 +45,7 @@ internal sealed class NodeStartup(
 
         if (Files!.IsMember)
         {
-            admission.State = NodeState.Loading;
+            nodeStatus.State = NodeState.Loading;
             _restoring = BackgroundThread.Start("restore", () => _ = RestoreAsync());
         }
         else
@@ -62,8 +62,8 @@ internal sealed class NodeStartup(
     /// <returns>The cluster's id, once the bootstrap is durable.</returns>
     public async Task<string> InitAsync(string? clusterId)
     {
-        NodeState before = admission.State;
-        admission.State = NodeState.Joining; // so that a concurrent INIT or JOIN is refused
+        NodeState before = nodeStatus.State;
+        nodeStatus.State = NodeState.Joining; // so that a concurrent INIT or JOIN is refused
         try
         {
             string id = clusterId ?? ReplicaFiles.NewClusterId();
@@ -73,12 +73,12 @@ internal sealed class NodeStartup(
 
             EnterCluster(id, options.Raft.Id > 0 ? options.Raft.Id : 1, isFounding: true);
             await bootstrap.RunAsync(Files, isImport).ConfigureAwait(false);
-            admission.State = NodeState.Up;
+            nodeStatus.State = NodeState.Up;
             return id;
         }
         catch
         {
-            admission.State = before;
+            nodeStatus.State = before;
             throw;
         }
     }
@@ -90,7 +90,7 @@ internal sealed class NodeStartup(
             logger.LogWarning("This node has joined a cluster. The data that it had before is in {File}", aside);
 
         EnterCluster(clusterId, nodeId, isFounding: false);
-        admission.State = NodeState.Up;
+        nodeStatus.State = NodeState.Up;
     }
 
     /// <summary>On a node that would form a cluster alone, warns once that it has other members.</summary>
@@ -132,7 +132,7 @@ internal sealed class NodeStartup(
             if (files.Identity.IsFounding || isImport)
                 await bootstrap.RunAsync(files, isImport).ConfigureAwait(false); // resumes an interrupted INIT
 
-            admission.State = NodeState.Up;
+            nodeStatus.State = NodeState.Up;
             _loaded.TrySetResult();
             logger.LogInformation("Node {NodeId} of cluster {ClusterId} restored: log up to {Last}",
                 self.NodeId, self.ClusterId, log.Last);
@@ -178,7 +178,7 @@ internal sealed class NodeStartup(
 
     private async Task LoadForImportAsync()
     {
-        admission.State = NodeState.Loading;
+        nodeStatus.State = NodeState.Loading;
         await Platform.Yield();
         loader.Load(Files!.Snapshots, "", mayImport: true);
     }

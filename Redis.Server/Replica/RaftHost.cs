@@ -9,19 +9,16 @@ namespace Redis.Server;
 /// Connects the Redis state machine to a <see cref="RaftReplica"/>: creates the components that link the two, and runs
 /// the periodic work of those components.
 /// </summary>
-internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IPeerHost, IDisposable
+internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
 {
     private static readonly TimeSpan GraceForReplies = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
 
     private readonly ServerOptions _options;
     private readonly CommandContext _context;
-    private readonly TransportDialer _dial;
     private readonly ILogger _logger;
     private readonly CoreOptions _coreOptions;
     private readonly Completion _ended = new();
-    private readonly ClusterClock _time;
-    private readonly WaiterReconciler _waiterReconciler;
     private readonly GroupUpgrade _upgrade;
     private readonly GroupOptions _groupOptions;
     private int _wasRemoved;
@@ -32,23 +29,19 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
     {
         _options = options;
         _context = context;
-        _dial = dial;
         _logger = loggers.CreateRaftLogger<RaftHost>();
         _coreOptions = new CoreOptions(options);
         options.Table.OnApply(
             option => option.Name is "raft.quorum-reads" or "raft.election-timeout", _coreOptions.CheckLease);
-        Self = new NodeIdentity(options, () => Startup!.Files, () => GroupVersion);
         Meter = new CommandMeter(options);
-        TimeProvider time = Platform.Time;
-        _time = new ClusterClock(() => Clocks.MajorityTime, time.Milliseconds);
+        Capacity = new NodeCapacity(options, context, () => Replica);
         CommandRunner engine = new(context, Meter, exception => _logger.LogCritical(
             exception, "Entry {Entry} failed because of a bug. Please report the following", context.Step.Entry));
-        ApplyLoop = new ServerApplyLoop(engine, Meter, users, this);
         RaftTracing tracing = new(() => options.Raft.Trace, loggers.CreateLogger("Raft.Trace"));
         Mesh = new PeerMesh(this, tracing, loggers.CreateLogger<PeerMesh>());
-        ElectionPause = new ElectionPause(options.Raft);
+        Consensus = new Consensus(engine, Mesh, Status, Capacity, Meter, users, Hooks, options);
         RdbLoader loader = new(context, ApplyLoop, options, _logger);
-        SnapshotFormat = new RdbSnapshots(ApplyLoop, loader, Admission, ElectionPause, Self, context, options);
+        SnapshotFormat = new RdbSnapshots(ApplyLoop, loader, Status, Consensus.ElectionPause, Self, context, options);
         ReplicaOptions settings = new()
         {
             ProposalHeader = ProposalIdPayload.Header,
@@ -60,50 +53,44 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
             Logger = loggers.CreateRaftLogger<Consensus>(),
             Tracing = tracing,
         };
-        Consensus = new Consensus(
-            ApplyLoop,
-            Mesh,
-            ElectionPause,
-            ProxyCounters,
-            this,
-            Admission,
-            new SlotRedirection(() => Router?.Topology, context.Table),
-            new LegacyWatchCheck(ApplyLoop, context.Table),
-            new WriteAdmission(context.Table, this),
-            () => _time.Now,
-            options.Raft,
-            settings,
-            SnapshotFormat);
+        Consensus.CreateReplica(settings, SnapshotFormat);
         SharedOptions = new SharedOptions(options, context, Consensus);
         _groupOptions = new GroupOptions(options.Table, context, Consensus, SharedOptions, Self, _logger);
         _upgrade = new GroupUpgrade(context, Consensus, Mesh);
+        Consensus.ProposedVersion = () => _upgrade.Proposed;
         NodeClient = new NodeClient(options, dial);
         Membership = new ClusterMembership(Replica, Mesh, new MembershipHost(this, options),
             new RespMembershipProtocol(NodeClient, Self.ForPeers), MembershipHost.OptionsFrom(options.Raft), _logger);
-        _waiterReconciler = new WaiterReconciler(ApplyLoop, Consensus, Self, context, options.Raft, time);
-        ApplyLoop.Blocked.Reconciler = _waiterReconciler;
-        LogEvents = new LogEvents(Consensus, ApplyLoop, Meter, Fail, options, _logger);
+        LogEvents logEvents = new(Consensus, ApplyLoop, Meter, Fail, options, _logger);
         ClusterBootstrap bootstrap = new(
-            Consensus, ApplyLoop, _upgrade, SharedOptions, () => Router?.OnBootstrappedAsync() ?? Task.CompletedTask,
+            Consensus, ApplyLoop, _upgrade, SharedOptions, () =>
+                Hooks.Router?.OnBootstrappedAsync() ?? Task.CompletedTask,
             Snapshots, options);
         Startup = new NodeStartup(
-            Consensus, Admission, Self, loader, bootstrap, Membership, LogEvents, _coreOptions, Fail, options, _logger);
+            Consensus, Status, Self, loader, bootstrap, Membership, logEvents, _coreOptions, Fail, options, _logger);
         ApplyLoop.ApplyDelay = options.Raft.Failures.LogDelayApply;
         options.Table.Changed += _ => ApplyOptions();
         Replica.Scrubber.Interval = options.Raft.ScrubInterval;
-        Replica.LogSynced += LogEvents.OnSynced;
+        Replica.LogSynced += logEvents.OnSynced;
+        Consensus.LogFailed += logEvents.OnFailed;
+        Consensus.Failed += Fail;
+        ApplyLoop.ConfigurationApplied += OnConfigurationApplied;
         Replica.Ticked += Tick;
-        Replica.Digests.DivergedChanged += isDiverged => Admission.IsDiverged = isDiverged;
+        Replica.Digests.DivergedChanged += isDiverged => Status.IsDiverged = isDiverged;
     }
 
     /// <summary>Raised at each tick of the Raft clock, on its thread.</summary>
     public event Action? Ticked;
 
-    public NodeIdentity Self { get; }
+    public NodeIdentity Self => Consensus.Self;
+
+    public NodeCapacity Capacity { get; }
+
+    public ModuleHooks Hooks { get; } = new();
 
     public CommandMeter Meter { get; }
 
-    public ServerApplyLoop ApplyLoop { get; }
+    public ServerApplyLoop ApplyLoop => Consensus.ApplyLoop;
 
     /// <summary>Submits requests to the replica, and queues committed entries for the apply loop.</summary>
     public Consensus Consensus { get; }
@@ -117,18 +104,9 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
     /// The group version: the feature level of this Raft group. The leader raises it with a log entry once all members
     /// support a newer one.
     /// </summary>
-    public int GroupVersion => _upgrade.Version;
-
-    public int AppliedGroupVersion => _upgrade.AppliedVersion;
+    public int GroupVersion => Consensus.GroupVersion;
 
     public GroupUpgrade Upgrade => _upgrade;
-
-    public long UsedMemory => _context.Databases.UsedMemory + Scripts.Of(_context).Bytes;
-
-    public bool IsOutOfMemory => _options.Data.MaxMemory is > 0 and long limit && UsedMemory > limit;
-
-    /// <summary>Whether this node forwards writes to the leader while it is a follower.</summary>
-    public bool ForwardsRequests => _options.Raft.FollowerProxy && GroupVersion >= Engine.GroupVersion.ProposalIds;
 
     public PeerMesh Mesh { get; }
 
@@ -136,25 +114,8 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
 
     public ClusterMembership Membership { get; }
 
-    public IShardRouter? Router { get; set; }
-
-    public TransportDialer Dial => _dial;
-
-    public ProxyCounters ProxyCounters { get; } = new();
-
-    /// <summary>Holds back requests while no leader is known, so that clients see a pause instead of errors.</summary>
-    public ElectionPause ElectionPause { get; }
-
     /// <summary>Decides from the node's state and role whether it can serve data.</summary>
-    public Admission Admission { get; } = new();
-
-    public PeerClocks Clocks => Replica.Clocks;
-
-    /// <summary>The timestamp that this node would give an entry as the leader, in Unix milliseconds.</summary>
-    public long Time => _time.Now;
-
-    /// <summary><see cref="Time"/>, but never before the timestamp of the last applied entry.</summary>
-    public long NextEntryTime => Math.Max(_time.Now, ApplyLoop.ClusterTime);
+    public NodeStatus Status { get; } = new();
 
     public SnapshotManager Snapshots => Replica.Snapshots;
 
@@ -162,30 +123,10 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
 
     public NodeStartup Startup { get; }
 
-    public SyncStatistics? Syncs => Startup.Files?.Log?.Statistics;
-
-    /// <summary>Handles the completed and failed syncs of the Raft log.</summary>
-    public LogEvents LogEvents { get; }
-
-    public event Action<TimeSpan> SyncMeasured
-    {
-        add => LogEvents.SyncMeasured += value;
-        remove => LogEvents.SyncMeasured -= value;
-    }
-
-    public long BackpressureCount => Consensus.Backpressure.HoldCount;
-
-    public long SnapshotBytesReceived => Startup.Files?.Snapshots.ReceivedBytes ?? 0;
-
-    public SnapshotId LatestSnapshot => Snapshots.Latest;
+    public LoadingProgress Loading => Startup.Loading;
 
     /// <summary>Completes when the node was removed from its cluster; faulted if it cannot continue.</summary>
     public Task Ended => _ended.Task;
-
-    public bool IsFollower => Admission.State != NodeState.Uninitialized && Consensus.State.Role != RaftRole.Leader;
-
-    /// <summary>The current members and leader.</summary>
-    public GroupView Group => GroupView.Of(Consensus, Self);
 
     /// <summary>Opens the data directory (<see cref="NodeStartup.Open"/>), and starts Raft's tick timer.</summary>
     /// <exception cref="StorageException">The directory is in use or cannot be used.</exception>
@@ -200,18 +141,6 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
     public bool ShareOptions(IEnumerable<Option> changed, Action done) => _groupOptions.Share(changed, done);
 
     public void ReloadData() => SnapshotFormat.Reload(Replica.ConfigurationAt(ApplyLoop.AppliedIndex));
-
-    public void AnnounceAddress() => Consensus.Step(server => Mesh.AnnounceAddress(server.Configuration, Self.NodeId));
-
-    /// <summary>
-    /// Backpressure: if Raft has no capacity for more writes, waits until it has. Otherwise waits until the shard
-    /// router, if any, has capacity.
-    /// </summary>
-    public Task WaitForCapacityAsync()
-    {
-        Task capacity = Consensus.Backpressure.WaitForCapacityAsync();
-        return capacity.IsCompleted && Router is { } router ? router.WaitForCapacityAsync() : capacity;
-    }
 
     /// <summary>
     /// Disaster recovery: makes this node the only member, applies its whole log, and saves a snapshot.
@@ -230,8 +159,6 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
         return Ended.IsCompleted ? "the state could not be restored"
             : await Snapshots.TakeAsync(keepsTail: false, waits: true).ConfigureAwait(false);
     }
-
-    public bool WasRemoved(int nodeId) => Consensus.ConfigurationAt(ApplyLoop.AppliedIndex).HasRemoved(nodeId);
 
     public void OnRemoved()
     {
@@ -297,62 +224,23 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
 
     Task<PeerConnection> IPeerHost.ConnectAsync(
         int nodeId, string address, PeerLane lane, CancellationToken cancellation) =>
-        PeerHandshake.ConnectAsync(_dial, address, Self.ForPeers, nodeId, PeerPurpose.Raft, cancellation);
+        PeerHandshake.ConnectAsync(NodeClient.Dial, address, Self.ForPeers, nodeId, PeerPurpose.Raft, cancellation);
 
     // Members of every version accept the extra connection for large frames.
     bool IPeerHost.HasLanes(int version) => true;
 
     IReadOnlyList<string> IPeerHost.SeedAddresses => Membership.SeedAddresses;
 
-    byte[] IConsensusHost.MemoryRefusal => OutOfMemoryReply.Build(_context.Databases);
-
-    bool IConsensusHost.SupportsProposalIds => GroupVersion >= Engine.GroupVersion.ProposalIds;
-
-    DiskBudget IConsensusHost.Disk => Replica.Disk;
-
-    /// <summary>
-    /// How long Raft may wait before its next tick: raft.periodic-interval, or less if a key expires or a blocked
-    /// command times out earlier.
-    /// </summary>
-    TimeSpan IConsensusHost.TickInterval => TimeSpan.FromMilliseconds(
-        Math.Clamp(ApplyLoop.NextDueTime - _time.Now + 1, 0, (long)_options.Raft.PeriodicInterval.TotalMilliseconds));
-
-    void IConsensusHost.OnLogFailed(Exception exception) => LogEvents.OnFailed(exception);
-
-    IApplyLoop IServerHost.ApplyLoop => ApplyLoop;
-
-    LoadingProgress IServerHost.Loading => Startup.Loading;
-
-    IConsensus IRequestHost.Consensus => Consensus;
-
-    long IRequestHost.BusyThreshold => (long)_options.Data.BusyReplyThreshold.TotalMilliseconds;
-
-    void IApplyLoopHost.OnApplied() => Consensus.OnApplied();
-
-    void IRequestHost.LiftUnappliedLimit(bool isLifted) => Consensus.Step(server =>
-        server.Options = isLifted ? server.Options with { MaxUnappliedBytes = long.MaxValue } : _coreOptions.Current);
-
-    void IApplyLoopHost.OnConfigurationApplied(ClusterConfiguration configuration)
+    private void OnConfigurationApplied(ClusterConfiguration configuration)
     {
-        Membership.OnConfigurationApplied(Consensus.ConfigurationAt(ApplyLoop.AppliedIndex), configuration);
+        Membership.OnConfigurationApplied(Replica.ConfigurationAt(ApplyLoop.AppliedIndex), configuration);
         if (configuration.HasRemoved(Self.NodeId))
             OnRemoved();
     }
 
-    /// <summary>This node's estimate of the leader's clock, by which reads decide whether a key has expired.</summary>
-    public long ReadTime() =>
-        Consensus.State.Role == RaftRole.Leader ? _time.Now : Consensus.LeaderTime ?? _time.Now;
-
     private void Tick()
     {
-        if (Consensus.State.Role == RaftRole.Leader)
-            _time.OnLeaderTick(ApplyLoop.ClusterTime);
-        else
-            _time.OnFollowerTick();
-
-        Consensus.TickIfDue();
-        ApplyLoop.GiveBackMemory();
-        _waiterReconciler.OnTick();
+        Consensus.OnTick();
         Ticked?.Invoke();
         if (ApplyLoop.LastApplied.Term == Consensus.State.Term)
         {
@@ -375,7 +263,7 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
         Replica.Scrubber.Interval = _options.Raft.ScrubInterval;
         Consensus.Step(server =>
         {
-            server.Options = _coreOptions.Current;
+            server.Options = Consensus.RaftOptions = _coreOptions.Current;
             RaftLog log = Startup.Files!.Log!;
             log.MaxCacheBytes = _options.Raft.LogMaxCacheSize;
             log.Fsync = _options.Raft.LogFsync;

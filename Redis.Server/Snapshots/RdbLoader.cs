@@ -18,7 +18,8 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
 
     private readonly CancellationTokenSource _stop = new();
     private readonly IInitialData[] _initialData =
-        [.. options.Modules.Select(module => module.CreateInitialData(options, context, logger))
+        [.. options.Modules.OfType<ServerModule>()
+            .Select(module => module.CreateInitialData(options, context, logger))
             .OfType<IInitialData>()];
 
     /// <summary>The progress of the current load, or of the last one.</summary>

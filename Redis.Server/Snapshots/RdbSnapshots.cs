@@ -9,7 +9,7 @@ namespace Redis.Server;
 /// decides when a snapshot is taken.
 /// </summary>
 internal sealed class RdbSnapshots(
-    ServerApplyLoop applyLoop, RdbLoader loader, Admission admission, ElectionPause pause, NodeIdentity self,
+    ServerApplyLoop applyLoop, RdbLoader loader, NodeStatus nodeStatus, ElectionPause pause, NodeIdentity self,
     CommandContext context, ServerOptions options) : ISnapshotFormat
 {
     // About a third of a millisecond of work, which is how long a request may have to wait for a slice.
@@ -76,12 +76,12 @@ internal sealed class RdbSnapshots(
     public void OnInstallStarted()
     {
         pause.BeginCatchUp();
-        admission.IsInstalling = true;
+        nodeStatus.IsInstalling = true;
     }
 
     public void OnInstallEnded(bool isInstalled)
     {
-        admission.IsInstalling = false;
+        nodeStatus.IsInstalling = false;
         pause.EndCatchUp();
     }
 

@@ -9,7 +9,7 @@ internal interface IIsolatedNode : IDisposable
     /// <summary>
     /// The Raft member, which runs after <see cref="OpenAsync"/> if the directory belongs to a cluster.
     /// </summary>
-    IConsensus Consensus { get; }
+    Consensus Consensus { get; }
 
     /// <summary>The replicated state.</summary>
     CommandContext State { get; }

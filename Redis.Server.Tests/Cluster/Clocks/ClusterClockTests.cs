@@ -1,4 +1,5 @@
 using NUnit.Framework;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Cluster;
 

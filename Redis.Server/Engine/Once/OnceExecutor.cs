@@ -20,16 +20,6 @@ internal sealed class OnceExecutor(CommandContext context)
     // again.
     private const int MaxStoredReplyBytes = 512 * 1024 * 1024;
 
-    // Error codes which mean that the request was not executed and may be retried.
-    private static readonly byte[][] TransientErrors =
-    [
-        .. new[]
-        {
-            "MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "CROSSSLOT", "OOM", "READONLY", "NOPERM", "NOAUTH", "BUSY",
-            "LOADING", "MASTERDOWN", "MISCONF", "NOREPLICAS", "NOSCRIPT", "UNBLOCKED", "TIMEOUT", "NOTLEADER",
-        }.Select(System.Text.Encoding.ASCII.GetBytes),
-    ];
-
     private RespWriter? _clientReply;
     private long _changedKeysAtBegin;
     private bool _hasScriptWritten;
@@ -224,18 +214,7 @@ internal sealed class OnceExecutor(CommandContext context)
     /// Whether the reply is a transient error of a request that had no effect. The error code alone is not enough,
     /// because a script can return any error after it has written.
     /// </summary>
-    private bool IsTransientError(ReadOnlySpan<byte> answer)
-    {
-        if (!answer.StartsWith("-"u8) || _hasScriptWritten || context.Databases.ChangedKeys != _changedKeysAtBegin)
-            return false;
-
-        int end = answer.IndexOfAny((byte)' ', (byte)'\r');
-        foreach (byte[] code in TransientErrors)
-        {
-            if (answer[1..end].SequenceEqual(code))
-                return true;
-        }
-
-        return false;
-    }
+    private bool IsTransientError(ReadOnlySpan<byte> answer) =>
+        Refusal.Parse(answer)?.Has(RefusalTraits.Transient) == true
+        && !_hasScriptWritten && context.Databases.ChangedKeys == _changedKeysAtBegin;
 }

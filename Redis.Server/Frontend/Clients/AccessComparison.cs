@@ -10,7 +10,7 @@ namespace Redis.Server.Frontend;
 /// (<see cref="RefusalOf"/>).
 /// </summary>
 internal sealed class AccessComparison(
-    IConsensus consensus, Admission admission, NodeIdentity self, NodeClient client, UserDirectory users,
+    Consensus consensus, NodeStatus nodeStatus, NodeClient client, UserDirectory users,
     ServerOptions options, ILogger logger)
     : IDisposable
 {
@@ -28,11 +28,8 @@ internal sealed class AccessComparison(
     // node requires a password too, or if no peer does.
     private volatile Dictionary<int, AuthConfigSummary>? _stricterPeers;
 
-    /// <summary>A description of the current differences; empty if there are none. Thread-safe.</summary>
-    public string Warning { get; private set; } = "";
-
     /// <summary>What this node requires of clients.</summary>
-    public AuthConfigSummary LocalSummary => AuthConfigSummary.Compute(users, options.Raft, self.ClusterId);
+    public AuthConfigSummary LocalSummary => AuthConfigSummary.Compute(users, options.Raft, consensus.Self.ClusterId);
 
     /// <summary>
     /// Returns the error for a client's reads and writes, or null if they are allowed. They are refused if the leader
@@ -43,7 +40,7 @@ internal sealed class AccessComparison(
     /// configuration as if that password were its requirepass, and compares the result with the hash that the leader
     /// reported.
     /// </remarks>
-    public byte[]? RefusalOf(ClientLogin login)
+    public Refusal? RefusalOf(ClientLogin login)
     {
         // Nothing is refused in three cases: (1) the leader is no stricter than this node; (2) this node itself
         // requires a password, either for the default user or for the client's user; (3) the client's user is
@@ -56,10 +53,10 @@ internal sealed class AccessComparison(
         }
 
         if (login.Password.Length == 0 || login.User != users.Default)
-            return AclText.Bytes($"-{RemoteLogin.NoPassword(UserDirectory.DefaultName)}\r\n");
+            return Refusal.Final(RemoteLogin.NoPassword(UserDirectory.DefaultName));
 
-        return AuthConfigSummary.Compute(users, options.Raft, self.ClusterId, login.Password) == leader ? null
-            : AclText.Bytes($"-{RemoteLogin.OtherPassword(UserDirectory.DefaultName)}\r\n");
+        return AuthConfigSummary.Compute(users, options.Raft, consensus.Self.ClusterId, login.Password) == leader ? null
+            : Refusal.Final(RemoteLogin.OtherPassword(UserDirectory.DefaultName));
     }
 
     public void Start() => _ = RunAsync();
@@ -76,8 +73,8 @@ internal sealed class AccessComparison(
                 // a password and this node does not.
                 bool isSettled = _lastDifferences.Count == _reportedDifferences.Count && _stricterPeers is null;
                 await Platform.Delay(isSettled ? Interval : ShortInterval, _stop.Token).ConfigureAwait(false);
-                GroupView group = GroupView.Of(consensus, self);
-                if (admission.State == NodeState.Up && group.Leader is not null)
+                GroupView group = consensus.Group;
+                if (nodeStatus.State == NodeState.Up && group.Leader is not null)
                 {
                     await CompareAsync([.. group.LeaderFirst.Where(member => member.Id != group.Self)])
                         .ConfigureAwait(false);
@@ -124,7 +121,7 @@ internal sealed class AccessComparison(
             logger.LogInformation("All nodes have the same users and passwords for clients again");
 
         (_lastDifferences, _reportedDifferences) = (found, lasting);
-        Warning = string.Join("; ", lasting.Values);
+        nodeStatus.AccessWarning = string.Join("; ", lasting.Values);
     }
 
     private static string DifferenceOf(Raft.Core.Member member, AuthConfigSummary other, AuthConfigSummary own) =>

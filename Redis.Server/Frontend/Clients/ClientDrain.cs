@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using Raft.Storage;
 
 namespace Redis.Server.Frontend;
@@ -7,26 +6,13 @@ namespace Redis.Server.Frontend;
 /// Finishes the requests in flight before this node goes away. The other nodes apply whatever it has proposed, so a pop
 /// whose reply is never sent would lose its element. New requests are held back as by CLIENT PAUSE. Thread-safe.
 /// </summary>
-internal sealed class ClientDrain(ClientRegistry clients, ClientPause pause, IServerHost host)
+internal sealed class ClientDrain(ServerApplyLoop applyLoop, ClientRegistry clients, ModuleHooks hooks)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(2);
 
-    // The clients of other groups' nodes, with numbers that keep their order reproducible.
-    private readonly ConcurrentDictionary<RequestStream, long> _relayed = [];
-    private long _relayedCount;
-    private long _activeUntil;
-    private volatile bool _isStopping;
-
-    /// <summary>Whether the node accepts no new writes.</summary>
-    public bool IsActive => _isStopping || Platform.TickCount < Volatile.Read(ref _activeUntil);
-
-    private IEnumerable<RequestStream> Streams =>
+    private IEnumerable<RequestQueue> Queues =>
         clients.All.Where(static client => !client.IsReplica).Select(static client => client.Requests)
-            .Concat(_relayed.ToArray().OrderBy(static pair => pair.Value).Select(static pair => pair.Key));
-
-    public void AddRelayed(RequestStream stream) => _relayed[stream] = Interlocked.Increment(ref _relayedCount);
-
-    public void RemoveRelayed(RequestStream stream) => _relayed.TryRemove(stream, out _);
+            .Concat(clients.Relayed);
 
     /// <summary>
     /// Holds back all new requests for good, withdraws the blocked commands, and waits until all replies are sent.
@@ -34,7 +20,7 @@ internal sealed class ClientDrain(ClientRegistry clients, ClientPause pause, ISe
     /// </summary>
     public Task<bool> StopAsync(Func<bool> mayWait)
     {
-        _isStopping = true;
+        clients.IsStopping = true;
         return PollAsync(mayWait, () =>
         {
             Hold(PauseKind.All, int.MaxValue); // each time, because a CLIENT UNPAUSE may have been in flight
@@ -50,17 +36,17 @@ internal sealed class ClientDrain(ClientRegistry clients, ClientPause pause, ISe
                 }
             }
 
-            foreach (RequestStream stream in Streams.Where(static stream => stream.InFlight > 0))
+            foreach (RequestQueue queue in Queues.Where(static queue => queue.InFlight > 0))
             {
-                host.ApplyLoop.Blocked.Withdraw(stream);
-                if (stream.Head is { State: RequestState.Relayed, MayBlock: true })
-                    host.Router?.Unblock(stream, UnblockReason.TimedOut);
+                applyLoop.Blocked.Withdraw(queue);
+                if (queue.Head is { State: RequestState.Relayed, MayBlock: true })
+                    hooks.Router?.Unblock(queue, UnblockReason.TimedOut);
             }
 
             // A deferred command, such as WAIT or SHUTDOWN itself, has nothing to lose.
-            return Streams.All(static stream => stream.Output.IsClosed || (!stream.IsSubmitting
-                    && stream.Head is null or { State: RequestState.Deferred }
-                    && (!stream.Client.IsProxied || stream.Output.QueuedBytes == 0)))
+            return Queues.All(static queue => queue.Output.IsClosed || (!queue.IsSubmitting
+                    && queue.Head is null or { State: RequestState.Deferred }
+                    && (!queue.Client.IsProxied || queue.Output.QueuedBytes == 0)))
                 && clients.InAnyOrder.All(static client =>
                     !GetsOnlyReplies(client) || client.Output.IsClosed || client.Output.QueuedBytes == 0);
         });
@@ -73,13 +59,13 @@ internal sealed class ClientDrain(ClientRegistry clients, ClientPause pause, ISe
     public Task<bool> PauseAsync(TimeSpan duration)
     {
         long until = Platform.TickCount + (long)duration.TotalMilliseconds;
-        Volatile.Write(ref _activeUntil, until);
+        clients.DrainsUntil = until;
         Hold(PauseKind.Write, (long)duration.TotalMilliseconds);
         return PollAsync(() => Platform.TickCount < until, () =>
         {
-            host.ApplyLoop.Blocked.ClaimsResumeAt = until;
-            return host.ApplyLoop.Blocked.Reconciler is not { IsClaiming: true } && !Streams.Any(static stream =>
-                stream.IsSubmitting || stream.Head is { State: RequestState.Proposed } || stream.HasLaterWrite());
+            applyLoop.Blocked.ClaimsResumeAt = until;
+            return applyLoop.Blocked.Reconciler is { IsClaiming: false } && !Queues.Any(static queue =>
+                queue.IsSubmitting || queue.Head is { State: RequestState.Proposed } || queue.HasLaterWrite());
         });
     }
 
@@ -98,7 +84,7 @@ internal sealed class ClientDrain(ClientRegistry clients, ClientPause pause, ISe
 
     private void Hold(PauseKind kind, long milliseconds)
     {
-        pause.Begin(kind, milliseconds);
+        clients.Pause.Begin(kind, milliseconds);
 
         // From here on, a network thread either sees the pause or is seen as submitting. This barrier spares the
         // network threads one for each batch.
@@ -126,7 +112,7 @@ internal sealed class ClientDrain(ClientRegistry clients, ClientPause pause, ISe
     private Task<bool> Post(Func<bool> check)
     {
         TaskCompletionSource<bool> result = new(); // it is only polled, so it has no continuation
-        host.ApplyLoop.Post(() => result.SetResult(check()));
+        applyLoop.Post(() => result.SetResult(check()));
         return result.Task;
     }
 }

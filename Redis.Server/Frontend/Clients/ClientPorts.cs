@@ -1,5 +1,3 @@
-using System.Globalization;
-using System.Text;
 using Raft.Storage;
 
 namespace Redis.Server.Frontend;
@@ -13,7 +11,7 @@ internal static class ClientPorts
 {
     /// <summary>The endpoint at which a client reaches the node with the given peer address.</summary>
     public static (string Host, int Port) EndpointOf(string address, ClientConnection client) =>
-        EndpointOf(address, client.Services.Options, client.TlsState.IsEncrypted);
+        EndpointOf(address, client.Options, client.TlsState.IsEncrypted);
 
     /// <summary>The endpoint at which a plain or TLS client reaches the node with the given peer address.</summary>
     public static (string Host, int Port) EndpointOf(string address, ServerOptions options, bool withTls)
@@ -28,17 +26,15 @@ internal static class ClientPorts
     public static bool HasPlainAndTls(ServerOptions options) => options is { Port: > 0, Tls.Port: > 0 };
 
     /// <summary>Rewrites the port of a MOVED or ASK reply for this client; null if it needs no change.</summary>
-    public static byte[]? RewriteRedirect(ReadOnlySpan<byte> reply, ClientConnection client)
+    public static byte[]? RewriteRedirect(Refusal? refusal, ClientConnection client)
     {
-        ServerOptions options = client.Services.Options;
-        if (!HasPlainAndTls(options) || client.TlsState.IsEncrypted == options.PeersUseTls
-            || SlotRefusal.AddressIn(reply) is not { } address)
+        if (refusal?.Address is not { } address || !HasPlainAndTls(client.Options)
+            || client.TlsState.IsEncrypted == client.Options.PeersUseTls)
         {
             return null;
         }
 
         (string host, int port) = EndpointOf(address, client);
-        string start = Encoding.ASCII.GetString(reply[..(reply.LastIndexOf((byte)' ') + 1)]);
-        return Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture, $"{start}{host}:{port}\r\n"));
+        return refusal.To($"{host}:{port}").Reply;
     }
 }

@@ -29,6 +29,23 @@ internal sealed class ClientRegistry(string seed)
     // The total traffic of the connections that have closed.
     private Traffic _closedTraffic;
 
+    // The clients of other groups' nodes, with numbers that keep their order reproducible.
+    private readonly ConcurrentDictionary<RequestQueue, long> _relayed = [];
+    private long _relayedCount;
+
+    public ClientPause Pause { get; } = new();
+
+    public bool IsStopping { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
+
+    /// <summary>The tick count until which the node expects to be removed.</summary>
+    public long DrainsUntil { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
+
+    /// <summary>Whether the node accepts no new writes (<see cref="ClientDrain"/>).</summary>
+    public bool IsDraining => IsStopping || Platform.TickCount < DrainsUntil;
+
+    public IEnumerable<RequestQueue> Relayed =>
+        _relayed.ToArray().OrderBy(static pair => pair.Value).Select(static pair => pair.Key);
+
     public int Count => _clients.Count;
 
     /// <summary>Connections accepted since startup.</summary>
@@ -71,6 +88,10 @@ internal sealed class ClientRegistry(string seed)
 
     /// <summary>Whether the id is one that only another process can have issued.</summary>
     public bool IsForeign(long id) => id > MinId && (id <= _firstId || id > _firstId + Volatile.Read(ref _issuedIds));
+
+    public void AddRelayed(RequestQueue queue) => _relayed[queue] = Interlocked.Increment(ref _relayedCount);
+
+    public void RemoveRelayed(RequestQueue queue) => _relayed.TryRemove(queue, out _);
 
     public void Add(ClientConnection client)
     {

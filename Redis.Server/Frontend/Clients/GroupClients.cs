@@ -13,7 +13,8 @@ internal enum ClientCall
 }
 
 /// <summary>A <see cref="LocalHandler"/> for a CLIENT command that may concern the clients of other members.</summary>
-internal delegate bool GroupClientHandler(ClientConnection client, CommandArgs args, RespWriter reply, ClientCall call);
+internal delegate LocalResult GroupClientHandler(ClientConnection client, CommandArgs args, RespWriter reply,
+    ClientCall call);
 
 /// <summary>A member's reply to a question about its clients; null if it did not answer in time, or refused.</summary>
 internal readonly record struct MemberReply(Member Member, RespReply? Reply);
@@ -23,33 +24,33 @@ internal readonly record struct MemberReply(Member Member, RespReply? Reply);
 /// different nodes. The request is <c>RAFT.NODE CLIENTS cluster-id node-id verb …</c>. The verbs LIST, KILL and UNBLOCK
 /// are those of CLIENT, and INVALIDATE belongs to <see cref="InvalidationRelay"/>. Apply thread only.
 /// </summary>
-internal sealed class GroupClients(IServerHost host, ClientRegistry clients, RaftSection options)
+internal sealed class GroupClients(Consensus consensus, ServerApplyLoop applyLoop, NodeClient nodeClient,
+    ClientRegistry clients, RaftSection options)
 {
     public const string NoAnswer = "TIMEOUT a node that may have the client did not answer";
 
-    private const int VerbPosition = 4;
+    public const int VerbPosition = 4;
 
     /// <summary>Whether CLIENT LIST and CLIENT KILL cover the other members even if they name no id.</summary>
     public bool CoversGroup => options.IsClientScopeGroup && Peers.Any();
 
     /// <summary>The members that are connected and understand the request.</summary>
-    private IEnumerable<Member> Peers => host.Group.LeaderFirst.OrderBy(static member => member.Id).Where(
-        member => host.Mesh.LinkTo(member.Id) is { IsConnected: true, Version: >= GroupVersion.GroupClients });
+    private IEnumerable<Member> Peers => consensus.Group.LeaderFirst.OrderBy(static member => member.Id).Where(
+        member => consensus.Mesh.LinkTo(member.Id) is { IsConnected: true, Version: >= GroupVersion.GroupClients });
 
-    public static GroupClients Of(ClientServices services) =>
-        services.Parts.Get(static owner => new GroupClients(owner.Host, owner.Clients, owner.Options.Raft));
+    public static LocalCommand Row<T>(
+        string name, int arity, CommandFlags flags, Func<T, GroupClientHandler> run, LocalRole role = LocalRole.None) =>
+        new LocalCommand<T>(name, arity, flags, AclCategories.Connection,
+            family => (client, args, reply) => run(family)(client, args, reply, ClientCall.Direct))
+        {
+            InTransaction = family => (client, args, reply) =>
+                run(family)(client, args, reply, ClientCall.InTransaction),
+            Role = role,
+        };
 
-    public static LocalCommand Row(string name, int arity, CommandFlags flags, GroupClientHandler run) =>
-        new(name, arity, flags, AclCategories.Connection,
-            (client, args, reply) => run(client, args, reply, ClientCall.Direct))
-        { InTransaction = (client, args, reply) => run(client, args, reply, ClientCall.InTransaction) };
-
-    /// <summary>Refuses a command that names another member's client, because EXEC cannot wait. Returns true.</summary>
-    public static bool RefuseInTransaction(RespWriter reply)
-    {
-        reply.Error("ERR a transaction cannot reach the clients of other nodes"u8);
-        return true;
-    }
+    /// <summary>Refuses a command that names another member's client, because EXEC cannot wait.</summary>
+    public static LocalResult RefuseInTransaction(RespWriter reply) =>
+        reply.Fail("ERR a transaction cannot reach the clients of other nodes"u8);
 
     public static byte[] Digits(long number) => Encoding.ASCII.GetBytes(number.ToString(CultureInfo.InvariantCulture));
 
@@ -63,26 +64,6 @@ internal sealed class GroupClients(IServerHost host, ClientRegistry clients, Raf
         return words;
     }
 
-    /// <summary>Handles RAFT.NODE CLIENTS. Returns false if the reply is deferred.</summary>
-    public static bool Serve(ClientConnection peer, CommandArgs args, RespWriter reply)
-    {
-        NodeIdentity self = peer.Services.Host.Self;
-        if (args.Count <= VerbPosition || !Ascii.Equals(args[2], self.ClusterId)
-            || !args[3].SequenceEqual(Digits(self.NodeId)))
-        {
-            reply.Error("ERR the request is not for this node"u8);
-            return true;
-        }
-
-        peer.Services.Clients.Remove(peer); // like any link between nodes, it is neither listed nor killed
-        args = args.From(VerbPosition - 1); // the verb is now where CLIENT has it
-        if (!args.Is(1, "invalidate"u8))
-            return ClientCommands.RunForPeer(peer, args, reply);
-
-        InvalidationRelay.Of(peer.Services).Receive(args.From(2), reply);
-        return true;
-    }
-
     /// <summary>Whether the id may belong to a client of another member.</summary>
     public bool MayBeElsewhere(long id) => clients.IsForeign(id) && Peers.Any();
 
@@ -92,7 +73,7 @@ internal sealed class GroupClients(IServerHost host, ClientRegistry clients, Raf
         request.ArrayHeader(VerbPosition + words.Count);
         request.BulkString("RAFT.NODE"u8);
         request.BulkString("CLIENTS"u8);
-        request.BulkString(host.Self.ClusterId);
+        request.BulkString(consensus.Self.ClusterId);
         request.BulkInteger(member.Id);
         foreach (byte[] word in words)
             request.BulkString(word);
@@ -100,12 +81,12 @@ internal sealed class GroupClients(IServerHost host, ClientRegistry clients, Raf
         return request.Written.ToArray();
     }
 
-    /// <summary>Asks all other members at once. Returns false, because the client's reply is deferred.</summary>
+    /// <summary>Asks all other members at once. The client's reply is deferred.</summary>
     /// <param name="client">The client that waits.</param>
     /// <param name="words">The verb and its arguments.</param>
     /// <param name="isEnough">Whether a reply makes those of the remaining members needless.</param>
     /// <param name="write">Writes the client's reply.</param>
-    public bool Ask(ClientConnection client, List<byte[]> words, Predicate<RespReply> isEnough,
+    public LocalResult Ask(ClientConnection client, List<byte[]> words, Predicate<RespReply> isEnough,
         Action<List<MemberReply>, RespWriter> write)
     {
         Member[] peers = [.. Peers];
@@ -117,7 +98,7 @@ internal sealed class GroupClients(IServerHost host, ClientRegistry clients, Raf
         if (peers.Length == 0)
             Answer();
 
-        return false;
+        return LocalResult.Deferred;
 
         void OnReply(MemberReply one)
         {
@@ -139,7 +120,7 @@ internal sealed class GroupClients(IServerHost host, ClientRegistry clients, Raf
         void Answer()
         {
             isAnswered = true;
-            host.ApplyLoop.Complete(client.Requests, writer => write(replies, writer));
+            client.Complete(writer => write(replies, writer));
         }
     }
 
@@ -147,7 +128,7 @@ internal sealed class GroupClients(IServerHost host, ClientRegistry clients, Raf
     /// Like <see cref="Ask"/>, for a verb that returns a number of clients. <paramref name="write"/> gets the sum,
     /// unless a member has not answered.
     /// </summary>
-    public bool AskForCount(
+    public LocalResult AskForCount(
         ClientConnection client, List<byte[]> words, bool namesOneClient, Action<long, RespWriter> write) =>
         Ask(client, words, reply => namesOneClient && CountIn(reply) > 0, (replies, writer) =>
         {
@@ -168,7 +149,7 @@ internal sealed class GroupClients(IServerHost host, ClientRegistry clients, Raf
             await Platform.Yield(); // dialing must not hold up the apply thread
             using CancellationTokenSource timeout = Platform.NewTimeout(options.ConnectionTimeout);
             using RespClient peer =
-                await host.NodeClient.ConnectAsync(member.Address, login: null, timeout.Token).ConfigureAwait(false);
+                await nodeClient.ConnectAsync(member.Address, login: null, timeout.Token).ConfigureAwait(false);
             reply = await peer.CallAsync(request, timeout.Token).ConfigureAwait(false);
         }
         catch (IOException)
@@ -181,7 +162,7 @@ internal sealed class GroupClients(IServerHost host, ClientRegistry clients, Raf
             if (reply is { IsError: true } && !reply.Text.StartsWith("ERR No such user", StringComparison.Ordinal))
                 reply = null;
 
-            host.ApplyLoop.Post(() => done(new MemberReply(member, reply)));
+            applyLoop.Post(() => done(new MemberReply(member, reply)));
         }
     }
 }

@@ -17,8 +17,8 @@ namespace Redis.Server.Frontend;
 /// The reply lists the targets that have disconnected.
 /// </para>
 /// </remarks>
-internal sealed class InvalidationRelay(
-    IServerHost host, GroupClients group, ClientRegistry clients, Invalidations invalidations, RaftSection options)
+internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient nodeClient, GroupClients group,
+    ClientRegistry clients, Invalidations invalidations, RaftSection options)
 {
     private const long MaxQueuedBytes = 64 * 1024 * 1024;
     private const int WordOverhead = 32;
@@ -29,10 +29,6 @@ internal sealed class InvalidationRelay(
     private long _nextHeartbeat;
 
     private long TimeoutMilliseconds => (long)options.ConnectionTimeout.TotalMilliseconds;
-
-    public static InvalidationRelay Of(ClientServices services) => services.Parts.Get(static owner =>
-        new InvalidationRelay(
-            owner.Host, GroupClients.Of(owner), owner.Clients, owner.Invalidations, owner.Options.Raft));
 
     /// <summary>Relays the invalidations of a session whose target is a client of the given member.</summary>
     public void Attach(TrackingSession session, Member member)
@@ -87,7 +83,7 @@ internal sealed class InvalidationRelay(
         if (_feeds.Count + _sources.Count > 0 && Platform.TickCount >= _nextHeartbeat)
         {
             _nextHeartbeat = Platform.TickCount + (TimeoutMilliseconds / HeartbeatsPerTimeout);
-            host.ApplyLoop.Post(OnHeartbeat);
+            applyLoop.Post(OnHeartbeat);
         }
     }
 
@@ -128,7 +124,7 @@ internal sealed class InvalidationRelay(
         if (!feed.IsSending)
         {
             feed.IsSending = true;
-            host.ApplyLoop.Post(() => Send(feed));
+            applyLoop.Post(() => Send(feed));
         }
     }
 
@@ -153,7 +149,7 @@ internal sealed class InvalidationRelay(
         {
             await Platform.Yield(); // dialing must not hold up the apply thread
             using CancellationTokenSource timeout = Platform.NewTimeout(options.ConnectionTimeout);
-            feed.Connection ??= await host.NodeClient.ConnectAsync(feed.Member.Address, login: null, timeout.Token)
+            feed.Connection ??= await nodeClient.ConnectAsync(feed.Member.Address, login: null, timeout.Token)
                 .ConfigureAwait(false);
             reply = await feed.Connection.CallAsync(request, timeout.Token).ConfigureAwait(false);
         }
@@ -163,7 +159,7 @@ internal sealed class InvalidationRelay(
         }
         finally
         {
-            host.ApplyLoop.Post(() => OnReply(feed, reply));
+            applyLoop.Post(() => OnReply(feed, reply));
         }
     }
 

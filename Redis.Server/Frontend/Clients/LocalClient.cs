@@ -6,7 +6,7 @@ namespace Redis.Server.Frontend;
 /// The apply thread's view of a client connection: it executes node-local commands, and delivers replies and push
 /// messages. Apply thread only, except for members that are documented as thread-safe.
 /// </summary>
-internal sealed class LocalClient(ClientServices services, ClientConnection connection) : IRequester, ISubscriber
+internal sealed class LocalClient(ConnectionContext node, ClientConnection connection) : IRequester, ISubscriber
 {
     private readonly OutputLimitTracker _outputLimitTracker = new();
     private bool _closesWhenIdle;
@@ -32,7 +32,7 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
     /// <summary>
     /// The channels that the client can subscribe to. A module that listens on a separate port may have its own.
     /// </summary>
-    public Channels Channels => connection.Session.ModulePort?.Channels ?? services.Channels;
+    public Channels Channels => connection.Session.ModulePort?.Channels ?? node.Consensus.ApplyLoop.Observers.Channels;
 
     /// <summary>Whether the client has sent MONITOR.</summary>
     public bool IsMonitor { get; set; }
@@ -48,60 +48,62 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
     /// <summary>The total length of the arguments of the request being executed.</summary>
     public int ArgumentBytes { get; private set; }
 
-    private RequestStream Requests => connection.Requests;
+    private RequestQueue Requests => connection.Requests;
 
     private OutputBufferLimit OutputLimit => Subscriptions.Total > 0
-        ? services.Options.OutputBufferLimits.PubSub : services.Options.OutputBufferLimits.Normal;
+        ? node.Options.OutputBufferLimits.PubSub : node.Options.OutputBufferLimits.Normal;
 
-    public bool ExecuteLocal(ClientRequest request, RespWriter reply)
+    public LocalResult ExecuteLocal(ClientRequest request, RespWriter reply)
     {
         if (Requests.IsKilled)
-            return true;
+            return LocalResult.Replied;
 
-        RequestParser parser = services.LocalParser;
+        RequestParser parser = node.Handlers.Parser;
         ReadOnlySpan<byte> frame = request.Payload.Span;
         parser.Parse(frame, out _);
         CommandArgs args = parser.Args(frame);
         bool followsClientCaching = Requests.Tracking is { HasCachingCommand: true };
-        long started = services.Meter.Start();
+        long started = node.Meter.Start();
         RequestBytes = frame.Length;
         ArgumentBytes = args.TotalLength;
-        bool isAnswered = Run(request.Command!, args, reply);
+        LocalResult result = Run(request.Command!, args, reply);
         RequestBytes = 0;
         ArgumentBytes = 0;
 
         // An error that was written as raw bytes has not been counted yet.
         if (reply.ErrorCount == 0 && reply.Head is [(byte)'-', .. ReadOnlySpan<byte> error])
-            services.Meter.Statistics.CountError(error);
+            node.Meter.Statistics.CountError(error);
 
         bool hasFailed = reply.ErrorCount > 0 || reply.Head is [(byte)'-', ..];
-        services.Meter.RecordExecuted(request.Command!, args, started, hasFailed, Requests);
+        node.Meter.RecordExecuted(request.Command!, args, started, hasFailed, Requests);
         if (followsClientCaching && request.Command!.Container?.Name != "client")
             Requests.Tracking?.HasCachingCommand = false; // CLIENT CACHING applies to one command
 
-        return isAnswered;
+        return result;
     }
 
     /// <summary>
-    /// Executes a node-local command, or a data command that bypasses the log (raft.ignored-commands). Returns false if
-    /// the reply is deferred.
+    /// Executes a node-local command, or a data command that bypasses the log (raft.ignored-commands).
     /// </summary>
-    public bool Run(Command command, CommandArgs args, RespWriter reply)
+    public LocalResult Run(Command command, CommandArgs args, RespWriter reply)
     {
-        if (command is LocalCommand local)
+        if (node.Handlers.Find(command) is { } local)
             return local.Run(connection, args, reply);
 
-        services.Host.ApplyLoop.RunLocally(command, args, Requests.Database);
-        return true;
+        node.Consensus.ApplyLoop.RunLocally(command, args, Requests.Database);
+        return LocalResult.Replied;
     }
 
     public void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply)
     {
-        if (!((LocalCommand)command).InTransaction(connection, args, reply))
+        BoundCommand local = node.Handlers.Find(command)!;
+        if (local.InTransaction is { } run)
+            run(connection, args, reply);
+        else if (local.Run(connection, args, reply) == LocalResult.Deferred)
             reply.Error(Errors.NotInTransaction);
     }
 
-    public void OnDenied(AclReason reason, AclContext context, string what) => services.AclLog.Add(
+    public void OnDenied(AclReason reason, AclContext context, string what) => node.Users.Log.Add(
         new AclLogEntry(reason, context, what, UserName, ClientDescription.DescribeWithRunningCommand(connection)));
 
     /// <summary>
@@ -132,18 +134,15 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
 
     public void Respond(RespWriter reply)
     {
-        ReadOnlySpan<byte> head = reply.Head;
-        bool isMoved = head is [(byte)'-', (byte)'M', ..] && head.StartsWith("-MOVED "u8);
-
-        // A MOVED or ASK reply may need a different port for this client. The first letter is a cheap filter.
-        bool mayRedirect = head is [(byte)'-', (byte)'M' or (byte)'A', ..];
-        if (mayRedirect && ClientPorts.RewriteRedirect(head, connection) is { } corrected)
+        // A MOVED or ASK reply may need a different port for this client.
+        Refusal? refusal = reply.Head is [(byte)'-', ..] ? Refusal.Parse(reply.Head) : null;
+        if (refusal is not null && ClientPorts.RewriteRedirect(refusal, connection) is { } corrected)
             connection.Output.Append(corrected);
         else
             reply.MoveTo(new ReplyQueue(connection.Output));
 
-        if (isMoved)
-            services.Hooks.Moved?.Invoke(connection);
+        if (refusal?.Is(Refusal.Moved) == true)
+            node.Hooks.Moved?.Invoke(connection);
     }
 
     public void OnAnswered()
@@ -155,7 +154,7 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
 
     public void Push(ReadOnlySpan<byte> message, bool beforeReply = false)
     {
-        services.Host.ApplyLoop.Push(Requests, message, beforeReply);
+        node.Consensus.ApplyLoop.Push(Requests, message, beforeReply);
         KillIfTooSlow();
     }
 
@@ -176,7 +175,7 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
     public void EndPushes()
     {
         Channels.UnsubscribeAll(this);
-        services.Meter.Monitors.Remove(this);
+        node.Meter.Monitors.Remove(this);
         IsMonitor = false;
         EndTracking();
     }
@@ -186,7 +185,7 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
     {
         if (Requests.Tracking is { } session)
         {
-            services.Invalidations.Disable(session);
+            node.Consensus.ApplyLoop.Observers.Invalidations.Disable(session);
             Requests.Tracking = null;
         }
     }
@@ -212,9 +211,9 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
         }
         else
         {
-            services.Logger.LogWarning("Client {Id} at {Address} closed: its output exceeds client-output-buffer-limit",
+            node.Logger.LogWarning("Client {Id} at {Address} closed: its output exceeds client-output-buffer-limit",
                 connection.Session.Id, Address);
-            services.Clients.CountOutputLimitDisconnect();
+            node.Clients.CountOutputLimitDisconnect();
         }
 
         connection.Kill();

@@ -1,34 +1,73 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Net;
 using System.Text;
+using Microsoft.Extensions.Logging;
 using Raft.Storage;
 
 namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Another node whose handshake was accepted, with the negotiated version. Its login is unverified if this node may
+/// have checked it against outdated users.
+/// </summary>
+internal sealed record InboundPeer(
+    int NodeId, string Address, PeerPurpose Purpose, AclUser User, int Version, ClientLogin? UnverifiedLogin);
 
 /// <summary>
 /// Accepts a connection from another node. Nodes connect to the client port and send RAFT.PEER. This class validates
 /// that command, and then receives the peer's frames: Raft messages, or with PROXY, client requests that the peer
 /// relays.
 /// </summary>
-internal sealed class InboundPeerHandshake(int from, string address, PeerPurpose purpose, AclUser user,
-    ClientServices services)
+internal sealed class PeerAcceptor(ServerOptions options, Consensus consensus, ServerApplyLoop applyLoop,
+    NodeStatus nodeStatus, ClusterMembership membership, UserDirectory users, Authenticator logins, CommandMeter meter,
+    ModuleHooks hooks, ILogger logger)
 {
-    /// <summary>The negotiated protocol version.</summary>
-    public required int Version { get; init; }
+    /// <summary>
+    /// Logs a connection in if its first request is a valid login of a node. Otherwise does nothing and returns false.
+    /// </summary>
+    /// <param name="client">The new connection.</param>
+    /// <param name="command">The command of its first request.</param>
+    /// <param name="args">That request.</param>
+    /// <param name="following">The input after that request.</param>
+    /// <remarks>
+    /// Answers the AUTH with which another node opens its connection, on the network thread. Unlike a client's login,
+    /// it must not wait for the apply loop, a pause or a read barrier, because each of these may be waiting for the new
+    /// link.
+    /// </remarks>
+    public bool TryAnswerLogin(
+        ClientConnection client, Command? command, CommandArgs args, ReadOnlySpan<byte> following)
+    {
+        if (command is not { Name: "auth" } || args.Count != 3 || client.Session.ModulePort is not null
+            || !args[1].SequenceEqual(ByteText.Encode(options.Raft.ClusterUser)))
+        {
+            return false;
+        }
 
-    /// <summary>The peer's login, if its password is another than this node sends; otherwise null.</summary>
-    private ClientLogin? UnverifiedLogin { get; init; }
+        // While a password is being changed, a node may send another one than this node would. That is accepted only
+        // before a handshake, which ends the connection's life as a client. A client therefore cannot use this path to
+        // log in at a lagging node with a revoked password.
+        bool isOwnPassword = options.PeerCredentials is { } own
+            && AclPassword.AreEqual(args[2], ByteText.Encode(own.Password));
+        if (!(isOwnPassword || IsPermittedHandshake(client, args[1], following))
+            || !logins.TryLogIn(client, args[1], args[2]))
+        {
+            return false;
+        }
+
+        client.Session.LastCommand = command.FullName;
+        Record(client, command, args.Frame.ToArray());
+        client.AnswerAtOnce("+OK\r\n"u8);
+        return true;
+    }
 
     /// <summary>
     /// Validates <c>RAFT.PEER version cluster-id from-id to-id address [PROXY]</c>. Returns false with the reason if
     /// the peer is refused.
     /// </summary>
-    public static bool TryAccept(CommandArgs args, ClientConnection client,
-        [NotNullWhen(true)] out InboundPeerHandshake? handshake, out string refusal)
+    public bool TryAccept(CommandArgs args, ClientConnection client,
+        [NotNullWhen(true)] out InboundPeer? handshake, out string refusal)
     {
         handshake = null;
-        ClientServices services = client.Services;
-        IServerHost host = services.Host;
         if (!Numbers.TryParseInteger(args[1], out long version) || !Numbers.TryParseInteger(args[3], out long from)
             || !Numbers.TryParseInteger(args[4], out long to))
         {
@@ -39,13 +78,13 @@ internal sealed class InboundPeerHandshake(int from, string address, PeerPurpose
         string clusterId = Encoding.Latin1.GetString(args[2]);
         refusal = FindRefusal(args, client, version, clusterId, (int)from, to) ?? "";
         PeerPurpose purpose = args.Count > 6 ? PeerPurpose.Proxy : PeerPurpose.Raft;
-        if (purpose == PeerPurpose.Raft && host.Consensus.IsStarted && clusterId != host.Self.ClusterId)
-            services.Membership.ReportForeignCluster(clusterId, Encoding.Latin1.GetString(args[5]));
+        if (purpose == PeerPurpose.Raft && consensus.IsStarted && clusterId != consensus.Self.ClusterId)
+            membership.ReportForeignCluster(clusterId, Encoding.Latin1.GetString(args[5]));
 
         handshake = refusal.Length == 0
-            ? new InboundPeerHandshake((int)from, Encoding.Latin1.GetString(args[5]), purpose,
-                client.Session.PeerUser ?? client.Session.User, services)
-            { Version = PeerHandshake.Negotiate(version), UnverifiedLogin = UnverifiedLoginOf(client) }
+            ? new InboundPeer((int)from, Encoding.Latin1.GetString(args[5]), purpose,
+                client.Session.PeerUser ?? client.Session.User, PeerHandshake.Negotiate(version),
+                UnverifiedLoginOf(client))
             : null;
         return handshake is not null;
     }
@@ -54,13 +93,15 @@ internal sealed class InboundPeerHandshake(int from, string address, PeerPurpose
     /// Receives frames until the connection ends. Closes the connection if the peer's ACL user loses the permission for
     /// RAFT.PEER, or if the peer is removed from the cluster.
     /// </summary>
-    public async Task RunAsync(Transport transport)
+    public async Task RunAsync(InboundPeer peer, Transport transport)
     {
+        (int from, AclUser user) = (peer.NodeId, peer.User);
+
         void CloseIfRevoked(AclUser changed)
         {
             if (changed == user
-                && (services.Users.Find(user.Name) != user
-                    || !user.Rights.Selectors.Exists(selector => selector.Commands.Has(ConnectionCommands.Peer))))
+                && (users.Find(user.Name) != user
+                    || !user.Rights.Selectors.Exists(selector => selector.Commands.Has(PeerHandshake.Row))))
             {
                 transport.Close();
             }
@@ -74,35 +115,35 @@ internal sealed class InboundPeerHandshake(int from, string address, PeerPurpose
                 transport.Close();
         }
 
-        services.Users.Deleted += CloseIfRevoked;
-        services.Users.Changed += OnUserChanged;
-        services.Membership.MemberRemoved += OnMemberRemoved;
+        users.Deleted += CloseIfRevoked;
+        users.Changed += OnUserChanged;
+        membership.MemberRemoved += OnMemberRemoved;
         try
         {
-            if (services.Host.WasRemoved(from))
+            if (consensus.WasRemoved(from))
                 return; // removed after its handshake
 
-            Task receiving = ReceiveAsync(transport);
-            if (UnverifiedLogin is { } login)
+            Task receiving = ReceiveAsync(transport, from, peer.Address, peer.Purpose);
+            if (peer.UnverifiedLogin is { } login)
                 _ = VerifyAsync(login, transport, receiving);
 
             await receiving.ConfigureAwait(false);
         }
         finally
         {
-            services.Users.Deleted -= CloseIfRevoked;
-            services.Users.Changed -= OnUserChanged;
-            services.Membership.MemberRemoved -= OnMemberRemoved;
+            users.Deleted -= CloseIfRevoked;
+            users.Changed -= OnUserChanged;
+            membership.MemberRemoved -= OnMemberRemoved;
         }
     }
 
-    private static ClientLogin? UnverifiedLoginOf(ClientConnection client) =>
-        client.Services.ReplicatesUsers && client.Session.Login is { Password.Length: > 0 } login
-        && (client.Services.Options.PeerCredentials is not { } own
+    private ClientLogin? UnverifiedLoginOf(ClientConnection client) =>
+        users.AreReplicated(nodeStatus) && client.Session.Login is { Password.Length: > 0 } login
+        && (options.PeerCredentials is not { } own
             || login.Password != AclPassword.Hash(ByteText.Encode(own.Password))) ? login : null;
 
     /// <summary>
-    /// <see cref="PeerLogin"/> cannot wait for the current users, so it may have accepted a revoked password. This
+    /// <see cref="TryAnswerLogin"/> cannot wait for the current users, so it may have accepted a revoked password. This
     /// checks the login again once this node has caught up.
     /// </summary>
     private async Task VerifyAsync(ClientLogin login, Transport transport, Task receiving)
@@ -110,8 +151,8 @@ internal sealed class InboundPeerHandshake(int from, string address, PeerPurpose
         while (!receiving.IsCompleted)
         {
             Completion<bool> caughtUp = new();
-            if (services.Host.Admission.State == NodeState.Up
-                && services.Host.Consensus.ReadBarrier(hasPassed => caughtUp.SetResult(hasPassed))
+            if (nodeStatus.State == NodeState.Up
+                && consensus.ReadBarrier(hasPassed => caughtUp.SetResult(hasPassed))
                 && await caughtUp.Task.ConfigureAwait(false))
             {
                 AclRights rights = login.User.Rights;
@@ -121,49 +162,48 @@ internal sealed class InboundPeerHandshake(int from, string address, PeerPurpose
                 return;
             }
 
-            await Platform.Delay(services.Options.Raft.ElectionTimeout).ConfigureAwait(false);
+            await Platform.Delay(options.Raft.ElectionTimeout).ConfigureAwait(false);
         }
     }
 
-    private Task ReceiveAsync(Transport transport)
+    private Task ReceiveAsync(Transport transport, int from, string address, PeerPurpose purpose)
     {
         if (purpose == PeerPurpose.Proxy)
         {
-            return services.Host.Router is { } router
-                ? PeerSession.RunAsync(transport, from, router.AcceptProxy(transport, from), services.Logger)
+            return hooks.Router is { } router
+                ? PeerSession.RunAsync(transport, from, router.AcceptProxy(transport, from), logger)
                 : Task.CompletedTask;
         }
 
         if (transport.Remote is IPEndPoint source && HostPort.TryParse(address, out string host, out _))
             TcpDialer.AddHint(host, source.Address);
 
-        services.Host.Consensus.Connected(from, address);
-        return PeerSession.RunAsync(transport, from, services.Host.Consensus, services.Logger);
+        consensus.Connected(from, address);
+        return PeerSession.RunAsync(transport, from, consensus, logger);
     }
 
-    private static string? FindRefusal(
+    private string? FindRefusal(
         CommandArgs args, ClientConnection client, long version, string clusterId, int from, long to)
     {
-        var host = client.Services.Host;
-        if (PeerHandshake.VersionRefusal(version, host.GroupVersion) is { } tooOld)
+        if (PeerHandshake.VersionRefusal(version, consensus.GroupVersion) is { } tooOld)
             return tooOld;
 
         // A node that is loading or joining has no RaftServer yet that could take messages.
-        if (!host.Consensus.IsStarted)
+        if (!consensus.IsStarted)
         {
-            return host.Admission.State == NodeState.Loading
+            return nodeStatus.State == NodeState.Loading
                 ? "this node is loading its data" : "this node is not a member of a cluster";
         }
 
-        if (clusterId != host.Self.ClusterId)
-            return $"this node belongs to cluster {host.Self.ClusterId}, not to {clusterId}";
+        if (clusterId != consensus.Self.ClusterId)
+            return $"this node belongs to cluster {consensus.Self.ClusterId}, not to {clusterId}";
 
-        if (host.WasRemoved(from))
+        if (consensus.WasRemoved(from))
             return $"{PeerHandshake.RemovedErrorPrefix["ERR ".Length..]}: it goes on without node {from}";
 
         // A node of another shard group sends OtherGroup in place of node ids.
-        if (to != host.Self.NodeId && from != PeerHandshake.OtherGroup)
-            return $"this node is {host.Self.NodeId}, not {to}";
+        if (to != consensus.Self.NodeId && from != PeerHandshake.OtherGroup)
+            return $"this node is {consensus.Self.NodeId}, not {to}";
 
         if (args.Count > 6 && !args.Is(6, "proxy"u8))
             return $"connections for {Encoding.Latin1.GetString(args[6])} are not known here: run the same version on all nodes";
@@ -171,13 +211,36 @@ internal sealed class InboundPeerHandshake(int from, string address, PeerPurpose
         return FindTlsRefusal(client);
     }
 
-    private static string? FindTlsRefusal(ClientConnection client)
+    private string? FindTlsRefusal(ClientConnection client)
     {
-        ServerOptions options = client.Services.Options;
         return !options.PeersUseTls ? null
             : !client.TlsState.IsEncrypted ? "nodes of this cluster talk over TLS: set tls-cluster on all of them"
             : options.Tls.AuthClients != TlsClientAuthentication.No && !client.TlsState.ShowedCertificate
                 ? "a node has to show a certificate"
             : null;
+    }
+
+    private bool IsPermittedHandshake(ClientConnection client, ReadOnlySpan<byte> user, ReadOnlySpan<byte> input)
+    {
+        RequestParser parser = new() { IsAuthenticated = false };
+        if (parser.Parse(input, out int length) != ParseStatus.Complete || parser.Count == 0)
+            return false;
+
+        CommandArgs args = parser.Args(parser.Frame(input, length));
+        Command peer = PeerHandshake.Row;
+        return client.Commands.Lookup(args) == peer && peer.Accepts(args.Count)
+            && users.Find(user)?.Rights.Check(peer, args).IsDenied == false;
+    }
+
+    /// <summary>Clients may share the nodes' credentials, so statistics and MONITOR still see the login.</summary>
+    private void Record(ClientConnection client, Command command, byte[] frame)
+    {
+        // The work is only queued, since signalling could run the apply loop on this thread. Raft's next step signals.
+        applyLoop.Add(Work.Run(() =>
+        {
+            RequestParser parser = new();
+            parser.Parse(frame, out _);
+            meter.RecordExecuted(command, parser.Args(frame), meter.Start(), false, client.Requests);
+        }));
     }
 }

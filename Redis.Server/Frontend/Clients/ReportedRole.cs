@@ -21,7 +21,8 @@ internal enum RoleQuery
 /// master. A client that has learned the topology from SENTINEL or CLUSTER gets the real Raft role instead, so that the
 /// answers agree.
 /// </summary>
-internal sealed class ReportedRole(ClientServices services)
+internal sealed class ReportedRole(ServerOptions options, CommandContext context, Channels channels,
+    Consensus consensus, ServerApplyLoop applyLoop, NodeStatus nodeStatus, ClientRegistry clients, ModuleHooks hooks)
 {
     /// <summary>StackExchange.Redis subscribes to this channel, and queries all its nodes again on a message.</summary>
     public static readonly byte[] StackExchangeChannel = "__Booksleeve_MasterChanged"u8.ToArray();
@@ -45,7 +46,7 @@ internal sealed class ReportedRole(ClientServices services)
     private volatile bool _hasReportedOutage;
 
     /// <summary>Whether this node appears as a Redis without cluster support (raft.standalone).</summary>
-    public bool IsStandalone => services.Options.Raft.IsStandalone && services.Topology is null;
+    public bool IsStandalone => options.Raft.IsStandalone && hooks.Topology is null;
 
     /// <summary>
     /// Whether this node accepts writes even as a follower, by forwarding them. This stays true during an election,
@@ -53,17 +54,17 @@ internal sealed class ReportedRole(ClientServices services)
     /// clients with several addresses choose another node.
     /// </summary>
     private bool ServesWrites =>
-        services.Options.Raft.FollowerProxy && services.Host.Admission.State == NodeState.Up
-        && (services.Host.Consensus.State.Leader != 0
+        options.Raft.FollowerProxy && nodeStatus.State == NodeState.Up
+        && (consensus.State.Leader != 0
             || Platform.TickCount - Volatile.Read(ref _leaderKnownAt)
-                < services.Options.Raft.ProxyResponseTimeout.TotalMilliseconds);
+                < options.Raft.ProxyResponseTimeout.TotalMilliseconds);
 
     /// <summary>
     /// Whether to report this node as a replica of the Raft leader. If the whole cluster replicates from an upstream
     /// Redis (<c>Context.State.IsReplica</c>), a follower is always reported that way.
     /// </summary>
     public bool IsFollower(ClientSession session, RoleQuery query) =>
-        services.Host.IsFollower && (services.Context.State.IsReplica || !IsMaster(session, query));
+        consensus.IsFollower && (context.State.IsReplica || !IsMaster(session, query));
 
     /// <summary>
     /// Like <see cref="IsFollower"/>, but also records the answer in the session, so that the client is disconnected
@@ -76,7 +77,7 @@ internal sealed class ReportedRole(ClientServices services)
         if (!isMaster && !ServesWrites)
             _hasReportedOutage = true;
 
-        return !isMaster || (services.Host.IsFollower && services.Context.State.IsReplica);
+        return !isMaster || (consensus.IsFollower && context.State.IsReplica);
     }
 
     /// <summary>
@@ -85,21 +86,21 @@ internal sealed class ReportedRole(ClientServices services)
     /// refuse commands whose keys are in different slots.
     /// </summary>
     public bool HidesTopology(ClientSession session) => session.IsStackExchange
-        && services.Options.Raft is { FollowerProxy: true, FollowerRole: not FollowerRole.Replica }
-        && services.Host.Router is not { IsEnabled: true } && services.Topology is null;
+        && options.Raft is { FollowerProxy: true, FollowerRole: not FollowerRole.Replica }
+        && hooks.Router is not { IsEnabled: true } && hooks.Topology is null;
 
     /// <summary>Detects that this node has begun or ceased to serve writes. Called by one timer.</summary>
     public void OnTick()
     {
-        if (services.Host.Consensus.State.Leader != 0)
+        if (consensus.State.Leader != 0)
             Volatile.Write(ref _leaderKnownAt, Platform.TickCount);
 
-        (bool Serves, FollowerRole Option) current = (ServesWrites, services.Options.Raft.FollowerRole);
+        (bool Serves, FollowerRole Option) current = (ServesWrites, options.Raft.FollowerRole);
         if (current == _announced && !(current.Serves && _hasReportedOutage))
             return;
 
         (_announced, _hasReportedOutage) = (current, false);
-        services.Host.ApplyLoop.Post(DisconnectMisinformed);
+        applyLoop.Post(DisconnectMisinformed);
     }
 
     /// <summary>
@@ -110,7 +111,7 @@ internal sealed class ReportedRole(ClientServices services)
     public void DisconnectMisinformed()
     {
         bool notifies = false;
-        foreach (ClientConnection client in services.Clients.All)
+        foreach (ClientConnection client in clients.All)
         {
             if (client.Session.ReportedRole is not var (query, wasMaster)
                 || wasMaster == IsMaster(client.Session, query) || (wasMaster && ServesWrites))
@@ -124,11 +125,11 @@ internal sealed class ReportedRole(ClientServices services)
 
         // CloseWhenIdle never closes a subscribed connection, so ask StackExchange.Redis to query the roles again.
         if (notifies)
-            services.Channels.PublishServerEvent(StackExchangeChannel, "*"u8.ToArray(), null);
+            channels.PublishServerEvent(StackExchangeChannel, "*"u8.ToArray(), null);
     }
 
-    private bool IsMaster(ClientSession session, RoleQuery query) => !services.Host.IsFollower
-        || (ServesWrites && !session.KnowsTopology && services.Options.Raft.FollowerRole switch
+    private bool IsMaster(ClientSession session, RoleQuery query) => !consensus.IsFollower
+        || (ServesWrites && !session.KnowsTopology && options.Raft.FollowerRole switch
         {
             FollowerRole.Auto => query == RoleQuery.Routing || session.IsStackExchange || IsStandalone,
             var role => role == FollowerRole.Master,

@@ -11,7 +11,8 @@ namespace Redis.Server.Frontend;
 /// state may not be what this node has proposed, the next report is a complete one. That one rule covers a lost
 /// proposal, a restart, a snapshot, the end of an upgrade, and a leader that wrongly presumed this node dead.
 /// </remarks>
-internal sealed class SubscriberReporter(IServerHost host, Channels channels, SubscriberCounts replicated)
+internal sealed class SubscriberReporter(Consensus consensus, NodeStatus nodeStatus, Channels channels,
+    SubscriberCounts replicated)
 {
     // A complete report must fit in a log entry, and those of all nodes in one field of a snapshot.
     private const long MaxReportBytes = 128 * 1024 * 1024;
@@ -34,7 +35,7 @@ internal sealed class SubscriberReporter(IServerHost host, Channels channels, Su
     private int _inFlight;
 
     /// <summary>Whether all members understand reports.</summary>
-    public bool IsSupported => host.AppliedGroupVersion >= GroupVersion.SubscriberCounts;
+    public bool IsSupported => consensus.AppliedGroupVersion >= GroupVersion.SubscriberCounts;
 
     /// <summary>Whether there is nothing to check periodically. Other threads may read it as a hint.</summary>
     public bool IsIdle => channels.IsEmpty && replicated.IsEmpty;
@@ -88,16 +89,16 @@ internal sealed class SubscriberReporter(IServerHost host, Channels channels, Su
         if (!IsSupported || _inFlight >= MaxInFlight)
             return false;
 
-        int node = host.Self.NodeId;
+        int node = consensus.Self.NodeId;
         _isInSync &= _inFlight > 0 || replicated.LastOf(node) == _last;
         if (_isInSync)
             _changed.RemoveWhere(topic => CountOf(topic) == _proposed.GetValueOrDefault(topic));
 
         bool isNeeded = _isInSync ? _changed.Count > 0 : !channels.IsEmpty || replicated.LastOf(node) is not null;
-        if (!(isNeeded || isAwaited) || host.Consensus.State.Leader == 0 || host.Admission.State != NodeState.Up)
+        if (!(isNeeded || isAwaited) || consensus.State.Leader == 0 || nodeStatus.State != NodeState.Up)
             return false;
 
-        ReportId id = _last = new ReportId(node, host.Consensus.Session, _last.Number + 1);
+        ReportId id = _last = new ReportId(node, consensus.Session, _last.Number + 1);
         if (!_isInSync)
         {
             _lastComplete = id.Number;
@@ -108,7 +109,7 @@ internal sealed class SubscriberReporter(IServerHost host, Channels channels, Su
 
         byte[] payload =
             SubscribersPayload.Build(_isInSync ? ReportKind.Changes : ReportKind.Complete, id, TakeChanges());
-        _isInSync = host.Consensus.ProposeViaLeader(payload, _ =>
+        _isInSync = consensus.ProposeViaLeader(payload, _ =>
         {
             _inFlight--;
             bool isAccepted = replicated.LastOf(node) == id;
@@ -122,12 +123,12 @@ internal sealed class SubscriberReporter(IServerHost host, Channels channels, Su
     /// <summary>On the leader, drops the counts of the nodes that do not answer or are no longer members.</summary>
     public void DropSilentNodes()
     {
-        if (replicated.IsEmpty || !host.Consensus.IsUpToDateLeader)
+        if (replicated.IsEmpty || !consensus.IsUpToDateLeader)
             return;
 
-        foreach (ReportId last in host.Consensus.Read((server, _) => ReportsOfSilentNodes(server), []))
+        foreach (ReportId last in consensus.Read((server, _) => ReportsOfSilentNodes(server), []))
         {
-            if (!_beingDropped.Contains(last.Node) && host.Consensus.ProposeAsLeader(
+            if (!_beingDropped.Contains(last.Node) && consensus.ProposeAsLeader(
                 SubscribersPayload.Build(ReportKind.Dropped, last, []), _ => _beingDropped.Remove(last.Node)))
             {
                 _beingDropped.Add(last.Node);
@@ -139,7 +140,8 @@ internal sealed class SubscriberReporter(IServerHost host, Channels channels, Su
     {
         // A closed connection usually means that the process has ended, so the leader waits less.
         HashSet<int> responsive = [server.NodeId, .. server.Status().Peers
-            .Where(peer => peer.Silence < server.Options.ElectionTimeout / (host.Mesh.IsConnected(peer.Id) ? 1 : 2))
+            .Where(peer => peer.Silence
+                < server.Options.ElectionTimeout / (consensus.Mesh.IsConnected(peer.Id) ? 1 : 2))
             .Select(static peer => peer.Id)];
         return [.. replicated.Reports.Where(last => !responsive.Contains(last.Node))];
     }

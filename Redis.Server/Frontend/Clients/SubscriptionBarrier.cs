@@ -35,7 +35,9 @@ internal sealed class SubscriptionChange(ClientConnection client, Action<RespWri
 /// </summary>
 internal sealed class SubscriptionBarrier
 {
-    private readonly IServerHost _host;
+    private readonly Consensus _consensus;
+    private readonly ServerApplyLoop _applyLoop;
+    private readonly NodeStatus _nodeStatus;
     private readonly Channels _channels;
     private readonly RaftSection _options;
     private readonly StallTimer _cutOffTimer = new(Platform.Time);
@@ -51,12 +53,14 @@ internal sealed class SubscriptionBarrier
     private volatile bool _isAnyPending;
     private volatile bool _isTickPosted;
 
-    public SubscriptionBarrier(IServerHost host, CommandContext context, Channels channels, RaftSection options)
+    public SubscriptionBarrier(Consensus consensus, ServerApplyLoop applyLoop, NodeStatus nodeStatus,
+        CommandContext context, Channels channels, RaftSection options)
     {
-        (_host, _channels, _options) = (host, channels, options);
-        Reporter = new SubscriberReporter(host, _channels, SubscriberCounts.Of(context));
+        (_consensus, _applyLoop, _nodeStatus) = (consensus, applyLoop, nodeStatus);
+        (_channels, _options) = (channels, options);
+        Reporter = new SubscriberReporter(consensus, nodeStatus, _channels, SubscriberCounts.Of(context));
         context.State.VersionRaised += SubmitSoon;
-        _channels.NodeId = () => host.Self.NodeId;
+        _channels.NodeId = () => consensus.Self.NodeId;
         _channels.Changed = topic =>
         {
             Reporter.OnChanged(topic);
@@ -66,7 +70,7 @@ internal sealed class SubscriptionBarrier
 
     public SubscriberReporter Reporter { get; }
 
-    private bool HasLeader => _host.Consensus.State.Leader != 0;
+    private bool HasLeader => _consensus.State.Leader != 0;
 
     /// <summary>Whether the end of a client's subscriptions must be in the log before it is confirmed.</summary>
     public bool DelaysUnsubscribing(ClientConnection client) =>
@@ -93,14 +97,14 @@ internal sealed class SubscriptionBarrier
     public void OnTick()
     {
         // The subscribers of a node that is cut off get no messages. Disconnecting them lets them try another node.
-        bool missesMessages = !_channels.IsEmpty && (!_host.Replica.ReachesLeader || _host.Admission.IsDiverged);
+        bool missesMessages = !_channels.IsEmpty && (!_consensus.Replica.ReachesLeader || _nodeStatus.IsDiverged);
         if (_cutOffTimer.HasExpired(missesMessages ? 1 : 0, _options.ProxyResponseTimeout))
-            _host.ApplyLoop.Post(_channels.DisconnectAll);
+            _applyLoop.Post(_channels.DisconnectAll);
 
         if (!_isTickPosted && (_isAnyPending || !Reporter.IsIdle))
         {
             _isTickPosted = true;
-            _host.ApplyLoop.Post(Reconcile);
+            _applyLoop.Post(Reconcile);
         }
     }
 
@@ -114,7 +118,7 @@ internal sealed class SubscriptionBarrier
             if (change.Client.Requests.HasInputEnded)
                 Finish(change, refusal: []);
             else if (now >= change.Deadline || !(change.Subscribes || HasLeader))
-                Finish(change, _host.Consensus.RefusalUnlessLeader() ?? Admission.NoLeader);
+                Finish(change, _consensus.RefusalUnlessLeader() ?? Refusal.NoLeader.Reply);
         }
 
         _waiting.RemoveAll(change => !_pending.Contains(change));
@@ -128,7 +132,7 @@ internal sealed class SubscriptionBarrier
         if (!_isSubmitPosted)
         {
             _isSubmitPosted = true;
-            _host.ApplyLoop.Post(Submit);
+            _applyLoop.Post(Submit);
         }
     }
 
@@ -143,7 +147,7 @@ internal sealed class SubscriptionBarrier
         bool isSubmitted = Reporter.IsSupported
             ? Reporter.TryReport(isAwaited: batch.Count > 0, isAccepted => OnEnded(batch, isAccepted))
             : batch.Count > 0
-                && _host.Consensus.ReadBarrier(isCaughtUp => OnEnded(batch, isCaughtUp && !Reporter.IsSupported));
+                && _consensus.ReadBarrier(isCaughtUp => OnEnded(batch, isCaughtUp && !Reporter.IsSupported));
         if (isSubmitted)
             _waiting = [];
     }
@@ -172,7 +176,7 @@ internal sealed class SubscriptionBarrier
         Reporter.RemoveIntents(change.Client.ApplySide, change.Intents);
         change.Refusal = refusal;
         _passing = change;
-        _host.ApplyLoop.CompleteNow(change.Client.Requests, change.Run);
+        _applyLoop.CompleteNow(change.Client.Requests, change.Run);
         _passing = null;
     }
 }

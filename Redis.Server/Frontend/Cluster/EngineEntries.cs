@@ -26,4 +26,13 @@ internal static class EngineEntries
     /// <summary>Tells the engine how many voters the cluster has.</summary>
     public static void Observe(this CommandContext context, ClusterConfiguration configuration) =>
         context.State.Majority = configuration.Members.Count(static member => member.IsVoter) / 2 + 1;
+
+    /// <summary>The error reply for a proposal that was not accepted.</summary>
+    public static Refusal ToRefusal(this ProposeResult result) => result switch
+    {
+        ProposeResult.Transferring => Refusal.Transferring,
+        ProposeResult.Overloaded => Refusal.Overloaded,
+        ProposeResult.TooLarge => Refusal.TooLarge,
+        _ => Refusal.NoLeader,
+    };
 }

@@ -12,16 +12,6 @@ internal sealed record GroupView(string ClusterId, int Self, long Term, Raft.Cor
     /// <summary>The name (<see cref="NameOf"/>) and address of each member, as other shard groups know them.</summary>
     public List<ShardNode> Nodes => [.. LeaderFirst.Select(member => new ShardNode(NameOf(member.Id), member.Address))];
 
-    /// <summary>Captures the current view. If Raft is not running, the view has no leader and no members.</summary>
-    public static GroupView Of(IConsensus consensus, NodeIdentity self) => consensus.Read(
-        (server, _) =>
-        {
-            Raft.Core.Member? leader = server.Configuration.Find(server.Leader);
-            return new GroupView(self.ClusterId, self.NodeId, server.Term, leader,
-                [.. server.Configuration.Members.OrderBy(m => m != leader)]);
-        },
-        new GroupView(self.ClusterId, self.NodeId, 0, null, []));
-
     /// <summary>The 40 characters that name a node in CLUSTER replies: cluster id and node id.</summary>
     public string NameOf(int nodeId) => $"{ClusterId}{nodeId:x8}";
 }

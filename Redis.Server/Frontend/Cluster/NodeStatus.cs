@@ -1,4 +1,3 @@
-using System.Text;
 using Raft.Core;
 using Raft.Storage;
 
@@ -24,17 +23,8 @@ internal enum NodeState
 /// Decides from the node's state and role whether the node can serve data, and provides the error replies for when it
 /// cannot.
 /// </summary>
-internal sealed class Admission
+internal sealed class NodeStatus
 {
-    public static readonly byte[] NoLeader = "-CLUSTERDOWN No raft leader\r\n"u8.ToArray();
-    public static readonly byte[] LoadingData = "-LOADING Raft module is loading data\r\n"u8.ToArray();
-
-    private static readonly byte[] NoCluster = "-NOCLUSTER No Raft Cluster\r\n"u8.ToArray();
-    private static readonly byte[] JoiningNow = "-NOCLUSTER No Raft Cluster (joining now)\r\n"u8.ToArray();
-    private static readonly byte[] TryAgain = "-TRYAGAIN Leadership is being transferred\r\n"u8.ToArray();
-    private static readonly byte[] Overloaded = "-TRYAGAIN Too many writes wait to be committed\r\n"u8.ToArray();
-    private static readonly byte[] TooLarge = "-ERR Command is too large for a log entry\r\n"u8.ToArray();
-
     private volatile int _state;
     private volatile bool _isInstalling;
     private volatile bool _isDiverged;
@@ -72,36 +62,27 @@ internal sealed class Admission
     /// </summary>
     public bool HasStarted => (NodeState)_state == NodeState.Up;
 
-    /// <summary>The error reply for a proposal that was not accepted.</summary>
-    public static byte[] Refusal(ProposeResult result) => result switch
-    {
-        ProposeResult.Transferring => TryAgain,
-        ProposeResult.Overloaded => Overloaded,
-        ProposeResult.TooLarge => TooLarge,
-        _ => NoLeader,
-    };
+    /// <summary>When the process started, in Unix milliseconds.</summary>
+    public long StartedAt { get; } = Platform.UnixMilliseconds;
+
+    /// <summary>How other nodes' users or passwords differ from this node's; empty if they do not.</summary>
+    public string AccessWarning { get; set; } = "";
 
     /// <summary>
     /// Returns the error reply to a request for data, or null if this node is up and is the leader.
     /// <paramref name="server"/> is null if Raft is not running; otherwise the caller must hold its lock.
     /// </summary>
-    public byte[]? Refusal(RaftServer? server)
+    public Refusal? RefusalUnlessLeader(RaftServer? server) => State switch
     {
-        if (State == NodeState.Up && server is not null)
-        {
-            // The hash slot 0 in MOVED is a placeholder. For a request with a key, SlotRedirection replaces it.
-            return server.Role == RaftRole.Leader ? null
-                : server.Configuration.Find(server.Leader) is { } leader
-                    ? Encoding.ASCII.GetBytes($"-MOVED 0 {HostPort.WithoutBrackets(leader.Address)}\r\n")
-                : NoLeader;
-        }
+        NodeState.Uninitialized => Refusal.NoCluster,
+        NodeState.Joining => Refusal.Joining,
+        NodeState.Loading => Refusal.Loading,
+        _ when server?.Role == RaftRole.Leader => null,
+        _ when server?.Configuration.Find(server.Leader) is { } leader =>
+            Refusal.Moved.To(slot: 0, HostPort.WithoutBrackets(leader.Address)),
+        _ => Refusal.NoLeader,
+    };
 
-        return State switch
-        {
-            NodeState.Joining => JoiningNow,
-            NodeState.Loading => LoadingData,
-            NodeState.Up => NoLeader, // Raft has stopped, and the process is about to end
-            _ => NoCluster,
-        };
-    }
+    /// <summary>The error reply of a node whose Raft is not running.</summary>
+    public byte[] NotRunningReply => RefusalUnlessLeader(null)!.Reply;
 }

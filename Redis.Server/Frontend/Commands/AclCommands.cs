@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using Local = Redis.Server.Frontend.LocalCommand<Redis.Server.Frontend.AclCommands>;
 
 namespace Redis.Server.Frontend;
 
@@ -7,16 +8,18 @@ namespace Redis.Server.Frontend;
 /// the node has an aclfile or is not in a cluster yet. Otherwise those two commands are replicated through the log
 /// (<see cref="UserEntries"/>).
 /// </summary>
-internal static class AclCommands
+internal sealed class AclCommands(CommandTable commands, UserDirectory users)
 {
     // The flags of the subcommands that are not administrative.
     private const CommandFlags NonAdmin = CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale;
     private const CommandFlags Admin = NonAdmin | CommandFlags.Admin;
     private const int MaxPasswordBits = 4096;
 
-    public static LocalCommand SetUser { get; } = new("setuser", -3, Admin, AclCategories.None, Set);
+    public static LocalCommand SetUser { get; } =
+        new Local("setuser", -3, Admin, AclCategories.None, self => self.Set) { Role = LocalRole.SetUser };
 
-    public static LocalCommand DelUser { get; } = new("deluser", -3, Admin, AclCategories.None, Delete);
+    public static LocalCommand DelUser { get; } =
+        new Local("deluser", -3, Admin, AclCategories.None, self => self.Delete) { Role = LocalRole.DeleteUser };
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
@@ -24,25 +27,24 @@ internal static class AclCommands
         [
             SetUser,
             DelUser,
-            new LocalCommand("getuser", 3, Admin, AclCategories.None, Get) { AllowsPipelining = true },
-            new LocalCommand("list", 2, Admin, AclCategories.None, List) { AllowsPipelining = true },
-            new LocalCommand("users", 2, Admin, AclCategories.None, Users) { AllowsPipelining = true },
-            new LocalCommand("whoami", 2, NonAdmin, AclCategories.None,
-                (client, _, reply) =>
+            new Local("getuser", 3, Admin, AclCategories.None, self => self.Get) { AllowsPipelining = true },
+            new Local("list", 2, Admin, AclCategories.None, self => self.List) { AllowsPipelining = true },
+            new Local("users", 2, Admin, AclCategories.None, self => self.Users) { AllowsPipelining = true },
+            new Local("whoami", 2, NonAdmin, AclCategories.None,
+                _ => (client, _, reply) =>
                     reply.BulkString(AclText.Bytes(client.Session.User.Name))) { AllowsPipelining = true },
-            new LocalCommand("cat", -2, NonAdmin, AclCategories.None, Categories) { AllowsPipelining = true },
-            new LocalCommand("genpass", -2, NonAdmin, AclCategories.None, GeneratePassword) { AllowsPipelining = true },
-            new LocalCommand("dryrun", -4, Admin, AclCategories.None, DryRun) { AllowsPipelining = true },
-            new LocalCommand("log", -2, Admin, AclCategories.None, AclLogCommand.Run),
-            new LocalCommand("load", 2, Admin, AclCategories.None, AclFileCommands.Load),
-            new LocalCommand("save", 2, Admin, AclCategories.None, AclFileCommands.Save),
+            new Local("cat", -2, NonAdmin, AclCategories.None, self => self.Categories) { AllowsPipelining = true },
+            new Local("genpass", -2, NonAdmin, AclCategories.None, _ => GeneratePassword) { AllowsPipelining = true },
+            new Local("dryrun", -4, Admin, AclCategories.None, self => self.DryRun) { AllowsPipelining = true },
+            new LocalCommand<AclLogCommand>("log", -2, Admin, AclCategories.None, self => self.Run),
+            new LocalCommand<AclFileCommands>("load", 2, Admin, AclCategories.None, self => self.Load),
+            new LocalCommand<AclFileCommands>("save", 2, Admin, AclCategories.None, self => self.Save),
             HelpSubcommand.Create("ACL"),
         ]),
     ];
 
-    private static void Set(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void Set(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        UserDirectory users = client.Services.Users;
         string name = AclText.Decode(args[2]);
         AclRules rules = users.Rules;
         if (!AclRules.IsValidName(args[2]))
@@ -61,7 +63,7 @@ internal static class AclCommands
         }
     }
 
-    private static void Delete(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void Delete(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         int deleted = 0;
         for (int i = 2; i < args.Count; i++)
@@ -74,14 +76,14 @@ internal static class AclCommands
         }
 
         for (int i = 2; i < args.Count; i++)
-            deleted += client.Services.Users.DeleteLocal(AclText.Decode(args[i])) ? 1 : 0;
+            deleted += users.DeleteLocal(AclText.Decode(args[i])) ? 1 : 0;
 
         reply.Integer(deleted);
     }
 
-    private static void Get(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void Get(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (client.Services.Users.Find(args[2]) is not { Rights: { } rights })
+        if (users.Find(args[2]) is not { Rights: { } rights })
         {
             reply.Null();
             return;
@@ -120,25 +122,25 @@ internal static class AclCommands
         reply.BulkString(AclText.Bytes(AclText.Channels(selector)));
     }
 
-    private static void List(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void List(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        IReadOnlyList<AclUser> users = client.Services.Users.All;
-        reply.ArrayHeader(users.Count);
-        foreach (AclUser user in users)
+        IReadOnlyList<AclUser> all = users.All;
+        reply.ArrayHeader(all.Count);
+        foreach (AclUser user in all)
         {
             reply.BulkString(AclText.Bytes($"user {user.Name} {string.Join(' ', AclText.List(user.Rights))}"));
         }
     }
 
-    private static void Users(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void Users(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        IReadOnlyList<AclUser> users = client.Services.Users.All;
-        reply.ArrayHeader(users.Count);
-        foreach (AclUser user in users)
+        IReadOnlyList<AclUser> all = users.All;
+        reply.ArrayHeader(all.Count);
+        foreach (AclUser user in all)
             reply.BulkString(AclText.Bytes(user.Name));
     }
 
-    private static void Categories(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void Categories(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (args.Count > 3)
         {
@@ -171,7 +173,7 @@ internal static class AclCommands
 
         string[] names =
         [
-            .. client.Services.Users.Table.Commands.SelectMany(command => command.Subcommands.Prepend(command))
+            .. users.Table.Commands.SelectMany(command => command.Subcommands.Prepend(command))
                 .Where(command => (command.Categories & category) != 0).Select(command => command.FullName),
         ];
         reply.ArrayHeader(names.Length);
@@ -200,19 +202,18 @@ internal static class AclCommands
         }
     }
 
-    private static void DryRun(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void DryRun(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (client.Services.Users.Find(args[2]) is not { } user)
+        if (users.Find(args[2]) is not { } user)
         {
             reply.Error("ERR User '"u8, args[2], "' not found"u8);
             return;
         }
 
-        CommandTable table = client.Services.Commands;
         CommandArgs called = args.From(3);
-        Command? command = table.Find(called[0]);
+        Command? command = commands.Find(called[0]);
         if (command is { Subcommands.Count: > 0 } && called.Count > 1)
-            command = table.FindSubcommand(command, called[1]);
+            command = commands.FindSubcommand(command, called[1]);
 
         if (command is null)
             reply.Error("ERR Command '"u8, args[3], "' not found"u8);

@@ -1,13 +1,13 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>ACL LOG [count | RESET]</summary>
-internal static class AclLogCommand
+internal sealed class AclLogCommand(UserDirectory users)
 {
     private const long ShownByDefault = 10;
 
-    public static void Run(ClientConnection client, CommandArgs args, RespWriter reply)
+    public void Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        AclLog log = client.Services.AclLog;
+        AclLog log = users.Log;
         long count = ShownByDefault;
         if (args.Count > 3)
         {

@@ -1,10 +1,12 @@
 using System.Text;
 using Raft.Storage;
+using Local = Redis.Server.Frontend.LocalCommand<Redis.Server.Frontend.ClientCommands>;
 
 namespace Redis.Server.Frontend;
 
 /// <summary>CLIENT and its subcommands.</summary>
-internal static class ClientCommands
+internal sealed class ClientCommands(Consensus consensus, ServerApplyLoop applyLoop, UserDirectory users,
+    ClientRegistry clients, ModuleHooks hooks, GroupClients group, InvalidationRelay relay)
 {
     private const CommandFlags Connection = CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale;
 
@@ -15,55 +17,60 @@ internal static class ClientCommands
     /// goes through the log instead of this handler (<see cref="UnblockEntry"/>).
     /// </summary>
     public static LocalCommand Unblock { get; } =
-        GroupClients.Row("unblock", -3, CommandFlags.Admin | Connection, EndWait);
+        GroupClients.Row<ClientCommands>("unblock", -3, CommandFlags.Admin | Connection, self => self.EndWait,
+            LocalRole.Unblock);
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("client", -2, CommandFlags.None, AclCategories.None,
         [
-            new LocalCommand("id", 2, Connection, AclCategories.Connection,
-                (client, _, reply) => reply.Integer(client.Session.Id)),
-            new LocalCommand("getname", 2, Connection, AclCategories.Connection, GetName),
-            new LocalCommand("setname", 3, Connection, AclCategories.Connection, SetName),
-            new LocalCommand("setinfo", 4, Connection, AclCategories.Connection, SetInfo),
-            new LocalCommand("info", 2, Connection, AclCategories.Connection,
-                (client, _, reply) =>
+            new Local("id", 2, Connection, AclCategories.Connection,
+                _ => (client, _, reply) => reply.Integer(client.Session.Id)),
+            new Local("getname", 2, Connection, AclCategories.Connection, _ => GetName),
+            new Local("setname", 3, Connection, AclCategories.Connection, _ => SetName),
+            new Local("setinfo", 4, Connection, AclCategories.Connection, _ => SetInfo),
+            new Local("info", 2, Connection, AclCategories.Connection,
+                _ => (client, _, reply) =>
                     reply.VerbatimString("txt"u8, Encoding.Latin1.GetBytes(ClientDescription.Describe(client) + "\n"))),
-            GroupClients.Row("list", -2, Connection | CommandFlags.Admin, List),
-            GroupClients.Row("kill", -3, Connection | CommandFlags.Admin, Kill),
+            GroupClients.Row<ClientCommands>("list", -2, Connection | CommandFlags.Admin, self => self.List),
+            GroupClients.Row<ClientCommands>("kill", -3, Connection | CommandFlags.Admin, self => self.Kill),
             Unblock,
-            new LocalCommand("pause", -3, CommandFlags.Admin | Connection, AclCategories.Connection, Pause),
-            new LocalCommand("unpause", 2, CommandFlags.Admin | Connection, AclCategories.Connection,
-                (client, _, reply) =>
-            {
-                client.Services.ClientPause.End();
-                reply.Ok();
-            }),
-            new LocalCommand("reply", 3, Connection, AclCategories.Connection, SetReplyMode),
-            new LocalCommand("no-evict", 3, Connection | CommandFlags.Admin, AclCategories.Connection, SetNoEvict),
-            new LocalCommand("no-touch", 3, Connection, AclCategories.Connection, SetNoTouch),
-            new LocalCommand("help", 2, CommandFlags.Loading | CommandFlags.Stale, AclCategories.Connection,
-                (_, _, reply) => HelpReply.Write(reply, "CLIENT")) { AllowsPipelining = true },
+            new Local("pause", -3, CommandFlags.Admin | Connection, AclCategories.Connection, self => self.Pause),
+            new Local("unpause", 2, CommandFlags.Admin | Connection, AclCategories.Connection, self => self.Unpause),
+            new Local("reply", 3, Connection, AclCategories.Connection, _ => SetReplyMode),
+            new Local("no-evict", 3, Connection | CommandFlags.Admin, AclCategories.Connection, _ => SetNoEvict),
+            new Local("no-touch", 3, Connection, AclCategories.Connection, _ => SetNoTouch),
+            new Local("help", 2, CommandFlags.Loading | CommandFlags.Stale, AclCategories.Connection,
+                _ => (_, _, reply) => HelpReply.Write(reply, "CLIENT")) { AllowsPipelining = true },
             .. TrackingCommands.Rows,
         ]),
     ];
 
     public static bool IsValidName(string name) => name.All(c => c is >= '!' and <= '~');
 
-    /// <summary>Runs LIST, KILL or UNBLOCK for another member. Returns false if the reply is deferred.</summary>
-    public static bool RunForPeer(ClientConnection peer, CommandArgs args, RespWriter reply)
+    /// <summary>Handles RAFT.NODE CLIENTS.</summary>
+    public LocalResult RunForPeer(ClientConnection peer, CommandArgs args, RespWriter reply)
     {
+        NodeIdentity self = consensus.Self;
+        if (args.Count <= GroupClients.VerbPosition || !Ascii.Equals(args[2], self.ClusterId)
+            || !args[3].SequenceEqual(GroupClients.Digits(self.NodeId)))
+        {
+            return reply.Fail("ERR the request is not for this node"u8);
+        }
+
+        clients.Remove(peer); // like any link between nodes, it is neither listed nor killed
+        args = args.From(GroupClients.VerbPosition - 1); // the verb is now where CLIENT has it
         if (args.Is(1, "list"u8))
             return List(peer, args, reply, ClientCall.FromPeer);
-
         if (args.Is(1, "kill"u8) && args.Count > 2)
             return Kill(peer, args, reply, ClientCall.FromPeer);
-
         if (args.Is(1, "unblock"u8) && args.Count > 2)
             return EndWait(peer, args, reply, ClientCall.FromPeer);
+        if (!args.Is(1, "invalidate"u8))
+            return reply.Fail(Errors.Syntax);
 
-        reply.Error(Errors.Syntax);
-        return true;
+        relay.Receive(args.From(2), reply);
+        return LocalResult.Replied;
     }
 
     private static void GetName(ClientConnection client, CommandArgs args, RespWriter reply)
@@ -133,9 +140,9 @@ internal static class ClientCommands
         return before;
     }
 
-    private static bool List(ClientConnection client, CommandArgs args, RespWriter reply, ClientCall call)
+    private LocalResult List(ClientConnection client, CommandArgs args, RespWriter reply, ClientCall call)
     {
-        IEnumerable<ClientConnection> chosen = client.Services.Clients.All;
+        IEnumerable<ClientConnection> chosen = clients.All;
         List<long> ids = [];
         if (args.Count > 2)
         {
@@ -145,7 +152,7 @@ internal static class ClientCommands
                 if (!Types.Contains(type))
                 {
                     reply.Error("ERR Unknown client type '"u8, args[3], "'"u8);
-                    return true;
+                    return LocalResult.Replied;
                 }
 
                 chosen = chosen.Where(c => c.IsOfType(type));
@@ -156,13 +163,10 @@ internal static class ClientCommands
                 for (int i = 3; i < args.Count; i++)
                 {
                     if (!Numbers.TryParseInteger(args[i], out long id))
-                    {
-                        reply.Error("ERR Invalid client ID"u8);
-                        return true;
-                    }
+                        return reply.Fail("ERR Invalid client ID"u8);
 
                     ids.Add(id);
-                    if (client.Services.Clients.Find(id) is { } found)
+                    if (clients.Find(id) is { } found)
                         named.Add(found);
                 }
 
@@ -170,13 +174,11 @@ internal static class ClientCommands
             }
             else
             {
-                reply.Error(Errors.Syntax);
-                return true;
+                return reply.Fail(Errors.Syntax);
             }
         }
 
         string[] lines = [.. chosen.Select(ClientDescription.Describe)];
-        GroupClients group = GroupClients.Of(client.Services);
         if (call == ClientCall.Direct && (ids.Count > 0 ? ids.Exists(group.MayBeElsewhere) : group.CoversGroup))
         {
             return group.Ask(client, GroupClients.WordsOf(args), found => ids.Count == 1 && found.Text.Length > 0,
@@ -184,7 +186,7 @@ internal static class ClientCommands
         }
 
         WriteList(reply, lines);
-        return true;
+        return LocalResult.Replied;
     }
 
     /// <summary>Adds the lines of the members that have answered. If ids were given, they decide the order.</summary>
@@ -204,13 +206,12 @@ internal static class ClientCommands
     private static void WriteList(RespWriter reply, IEnumerable<string> lines) => reply.VerbatimString(
         "txt"u8, Encoding.Latin1.GetBytes(string.Concat(lines.Select(static line => line + "\n"))));
 
-    private static bool Kill(ClientConnection client, CommandArgs args, RespWriter reply, ClientCall call)
+    private LocalResult Kill(ClientConnection client, CommandArgs args, RespWriter reply, ClientCall call)
     {
-        GroupClients group = GroupClients.Of(client.Services);
         if (args.Count == 3)
         {
             string address = Encoding.Latin1.GetString(args[2]);
-            ClientConnection? found = client.Services.Clients.All.FirstOrDefault(c => c.Session.Address == address);
+            ClientConnection? found = clients.All.FirstOrDefault(c => c.Session.Address == address);
             if (found is null && call == ClientCall.Direct && group.CoversGroup)
             {
                 return group.AskForCount(
@@ -219,24 +220,21 @@ internal static class ClientCommands
             }
 
             if (found is null)
-            {
-                reply.Error("ERR No such client"u8);
-                return true;
-            }
+                return reply.Fail("ERR No such client"u8);
 
             reply.Ok();
             Disconnect(client, found);
-            return true;
+            return LocalResult.Replied;
         }
 
-        if (!ClientFilter.TryParse(args, client.Services.Users, reply, out ClientFilter? filter))
-            return true;
+        if (!ClientFilter.TryParse(args, users, reply, out ClientFilter? filter))
+            return LocalResult.Replied;
 
         bool isElsewhere = filter.Id is { } id && group.MayBeElsewhere(id);
         if (isElsewhere && call == ClientCall.InTransaction)
             return GroupClients.RefuseInTransaction(reply);
 
-        ClientConnection[] targets = [.. client.Services.Clients.All.Where(c => filter.Matches(c, client))];
+        ClientConnection[] targets = [.. clients.All.Where(c => filter.Matches(c, client))];
         foreach (ClientConnection target in targets)
             Disconnect(client, target);
 
@@ -247,10 +245,10 @@ internal static class ClientCommands
         }
 
         reply.Integer(targets.Length);
-        return true;
+        return LocalResult.Replied;
     }
 
-    private static void Pause(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void Pause(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (args.Count > 4)
         {
@@ -275,10 +273,16 @@ internal static class ClientCommands
         }
         else
         {
-            client.Services.ClientPause.Begin(
+            clients.Pause.Begin(
                 args.Count == 4 && args.Is(3, "write"u8) ? PauseKind.Write : PauseKind.All, milliseconds);
             reply.Ok();
         }
+    }
+
+    private void Unpause(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        clients.Pause.End();
+        reply.Ok();
     }
 
     private static void SetReplyMode(ClientConnection client, CommandArgs args, RespWriter reply)
@@ -304,28 +308,21 @@ internal static class ClientCommands
         }
     }
 
-    private static bool EndWait(ClientConnection client, CommandArgs args, RespWriter reply, ClientCall call)
+    private LocalResult EndWait(ClientConnection client, CommandArgs args, RespWriter reply, ClientCall call)
     {
         if (args.Count > 4)
         {
             reply.Error("ERR unknown subcommand or wrong number of arguments for '"u8, args[1],
                 "'. Try CLIENT HELP."u8);
-            return true;
+            return LocalResult.Replied;
         }
 
-        if (ReasonOf(args, 3) is not { } reason)
-        {
-            reply.Error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR"u8);
-            return true;
-        }
+        if (UnblockEntry.ReasonOf(args, 3) is not { } reason)
+            return reply.Fail("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR"u8);
 
         if (!Numbers.TryParseInteger(args[2], out long id))
-        {
-            reply.Error(Errors.NotInteger);
-            return true;
-        }
+            return reply.Fail(Errors.NotInteger);
 
-        GroupClients group = GroupClients.Of(client.Services);
         if (call != ClientCall.FromPeer && group.MayBeElsewhere(id))
         {
             return call == ClientCall.InTransaction ? GroupClients.RefuseInTransaction(reply)
@@ -333,29 +330,23 @@ internal static class ClientCommands
                     static (count, writer) => writer.Integer(count));
         }
 
-        ClientConnection? found = client.Services.Clients.Find(id);
-        IServerHost host = client.Services.Host;
+        ClientConnection? found = clients.Find(id);
         // The target may be waiting in WAIT, in a blocking command here, or in a command sent to another shard group.
         bool wasWaiting = found is not null
             && (WaitCommands.End(found.Requests, reason)
-                || host.ApplyLoop.Unblock(found.Requests, reason)
-                || host.Router?.Unblock(found.Requests, reason) == true);
+                || applyLoop.Unblock(found.Requests, reason)
+                || hooks.Router?.Unblock(found.Requests, reason) == true);
 
         // The caller's next write must not overtake the entry that ends the wait, so reply after a later entry.
-        if (wasWaiting && call == ClientCall.FromPeer && host.Consensus.ProposeViaLeader(EntryPayload.TickBytes,
-            _ => host.ApplyLoop.Complete(client.Requests, static writer => writer.Integer(1))))
+        if (wasWaiting && call == ClientCall.FromPeer && consensus.ProposeViaLeader(EntryPayload.TickBytes,
+            _ => client.Complete(static writer => writer.Integer(1))))
         {
-            return false;
+            return LocalResult.Deferred;
         }
 
         reply.Integer(wasWaiting);
-        return true;
+        return LocalResult.Replied;
     }
-
-    /// <summary>Parses the optional last argument of CLIENT UNBLOCK; null if it is neither TIMEOUT nor ERROR.</summary>
-    public static UnblockReason? ReasonOf(CommandArgs args, int at) =>
-        args.Count == at || args.Is(at, "timeout"u8) ? UnblockReason.TimedOut : args.Is(at, "error"u8)
-            ? UnblockReason.Error : null;
 
     private static void Disconnect(ClientConnection caller, ClientConnection target)
     {

@@ -1,7 +1,7 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>COMMAND, which each node answers from its own table (<see cref="CommandIntrospection"/>).</summary>
-internal static class CommandCommands
+internal sealed class CommandCommands(CommandTable commands)
 {
     private const CommandFlags Flags = CommandFlags.Loading | CommandFlags.Stale;
 
@@ -9,10 +9,11 @@ internal static class CommandCommands
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        new LocalCommand("command", -1, Flags, AclCategories.Connection, From(CommandIntrospection.All))
+        new LocalCommand<CommandCommands>("command", -1, Flags, AclCategories.Connection,
+            _ => From(CommandIntrospection.All))
         {
             AllowsPipelining = true,
-            InScript = FromScript(CommandIntrospection.All),
+            InScript = self => self.FromScript(CommandIntrospection.All),
             Subcommands =
             [
                 Row("count", 2, CommandIntrospection.Count),
@@ -26,13 +27,12 @@ internal static class CommandCommands
         },
     ];
 
-    private static LocalCommand Row(string name, int arity, Handler handler) =>
-        new(name, arity, Flags, AclCategories.Connection, From(handler))
-        { AllowsPipelining = true, InScript = FromScript(handler) };
+    private static LocalCommand<CommandCommands> Row(string name, int arity, Handler handler) =>
+        new(name, arity, Flags, AclCategories.Connection, _ => From(handler))
+        { AllowsPipelining = true, InScript = self => self.FromScript(handler) };
 
     private static LocalReplyHandler From(Handler handler) =>
         (client, args, reply) => handler(client.Commands, args, reply);
 
-    private static NodeReplyHandler FromScript(Handler handler) =>
-        (services, args, reply) => handler(services.Commands, args, reply);
+    private NodeReplyHandler FromScript(Handler handler) => (args, reply) => handler(commands, args, reply);
 }

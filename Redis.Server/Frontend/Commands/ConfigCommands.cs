@@ -1,7 +1,10 @@
+using Local = Redis.Server.Frontend.LocalCommand<Redis.Server.Frontend.ConfigCommands>;
+
 namespace Redis.Server.Frontend;
 
 /// <summary>CONFIG. It concerns this node only, except for the options with <see cref="OptionFlags.Group"/>.</summary>
-internal static class ConfigCommands
+internal sealed class ConfigCommands(ServerOptions options, Databases databases, Consensus consensus,
+    NodeStatus nodeStatus, INodeControl control, UserDirectory users, ClientRegistry clients, CommandMeter meter)
 {
     private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.Loading |
         CommandFlags.Stale;
@@ -10,43 +13,42 @@ internal static class ConfigCommands
     [
         new("config", -2, CommandFlags.None, AclCategories.None,
         [
-            new LocalCommand("get", -3, Admin, AclCategories.None,
-                static (client, args, reply) => Get(client, args, reply, mayWait: true))
-            { InTransaction = static (client, args, reply) => Get(client, args, reply, mayWait: false) },
-            new LocalCommand("set", -4, Admin, AclCategories.None,
-                static (client, args, reply) => Set(client, args, reply, mayWait: true))
-            { InTransaction = static (client, args, reply) => Set(client, args, reply, mayWait: false) },
-            new LocalCommand("rewrite", 2, Admin, AclCategories.None, Rewrite),
-            new LocalCommand("resetstat", 2, Admin, AclCategories.None, ResetStatistics),
+            new Local("get", -3, Admin, AclCategories.None,
+                self => (client, args, reply) => self.Get(client, args, reply, mayWait: true))
+            { InTransaction = self => (client, args, reply) => self.Get(client, args, reply, mayWait: false) },
+            new Local("set", -4, Admin, AclCategories.None,
+                self => (client, args, reply) => self.Set(client, args, reply, mayWait: true))
+            { InTransaction = self => (client, args, reply) => self.Set(client, args, reply, mayWait: false) },
+            new Local("rewrite", 2, Admin, AclCategories.None, self => self.Rewrite),
+            new Local("resetstat", 2, Admin, AclCategories.None, self => self.ResetStatistics),
             HelpSubcommand.Create("CONFIG"),
         ]),
     ];
 
-    private static bool Get(ClientConnection client, CommandArgs args, RespWriter reply, bool mayWait)
+    private LocalResult Get(ClientConnection client, CommandArgs args, RespWriter reply, bool mayWait)
     {
         List<string> patterns = [];
         for (int i = 2; i < args.Count; i++)
             patterns.Add(ByteText.Decode(args[i]));
 
         // A follower may not have applied a CONFIG SET that another node has acknowledged.
-        (IServerHost host, OptionTable table) = (client.Services.Host, client.Services.Options.Table);
-        if (mayWait && host is { IsFollower: true, Admission.State: NodeState.Up }
+        OptionTable table = options.Table;
+        if (mayWait && consensus.IsFollower && nodeStatus.State == NodeState.Up
             && table.Get(patterns).Exists(found => table.Find(found.Name)!.Has(OptionFlags.Group))
-            && host.Consensus.ReadBarrier(
-                _ => host.ApplyLoop.Complete(client.Requests, later => WriteValues(client, patterns, later))))
+            && consensus.ReadBarrier(
+                _ => client.Complete(later => WriteValues(client, patterns, later))))
         {
-            return false;
+            return LocalResult.Deferred;
         }
 
         WriteValues(client, patterns, reply);
-        return true;
+        return LocalResult.Replied;
     }
 
-    private static void WriteValues(ClientConnection client, List<string> patterns, RespWriter reply)
+    private void WriteValues(ClientConnection client, List<string> patterns, RespWriter reply)
     {
         // Passwords are shown only to users who may run CONFIG SET.
-        List<(string Name, string Value)> found = client.Services.Options.Table.Get(patterns,
-            client.Services.Users.MaySetOptions(client.Session.User));
+        List<(string Name, string Value)> found = options.Table.Get(patterns, users.MaySetOptions(client.Session.User));
         reply.MapHeader(found.Count);
         foreach ((string name, string value) in found)
         {
@@ -55,42 +57,34 @@ internal static class ConfigCommands
         }
     }
 
-    private static bool Set(ClientConnection client, CommandArgs args, RespWriter reply, bool mayWait)
+    private LocalResult Set(ClientConnection client, CommandArgs args, RespWriter reply, bool mayWait)
     {
         if (args.Count % 2 != 0)
-        {
-            reply.Error(Errors.Syntax);
-            return true;
-        }
+            return reply.Fail(Errors.Syntax);
 
         List<(string Name, string Value)> pairs = [];
         for (int i = 2; i < args.Count; i += 2)
             pairs.Add((ByteText.Decode(args[i]), ByteText.Decode(args[i + 1])));
 
-        ServerOptions options = client.Services.Options;
         if (options.Table.Set(pairs, client.IsAllowedBy(options.Security.ProtectedConfigs)) is { } refusal)
-        {
-            reply.Error(ByteText.Encode(refusal));
-            return true;
-        }
+            return reply.Fail(ByteText.Encode(refusal));
 
-        IServerHost host = client.Services.Host;
-        bool isProposed = host.ShareOptions(pairs.Select(pair => options.Table.Find(pair.Name)!), () =>
+        bool isProposed = control.ShareOptions(pairs.Select(pair => options.Table.Find(pair.Name)!), () =>
         {
             if (mayWait)
-                host.ApplyLoop.Complete(client.Requests, static later => later.Ok());
+                client.Complete(static later => later.Ok());
         });
         if (isProposed && mayWait)
-            return false;
+            return LocalResult.Deferred;
 
         reply.Ok();
-        return true;
+        return LocalResult.Replied;
     }
 
-    private static void Rewrite(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void Rewrite(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (ConfigRewrite.Write(client.Services.Options,
-            ConfiguredUsers.Lines(client.Services.Users, client.Services.Options.Security)) is { } refusal)
+        if (ConfigRewrite.Write(options,
+            ConfiguredUsers.Lines(users, options.Security)) is { } refusal)
         {
             reply.Error(ByteText.Encode(refusal));
         }
@@ -100,14 +94,13 @@ internal static class ConfigCommands
         }
     }
 
-    private static void ResetStatistics(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void ResetStatistics(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        ClientServices services = client.Services;
-        services.Meter.Statistics.Reset();
-        services.Meter.SlowLog.Statistics = default;
-        services.Clients.ResetStatistics();
-        services.Databases.ResetStatistics();
-        services.AclLog.ResetCounts();
+        meter.Statistics.Reset();
+        meter.SlowLog.Statistics = default;
+        clients.ResetStatistics();
+        databases.ResetStatistics();
+        users.Log.ResetCounts();
         reply.Ok();
     }
 }

@@ -1,45 +1,43 @@
 using System.Text;
+using Redis.Server.Engine.Scripting;
+using Local = Redis.Server.Frontend.LocalCommand<Redis.Server.Frontend.ConnectionCommands>;
 
 namespace Redis.Server.Frontend;
 
 /// <summary>Connection management: https://redis.io/docs/latest/commands/?group=connection</summary>
-internal static class ConnectionCommands
+internal sealed class ConnectionCommands(ServerOptions options, CommandContext context, Scripts scripts,
+    Consensus consensus, ServerApplyLoop applyLoop, UserDirectory users, Authenticator logins, ModuleHooks hooks,
+    ReportedRole role, SubscriptionBarrier barrier)
 {
     private const CommandFlags Always = CommandFlags.Fast | CommandFlags.Loading | CommandFlags.Stale;
     private const CommandFlags NoAuth = Always | CommandFlags.NoScript | CommandFlags.NoAuth | CommandFlags.AllowBusy;
 
-    /// <summary>The handshake with which another node turns its connection into a peer link.</summary>
-    public static Command Peer { get; } = new(
-        PeerHandshake.CommandName, -6,
-        CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti | CommandFlags.Local | CommandFlags.AllowBusy,
-        AclCategories.None, handler: null);
-
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        new LocalCommand("ping", -1, CommandFlags.Fast, AclCategories.Connection, Ping) { AllowsPipelining = true,
+        new Local("ping", -1, CommandFlags.Fast, AclCategories.Connection, _ => Ping) { AllowsPipelining = true,
             IsAllowedToSubscribers = true },
-        new LocalCommand("echo", 2, Always, AclCategories.Connection,
-            (_, args, reply) => reply.BulkString(args[1])) { AllowsPipelining = true },
-        new LocalCommand("select", 2, Always, AclCategories.Connection, Select)
+        new Local("echo", 2, Always, AclCategories.Connection,
+            _ => (_, args, reply) => reply.BulkString(args[1])) { AllowsPipelining = true },
+        new Local("select", 2, Always, AclCategories.Connection, self => self.Select)
         {
             AllowsPipelining = true,
-            OnArrival = SelectOnArrival,
+            OnArrival = self => self.SelectOnArrival,
             Handler = DatabaseCommands.Select,
             Traits = CommandTraits.SelectsDatabase,
         },
-        new LocalCommand("auth", -2, NoAuth, AclCategories.Connection, Auth),
-        new LocalCommand("hello", -1, NoAuth, AclCategories.Connection, Hello),
-        new LocalCommand("reset", 1, NoAuth, AclCategories.Connection, Reset)
+        new Local("auth", -2, NoAuth, AclCategories.Connection, self => self.Auth),
+        new Local("hello", -1, NoAuth, AclCategories.Connection, self => self.Hello),
+        new Local("reset", 1, NoAuth, AclCategories.Connection, self => self.Reset)
         {
             IsAllowedToSubscribers = true,
             IsNeverQueued = true,
         },
-        new LocalCommand("quit", -1, CommandFlags.AllowBusy | NoAuth, AclCategories.Connection, Quit)
+        new Local("quit", -1, CommandFlags.AllowBusy | NoAuth, AclCategories.Connection, _ => Quit)
         {
             IsAllowedToSubscribers = true,
             IsNeverQueued = true,
         },
-        Peer,
+        PeerHandshake.Row,
     ];
 
     private static void Ping(ClientConnection client, CommandArgs args, RespWriter reply)
@@ -70,7 +68,7 @@ internal static class ConnectionCommands
         client.CloseAfterReply();
     }
 
-    private static void Select(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void Select(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (!Numbers.TryParseInteger(args[1], out long number))
         {
@@ -82,11 +80,11 @@ internal static class ConnectionCommands
         }
 
         // There is a topology only in a sharded cluster, which like Redis Cluster has only database 0.
-        else if (number > 0 && client.Services.Topology is not null)
+        else if (number > 0 && hooks.Topology is not null)
         {
             reply.Error(Errors.NoSelectInCluster);
         }
-        else if (!IsDatabase(client, number))
+        else if (!IsDatabase(number))
         {
             reply.Error(Errors.NoSuchDatabase);
         }
@@ -101,10 +99,10 @@ internal static class ConnectionCommands
     /// Applies SELECT on arrival, so that the requests pipelined after it use the new database. The handler reports an
     /// invalid number when the command runs.
     /// </summary>
-    private static void SelectOnArrival(ClientConnection client, CommandArgs args)
+    private void SelectOnArrival(ClientConnection client, CommandArgs args)
     {
-        if (Numbers.TryParseInteger(args[1], out long number) && IsDatabase(client, number)
-            && (number == 0 || client.Services.Topology is null))
+        if (Numbers.TryParseInteger(args[1], out long number) && IsDatabase(number)
+            && (number == 0 || hooks.Topology is null))
         {
             client.NextDatabase = (int)number;
         }
@@ -114,11 +112,11 @@ internal static class ConnectionCommands
     /// Whether a database exists, by this node's count or the leader's. A database beyond both exists if it holds keys,
     /// which replication from an upstream Redis can cause.
     /// </summary>
-    private static bool IsDatabase(ClientConnection client, long number) => number >= 0
-        && (number < client.Services.Options.Data.Databases || client.Services.Databases.HasKeysIn(number)
-            || (client.Services.Host.IsFollower && number < client.Services.Context.Options.Databases));
+    private bool IsDatabase(long number) => number >= 0
+        && (number < options.Data.Databases || context.Databases.HasKeysIn(number)
+            || (consensus.IsFollower && number < context.Options.Databases));
 
-    private static void Auth(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void Auth(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (args.Count > 3)
         {
@@ -126,7 +124,7 @@ internal static class ConnectionCommands
             return;
         }
 
-        if (args.Count == 2 && client.Services.Users.Default.Rights.NeedsNoPassword)
+        if (args.Count == 2 && users.Default.Rights.NeedsNoPassword)
         {
             reply.Error("ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?"u8);
             return;
@@ -136,13 +134,13 @@ internal static class ConnectionCommands
             reply.Ok();
     }
 
-    private static bool TryAuthenticate(ClientConnection client, ReadOnlySpan<byte> command, ReadOnlySpan<byte> user,
+    private bool TryAuthenticate(ClientConnection client, ReadOnlySpan<byte> command, ReadOnlySpan<byte> user,
         ReadOnlySpan<byte> password, RespWriter reply)
     {
-        if (!TryLogIn(client, user, password))
+        if (!logins.TryLogIn(client, user, password))
         {
-            client.Services.PeerRefusalLog.LogLogin(client.Session.Address, AclText.Decode(user));
-            client.Services.AclLog.Add(
+            logins.Refusals.LogLogin(client.Session.Address, AclText.Decode(user));
+            users.Log.Add(
                 new AclLogEntry(AclReason.Auth, client.Transaction.IsOpen ? AclContext.Multi : AclContext.TopLevel,
                     AclText.Decode(command), AclText.Decode(user), ClientDescription.Describe(client)));
             reply.Error("WRONGPASS invalid username-password pair or user is disabled."u8);
@@ -152,22 +150,7 @@ internal static class ConnectionCommands
         return true;
     }
 
-    /// <summary>Logs the client in. Returns false, and does nothing, if the credentials are wrong.</summary>
-    public static bool TryLogIn(ClientConnection client, ReadOnlySpan<byte> user, ReadOnlySpan<byte> password)
-    {
-        // Other nodes log in with raft.cluster-user, which is checked separately from the ACL users.
-        AclUser? node = client.Services.NodeLogin.Find(user, password);
-        if ((client.Services.Users.Authenticate(user, password) ?? node) is not { } account)
-            return false;
-
-        client.Session.IsAuthenticated = true;
-        client.Session.AdmittedAt = 0; // non-zero only for a client that was let in without a password
-        client.Session.Login = new ClientLogin(account, AclPassword.Hash(password), client.Services.Users.Table);
-        client.Session.PeerUser = node;
-        return true;
-    }
-
-    private static void Hello(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void Hello(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         int version = client.Requests.ProtocolVersion;
         if (args.Count > 1)
@@ -219,7 +202,7 @@ internal static class ConnectionCommands
         if (login > 0 && !TryAuthenticate(client, args[0], args[login], args[login + 1], reply))
             return;
 
-        if (!client.Session.IsAuthenticated && !client.Services.Users.AllowsAnonymous
+        if (!client.Session.IsAuthenticated && !users.AllowsAnonymous
             && client.Session.ModulePort?.IsPublic("hello") != true)
         {
             reply.Error("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time"u8);
@@ -231,7 +214,7 @@ internal static class ConnectionCommands
         WriteHelloReply(client, version, reply);
     }
 
-    private static void WriteHelloReply(ClientConnection client, int version, RespWriter reply)
+    private void WriteHelloReply(ClientConnection client, int version, RespWriter reply)
     {
         reply.Version = version;
 
@@ -241,18 +224,18 @@ internal static class ConnectionCommands
         reply.BulkString("server"u8);
         reply.BulkString("redis"u8);
         reply.BulkString("version"u8);
-        reply.BulkString(RedisVersion.ForClients(client.Services.Host.GroupVersion));
+        reply.BulkString(RedisVersion.ForClients(consensus.GroupVersion));
         reply.BulkString("proto"u8);
         reply.Integer(version);
         reply.BulkString("id"u8);
         reply.Integer(client.Session.Id);
         reply.BulkString("mode"u8);
-        reply.BulkString(port?.Mode ?? client.Services.Mode);
+        reply.BulkString(port?.Mode ?? hooks.Mode);
         if (port is null)
         {
             reply.BulkString("role"u8);
-            bool isReplica = client.Services.Role.IsFollower(client.Session, RoleQuery.Routing)
-                || client.Services.Context.State.IsReplica;
+            bool isReplica = role.IsFollower(client.Session, RoleQuery.Routing)
+                || context.State.IsReplica;
             reply.BulkString(isReplica ? "replica"u8 : "master"u8);
         }
 
@@ -261,25 +244,24 @@ internal static class ConnectionCommands
     }
 
     /// <summary>Handles RESET. As with UNSUBSCRIBE, the reply waits until no node counts the client any more.</summary>
-    private static bool Reset(ClientConnection client, CommandArgs args, RespWriter reply)
+    private LocalResult Reset(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        SubscriptionBarrier barrier = client.Services.SubscriptionBarrier;
-        if (!barrier.DelaysUnsubscribing(client) || client.Services.Scripts.Monitor.BusyError is not null)
+        if (!barrier.DelaysUnsubscribing(client) || scripts.Monitor.BusyError is not null)
         {
             ResetNow(client, reply);
-            return true;
+            return LocalResult.Replied;
         }
 
         client.ApplySide.EndPushes();
         barrier.Add(new SubscriptionChange(client, writer => ResetNow(client, writer)));
-        return false;
+        return LocalResult.Deferred;
     }
 
-    private static void ResetNow(ClientConnection client, RespWriter reply)
+    private void ResetNow(ClientConnection client, RespWriter reply)
     {
         client.Transaction.Close();
         if (client.Requests.Watches is { } watches)
-            client.Services.Host.ApplyLoop.Unwatch(watches);
+            applyLoop.Unwatch(watches);
 
         client.Requests.Watches = null;
         client.ApplySide.EndPushes(); // subscriptions, MONITOR and tracking
@@ -288,9 +270,9 @@ internal static class ConnectionCommands
         client.Session.IsExemptFromEviction = false;
         client.Requests.IsNoTouch = false;
         client.Session.Name = "";
-        client.Session.Login = client.Services.Users.Anonymous;
+        client.Session.Login = users.Anonymous;
         client.Session.PeerUser = null;
-        client.Services.Admit(client.Session); // authenticates the client again if no password is needed
+        logins.Admit(client.Session); // authenticates the client again if no password is needed
         client.Requests.AllowsFollowerReads = false;
         client.Requests.Database = 0;
         client.IsAsking = false;

@@ -4,6 +4,6 @@ namespace Redis.Server.Frontend;
 internal static class HelpSubcommand
 {
     public static LocalCommand Create(string container, AclCategories categories = AclCategories.None) =>
-        LocalCommand.ClientIndependent("help", 2, CommandFlags.Loading | CommandFlags.Stale, categories,
-            (_, _, reply) => HelpReply.Write(reply, container), allowsPipelining: true);
+        new LocalCommand<object>("help", 2, CommandFlags.Loading | CommandFlags.Stale, categories,
+            _ => (_, reply) => HelpReply.Write(reply, container)) { AllowsPipelining = true };
 }

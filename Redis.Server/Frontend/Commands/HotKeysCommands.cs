@@ -1,7 +1,9 @@
+using Local = Redis.Server.Frontend.LocalCommand<Redis.Server.Frontend.HotKeysCommands>;
+
 namespace Redis.Server.Frontend;
 
 /// <summary>HOTKEYS of Redis 8.6, which finds the most costly keys on this node.</summary>
-internal static class HotKeysCommands
+internal sealed class HotKeysCommands(CommandMeter meter, ModuleHooks hooks)
 {
     private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript;
 
@@ -9,30 +11,30 @@ internal static class HotKeysCommands
     [
         new("hotkeys", -2, CommandFlags.None, AclCategories.None,
         [
-            new LocalCommand("get", 2, Admin, AclCategories.None, Get),
+            new Local("get", 2, Admin, AclCategories.None, self => self.Get),
             HelpSubcommand.Create("HOTKEYS"),
-            new LocalCommand("reset", 2, Admin, AclCategories.None, Reset),
-            new LocalCommand("start", -2, Admin, AclCategories.None, Start),
-            new LocalCommand("stop", 2, Admin, AclCategories.None, Stop),
+            new Local("reset", 2, Admin, AclCategories.None, self => self.Reset),
+            new Local("start", -2, Admin, AclCategories.None, self => self.Start),
+            new Local("stop", 2, Admin, AclCategories.None, self => self.Stop),
         ]),
     ];
 
-    private static void Start(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void Start(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (client.Services.Meter.HotKeys is { IsActive: true })
+        if (meter.HotKeys is { IsActive: true })
         {
             reply.Error("ERR hotkey tracking session already in progress"u8);
         }
-        else if (HotKeyOptions.Parse(args, client.Services.Topology is not null, reply) is { } options)
+        else if (HotKeyOptions.Parse(args, hooks.Topology is not null, reply) is { } options)
         {
-            client.Services.Meter.HotKeys = new HotKeyTracker(options);
+            meter.HotKeys = new HotKeyTracker(options);
             reply.Ok();
         }
     }
 
-    private static void Stop(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void Stop(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (client.Services.Meter.HotKeys is { IsActive: true } tracker)
+        if (meter.HotKeys is { IsActive: true } tracker)
         {
             tracker.Stop();
             reply.Ok();
@@ -43,23 +45,23 @@ internal static class HotKeysCommands
         }
     }
 
-    private static void Get(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void Get(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (client.Services.Meter.HotKeys is { } tracker)
+        if (meter.HotKeys is { } tracker)
             tracker.Write(reply);
         else
             reply.Null();
     }
 
-    private static void Reset(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void Reset(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (client.Services.Meter.HotKeys is { IsActive: true })
+        if (meter.HotKeys is { IsActive: true })
         {
             reply.Error("ERR hotkey tracking session in progress, stop tracking first"u8);
             return;
         }
 
-        client.Services.Meter.HotKeys = null;
+        meter.HotKeys = null;
         reply.Ok();
     }
 }

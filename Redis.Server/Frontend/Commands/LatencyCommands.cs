@@ -1,9 +1,10 @@
 using System.Text;
+using Local = Redis.Server.Frontend.LocalCommand<Redis.Server.Frontend.LatencyCommands>;
 
 namespace Redis.Server.Frontend;
 
 /// <summary>LATENCY: how long commands and events took on this node.</summary>
-internal static class LatencyCommands
+internal sealed class LatencyCommands(ServerOptions options, CommandTable commands, CommandMeter meter)
 {
     private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.Loading |
         CommandFlags.Stale;
@@ -12,28 +13,26 @@ internal static class LatencyCommands
     [
         new("latency", -2, CommandFlags.None, AclCategories.None,
         [
-            new LocalCommand("doctor", 2, Admin, AclCategories.None, Doctor),
-            new LocalCommand("graph", 3, Admin, AclCategories.None, Graph),
+            new Local("doctor", 2, Admin, AclCategories.None, self => self.Doctor),
+            new Local("graph", 3, Admin, AclCategories.None, self => self.Graph),
             HelpSubcommand.Create("LATENCY"),
-            new LocalCommand("histogram", -2, Admin, AclCategories.None, Histogram),
-            new LocalCommand("history", 3, Admin, AclCategories.None, History),
-            new LocalCommand("latest", 2, Admin, AclCategories.None, Latest),
-            new LocalCommand("reset", -2, Admin, AclCategories.None, Reset),
+            new Local("histogram", -2, Admin, AclCategories.None, self => self.Histogram),
+            new Local("history", 3, Admin, AclCategories.None, self => self.History),
+            new Local("latest", 2, Admin, AclCategories.None, self => self.Latest),
+            new Local("reset", -2, Admin, AclCategories.None, self => self.Reset),
         ]),
     ];
 
-    private static LatencyEvents EventsOf(ClientConnection client) => client.Services.Meter.Latency;
-
-    private static void Doctor(ClientConnection client, CommandArgs args, RespWriter reply) =>
+    private void Doctor(ClientConnection client, CommandArgs args, RespWriter reply) =>
         reply.VerbatimString("txt"u8,
             Encoding.ASCII.GetBytes(
-                LatencyDoctor.Report(EventsOf(client),
-                    client.Services.Options.Diagnostics.LatencyMonitorThreshold > 0)));
+                LatencyDoctor.Report(meter.Latency,
+                    options.Diagnostics.LatencyMonitorThreshold > 0)));
 
-    private static void Graph(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void Graph(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         string name = Encoding.Latin1.GetString(args[2]);
-        if (EventsOf(client).Find(name) is { } series)
+        if (meter.Latency.Find(name) is { } series)
         {
             reply.VerbatimString("txt"u8,
                 Encoding.ASCII.GetBytes(LatencyGraph.Draw(name, series, DateTimeOffset.UtcNow.ToUnixTimeSeconds())));
@@ -44,9 +43,9 @@ internal static class LatencyCommands
         }
     }
 
-    private static void History(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void History(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        List<(long, long)> samples = [.. EventsOf(client).Find(Encoding.Latin1.GetString(args[2]))?.Samples ?? []];
+        List<(long, long)> samples = [.. meter.Latency.Find(Encoding.Latin1.GetString(args[2]))?.Samples ?? []];
         reply.ArrayHeader(samples.Count);
         foreach ((long time, long milliseconds) in samples)
         {
@@ -56,9 +55,9 @@ internal static class LatencyCommands
         }
     }
 
-    private static void Latest(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void Latest(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        KeyValuePair<string, LatencySeries>[] all = [.. EventsOf(client).All];
+        KeyValuePair<string, LatencySeries>[] all = [.. meter.Latency.All];
         reply.ArrayHeader(all.Length);
         foreach ((string name, LatencySeries series) in all)
         {
@@ -70,26 +69,26 @@ internal static class LatencyCommands
         }
     }
 
-    private static void Reset(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void Reset(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (args.Count == 2)
         {
-            reply.Integer(EventsOf(client).Clear());
+            reply.Integer(meter.Latency.Clear());
             return;
         }
 
         int removed = 0;
         for (int i = 2; i < args.Count; i++)
-            removed += EventsOf(client).Remove(Encoding.Latin1.GetString(args[i])) ? 1 : 0;
+            removed += meter.Latency.Remove(Encoding.Latin1.GetString(args[i])) ? 1 : 0;
 
         reply.Integer(removed);
     }
 
-    private static void Histogram(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void Histogram(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        CommandStatistics statistics = client.Services.Meter.Statistics;
+        CommandStatistics statistics = meter.Statistics;
         IEnumerable<CommandRecord?> chosen = args.Count == 2
-            ? statistics.Records : NamedCommands(client.Services.Commands, args).Select(statistics.Find);
+            ? statistics.Records : NamedCommands(commands, args).Select(statistics.Find);
         CommandRecord[] records = [.. chosen.OfType<CommandRecord>().Where(record => record.Histogram is not null)];
         reply.MapHeader(records.Length);
         foreach (CommandRecord record in records)

@@ -1,22 +1,22 @@
 using System.Text;
+using Redis.Server.Engine.Scripting;
+using Local = Redis.Server.Frontend.LocalCommand<Redis.Server.Frontend.MemoryCommands>;
 
 namespace Redis.Server.Frontend;
 
 /// <summary>MEMORY: how this node's memory is used.</summary>
-internal static class MemoryCommands
+internal sealed class MemoryCommands(Databases databases, Scripts scripts, MemoryInfo memoryInfo)
 {
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("memory", -2, CommandFlags.None, AclCategories.None,
         [
-            LocalCommand.ClientIndependent("doctor", 2, CommandFlags.None, AclCategories.None,
-                (services, _, reply) => reply.VerbatimString("txt"u8,
-                    Encoding.ASCII.GetBytes(MemoryDoctor.Report(new MemoryUsage(services))))),
+            new Local("doctor", 2, CommandFlags.None, AclCategories.None, self => self.Doctor),
             HelpSubcommand.Create("MEMORY"),
-            LocalCommand.ClientIndependent("malloc-stats", 2, CommandFlags.None, AclCategories.None,
-                (_, _, reply) => reply.BulkString("Stats not supported for the current allocator"u8)),
-            LocalCommand.ClientIndependent("purge", 2, CommandFlags.None, AclCategories.None, Purge),
-            LocalCommand.ClientIndependent("stats", 2, CommandFlags.None, AclCategories.None, Stats),
+            new Local("malloc-stats", 2, CommandFlags.None, AclCategories.None,
+                _ => (_, reply) => reply.BulkString("Stats not supported for the current allocator"u8)),
+            new Local("purge", 2, CommandFlags.None, AclCategories.None, _ => Purge),
+            new Local("stats", 2, CommandFlags.None, AclCategories.None, self => self.Stats),
             new Command("usage", -3, CommandFlags.ReadOnly, AclCategories.None, Usage, Keys.At(2, KeyFlags.ReadOnly))
             { Traits = CommandTraits.NodeLocalReply },
         ]),
@@ -49,7 +49,7 @@ internal static class MemoryCommands
             context.Reply.Integer(context.Keyspace.MemoryOf(args[2]));
     }
 
-    private static void Purge(ClientServices services, CommandArgs args, RespWriter reply)
+    private static void Purge(CommandArgs args, RespWriter reply)
     {
         // Collect garbage on a pool thread, so that the reply does not wait for the collection.
         Platform.Queue(
@@ -58,10 +58,10 @@ internal static class MemoryCommands
         reply.Ok();
     }
 
-    private static void Stats(ClientServices services, CommandArgs args, RespWriter reply)
+    private void Stats(CommandArgs args, RespWriter reply)
     {
-        MemoryUsage memory = new(services);
-        Keyspace[] used = [.. services.Databases.Used.ToArray().Where(static keyspace => keyspace.Count > 0)];
+        MemoryUsage memory = memoryInfo.Measure();
+        Keyspace[] used = [.. databases.Used.ToArray().Where(static keyspace => keyspace.Count > 0)];
 
         // 35 fields are always written, including those of WriteHeap. Redis fields that do not apply here are 0.
         reply.MapHeader(35 + used.Length + (memory.StoredReplyBytes > 0 ? 1 : 0));
@@ -78,7 +78,7 @@ internal static class MemoryCommands
         WriteInteger(reply, "aof.buffer", 0);
         WriteInteger(reply, "lua.caches", memory.CachedScripts);
         WriteInteger(reply, "functions.caches", memory.Functions);
-        WriteInteger(reply, "script.VMs", services.Scripts.EngineBytes);
+        WriteInteger(reply, "script.VMs", scripts.EngineBytes);
 
         // The replies kept for retries of idempotent requests (RAFT.ONCE).
         if (memory.StoredReplyBytes > 0)
@@ -93,7 +93,7 @@ internal static class MemoryCommands
             WriteInteger(reply, "overhead.hashtable.slot-to-keys", 0);
         }
 
-        WriteInteger(reply, "overhead.db.hashtable.lut", services.Databases.TableBytes);
+        WriteInteger(reply, "overhead.db.hashtable.lut", databases.TableBytes);
         WriteInteger(reply, "overhead.db.hashtable.rehashing", 0);
         WriteInteger(reply, "overhead.total", memory.Overhead);
         WriteInteger(reply, "db.dict.rehashing.count", 0);
@@ -132,4 +132,7 @@ internal static class MemoryCommands
         reply.BulkString(name);
         reply.Double(whole == 0 ? 0 : part / whole);
     }
+
+    private void Doctor(CommandArgs args, RespWriter reply) =>
+        reply.VerbatimString("txt"u8, Encoding.ASCII.GetBytes(MemoryDoctor.Report(memoryInfo.Measure())));
 }

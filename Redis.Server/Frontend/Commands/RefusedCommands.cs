@@ -14,7 +14,7 @@ internal static class RefusedCommands
         Row("failover", -1, Admin | CommandFlags.Stale, "hand leadership over with RAFT.TRANSFER_LEADER"),
         new("module", -2, CommandFlags.None, AclCategories.None,
         [
-            new LocalCommand("list", 2, Admin, AclCategories.None, List),
+            new LocalCommand<object>("list", 2, Admin, AclCategories.None, _ => List),
             HelpSubcommand.Create("MODULE"),
             Row("load", -3, Admin | CommandFlags.NoAsyncLoading, NoModulesReason),
             Row("loadex", -3, Admin | CommandFlags.NoAsyncLoading, NoModulesReason),
@@ -26,16 +26,15 @@ internal static class RefusedCommands
     public static bool Includes(Command command) =>
         Rows.Contains(command) || (command.Container is { } container && Rows.Contains(container));
 
-    private static LocalCommand Row(
+    private static LocalCommand<object> Row(
         string name, int arity, CommandFlags flags, string reason, AclCategories categories = AclCategories.None,
         params IReadOnlyList<KeySpec> keys)
     {
         string refusal = $"ERR not supported by RedisRaft: {reason}";
 
         // Setting Refusal rejects the command on arrival, so that inside MULTI it aborts the transaction.
-        return new(name, arity, flags, categories, (_, _, reply) => reply.Error(refusal),
-            keys)
-        { Refusal = _ => refusal };
+        return new(name, arity, flags, categories, _ => (_, _, reply) => reply.Error(refusal), keys)
+        { Refusal = _ => _ => refusal };
     }
 
     /// <summary>MODULE LIST reports a module named raft, because RedisRaft's orchestration tools look for it.</summary>

@@ -1,3 +1,5 @@
+using Local = Redis.Server.Frontend.LocalCommand<Redis.Server.Frontend.SaveCommands>;
+
 namespace Redis.Server.Frontend;
 
 /// <summary>
@@ -5,104 +7,82 @@ namespace Redis.Server.Frontend;
 /// snapshot on this node. The snapshot is an RDB file, and allows the log to be compacted.
 /// </summary>
 /// <remarks>
-/// A handler returns true if it has written its reply, and false if the reply follows later. With <c>keepsTail</c>,
-/// compaction keeps the newest entries for followers that lag a little.
+/// With <c>keepsTail</c>, compaction keeps the newest entries for followers that lag a little.
 /// </remarks>
-internal static class SaveCommands
+internal sealed class SaveCommands(Consensus consensus, SnapshotManager snapshots, NodeStatus nodeStatus)
 {
     private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoAsyncLoading;
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        new LocalCommand("save", 1, Flags | CommandFlags.NoMulti, AclCategories.None, Save),
-        new LocalCommand("bgsave", -1, Flags, AclCategories.None, (client, args, reply) =>
-            BackgroundSave(client, args, reply, "Background saving started"u8))
+        new Local("save", 1, Flags | CommandFlags.NoMulti, AclCategories.None, self => self.Save),
+        new Local("bgsave", -1, Flags, AclCategories.None,
+            self => (_, args, reply) => self.BackgroundSave(args, reply, "Background saving started"u8))
         {
-            InTransaction = (client, args, reply) =>
-            {
-                BackgroundSave(client, args, reply, "Background saving scheduled"u8); // Redis does not fork inside EXEC
-                return true;
-            },
+            // Redis does not fork inside EXEC.
+            InTransaction = self => (_, args, reply) =>
+                self.BackgroundSave(args, reply, "Background saving scheduled"u8),
         },
-        new LocalCommand("bgrewriteaof", 1, Flags, AclCategories.None, (client, _, reply) =>
-            RewriteLog(client, reply, isInTransaction: false))
+        new Local("bgrewriteaof", 1, Flags, AclCategories.None,
+            self => (_, _, reply) => self.RewriteLog(reply, isInTransaction: false))
         {
-            InTransaction = (client, _, reply) =>
-            {
-                RewriteLog(client, reply, isInTransaction: true);
-                return true;
-            },
+            InTransaction = self => (_, _, reply) => self.RewriteLog(reply, isInTransaction: true),
         },
-        LocalCommand.ClientIndependent("lastsave", 1, CommandFlags.Fast | CommandFlags.Loading | CommandFlags.Stale,
-            AclCategories.Admin | AclCategories.Dangerous,
-            (services, _, reply) => reply.Integer(services.Host.Snapshots.LastTakenAt.ToUnixTimeSeconds())),
+        new Local("lastsave", 1, CommandFlags.Fast | CommandFlags.Loading | CommandFlags.Stale,
+            AclCategories.Admin | AclCategories.Dangerous, self => self.LastSave),
     ];
 
-    private static bool Save(ClientConnection client, CommandArgs args, RespWriter reply)
+    private LocalResult Save(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (!IsReady(client, reply))
-            return true;
+        if (!IsReady(reply))
+            return LocalResult.Replied;
 
-        _ = SaveAsync(client);
-        return false;
+        return client.ReplyWhenDone(snapshots.TakeAsync(keepsTail: true));
     }
 
-    private static async Task SaveAsync(ClientConnection client)
-    {
-        IServerHost host = client.Services.Host;
-        string? failure = await host.Snapshots.TakeAsync(keepsTail: true).ConfigureAwait(false);
-        host.ApplyLoop.Complete(client.Requests, reply =>
-        {
-            if (failure is null)
-                reply.Ok();
-            else
-                reply.Error($"ERR {failure}");
-        });
-    }
-
-    private static void BackgroundSave(ClientConnection client, CommandArgs args, RespWriter reply,
-        ReadOnlySpan<byte> successReply)
+    private void BackgroundSave(CommandArgs args, RespWriter reply, ReadOnlySpan<byte> successReply)
     {
         if (args.Count > 2 || (args.Count == 2 && !args.Is(1, "schedule"u8)))
         {
             reply.Error(Errors.Syntax);
         }
-        else if (IsReady(client, reply))
+        else if (IsReady(reply))
         {
-            _ = client.Services.Host.Snapshots.TakeAsync(keepsTail: true);
+            _ = snapshots.TakeAsync(keepsTail: true);
             reply.SimpleString(successReply);
         }
     }
 
     /// <summary>BGREWRITEAOF: takes a snapshot, after the one in progress if there is one.</summary>
-    private static void RewriteLog(ClientConnection client, RespWriter reply, bool isInTransaction)
+    private void RewriteLog(RespWriter reply, bool isInTransaction)
     {
-        IServerHost host = client.Services.Host;
-        if (!host.Consensus.IsStarted)
+        if (!consensus.IsStarted)
         {
             // Raft is not running on this node yet. Reply with the error that a data command would get.
-            reply.Raw(host.Admission.Refusal(null)!);
+            reply.Raw(nodeStatus.NotRunningReply);
             return;
         }
 
-        bool mustWait = host.Snapshots.IsInProgress;
-        _ = host.Snapshots.TakeAsync(keepsTail: true, mustWait);
+        bool mustWait = snapshots.IsInProgress;
+        _ = snapshots.TakeAsync(keepsTail: true, mustWait);
         reply.SimpleString(mustWait || isInTransaction
             ? "Background append only file rewriting scheduled"u8
             : "Background append only file rewriting started"u8);
     }
 
     /// <summary>Whether a snapshot can be taken now. If not, writes the error reply.</summary>
-    private static bool IsReady(ClientConnection client, RespWriter reply)
+    private bool IsReady(RespWriter reply)
     {
-        IServerHost host = client.Services.Host;
-        if (!host.Consensus.IsStarted)
-            reply.Raw(host.Admission.Refusal(null)!);
-        else if (host.Snapshots.IsInProgress)
+        if (!consensus.IsStarted)
+            reply.Raw(nodeStatus.NotRunningReply);
+        else if (snapshots.IsInProgress)
             reply.Error("ERR Background save already in progress"u8);
         else
             return true;
 
         return false;
     }
+
+    private void LastSave(CommandArgs args, RespWriter reply) =>
+        reply.Integer(snapshots.LastTakenAt.ToUnixTimeSeconds());
 }

@@ -1,30 +1,31 @@
 using System.Text;
 using Raft.Storage;
+using Redis.Server.Engine.Scripting;
+using Local = Redis.Server.Frontend.LocalCommand<Redis.Server.Frontend.ServerCommands>;
 
 namespace Redis.Server.Frontend;
 
 /// <summary>Server management: https://redis.io/docs/latest/commands/?group=server</summary>
-internal static class ServerCommands
+internal sealed class ServerCommands(Scripts scripts, Consensus consensus, ReportedRole role, ServerInfo info,
+    ReplicationInfo replicationInfo, Action<bool> requestShutdown)
 {
     private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.Loading |
         CommandFlags.Stale;
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        new LocalCommand("time", 1, CommandFlags.Fast | CommandFlags.Loading | CommandFlags.Stale, AclCategories.None,
-            Time) { AllowsPipelining = true },
-        new LocalCommand("info", -1, CommandFlags.Loading | CommandFlags.Stale, AclCategories.Dangerous, Info)
+        new Local("time", 1, CommandFlags.Fast | CommandFlags.Loading | CommandFlags.Stale, AclCategories.None,
+            _ => Time) { AllowsPipelining = true },
+        new Local("info", -1, CommandFlags.Loading | CommandFlags.Stale, AclCategories.Dangerous, self => self.Info)
         {
-            InScript = (services, args, reply) =>
-                WriteText(services.Info.Write(SectionsIn(args), services.Host.IsFollower), reply),
+            InScript = self => self.InfoForScript,
         },
-        new LocalCommand("role", 1,
+        new Local("role", 1,
             CommandFlags.Fast | CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale,
-            AclCategories.Admin | AclCategories.Dangerous, Role),
-        LocalCommand.ClientIndependent(
-            "lolwut", -1, CommandFlags.ReadOnly | CommandFlags.Fast, AclCategories.None, Lolwut),
-        new LocalCommand("shutdown", -1, Admin | CommandFlags.NoMulti | CommandFlags.AllowBusy, AclCategories.None,
-            Shutdown),
+            AclCategories.Admin | AclCategories.Dangerous, self => self.Role),
+        new Local("lolwut", -1, CommandFlags.ReadOnly | CommandFlags.Fast, AclCategories.None, self => self.Lolwut),
+        new Local("shutdown", -1, Admin | CommandFlags.NoMulti | CommandFlags.AllowBusy, AclCategories.None,
+            self => self.Shutdown),
     ];
 
     private static void Time(ClientConnection client, CommandArgs args, RespWriter reply)
@@ -36,16 +37,16 @@ internal static class ServerCommands
     }
 
     /// <summary>LOLWUT, with only the version line.</summary>
-    private static void Lolwut(ClientServices services, CommandArgs args, RespWriter reply)
+    private void Lolwut(CommandArgs args, RespWriter reply)
     {
-        string line = $"Redis ver. {RedisVersion.ForClients(services.Host.GroupVersion)}\n";
+        string line = $"Redis ver. {RedisVersion.ForClients(consensus.GroupVersion)}\n";
         if (args.Count > 2 && args.Is(1, "version"u8) && !Numbers.TryParseInteger(args[2], out _))
             reply.Error(Errors.NotInteger);
         else
             WriteText(line, reply);
     }
 
-    private static void Info(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void Info(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         HashSet<string> sections = SectionsIn(args);
         ClientSession session = client.Session;
@@ -53,11 +54,13 @@ internal static class ServerCommands
         // Client libraries read a node's role from INFO replication, and send no writes to a replica. To receive their
         // writes, a follower may present itself as a master. The role that INFO replication reports is recorded, so
         // that the client can be disconnected if that role becomes wrong.
-        ReportedRole role = client.Services.Role;
         bool isFollower = sections.Contains("replication")
             ? role.Report(session, RoleQuery.Routing) : role.IsFollower(session, RoleQuery.Topology);
-        WriteText(client.Services.Info.Write(sections, isFollower, session.ModulePort), reply);
+        WriteText(info.Write(sections, isFollower, session.ModulePort), reply);
     }
+
+    private void InfoForScript(CommandArgs args, RespWriter reply) =>
+        WriteText(info.Write(SectionsIn(args), consensus.IsFollower), reply);
 
     private static HashSet<string> SectionsIn(CommandArgs args)
     {
@@ -72,9 +75,9 @@ internal static class ServerCommands
 
     /// <summary>
     /// SHUTDOWN [NOSAVE|SAVE] [NOW] [FORCE] [ABORT]. Every acknowledged write is in the log, so SAVE only speeds up the
-    /// next start. NOW skips the leadership transfer. Returns true if the reply has been written.
+    /// next start. NOW skips the leadership transfer.
     /// </summary>
-    private static bool Shutdown(ClientConnection client, CommandArgs args, RespWriter reply)
+    private LocalResult Shutdown(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         bool saves = false, skipsSave = false, isNow = false, isForced = false, aborts = false;
         for (int i = 1; i < args.Count; i++)
@@ -87,59 +90,47 @@ internal static class ServerCommands
             if (!(args.Is(i, "save"u8) || args.Is(i, "nosave"u8) || args.Is(i, "now"u8) || args.Is(i, "force"u8)
                 || args.Is(i, "abort"u8)))
             {
-                reply.Error(Errors.Syntax);
-                return true;
+                return reply.Fail(Errors.Syntax);
             }
         }
 
         if ((saves && skipsSave) || (aborts && (saves || skipsSave || isNow || isForced)))
-        {
-            reply.Error(Errors.Syntax);
-            return true;
-        }
+            return reply.Fail(Errors.Syntax);
 
         if (aborts)
-        {
-            reply.Error("ERR No shutdown in progress."u8);
-            return true;
-        }
+            return reply.Fail("ERR No shutdown in progress."u8);
 
-        if (!skipsSave && client.Services.Scripts.Monitor.BusyError is { } busy)
-        {
-            reply.Raw(busy);
-            return true;
-        }
+        if (!skipsSave && scripts.Monitor.BusyError is { } busy)
+            return reply.Refuse(busy);
 
         _ = ShutdownAsync(client, saves, isNow, isForced);
-        return false; // on success the connection closes without a reply
+        return LocalResult.Deferred; // on success the connection closes without a reply
     }
 
     /// <summary>
     /// Takes a snapshot if SAVE was given, and then shuts down. If the snapshot fails (TakeAsync returns a reason),
     /// replies with an error instead, unless FORCE was given.
     /// </summary>
-    private static async Task ShutdownAsync(ClientConnection client, bool saves, bool isNow, bool isForced)
+    private async Task ShutdownAsync(ClientConnection client, bool saves, bool isNow, bool isForced)
     {
-        ClientServices services = client.Services;
-        if (saves && services.Host.Consensus.IsStarted
-            && await services.Host.Snapshots.TakeAsync(keepsTail: true, waits: true).ConfigureAwait(false) is not null
+        if (saves && consensus.IsStarted
+            && await consensus.Replica.Snapshots.TakeAsync(keepsTail: true, waits: true)
+                .ConfigureAwait(false) is not null
             && !isForced)
         {
-            services.Host.ApplyLoop.Complete(client.Requests,
-                reply => reply.Error("ERR Errors trying to SHUTDOWN. Check logs."u8));
+            client.Complete(reply => reply.Error("ERR Errors trying to SHUTDOWN. Check logs."u8));
             return;
         }
 
-        services.RequestShutdown(isNow);
+        requestShutdown(isNow);
     }
 
-    private static void Role(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void Role(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        ClientServices services = client.Services;
         // A module's port, such as Sentinel's, reports its own role.
         if (client.Session.ModulePort is { } port)
             port.WriteRole(reply);
         else
-            ReplicationInfo.WriteRole(reply, services, services.Role.Report(client.Session, RoleQuery.Topology));
+            replicationInfo.WriteRole(reply, role.Report(client.Session, RoleQuery.Topology));
     }
 }

@@ -1,7 +1,9 @@
+using Local = Redis.Server.Frontend.LocalCommand<Redis.Server.Frontend.SlowLogCommands>;
+
 namespace Redis.Server.Frontend;
 
 /// <summary>SLOWLOG and its subcommands, which cover this node only.</summary>
-internal static class SlowLogCommands
+internal sealed class SlowLogCommands(CommandMeter meter)
 {
     private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.Loading | CommandFlags.Stale;
     private const int DefaultCount = 10;
@@ -11,15 +13,14 @@ internal static class SlowLogCommands
         // The numbers are Redis's arities: they include the command name, and -n means at least n.
         new("slowlog", -2, CommandFlags.None, AclCategories.None,
         [
-            LocalCommand.ClientIndependent("get", -2, Admin, AclCategories.None, Get),
-            LocalCommand.ClientIndependent("len", 2, Admin, AclCategories.None,
-                (services, _, reply) => reply.Integer(services.Meter.SlowLog.Count)),
-            LocalCommand.ClientIndependent("reset", 2, Admin, AclCategories.None, Reset),
+            new Local("get", -2, Admin, AclCategories.None, self => self.Get),
+            new Local("len", 2, Admin, AclCategories.None, self => self.Length),
+            new Local("reset", 2, Admin, AclCategories.None, self => self.Reset),
             HelpSubcommand.Create("SLOWLOG"),
         ]),
     ];
 
-    private static void Get(ClientServices services, CommandArgs args, RespWriter reply)
+    private void Get(CommandArgs args, RespWriter reply)
     {
         long count = DefaultCount;
         if (args.Count > 3)
@@ -35,7 +36,7 @@ internal static class SlowLogCommands
             return;
         }
 
-        SlowLog log = services.Meter.SlowLog;
+        SlowLog log = meter.SlowLog;
         int shown = count == -1 ? log.Count : (int)Math.Min(count, log.Count);
         reply.ArrayHeader(shown);
         foreach (SlowLogEntry entry in log.Entries.Take(shown))
@@ -56,9 +57,11 @@ internal static class SlowLogCommands
         reply.BulkString(entry.Name);
     }
 
-    private static void Reset(ClientServices services, CommandArgs args, RespWriter reply)
+    private void Reset(CommandArgs args, RespWriter reply)
     {
-        services.Meter.SlowLog.Clear();
+        meter.SlowLog.Clear();
         reply.Ok();
     }
+
+    private void Length(CommandArgs args, RespWriter reply) => reply.Integer(meter.SlowLog.Count);
 }

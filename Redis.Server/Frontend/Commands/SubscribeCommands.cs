@@ -4,7 +4,8 @@ namespace Redis.Server.Frontend;
 /// SUBSCRIBE, UNSUBSCRIBE and their variants, which work on any node.
 /// https://redis.io/docs/latest/develop/interact/pubsub/
 /// </summary>
-internal static class SubscribeCommands
+internal sealed class SubscribeCommands(CommandContext context, Consensus consensus, NodeStatus nodeStatus,
+    UserDirectory users, SubscriptionBarrier barrier)
 {
     private const CommandFlags Flags = CommandFlags.PubSub | CommandFlags.NoScript | CommandFlags.Loading |
         CommandFlags.Stale;
@@ -23,9 +24,10 @@ internal static class SubscribeCommands
     /// Creates a subscribe command. Published messages arrive through the Raft log, so the subscription and its reply
     /// wait for their position in the log (<see cref="SubscriptionBarrier"/>).
     /// </summary>
-    private static LocalCommand SubscribeRow(string name, SubscriptionKind kind, params IReadOnlyList<KeySpec> keys) =>
+    private static LocalCommand<SubscribeCommands> SubscribeRow(string name, SubscriptionKind kind,
+        params IReadOnlyList<KeySpec> keys) =>
         new(name, -2, Flags | CommandFlags.DenyOom, AclCategories.None,
-            (client, args, reply) => Begin(client, NamesIn(args), reply, kind), keys)
+            self => (client, args, reply) => self.Begin(client, NamesIn(args), reply, kind), keys)
         {
             Subscription = (kind, true),
             IsForbiddenInMulti = true,
@@ -34,14 +36,15 @@ internal static class SubscribeCommands
                 | (kind == SubscriptionKind.Pattern ? CommandTraits.TakesChannelPatterns : 0),
         };
 
-    private static LocalCommand UnsubscribeRow(
+    private static LocalCommand<SubscribeCommands> UnsubscribeRow(
         string name, SubscriptionKind kind, params IReadOnlyList<KeySpec> keys) =>
         new(name, -1, Flags, AclCategories.None,
-            (client, args, reply) => End(client, NamesIn(args), reply, kind, mayWait: true), keys)
+            self => (client, args, reply) => self.End(client, NamesIn(args), reply, kind, mayWait: true), keys)
         {
             Subscription = (kind, false),
             IsAllowedToSubscribers = true,
-            InTransaction = (client, args, reply) => End(client, NamesIn(args), reply, kind, mayWait: false),
+            InTransaction = self => (client, args, reply) =>
+                self.End(client, NamesIn(args), reply, kind, mayWait: false),
         };
 
     private static byte[][] NamesIn(CommandArgs args)
@@ -52,36 +55,32 @@ internal static class SubscribeCommands
         return names;
     }
 
-    /// <summary>
-    /// Handles a subscribe command. Returns true if it has replied, and false if the reply is deferred.
-    /// </summary>
-    private static bool Begin(ClientConnection client, byte[][] names, RespWriter reply, SubscriptionKind kind)
+    /// <summary>Handles a subscribe command.</summary>
+    private LocalResult Begin(ClientConnection client, byte[][] names, RespWriter reply, SubscriptionKind kind)
     {
         // A node outside a cluster refuses, except on a port that a module has added (the Sentinel port).
-        if (client.Services.Host.Admission.State is (NodeState.Uninitialized or NodeState.Joining)
+        if (nodeStatus.State is (NodeState.Uninitialized or NodeState.Joining)
             && client.Session.ModulePort is null)
         {
-            reply.Raw(client.Services.Host.Consensus.RefusalUnlessLeader()!);
-            return true;
+            return reply.Refuse(consensus.RefusalUnlessLeader()!);
         }
 
         if (kind == SubscriptionKind.ShardChannel
-            && client.Services.Context.State.Slots?.RefusalOfChannels(names) is { } refusal)
+            && context.State.Slots?.RefusalOfChannels(names) is { } refusal)
         {
-            reply.Error(refusal);
-            return true;
+            return reply.Fail(refusal);
         }
 
         if (client.Session.ModulePort is not null)
         {
             // Messages on a module's port do not come from the log, so there is no need to catch up.
             WriteUnmuted(client, reply, () => Subscribe(client, names, reply, kind));
-            return true;
+            return LocalResult.Replied;
         }
 
-        SubscriptionChange? passed = client.Services.SubscriptionBarrier.PassedFor(client);
+        SubscriptionChange? passed = barrier.PassedFor(client);
         if (passed is null && TryDefer(client, writer => Begin(client, names, writer, kind)))
-            return false;
+            return LocalResult.Deferred;
 
         if (passed is null)
             reply.Error("OOM the names of this node's subscriptions would exceed 128 MB"u8);
@@ -92,16 +91,15 @@ internal static class SubscribeCommands
         else
             WriteUnmuted(client, reply, () => Subscribe(client, names, reply, kind));
 
-        return true;
+        return LocalResult.Replied;
     }
 
     /// <summary>
     /// Makes the running request wait at the barrier, together with the changes of subscriptions that are pipelined
     /// after it. Returns false if the running request subscribes to more than this node can report.
     /// </summary>
-    private static bool TryDefer(ClientConnection client, Action<RespWriter> run)
+    private bool TryDefer(ClientConnection client, Action<RespWriter> run)
     {
-        SubscriptionBarrier barrier = client.Services.SubscriptionBarrier;
         SubscriptionChange change = new(client, run);
         RequestParser parser = new() { MaxBulkLength = int.MaxValue };
         long capacity = barrier.Reporter.Capacity;
@@ -146,11 +144,11 @@ internal static class SubscribeCommands
     /// Checks the permissions again just before subscribing, and returns an error or null. The permissions may have
     /// changed while the node caught up, and they are not checked when each message is delivered.
     /// </summary>
-    private static string? RecheckPermissions(ClientConnection client, byte[][] names, SubscriptionKind kind)
+    private string? RecheckPermissions(ClientConnection client, byte[][] names, SubscriptionKind kind)
     {
         // This node may have admitted the client without a password because it had not yet applied the entry that set
         // the password.
-        if (client.Services.Users.Replicated.LocksOut(client.Session.AdmittedAt))
+        if (users.Replicated.LocksOut(client.Session.AdmittedAt))
             return "NOAUTH Authentication required.";
 
         AclRights rights = client.Session.User.Rights;
@@ -161,21 +159,18 @@ internal static class SubscribeCommands
         return "NOPERM No permissions to access a channel";
     }
 
-    /// <summary>
-    /// Handles an unsubscribe command. Returns true if it has replied, and false if the reply is deferred.
-    /// </summary>
-    private static bool End(
+    /// <summary>Handles an unsubscribe command.</summary>
+    private LocalResult End(
         ClientConnection client, byte[][] names, RespWriter reply, SubscriptionKind kind, bool mayWait)
     {
-        SubscriptionBarrier barrier = client.Services.SubscriptionBarrier;
         if (mayWait && barrier.DelaysUnsubscribing(client) && barrier.PassedFor(client) is null
             && TryDefer(client, writer => End(client, names, writer, kind, mayWait: false)))
         {
-            return false;
+            return LocalResult.Deferred;
         }
 
         WriteUnmuted(client, reply, () => Unsubscribe(client, names, reply, kind));
-        return true;
+        return LocalResult.Replied;
     }
 
     /// <summary>

@@ -1,7 +1,10 @@
+using Local = Redis.Server.Frontend.LocalCommand<Redis.Server.Frontend.TrackingCommands>;
+
 namespace Redis.Server.Frontend;
 
 /// <summary>The commands of client-side caching: CLIENT TRACKING, CACHING, GETREDIR and TRACKINGINFO.</summary>
-internal static class TrackingCommands
+internal sealed class TrackingCommands(ServerOptions options, Invalidations invalidations, ClientRegistry clients,
+    ModuleHooks hooks, GroupClients group, InvalidationRelay relay)
 {
     private const CommandFlags Flags = CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale;
     private const string NoSuchTarget = "ERR The client ID you want redirect to does not exist";
@@ -9,18 +12,18 @@ internal static class TrackingCommands
     /// <summary>The command table's rows for these subcommands of CLIENT.</summary>
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        GroupClients.Row("tracking", -3, Flags, Track),
-        new LocalCommand("caching", 3, Flags, AclCategories.Connection, Cache),
-        new LocalCommand("getredir", 2, Flags, AclCategories.Connection,
-            (client, _, reply) => reply.Integer(client.Requests.Tracking?.Redirect ?? -1)),
-        new LocalCommand("trackinginfo", 2, Flags, AclCategories.Connection, Describe),
+        GroupClients.Row<TrackingCommands>("tracking", -3, Flags, self => self.Track),
+        new Local("caching", 3, Flags, AclCategories.Connection, _ => Cache),
+        new Local("getredir", 2, Flags, AclCategories.Connection,
+            _ => (client, _, reply) => reply.Integer(client.Requests.Tracking?.Redirect ?? -1)),
+        new Local("trackinginfo", 2, Flags, AclCategories.Connection, _ => Describe),
     ];
 
-    private static bool Track(ClientConnection client, CommandArgs args, RespWriter reply, ClientCall call)
+    private LocalResult Track(ClientConnection client, CommandArgs args, RespWriter reply, ClientCall call)
     {
         List<byte[]> prefixes = [];
-        if (!TryParse(client, args, reply, prefixes, out TrackingModes modes, out long redirect))
-            return true;
+        if (!TryParse(args, reply, prefixes, out TrackingModes modes, out long redirect))
+            return LocalResult.Replied;
 
         if (args.Is(2, "off"u8))
         {
@@ -35,14 +38,14 @@ internal static class TrackingCommands
         {
             reply.Error(conflict);
         }
-        else if ((modes & TrackingModes.Broadcast) != 0 && client.Services.Topology is { Groups.Count: > 1 }
-            && client.Services.Options.Raft.FollowerProxy)
+        else if ((modes & TrackingModes.Broadcast) != 0 && hooks.Topology is { Groups.Count: > 1 }
+            && options.Raft.FollowerProxy)
         {
             // This node forwards requests to other shard groups, but sees only the key changes of its own group.
             reply.Error("ERR BCAST would miss the keys of other shard groups: track without BCAST, "u8
                 + "or use a cluster client and raft.follower-proxy no"u8);
         }
-        else if (!client.Services.Clients.IsForeign(redirect))
+        else if (!clients.IsForeign(redirect))
         {
             Enable(client, modes, redirect, prefixes);
             reply.Ok();
@@ -53,27 +56,26 @@ internal static class TrackingCommands
                 ? GroupClients.RefuseInTransaction(reply) : EnableAcrossNodes(client, modes, redirect, prefixes);
         }
 
-        return true;
+        return LocalResult.Replied;
     }
 
-    private static TrackingSession Enable(
-        ClientConnection client, TrackingModes modes, long redirect, List<byte[]> prefixes)
+    private TrackingSession Enable(ClientConnection client, TrackingModes modes, long redirect, List<byte[]> prefixes)
     {
         TrackingSession session = client.Requests.Tracking ??= new TrackingSession(client.ApplySide);
         session.Modes = modes;
         session.Redirect = redirect;
         session.Relay = null;
         session.IsRedirectBroken = false;
-        client.Services.Invalidations.Enable(session, prefixes);
+        invalidations.Enable(session, prefixes);
         return session;
     }
 
-    /// <summary>Finds the member that has the REDIRECT target. Returns false, because the reply is deferred.</summary>
-    private static bool EnableAcrossNodes(
+    /// <summary>Finds the member that has the REDIRECT target.</summary>
+    private LocalResult EnableAcrossNodes(
         ClientConnection client, TrackingModes modes, long redirect, List<byte[]> prefixes)
     {
         List<byte[]> question = [[.. "LIST"u8], [.. "ID"u8], GroupClients.Digits(redirect)];
-        return GroupClients.Of(client.Services).Ask(client, question, static found => found.Text.Length > 0, Write);
+        return group.Ask(client, question, static found => found.Text.Length > 0, Write);
 
         void Write(List<MemberReply> replies, RespWriter reply)
         {
@@ -85,7 +87,7 @@ internal static class TrackingCommands
 
             // Nothing would end the tracking of a client that has left meanwhile.
             if (!client.Requests.HasInputEnded)
-                InvalidationRelay.Of(client.Services).Attach(Enable(client, modes, redirect, prefixes), owner.Member);
+                relay.Attach(Enable(client, modes, redirect, prefixes), owner.Member);
 
             reply.Ok();
         }
@@ -95,8 +97,7 @@ internal static class TrackingCommands
     /// Parses the options after ON or OFF. <paramref name="redirect"/> is the id of the client that receives the
     /// invalidations, or 0 without REDIRECT. Returns false after replying with an error.
     /// </summary>
-    private static bool TryParse(
-        ClientConnection client, CommandArgs args, RespWriter reply, List<byte[]> prefixes, out TrackingModes modes,
+    private bool TryParse(CommandArgs args, RespWriter reply, List<byte[]> prefixes, out TrackingModes modes,
         out long redirect)
     {
         modes = TrackingModes.None;
@@ -106,7 +107,7 @@ internal static class TrackingCommands
             bool hasMore = i + 1 < args.Count;
             if (args.Is(i, "redirect"u8) && hasMore)
             {
-                if (!TryParseRedirect(client, args[++i], reply, ref redirect))
+                if (!TryParseRedirect(args[++i], reply, ref redirect))
                     return false;
             }
             else if (args.Is(i, "prefix"u8) && hasMore)
@@ -134,14 +135,13 @@ internal static class TrackingCommands
         : args.Is(index, "noloop"u8) ? TrackingModes.NoLoop
         : TrackingModes.None;
 
-    private static bool TryParseRedirect(ClientConnection client, ReadOnlySpan<byte> text, RespWriter reply,
-        ref long redirect)
+    private bool TryParseRedirect(ReadOnlySpan<byte> text, RespWriter reply, ref long redirect)
     {
         if (redirect != 0)
             reply.Error("ERR A client can only redirect to a single other client"u8);
         else if (!Numbers.TryParseInteger(text, out redirect))
             reply.Error(Errors.NotInteger);
-        else if (client.Services.Clients.Find(redirect) is null && !client.Services.Clients.IsForeign(redirect))
+        else if (clients.Find(redirect) is null && !clients.IsForeign(redirect))
             reply.Error(NoSuchTarget);
         else
             return true;

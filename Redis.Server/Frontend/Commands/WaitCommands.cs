@@ -7,20 +7,22 @@ namespace Redis.Server.Frontend;
 /// have everything that had been applied at the time of the call. They count the replicas that INFO replication lists:
 /// the other Raft members, including learners, and external replicas (Redis servers that replicate from this node).
 /// </summary>
-internal static class WaitCommands
+internal sealed class WaitCommands(Consensus consensus, ServerApplyLoop applyLoop, ModuleHooks hooks)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(2);
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        new LocalCommand("wait", 3, CommandFlags.Blocking, AclCategories.Connection, Wait)
+        new LocalCommand<WaitCommands>("wait", 3, CommandFlags.Blocking, AclCategories.Connection, self => self.Wait)
         {
-            InTransaction = WaitInTransaction,
+            Role = LocalRole.Wait,
+            InTransaction = self => self.WaitInTransaction,
             InScriptsSince = GroupVersion.Streams,
         },
-        new LocalCommand("waitaof", 4, CommandFlags.Blocking, AclCategories.Connection, Wait)
+        new LocalCommand<WaitCommands>("waitaof", 4, CommandFlags.Blocking, AclCategories.Connection, self => self.Wait)
         {
-            InTransaction = WaitInTransaction,
+            Role = LocalRole.Wait,
+            InTransaction = self => self.WaitInTransaction,
             InScriptsSince = GroupVersion.Streams,
         },
     ];
@@ -28,7 +30,7 @@ internal static class WaitCommands
     /// <summary>
     /// CLIENT UNBLOCK: ends a client's WAIT. Returns false if the client has no WAIT. Apply thread only.
     /// </summary>
-    public static bool End(RequestStream client, UnblockReason reason)
+    public static bool End(RequestQueue client, UnblockReason reason)
     {
         // The WAIT may still be queued behind earlier writes. Create its unblock signal now, so that the WAIT ends as
         // soon as it starts.
@@ -42,48 +44,45 @@ internal static class WaitCommands
         return client.Wait?.TrySetResult(reason) == true;
     }
 
-    /// <summary>Returns true if the reply has been written, or false if it follows asynchronously.</summary>
-    private static bool Wait(ClientConnection client, CommandArgs args, RespWriter reply)
+    private LocalResult Wait(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (TryParse(client, args, reply, out WaitCondition wanted))
+        if (TryParse(args, reply, out WaitCondition wanted))
             return Begin(client, wanted, reply);
 
         client.Requests.Wait = null;
-        return true;
+        return LocalResult.Replied;
     }
 
     /// <summary>Inside MULTI the command replies immediately.</summary>
-    private static bool WaitInTransaction(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void WaitInTransaction(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (TryParse(client, args, reply, out WaitCondition wanted))
-            wanted.Reply(reply, Count(client, wanted));
-
-        return true;
+        if (TryParse(args, reply, out WaitCondition wanted))
+            wanted.Reply(reply, Count(wanted));
     }
 
-    private static bool Begin(ClientConnection client, WaitCondition wanted, RespWriter reply)
+    private LocalResult Begin(ClientConnection client, WaitCondition wanted, RespWriter reply)
     {
-        (bool IsLocal, int Others) has = Count(client, wanted);
+        (bool IsLocal, int Others) has = Count(wanted);
         if (wanted.IsMetBy(has))
         {
             client.Requests.Wait = null;
             wanted.Reply(reply, has);
-            return true;
+            return LocalResult.Replied;
         }
 
-        client.Services.ExternalReplication?.RequestAcknowledgements();
+        hooks.ExternalReplication?.RequestAcknowledgements();
         _ = WaitAsync(client, wanted, client.Requests.Wait ??= new TaskCompletionSource<UnblockReason>());
-        return false;
+        return LocalResult.Deferred;
     }
 
-    private static async Task WaitAsync(ClientConnection client, WaitCondition wanted,
+    private async Task WaitAsync(ClientConnection client, WaitCondition wanted,
         TaskCompletionSource<UnblockReason> unblocked)
     {
         (bool IsLocal, int Others) has;
         do
         {
             await Platform.Delay(PollInterval).ConfigureAwait(false);
-            has = Count(client, wanted);
+            has = Count(wanted);
         }
         while (!wanted.IsMetBy(has) && Platform.TickCount < wanted.Deadline && !client.Requests.HasInputEnded
             && !unblocked.Task.IsCompleted);
@@ -91,7 +90,7 @@ internal static class WaitCommands
         // TrySetCanceled fails if CLIENT UNBLOCK has already ended the wait. If that CLIENT UNBLOCK had the ERROR
         // option, the WAIT replies with an error.
         bool fails = !unblocked.TrySetCanceled() && await unblocked.Task.ConfigureAwait(false) == UnblockReason.Error;
-        client.Services.Host.ApplyLoop.Complete(client.Requests, reply =>
+        client.Complete(reply =>
         {
             if (fails)
                 reply.Error(Errors.Unblocked);
@@ -101,19 +100,17 @@ internal static class WaitCommands
     }
 
     /// <summary>Whether this node has the awaited entry on disk, and how many replicas have it.</summary>
-    private static (bool IsLocal, int Others) Count(ClientConnection client, WaitCondition wanted)
+    private (bool IsLocal, int Others) Count(WaitCondition wanted)
     {
-        (bool isLocal, int others) = client.Services.Host.Consensus.CountCopies(wanted.Index);
-        int external =
-            client.Services.ExternalReplication?.CountAcknowledged(wanted.Offset, wanted.Arguments.IsAof) ?? 0;
+        (bool isLocal, int others) = consensus.Replica.CountCopies(wanted.Index);
+        int external = hooks.ExternalReplication?.CountAcknowledged(wanted.Offset, wanted.Arguments.IsAof) ?? 0;
         return (isLocal, others + external);
     }
 
-    private static bool TryParse(ClientConnection client, CommandArgs args, RespWriter reply, out WaitCondition wanted)
+    private bool TryParse(CommandArgs args, RespWriter reply, out WaitCondition wanted)
     {
-        IServerHost host = client.Services.Host;
         wanted = default;
-        if (!host.ForwardsRequests && host.Consensus.RefusalUnlessLeader() is { } refusal)
+        if (!consensus.ForwardsRequests && consensus.RefusalUnlessLeader() is { } refusal)
         {
             reply.Raw(refusal);
             return false;
@@ -125,8 +122,8 @@ internal static class WaitCommands
 
         long deadline = arguments.Timeout == 0 ? long.MaxValue
             : Platform.TickCount + Math.Min(arguments.Timeout, long.MaxValue / 2);
-        long offset = client.Services.ExternalReplication?.Offsets?.Last ?? 0;
-        wanted = new WaitCondition(arguments, deadline, host.ApplyLoop.AppliedIndex, offset);
+        long offset = hooks.ExternalReplication?.Offsets?.Last ?? 0;
+        wanted = new WaitCondition(arguments, deadline, applyLoop.AppliedIndex, offset);
         return true;
     }
 

@@ -10,7 +10,7 @@ internal static class CommandLine
 
     /// <exception cref="ConfigurationException">An option is unknown or has an invalid value.</exception>
     public static ServerOptions Parse(
-        IReadOnlyList<ServerModule> modules, IReadOnlyList<string> arguments, TextReader standardInput)
+        IReadOnlyList<IOptionSource> modules, IReadOnlyList<string> arguments, TextReader standardInput)
     {
         ConfigurationErrors errors = new();
         ServerOptions options = Parse(modules, arguments, standardInput, errors);
@@ -23,7 +23,7 @@ internal static class CommandLine
     /// </summary>
     /// <exception cref="ConfigurationException">The arguments are malformed or a file cannot be read.</exception>
     public static ServerOptions Parse(
-        IReadOnlyList<ServerModule> modules, IReadOnlyList<string> arguments, TextReader standardInput,
+        IReadOnlyList<IOptionSource> modules, IReadOnlyList<string> arguments, TextReader standardInput,
         ConfigurationErrors errors)
     {
         ServerOptions options = new(modules);

@@ -13,7 +13,7 @@ internal static class OptionHelp
         file. "-" as the first or last argument reads more lines from standard input. Sizes take k, kb, m, mb, g, gb.
         """;
 
-    public static void Write(IReadOnlyList<ServerModule> modules,
+    public static void Write(IReadOnlyList<IOptionSource> modules,
         IEnumerable<(string Name, string Summary)> subcommands, TextWriter output)
     {
         OptionTable table = new ServerOptions(modules).Table;

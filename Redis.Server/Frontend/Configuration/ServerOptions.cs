@@ -2,6 +2,12 @@ using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
+/// <summary>A module, as far as the configuration knows it.</summary>
+internal interface IOptionSource
+{
+    void AddOptions(ServerOptions options);
+}
+
 /// <summary>
 /// The typed settings of a node. Each property reads its option from <see cref="Table"/>, which CONFIG GET and CONFIG
 /// SET also use. A property therefore always returns the current value.
@@ -11,11 +17,11 @@ internal sealed class ServerOptions(OptionTable table)
     private const OptionFlags None = OptionFlags.None;
     private const OptionFlags Immutable = OptionFlags.Immutable;
 
-    public ServerOptions(IReadOnlyList<ServerModule> modules)
+    public ServerOptions(IReadOnlyList<IOptionSource> modules)
         : this(new OptionTable())
     {
         Modules = modules;
-        foreach (ServerModule module in modules)
+        foreach (IOptionSource module in modules)
             module.AddOptions(this);
 
         CompatibilityOptions.AddTo(Table);
@@ -30,7 +36,7 @@ internal sealed class ServerOptions(OptionTable table)
     public OptionTable Table { get; } = table;
 
     /// <summary>The modules that the node runs with.</summary>
-    public IReadOnlyList<ServerModule> Modules { get; } = [];
+    public IReadOnlyList<IOptionSource> Modules { get; } = [];
 
     /// <summary>The option objects that the <see cref="Modules"/> have added, one per type.</summary>
     public AttachedParts<ServerOptions> Parts => field ??= new AttachedParts<ServerOptions>(this);

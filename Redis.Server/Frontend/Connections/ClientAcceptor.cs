@@ -8,7 +8,7 @@ namespace Redis.Server.Frontend;
 /// <summary>
 /// Turns an accepted socket into a client: runs the TLS handshake, and enforces protected mode and maxclients.
 /// </summary>
-internal sealed class ClientAcceptor(ClientServices services)
+internal sealed class ClientAcceptor(ConnectionContext node, TlsEndpoint tls, Func<byte[]> healthReply)
 {
     private static readonly byte[] TooManyClients = "-ERR max number of clients reached\r\n"u8.ToArray();
 
@@ -26,6 +26,7 @@ internal sealed class ClientAcceptor(ClientServices services)
         "NOTE: You only need to do one of the above things in order for the server to start accepting connections from the outside.\r\n");
 
     private readonly OverflowConnections _overflow = new();
+    private readonly ProtectedMode _protectedMode = new(node.Options, node.Users);
     private int _pendingHandshakes;
 
     /// <summary>Takes ownership of a socket without TLS. Does not block.</summary>
@@ -41,7 +42,7 @@ internal sealed class ClientAcceptor(ClientServices services)
             }
             catch (Exception exception)
             {
-                services.Logger.LogDebug("Error accepting a client connection: {Reason}", exception.Message);
+                node.Logger.LogDebug("Error accepting a client connection: {Reason}", exception.Message);
                 transport.Close();
             }
         });
@@ -57,25 +58,25 @@ internal sealed class ClientAcceptor(ClientServices services)
         try
         {
             address = $"{socket.RemoteEndPoint}";
-            if (services.Clients.Count + Interlocked.Increment(ref _pendingHandshakes) > services.Options.MaxClients +
+            if (node.Clients.Count + Interlocked.Increment(ref _pendingHandshakes) > node.Options.MaxClients +
                 OverflowConnections.MaxPending)
             {
-                services.Clients.CountRejected();
+                node.Clients.CountRejected();
                 socket.Dispose();
                 return;
             }
 
             Configure(socket);
-            Transport transport = await services.Tls.AcceptAsync(socket).ConfigureAwait(false);
+            Transport transport = await tls.AcceptAsync(socket).ConfigureAwait(false);
             Accept(transport, isTcp: true);
         }
         catch (CertificateRefusedException exception)
         {
-            services.PeerRefusalLog.LogCertificate(address, exception.Reason);
+            node.Logins.Refusals.LogCertificate(address, exception.Reason);
         }
         catch (Exception exception) when (exception is IOException or SocketException or ObjectDisposedException)
         {
-            services.Logger.LogDebug("Error accepting a client connection: {Reason}", exception.Message);
+            node.Logger.LogDebug("Error accepting a client connection: {Reason}", exception.Message);
         }
         finally
         {
@@ -88,16 +89,16 @@ internal sealed class ClientAcceptor(ClientServices services)
         if (socket.AddressFamily != AddressFamily.Unix)
         {
             socket.NoDelay = true;
-            ApplyKeepAlive(socket, (int)services.Options.TcpKeepAlive.TotalSeconds);
+            ApplyKeepAlive(socket, (int)node.Options.TcpKeepAlive.TotalSeconds);
         }
     }
 
     /// <summary>Admits or rejects an open connection.</summary>
     public void Accept(Transport transport, bool isTcp)
     {
-        long maxClients = services.Options.MaxClients + (isTcp ? 0 : OverflowConnections.UnixSocketReserve);
-        bool isProtected = services.ProtectedMode.Rejects(transport.Remote);
-        if (services.Clients.Count >= maxClients)
+        long maxClients = node.Options.MaxClients + (isTcp ? 0 : OverflowConnections.UnixSocketReserve);
+        bool isProtected = _protectedMode.Rejects(transport.Remote);
+        if (node.Clients.Count >= maxClients)
             _ = isProtected ? RejectAsync(transport, TooManyClients) : AcceptOverLimitAsync(transport, isTcp);
         else if (isProtected)
             _ = RejectAsync(transport, ProtectedModeError);
@@ -115,30 +116,30 @@ internal sealed class ClientAcceptor(ClientServices services)
         if (first.IsEmpty)
             await RejectAsync(transport, TooManyClients).ConfigureAwait(false); // neither a node nor a probe
         else if (OverflowConnections.IsProbe(first.Span))
-            await ReplyAndCloseAsync(transport, HealthCommand.Reply(services)).ConfigureAwait(false);
+            await ReplyAndCloseAsync(transport, healthReply()).ConfigureAwait(false);
         else
             StartClient(transport, isTcp, isOverLimit: true);
     }
 
     private void StartClient(Transport transport, bool isTcp, bool isOverLimit)
     {
-        ClientConnection client = new(services, transport, new ClientSession
+        ClientConnection client = new(node, transport, new ClientSession
         {
-            Id = services.Clients.NextId(),
-            Address = isTcp ? $"{transport.Remote}" : $"{services.Options.UnixSocket}:0",
-            LocalAddress = isTcp ? $"{transport.Local}" : $"{services.Options.UnixSocket}:0",
-            Login = services.Users.Anonymous,
+            Id = node.Clients.NextId(),
+            Address = isTcp ? $"{transport.Remote}" : $"{node.Options.UnixSocket}:0",
+            LocalAddress = isTcp ? $"{transport.Local}" : $"{node.Options.UnixSocket}:0",
+            Login = node.Users.Anonymous,
             IsOnUnixSocket = !isTcp,
-            ModulePort = services.Hooks.Ports.Find(port => port.Number == (transport.Local as IPEndPoint)?.Port),
+            ModulePort = node.Hooks.Ports.Find(port => port.Number == (transport.Local as IPEndPoint)?.Port),
         });
-        services.Admit(client.Session);
-        services.Clients.Add(client);
+        node.Logins.Admit(client.Session);
+        node.Clients.Add(client);
         _ = client.RunAsync(isOverLimit);
     }
 
     private Task RejectAsync(Transport transport, byte[] refusal)
     {
-        services.Clients.CountRejected();
+        node.Clients.CountRejected();
         return ReplyAndCloseAsync(transport, refusal);
     }
 

@@ -10,30 +10,32 @@ namespace Redis.Server.Frontend;
 /// </summary>
 internal sealed class Listener : IDisposable
 {
-    private readonly ClientServices _services;
+    private readonly ServerOptions _options;
+    private readonly Consensus _consensus;
+    private readonly ModuleHooks _hooks;
+    private readonly ILogger _logger;
     private readonly List<BoundAddress> _bound = [];
     private readonly ClientAcceptor _acceptor;
     private volatile bool _stopped;
 
-    public Listener(ClientServices services)
+    public Listener(ServerOptions options, Consensus consensus, ModuleHooks hooks, ILogger logger,
+        ClientAcceptor acceptor)
     {
-        _services = services;
-        _acceptor = new ClientAcceptor(services);
-        services.Options.Table.OnApply(option => option.Name is "port" or "tls-port" or "bind", Rebind);
+        (_options, _consensus, _hooks, _logger) = (options, consensus, hooks, logger);
+        _acceptor = acceptor;
+        options.Table.OnApply(option => option.Name is "port" or "tls-port" or "bind", Rebind);
     }
 
     private IEnumerable<(string Address, int Port, bool WithTls)> Configured
     {
         get
         {
-            ServerOptions options = _services.Options;
-
             // Modules may add ports, such as the Sentinel port. Those use TLS if the plaintext port is disabled (0).
-            (int Port, bool WithTls)[] ports = [(options.Port, false), (options.Tls.Port, true),
-                .. _services.Hooks.Ports.Select(port => (port.Number, options.Port == 0))];
+            (int Port, bool WithTls)[] ports = [(_options.Port, false), (_options.Tls.Port, true),
+                .. _hooks.Ports.Select(port => (port.Number, _options.Port == 0))];
             return from listen in ports
                    where listen.Port > 0
-                   from address in options.Bind
+                   from address in _options.Bind
                    select (address, listen.Port, listen.WithTls);
         }
     }
@@ -42,21 +44,20 @@ internal sealed class Listener : IDisposable
     /// <exception cref="SocketException">An address cannot be bound, or none is configured.</exception>
     public void Start()
     {
-        ServerOptions options = _services.Options;
         foreach ((string address, int port, bool withTls) in Configured)
         {
             Bind(address, port, withTls);
         }
 
-        if (options.UnixSocket.Length > 0)
-            BindUnixSocket(options.ResolvePath(options.UnixSocket));
+        if (_options.UnixSocket.Length > 0)
+            BindUnixSocket(_options.ResolvePath(_options.UnixSocket));
 
         if (_bound.TrueForAll(bound => bound.Socket is null))
         {
-            string ports = $"port is {options.Port}, tls-port {options.Tls.Port}";
+            string ports = $"port is {_options.Port}, tls-port {_options.Tls.Port}";
             throw new SocketException(
                 (int)SocketError.AddressNotAvailable,
-                $"Configured to not listen anywhere: {ports}, bind '{string.Join(' ', options.Bind)}'");
+                $"Configured to not listen anywhere: {ports}, bind '{string.Join(' ', _options.Bind)}'");
         }
     }
 
@@ -93,14 +94,14 @@ internal sealed class Listener : IDisposable
                 Bind(address, port, withTls);
             }
 
-            if (_services.HasPeers && _services.Options.Raft.Address.Length == 0)
-                _services.Host.AnnounceAddress();
+            if (_consensus.HasPeers && _options.Raft.Address.Length == 0)
+                _consensus.AnnounceAddress();
 
             return null;
         }
         catch (SocketException exception)
         {
-            _services.Logger.LogWarning("{Option} is unchanged: {Reason}", changed[0].Name, exception.Message);
+            _logger.LogWarning("{Option} is unchanged: {Reason}", changed[0].Name, exception.Message);
             Close([.. _bound.Except(kept)]);
             foreach (BoundAddress bound in removed)
                 Bind(bound.Address, bound.Port, bound.WithTls);
@@ -116,18 +117,18 @@ internal sealed class Listener : IDisposable
     /// </summary>
     private string? CheckReachableByPeers(IReadOnlyList<(string Address, int Port, bool WithTls)> wanted)
     {
-        if (!_services.HasPeers)
+        if (!_consensus.HasPeers)
             return null;
 
-        string fixedAddress = _services.Options.Raft.Address;
-        if (!wanted.Any(one => one.Port == _services.Options.AdvertisedPort))
+        string fixedAddress = _options.Raft.Address;
+        if (!wanted.Any(one => one.Port == _options.AdvertisedPort))
         {
             return fixedAddress.Length > 0
                 ? $"the other nodes reach this one at raft.addr {fixedAddress}"
                 : "the other nodes reach this one at its port, and there would be none";
         }
 
-        string announced = HostPort.Parse(_services.Host.Mesh.OwnAddress ?? fixedAddress).Host;
+        string announced = HostPort.Parse(_consensus.Mesh.OwnAddress ?? fixedAddress).Host;
         IEnumerable<string> before = _bound.Where(bound => bound.Port > 0).Select(bound => bound.Address);
         IEnumerable<string> after = wanted.Select(one => one.Address);
 
@@ -159,7 +160,7 @@ internal sealed class Listener : IDisposable
             return;
         }
 
-        Socket? socket = new BindAddress(address).Listen(port, _services.Options.TcpBacklog, _services.Logger);
+        Socket? socket = new BindAddress(address).Listen(port, _options.TcpBacklog, _logger);
         StartAccepting(new BoundAddress(address, port, withTls, socket));
     }
 
@@ -170,9 +171,9 @@ internal sealed class Listener : IDisposable
         {
             File.Delete(path);
             socket.Bind(new UnixDomainSocketEndPoint(path));
-            socket.Listen(_services.Options.TcpBacklog);
-            if (_services.Options.UnixSocketPermissions != UnixFileMode.None && !OperatingSystem.IsWindows())
-                File.SetUnixFileMode(path, _services.Options.UnixSocketPermissions);
+            socket.Listen(_options.TcpBacklog);
+            if (_options.UnixSocketPermissions != UnixFileMode.None && !OperatingSystem.IsWindows())
+                File.SetUnixFileMode(path, _options.UnixSocketPermissions);
         }
         catch (Exception exception) when (exception
             is SocketException or IOException or UnauthorizedAccessException or ArgumentException)
@@ -191,10 +192,10 @@ internal sealed class Listener : IDisposable
         if (bound.Socket is Socket socket)
         {
             string tls = bound.WithTls ? ", TLS" : "";
-            _services.Logger.LogInformation("Ready to accept connections on {Address}{Tls}", socket.LocalEndPoint, tls);
+            _logger.LogInformation("Ready to accept connections on {Address}{Tls}", socket.LocalEndPoint, tls);
             _ = AcceptLoop.RunAsync(socket.AcceptAsync,
                 bound.WithTls ? client => _ = _acceptor.AcceptTlsAsync(client) : _acceptor.AcceptPlain,
-                _services.Logger);
+                _logger);
         }
     }
 

@@ -8,7 +8,7 @@ namespace Redis.Server.Frontend;
 /// nodes. Instead, each node calls <see cref="AddOptions"/>, <see cref="AddState"/> and <see cref="Attach"/>, in that
 /// order, and the module attaches its objects to that node.
 /// </summary>
-internal abstract class ServerModule
+internal abstract class ServerModule : IOptionSource
 {
     /// <summary>The commands that the module adds to the command table.</summary>
     public virtual IEnumerable<Command> Commands => [];
@@ -39,7 +39,7 @@ internal abstract class ServerModule
 
     /// <summary>Adds INFO fields and connection hooks to a node that has not started yet.</summary>
     /// <returns>The module's background work on this node; null if it has none.</returns>
-    public virtual IModuleService? Attach(ClientServices services) => null;
+    public virtual IModuleService? Attach(ModuleContext node) => null;
 
     /// <summary>
     /// Creates an importer that reads a new cluster's initial data from an additional file format, such as the
@@ -72,3 +72,9 @@ internal interface IModuleService : IDisposable
     {
     }
 }
+
+/// <summary>The parts of a node that a module may use. It extends the node through the hooks.</summary>
+internal sealed record ModuleContext(
+    ServerOptions Options, CommandTable Commands, CommandContext Engine, Consensus Consensus, NodeStatus Status,
+    NodeCapacity Capacity, ClusterMembership Membership, INodeControl Control, NodeClient NodeClient, TlsEndpoint Tls,
+    UserDirectory Users, ClientRegistry Clients, CommandMeter Meter, ModuleHooks Hooks, ILoggerFactory Loggers);

@@ -4,12 +4,14 @@ using Redis.Server.Engine.Scripting;
 namespace Redis.Server.Frontend;
 
 /// <summary>INFO memory. Fields that have no counterpart in this server are constants.</summary>
-internal static class MemoryInfo
+internal sealed class MemoryInfo(ServerOptions options, Databases databases, Scripts scripts, Consensus consensus,
+    NodeCapacity capacity, ClientRegistry clients, CommandMeter meter)
 {
-    public static void Write(StringBuilder text, ClientServices services)
+    public MemoryUsage Measure() => new(options, databases, scripts, consensus, capacity, clients, meter);
+
+    public void Write(StringBuilder text)
     {
-        MemoryUsage memory = new(services);
-        Scripts scripts = services.Scripts;
+        MemoryUsage memory = Measure();
         InfoText.Section(text, "Memory",
             ("used_memory", memory.Used),
             ("used_memory_human", InfoText.HumanBytes(memory.Used)),
@@ -17,7 +19,7 @@ internal static class MemoryInfo
             ("used_memory_rss_human", InfoText.HumanBytes(memory.Resident)),
             ("used_memory_peak", memory.Peak),
             ("used_memory_peak_human", InfoText.HumanBytes(memory.Peak)),
-            ("used_memory_peak_time", services.Sampler.PeakMemoryAt / 1000),
+            ("used_memory_peak_time", meter.Sampler.PeakMemoryAt / 1000),
             ("used_memory_peak_perc", InfoText.Percent(memory.Used, memory.Peak)),
             ("used_memory_overhead", memory.Overhead),
             ("used_memory_startup", 0),
@@ -44,7 +46,7 @@ internal static class MemoryInfo
             ("used_memory_scripts_human", InfoText.HumanBytes(scripts.Bytes)),
             // Not in Redis: the replies that are stored for retries of requests with an idempotency token (RAFT.ONCE).
             ("used_memory_once_answers", memory.StoredReplyBytes),
-            ("number_of_once_answers", services.Databases.StoredReplies.Count),
+            ("number_of_once_answers", databases.StoredReplies.Count),
             ("maxmemory", memory.Limit),
             ("maxmemory_human", InfoText.HumanBytes(memory.Limit)),
             ("maxmemory_policy", "noeviction"),
@@ -73,6 +75,6 @@ internal static class MemoryInfo
             ("mem_overhead_db_hashtable_rehashing", 0),
             ("active_defrag_running", 0),
             ("lazyfree_pending_objects", 0),
-            ("lazyfreed_objects", services.Databases.LazilyFreed));
+            ("lazyfreed_objects", databases.LazilyFreed));
     }
 }

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Redis.Server.Engine.Scripting;
 
 namespace Redis.Server.Frontend;
 
@@ -9,24 +10,25 @@ namespace Redis.Server.Frontend;
 /// </summary>
 internal sealed class MemoryUsage
 {
-    public MemoryUsage(ClientServices services)
+    public MemoryUsage(ServerOptions options, Databases databases, Scripts scripts, Consensus consensus,
+        NodeCapacity capacity, ClientRegistry clients, CommandMeter meter)
     {
         using Process process = Process.GetCurrentProcess();
         GCMemoryInfo heap = GC.GetGCMemoryInfo();
-        Used = services.UsedMemory;
-        StoredReplyBytes = services.Databases.StoredReplies.MemoryBytes;
-        Overhead = services.Databases.TableBytes + services.Scripts.Bytes + StoredReplyBytes;
-        Peak = Math.Max(services.Sampler.PeakMemory, Used);
-        Keys = services.Databases.Count;
+        Used = capacity.UsedMemory;
+        StoredReplyBytes = databases.StoredReplies.MemoryBytes;
+        Overhead = databases.TableBytes + scripts.Bytes + StoredReplyBytes;
+        Peak = Math.Max(meter.Sampler.PeakMemory, Used);
+        Keys = databases.Count;
         Resident = process.WorkingSet64;
         Allocated = GC.GetTotalMemory(forceFullCollection: false);
         Committed = Math.Max(heap.TotalCommittedBytes, Allocated);
         System = heap.TotalAvailableMemoryBytes;
-        Clients = services.Clients.BufferBytes;
-        LogCache = services.Host.Consensus.Read((_, log) => log.CacheBytes, 0L);
-        Limit = services.Options.Data.MaxMemory;
-        CachedScripts = services.Scripts.Cache.Bytes;
-        Functions = services.Scripts.Libraries.Bytes;
+        Clients = clients.BufferBytes;
+        LogCache = consensus.Read((_, log) => log.CacheBytes, 0L);
+        Limit = options.Data.MaxMemory;
+        CachedScripts = scripts.Cache.Bytes;
+        Functions = scripts.Libraries.Bytes;
     }
 
     /// <summary>The memory that maxmemory limits.</summary>

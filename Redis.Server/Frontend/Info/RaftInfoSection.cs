@@ -6,8 +6,9 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>Writes INFO raft. The field names follow RedisRaft, the Raft module for Redis.</summary>
-internal sealed class RaftInfoSection(IServerHost host, ServerOptions options, InfoRows rows,
-    Func<Databases> databases, Func<string> accessWarning, ClusterMembership membership)
+internal sealed class RaftInfoSection(ServerOptions options, Databases databases, Consensus consensus,
+    ServerApplyLoop applyLoop, SnapshotManager snapshots, NodeStatus nodeStatus, ClusterMembership membership,
+    CommandMeter meter, ModuleHooks hooks)
 {
     public void Write(StringBuilder text)
     {
@@ -15,36 +16,64 @@ internal sealed class RaftInfoSection(IServerHost host, ServerOptions options, I
         Field(text, "version", ServerVersion.Text);
         Field(text, "git_sha1", ServerVersion.GitSha1);
         // Read returns the fallback value, false, while this node runs no Raft server.
-        if (!host.Consensus.Read((server, log) => WriteMember(text, server, log), false))
+        if (!consensus.Read((server, log) => WriteMember(text, server, log), false))
             WriteNonMember(text);
 
         Section(text, "clients");
-        ProxyCounters proxied = host.ProxyCounters;
+        ProxyCounters proxied = meter.Proxy;
         Field(text, "proxy_reqs", proxied.Requests);
         Field(text, "proxy_failed_reqs", proxied.FailedRequests);
         Field(text, "proxy_failed_responses", proxied.FailedResponses);
         Field(text, "proxy_outstanding_reqs", proxied.Outstanding);
-        if (accessWarning() is { Length: > 0 } warning)
+        if (nodeStatus.AccessWarning is { Length: > 0 } warning)
             Field(text, "access_warning", warning);
 
         if (string.Join("; ", membership.ForeignClusterWarnings) is { Length: > 0 } foreign)
             Field(text, "cluster_warning", foreign);
 
         // Optional features of the server insert their own fields at named places like this one.
-        rows.Write("raft_warnings", text);
+        hooks.InfoRows.Write("raft_warnings", text);
         Section(text, "stats");
-        Field(text, "appendreq_received", host.Consensus.Counters.AppendsReceived);
-        Field(text, "appendreq_with_entry_received", host.Consensus.Counters.AppendsWithEntriesReceived);
-        Field(text, "snapshotreq_received", host.Consensus.Counters.SnapshotPartsReceived);
-        Field(text, "snapshotreq_received_bytes", host.SnapshotBytesReceived);
+        Field(text, "appendreq_received", consensus.Replica.Counters.AppendsReceived);
+        Field(text, "appendreq_with_entry_received", consensus.Replica.Counters.AppendsWithEntriesReceived);
+        Field(text, "snapshotreq_received", consensus.Replica.Counters.SnapshotPartsReceived);
+        Field(text, "snapshotreq_received_bytes", consensus.Replica.Files?.Snapshots.ReceivedBytes ?? 0);
         Field(text, "disk_free_bytes", DiskSpace.FreeBytes(options.Directory));
-        Field(text, "clock_ahead_milliseconds", -host.Clocks.Correction);
+        Field(text, "clock_ahead_milliseconds", -consensus.Replica.Clocks.Correction);
         // How often applying entries had to move from a network thread to the dedicated apply thread.
-        Field(text, "exec_throttled", host.ApplyLoop.HandOverCount);
-        Field(text, "num_sessions", databases().Watchers);
-        CompareCommand.WriteInfo(text, host.Replica.Digests);
-        rows.Write("raft_stats", text);
+        Field(text, "exec_throttled", applyLoop.HandOverCount);
+        Field(text, "num_sessions", databases.Watchers);
+        WriteDigests(text, consensus.Replica.Digests);
+        hooks.InfoRows.Write("raft_stats", text);
     }
+
+    /// <summary>
+    /// A warning for the operator if members' data differs or has differed; otherwise null. Thread-safe.
+    /// </summary>
+    private static string? Warning(StateDigests digests) =>
+        digests.IsDiverged ? "its data differs from the majority's, and it serves nothing until it has reloaded it"
+        : digests.Latest is { Outcome: ComparisonOutcome.NoMajority } split
+            ? $"the data of nodes {string.Join(", ", split.Differing)} differs, and no majority agrees"
+        : digests.NeedsAttention
+            ? "its data differed from the majority's and was reloaded; its earlier files are in the folder 'diverged'"
+        : null;
+
+    private static void WriteDigests(StringBuilder text, StateDigests digests)
+    {
+        StateComparison? latest = digests.Latest;
+        Field(text, "digest_index", latest?.Index ?? 0);
+        Field(text, "digest_outcome", NameOf(latest?.Outcome));
+        if (Warning(digests) is { } warning)
+            Field(text, "digest_warning", warning);
+    }
+
+    public static string NameOf(ComparisonOutcome? outcome) => outcome switch
+    {
+        ComparisonOutcome.Equal => "equal",
+        ComparisonOutcome.MinorityDiffers => "minority-differs",
+        ComparisonOutcome.NoMajority => "no-majority",
+        _ => "inconclusive",
+    };
 
     /// <summary>RedisRaft is a Redis module, so its section names are prefixed with the module's name.</summary>
     private static void Section(StringBuilder text, string name) =>
@@ -73,12 +102,12 @@ internal sealed class RaftInfoSection(IServerHost host, ServerOptions options, I
     {
         IReadOnlyList<Raft.Core.Member> members = server.Configuration.Members;
         Section(text, "general");
-        Field(text, "dbid", host.Self.ClusterId);
-        Field(text, "node_id", host.Self.NodeId);
-        Field(text, "state", NameOf(host.Admission.State));
+        Field(text, "dbid", consensus.Self.ClusterId);
+        Field(text, "node_id", consensus.Self.NodeId);
+        Field(text, "state", NameOf(nodeStatus.State));
         Field(text, "role", NameOf(server.Role));
-        Field(text, "is_voting", server.Configuration.Find(host.Self.NodeId) is { IsVoter: true } ? "yes" : "no");
-        if (server.Configuration.Find(host.Self.NodeId) is { Role: MemberRole.Learner })
+        Field(text, "is_voting", server.Configuration.Find(consensus.Self.NodeId) is { IsVoter: true } ? "yes" : "no");
+        if (server.Configuration.Find(consensus.Self.NodeId) is { Role: MemberRole.Learner })
             Field(text, "is_learner", "yes");
 
         Field(text, "voted_for", server.VotedFor == 0 ? -1 : server.VotedFor);
@@ -86,12 +115,12 @@ internal sealed class RaftInfoSection(IServerHost host, ServerOptions options, I
         Field(text, "current_term", server.Term);
         Field(text, "num_nodes", members.Count);
         Field(text, "num_voting_nodes", members.Count(m => m.IsVoter));
-        Field(text, "group_version", host.GroupVersion);
+        Field(text, "group_version", consensus.GroupVersion);
         if (options.Raft.ClusterName.Length > 0)
             Field(text, "cluster_name", options.Raft.ClusterName);
 
         int number = 0; // counts the lines; it is not the node id
-        foreach (Raft.Core.Member member in members.Where(m => m.Id != host.Self.NodeId))
+        foreach (Raft.Core.Member member in members.Where(m => m.Id != consensus.Self.NodeId))
             WritePeer(text, ++number, member);
 
         Section(text, "log");
@@ -99,11 +128,11 @@ internal sealed class RaftInfoSection(IServerHost host, ServerOptions options, I
         Field(text, "log_entries", cursors.Last - log.Base.Index);
         Field(text, "current_index", cursors.Last);
         Field(text, "commit_index", cursors.Committed);
-        Field(text, "last_applied_index", host.ApplyLoop.AppliedIndex);
+        Field(text, "last_applied_index", applyLoop.AppliedIndex);
         Field(text, "file_size", log.FileSize);
         Field(text, "cache_memory_size", log.CacheBytes);
         Field(text, "cache_entries", log.CacheEntries);
-        Field(text, "client_attached_entries", host.Consensus.PendingEntryCount);
+        Field(text, "client_attached_entries", consensus.Replica.PendingCount);
         Field(text, "fsync_count", log.Statistics.FsyncCount);
         Field(text, "fsync_max_microseconds", log.Statistics.FsyncMaxMicroseconds);
         Field(text, "fsync_avg_microseconds", log.Statistics.FsyncAverageMicroseconds);
@@ -117,20 +146,19 @@ internal sealed class RaftInfoSection(IServerHost host, ServerOptions options, I
     private void WritePeer(StringBuilder text, int number, Raft.Core.Member member)
     {
         (string address, int port) = HostPort.Parse(member.Address);
-        PeerLink? link = host.Mesh.LinkTo(member.Id);
+        PeerLink? link = consensus.Mesh.LinkTo(member.Id);
         string state = link is { IsConnected: true } ? "connected" : "disconnected";
         Field(text, $"node{number}", string.Create(CultureInfo.InvariantCulture,
             $"id={member.Id},state={state},voting={(member.IsVoter ? "yes" : "no")},addr={address},port={port}," +
             $"last_conn_secs={link?.SecondsInState ?? -1},conn_errors={link?.ConnectionsFailed ?? 0},conn_oks={link?.ConnectionsMade ?? 0},"
             + $"version={link?.Version ?? 0}")
-            + (host.Clocks.OffsetOf(member.Id) is not 0 and long clockOffset
+            + (consensus.Replica.Clocks.OffsetOf(member.Id) is not 0 and long clockOffset
                 ? string.Create(CultureInfo.InvariantCulture, $",clock_ahead_ms={clockOffset}") : ""));
     }
 
     private void WriteSnapshot(StringBuilder text)
     {
-        SnapshotId latest = host.LatestSnapshot;
-        SnapshotManager snapshots = host.Snapshots;
+        SnapshotId latest = snapshots.Latest;
         Section(text, "snapshot");
         Field(text, "snapshot_filename", options.DbFileName);
         Field(text, "snapshot_last_idx", latest.Last.Index);
@@ -138,22 +166,22 @@ internal sealed class RaftInfoSection(IServerHost host, ServerOptions options, I
         Field(text, "snapshot_size", latest.Size);
         Field(text, "snapshot_time_secs", (long?)snapshots.LastDuration?.TotalSeconds ?? -1);
         Field(text, "snapshots_created", snapshots.TakenCount);
-        Field(text, "snapshots_received", host.Snapshots.ReceivedCount);
+        Field(text, "snapshots_received", snapshots.ReceivedCount);
         Field(text, "snapshot_in_progress", snapshots.IsInProgress ? "yes" : "no");
         Field(text, "snapshot_in_progress_last_idx", snapshots.InProgress.Index);
         Field(text, "snapshot_in_progress_last_term", snapshots.InProgress.Term);
-        Field(text, "scrub_passes", host.Replica.Scrubber.PassCount);
-        Field(text, "disk_damage_found", host.Replica.Scrubber.DamageCount);
-        Field(text, "disk_damaged_files", host.Replica.Scrubber.DamagedFiles);
+        Field(text, "scrub_passes", consensus.Replica.Scrubber.PassCount);
+        Field(text, "disk_damage_found", consensus.Replica.Scrubber.DamageCount);
+        Field(text, "disk_damaged_files", consensus.Replica.Scrubber.DamagedFiles);
     }
 
     /// <summary>The fields of a node that has not yet run INIT or JOIN.</summary>
     private void WriteNonMember(StringBuilder text)
     {
         Section(text, "general");
-        Field(text, "dbid", host.Self.ClusterId);
-        Field(text, "node_id", host.Self.NodeId);
-        Field(text, "state", NameOf(host.Admission.State));
+        Field(text, "dbid", consensus.Self.ClusterId);
+        Field(text, "node_id", consensus.Self.NodeId);
+        Field(text, "state", NameOf(nodeStatus.State));
         Field(text, "role", "(none)");
         Field(text, "is_voting", "-");
         Field(text, "voted_for", -1);

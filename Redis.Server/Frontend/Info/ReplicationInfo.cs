@@ -12,23 +12,22 @@ namespace Redis.Server.Frontend;
 /// offsets are byte positions in their replication stream instead, so that members and external replicas can be
 /// compared. "Upstream" is an external Redis that this cluster replicates from.
 /// </remarks>
-internal static class ReplicationInfo
+internal sealed class ReplicationInfo(ServerOptions options, CommandContext context, Consensus consensus,
+    ServerApplyLoop applyLoop, NodeStatus nodeStatus, ModuleHooks hooks, ReportedRole role)
 {
     private const string Online = "online";
 
-    public static void Write(StringBuilder text, ClientServices services, bool asFollower)
+    public void Write(StringBuilder text, bool asFollower)
     {
-        RaftStatus? status = StatusOf(services);
-        ReplicationOffsets offsets = OffsetsOf(services, status);
-        InfoText.Section(text, "Replication",
-            ("role", asFollower || services.Context.State.IsReplica ? "slave" : "master"));
+        RaftStatus? status = ReadStatus();
+        ReplicationOffsets offsets = OffsetsOf(status);
+        InfoText.Section(text, "Replication", ("role", asFollower || context.State.IsReplica ? "slave" : "master"));
         if (asFollower)
             WriteLeader(text, status, offsets);
         else
-            services.ExternalReplication?.WriteUpstreamInfo(text);
+            hooks.ExternalReplication?.WriteUpstreamInfo(text);
 
-        ReplicaStatus[] replicas =
-            [.. Followers(services, status, offsets), .. services.ExternalReplication?.Replicas ?? []];
+        ReplicaStatus[] replicas = [.. Followers(status, offsets), .. hooks.ExternalReplication?.Replicas ?? []];
         InfoText.Fields(text, ("connected_slaves", replicas.Length));
         foreach ((int i, (string host, int port, string state, long offset, long lag)) in replicas.Index())
             InfoText.Fields(text, ($"slave{i}", $"ip={host},port={port},state={state},offset={offset},lag={lag}"));
@@ -45,26 +44,26 @@ internal static class ReplicationInfo
             ("repl_backlog_histlen", offsets.Last - offsets.BeforeOldest));
     }
 
-    public static void WriteRole(RespWriter reply, ClientServices services, bool asFollower)
+    public void WriteRole(RespWriter reply, bool asFollower)
     {
-        RaftStatus? status = StatusOf(services);
-        ReplicationOffsets offsets = OffsetsOf(services, status);
+        RaftStatus? status = ReadStatus();
+        ReplicationOffsets offsets = OffsetsOf(status);
         if (asFollower)
         {
             (string host, int port) = LeaderOf(status);
             string state = status is not { Leader: not 0 } ? "connect"
-                : services.Host.Admission.State == NodeState.Loading ? "sync" : "connected";
+                : nodeStatus.State == NodeState.Loading ? "sync" : "connected";
             WriteReplicaRole(reply, host, port, state, offsets.Applied);
             return;
         }
 
-        if (services.ExternalReplication?.TryWriteUpstreamRole(reply) == true)
+        if (hooks.ExternalReplication?.TryWriteUpstreamRole(reply) == true)
             return;
 
         ReplicaStatus[] replicas =
         [
-            .. Followers(services, status, offsets),
-            .. services.ExternalReplication?.Replicas.Where(replica => replica.State == Online) ?? [],
+            .. Followers(status, offsets),
+            .. hooks.ExternalReplication?.Replicas.Where(replica => replica.State == Online) ?? [],
         ];
         reply.ArrayHeader(3);
         reply.BulkString("master"u8);
@@ -114,32 +113,30 @@ internal static class ReplicationInfo
     }
 
     /// <summary>Null until the node is a member of a cluster.</summary>
-    private static RaftStatus? StatusOf(ClientServices services) =>
-        services.Host.Consensus.Read((server, _) => server.Status(), null);
+    private RaftStatus? ReadStatus() => consensus.Read((server, _) => server.Status(), null);
 
-    private static ReplicationOffsets OffsetsOf(ClientServices services, RaftStatus? status) =>
-        services.ExternalReplication?.Offsets ?? new ReplicationOffsets(
-            services.Host.Self.ClusterId.PadRight(40, '0'),
+    private ReplicationOffsets OffsetsOf(RaftStatus? status) =>
+        hooks.ExternalReplication?.Offsets ?? new ReplicationOffsets(
+            consensus.Self.ClusterId.PadRight(40, '0'),
             BeforeOldest: status?.LogBase.Index ?? 0,
             Last: status?.Cursors.Last ?? 0,
-            services.Host.ApplyLoop.AppliedIndex,
-            services.Host.Consensus.Read((_, log) => log.FileSize, 0L),
+            applyLoop.AppliedIndex,
+            consensus.Read((_, log) => log.FileSize, 0L),
             IndexToOffset: static index => index);
 
     private static (string Host, int Port) LeaderOf(RaftStatus? status) =>
         status?.Configuration.Find(status.Leader) is { } leader ? HostPort.Parse(leader.Address) : ("", 0);
 
     /// <summary>The members that answer. Libraries pass their number to WAIT, so a dead one must not count.</summary>
-    private static IEnumerable<ReplicaStatus> Followers(
-        ClientServices services, RaftStatus? status, ReplicationOffsets offsets)
+    private IEnumerable<ReplicaStatus> Followers(RaftStatus? status, ReplicationOffsets offsets)
     {
         // Standalone followers report themselves as masters, so no client may be sent to them as replicas.
-        if (services.Role.IsStandalone && services.Options.Raft.FollowerRole != FollowerRole.Replica)
+        if (role.IsStandalone && options.Raft.FollowerRole != FollowerRole.Replica)
             yield break;
 
         foreach (PeerStatus peer in status?.Peers ?? [])
         {
-            if (!services.Host.Mesh.IsConnected(peer.Id) || peer.Silence > 2 * services.Options.Raft.ElectionTimeout)
+            if (!consensus.Mesh.IsConnected(peer.Id) || peer.Silence > 2 * options.Raft.ElectionTimeout)
                 continue;
 
             (string host, int port) = HostPort.Parse(peer.Address);

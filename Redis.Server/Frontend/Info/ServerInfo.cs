@@ -6,9 +6,6 @@ using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>A section of INFO. Default sections are included when INFO is called without arguments.</summary>
-internal sealed record InfoSection(string Name, bool IsDefault, Action<StringBuilder> Write);
-
 /// <summary>
 /// INFO, with Redis's sections and fields in Redis's order, followed by the raft section. Apply thread only.
 /// </summary>
@@ -18,26 +15,38 @@ internal sealed class ServerInfo
     private const int ActiveMilliseconds = 512;
 
     private readonly InfoSection[] _sections;
-    private readonly ClientServices _services;
+    private readonly ServerOptions _options;
+    private readonly Databases _databases;
+    private readonly Invalidations _invalidations;
+    private readonly Consensus _consensus;
+    private readonly ServerApplyLoop _applyLoop;
+    private readonly SnapshotManager _snapshots;
+    private readonly NodeStatus _nodeStatus;
+    private readonly INodeControl _control;
+    private readonly ClientRegistry _clients;
+    private readonly CommandMeter _meter;
     private readonly string _runId =
         Convert.ToHexStringLower(System.Security.Cryptography.RandomNumberGenerator.GetBytes(20));
     private bool _asFollower;
 
-    public ServerInfo(ClientServices services)
+    public ServerInfo(ServerOptions options, Databases databases, Invalidations invalidations, Consensus consensus,
+        ServerApplyLoop applyLoop, SnapshotManager snapshots, NodeStatus nodeStatus, INodeControl control,
+        ClientRegistry clients, CommandMeter meter, ModuleHooks hooks, ReportedRole role, MemoryInfo memory,
+        StatisticsInfo stats, ReplicationInfo replication, RaftInfoSection raft)
     {
-        _services = services;
-        RaftInfoSection raft = new(services.Host, services.Options, services.InfoRows, () => services.Databases,
-            () => services.Access.Warning, services.Membership);
-        CommandStatistics statistics = services.Meter.Statistics;
+        (_options, _databases, _invalidations, _consensus) = (options, databases, invalidations, consensus);
+        (_applyLoop, _snapshots, _nodeStatus, _control) = (applyLoop, snapshots, nodeStatus, control);
+        (_clients, _meter) = (clients, meter);
+        CommandStatistics statistics = meter.Statistics;
         _sections =
         [
-            new("server", true, text => WriteServer(text, services.Mode, services.Options.Port)),
+            new("server", true, text => WriteServer(text, hooks.Mode, options.Port)),
             new("clients", true, WriteClients),
-            new("memory", true, text => MemoryInfo.Write(text, services)),
+            new("memory", true, memory.Write),
             new("persistence", true, WritePersistence),
             new("threads", true, WriteThreads),
-            new("stats", true, text => StatisticsInfo.WriteStats(text, services)),
-            new("replication", true, text => ReplicationInfo.Write(text, services, _asFollower)),
+            new("stats", true, stats.WriteStats),
+            new("replication", true, text => replication.Write(text, _asFollower)),
             new("cpu", true, WriteCpu),
             new("hotkeys", true, WriteHotKeys),
             new("modules", true, text => InfoText.Section(text, "Modules",
@@ -45,9 +54,9 @@ internal sealed class ServerInfo
             new("commandstats", false, text => StatisticsInfo.WriteCommands(text, statistics)),
             new("errorstats", true, text => StatisticsInfo.WriteErrors(text, statistics)),
             new("latencystats", false, text => StatisticsInfo.WriteLatencies(text, statistics,
-                services.Options.Diagnostics.LatencyPercentiles)),
+                options.Diagnostics.LatencyPercentiles)),
             new("cluster", true, text => InfoText.Section(text, "Cluster",
-                ("cluster_enabled", services.Role.IsStandalone ? 0 : 1))),
+                ("cluster_enabled", role.IsStandalone ? 0 : 1))),
             new("keyspace", true, WriteKeyspace),
             new("raft", true, raft.Write),
         ];
@@ -94,9 +103,9 @@ internal sealed class ServerInfo
 
     private void WriteServer(StringBuilder text, string mode, int port)
     {
-        long uptime = (Platform.UnixMilliseconds - _services.StartedAt) / 1000;
+        long uptime = (Platform.UnixMilliseconds - _nodeStatus.StartedAt) / 1000;
         InfoText.Section(text, "Server",
-            ("redis_version", RedisVersion.ForClients(_services.Host.GroupVersion)),
+            ("redis_version", RedisVersion.ForClients(_consensus.GroupVersion)),
             ("redis_git_sha1", ServerVersion.GitSha1),
             ("redis_git_dirty", 0),
             ("redis_build_id", 0),
@@ -115,14 +124,13 @@ internal sealed class ServerInfo
                 TimeSpan.TicksPerMicrosecond),
             ("uptime_in_seconds", uptime),
             ("uptime_in_days", uptime / 86400),
-            ("hz", _services.Options.Table.Find("hz")!.Text),
-            ("configured_hz", _services.Options.Table.Find("hz")!.Text),
+            ("hz", _options.Table.Find("hz")!.Text),
+            ("configured_hz", _options.Table.Find("hz")!.Text),
             ("lru_clock", Platform.UnixMilliseconds / 1000 & 0xFFFFFF),
             ("executable", Environment.ProcessPath ?? ""),
-            ("config_file", _services.Options.ConfigFile ?? ""),
+            ("config_file", _options.ConfigFile ?? ""),
             ("io_threads_active", 0));
-        InfoText.Fields(text,
-            [.. Listeners(_services.Options).Select((listener, i) => ($"listener{i}", (object)listener))]);
+        InfoText.Fields(text, [.. Listeners(_options).Select((listener, i) => ($"listener{i}", (object)listener))]);
         InfoText.Fields(text, ("redis_on_raft_version", ServerVersion.Text));
     }
 
@@ -142,49 +150,47 @@ internal sealed class ServerInfo
 
     private void WriteClients(StringBuilder text)
     {
-        (long input, long output) = _services.Clients.LargestBuffers;
+        (long input, long output) = _clients.LargestBuffers;
         // The table of blocked clients is replicated, so it includes the clients of all nodes. Report its figures only
         // if one of this node's own clients is blocked.
-        BlockedClients? waiting = _services.Host.ApplyLoop.BlockedClients > 0 ? _services.Databases.Blocked : null;
+        BlockedClients? waiting = _applyLoop.BlockedClients > 0 ? _databases.Blocked : null;
         InfoText.Section(text, "Clients",
-            ("connected_clients", _services.Clients.Count),
+            ("connected_clients", _clients.Count),
             ("cluster_connections", 0),
-            ("maxclients", _services.Options.MaxClients),
+            ("maxclients", _options.MaxClients),
             ("client_recent_max_input_buffer", input),
             ("client_recent_max_output_buffer", output),
-            ("blocked_clients", _services.Host.ApplyLoop.BlockedClients + _services.ClientPause.PausedClients
-                + _services.Clients.InAnyOrder.Count(client => client.Requests.Wait is not null)),
-            ("tracking_clients", _services.Invalidations.ClientCount),
-            ("pubsub_clients", _services.Clients.InAnyOrder.Count(client => client.ApplySide.Subscriptions.Total > 0)),
-            ("watching_clients", _services.Databases.Watchers),
-            ("active_clients", _services.Clients.InAnyOrder.Count(
+            ("blocked_clients", _applyLoop.BlockedClients + _clients.Pause.PausedClients
+                + _clients.InAnyOrder.Count(client => client.Requests.Wait is not null)),
+            ("tracking_clients", _invalidations.ClientCount),
+            ("pubsub_clients", _clients.InAnyOrder.Count(client => client.ApplySide.Subscriptions.Total > 0)),
+            ("watching_clients", _databases.Watchers),
+            ("active_clients", _clients.InAnyOrder.Count(
                 client => Platform.TickCount - client.Session.LastActiveAt < ActiveMilliseconds)),
             ("clients_in_timeout_table", waiting?.CountWithDeadline ?? 0),
-            ("total_watched_keys", _services.Databases.WatchedKeys),
+            ("total_watched_keys", _databases.WatchedKeys),
             ("total_blocking_keys", waiting?.KeyCount ?? 0),
             ("total_blocking_keys_on_nokey", waiting?.GroupKeyCount ?? 0));
     }
 
     private void WriteThreads(StringBuilder text)
     {
-        Traffic traffic = _services.Clients.Traffic;
+        Traffic traffic = _clients.Traffic;
         InfoText.Section(text, "Threads", ("io_thread_0", string.Create(CultureInfo.InvariantCulture,
-            $"clients={_services.Clients.Count},reads={traffic.Reads},writes={traffic.Writes}")));
+            $"clients={_clients.Count},reads={traffic.Reads},writes={traffic.Writes}")));
     }
 
     private void WriteHotKeys(StringBuilder text)
     {
         InfoText.Section(text, "Hotkeys");
-        if (_services.Meter.HotKeys is { } search)
+        if (_meter.HotKeys is { } search)
             InfoText.Fields(text, ("hotkeys-tracking-active", search.IsActive ? 1 : 0));
     }
 
     private void WritePersistence(StringBuilder text)
     {
-        IServerHost host = _services.Host;
-        SnapshotManager snapshots = host.Snapshots;
         InfoText.Section(text, "Persistence",
-            ("loading", host.Admission.State == NodeState.Loading ? 1 : 0),
+            ("loading", _nodeStatus.State == NodeState.Loading ? 1 : 0),
             ("async_loading", 0),
             ("current_cow_peak", 0),
             ("current_cow_size", 0),
@@ -193,17 +199,17 @@ internal sealed class ServerInfo
             ("current_save_keys_processed", 0),
             ("current_save_keys_total", 0),
             ("rdb_changes_since_last_save",
-                host.ApplyLoop.AppliedIndex - host.LatestSnapshot.Last.Index - host.ApplyLoop.BookkeepingEntries),
-            ("rdb_bgsave_in_progress", snapshots.IsInProgress ? 1 : 0),
-            ("rdb_last_save_time", snapshots.LastTakenAt.ToUnixTimeSeconds()),
-            ("rdb_last_bgsave_status", snapshots.ConsecutiveFailures == 0 ? "ok" : "err"),
-            ("rdb_last_bgsave_time_sec", (long?)snapshots.LastDuration?.TotalSeconds ?? -1),
-            ("rdb_current_bgsave_time_sec", (long?)snapshots.CurrentDuration?.TotalSeconds ?? -1),
-            ("rdb_saves", snapshots.TakenCount),
-            ("rdb_saves_consecutive_failures", snapshots.ConsecutiveFailures),
+                _applyLoop.AppliedIndex - _snapshots.Latest.Last.Index - _applyLoop.BookkeepingEntries),
+            ("rdb_bgsave_in_progress", _snapshots.IsInProgress ? 1 : 0),
+            ("rdb_last_save_time", _snapshots.LastTakenAt.ToUnixTimeSeconds()),
+            ("rdb_last_bgsave_status", _snapshots.ConsecutiveFailures == 0 ? "ok" : "err"),
+            ("rdb_last_bgsave_time_sec", (long?)_snapshots.LastDuration?.TotalSeconds ?? -1),
+            ("rdb_current_bgsave_time_sec", (long?)_snapshots.CurrentDuration?.TotalSeconds ?? -1),
+            ("rdb_saves", _snapshots.TakenCount),
+            ("rdb_saves_consecutive_failures", _snapshots.ConsecutiveFailures),
             ("rdb_last_cow_size", 0),
             ("rdb_last_load_keys_expired", 0),
-            ("rdb_last_load_keys_loaded", host.Loading.LoadedKeys),
+            ("rdb_last_load_keys_loaded", _control.Loading.LoadedKeys),
             ("aof_enabled", 1), // the Raft log
             ("aof_rewrite_in_progress", 0),
             ("aof_rewrite_scheduled", 0),
@@ -216,14 +222,14 @@ internal sealed class ServerInfo
             ("aof_last_cow_size", 0),
             ("module_fork_in_progress", 0),
             ("module_fork_last_cow_size", 0),
-            ("aof_current_size", host.Consensus.Read(static (_, log) => log.FileSize, 0L)),
+            ("aof_current_size", _consensus.Read(static (_, log) => log.FileSize, 0L)),
             ("aof_base_size", 0),
             ("aof_pending_rewrite", 0),
             ("aof_buffer_length", 0),
             ("aof_pending_bio_fsync", 0),
             ("aof_delayed_fsync", 0));
-        if (host.Admission.State == NodeState.Loading)
-            InfoText.Fields(text, LoadingFields(host.Loading));
+        if (_nodeStatus.State == NodeState.Loading)
+            InfoText.Fields(text, LoadingFields(_control.Loading));
     }
 
     private static (string Name, object Value)[] LoadingFields(LoadingProgress loading) =>
@@ -257,8 +263,8 @@ internal sealed class ServerInfo
     private void WriteKeyspace(StringBuilder text)
     {
         InfoText.Section(text, "Keyspace");
-        long now = _services.Host.Time;
-        foreach (Keyspace keyspace in _services.Databases.Used)
+        long now = _consensus.Time;
+        foreach (Keyspace keyspace in _databases.Used)
         {
             if (keyspace.Count > 0)
             {

@@ -1,23 +1,24 @@
 using System.Globalization;
 using System.Text;
 using Raft.Storage;
+using Redis.Server.Engine.Scripting;
 
 namespace Redis.Server.Frontend;
 
 /// <summary>INFO stats, commandstats, errorstats and latencystats.</summary>
-internal static class StatisticsInfo
+internal sealed class StatisticsInfo(Databases databases, Scripts scripts, Channels channels,
+    Invalidations invalidations, UserDirectory users, ClientRegistry clients, CommandMeter meter, ModuleHooks hooks)
 {
-    public static void WriteStats(StringBuilder text, ClientServices services)
+    public void WriteStats(StringBuilder text)
     {
-        Traffic traffic = services.Clients.Traffic;
-        ServerSampler sampler = services.Sampler;
-        Databases databases = services.Databases;
+        Traffic traffic = clients.Traffic;
+        ServerSampler sampler = meter.Sampler;
         (long iterations, TimeSpan busy) = SocketLoop.Statistics;
-        (long Count, long Longest, long Sum) slow = services.Meter.SlowLog.Statistics;
+        (long Count, long Longest, long Sum) slow = meter.SlowLog.Statistics;
         double iterationsPerSecond = sampler.LoopIterations.PerSecond;
         InfoText.Section(text, "Stats",
-            ("total_connections_received", services.Clients.Accepted),
-            ("total_commands_processed", services.Meter.Statistics.Processed),
+            ("total_connections_received", clients.Accepted),
+            ("total_commands_processed", meter.Statistics.Processed),
             ("instantaneous_ops_per_sec", (long)sampler.Commands.PerSecond),
             ("total_net_input_bytes", traffic.BytesIn),
             ("total_net_output_bytes", traffic.BytesOut),
@@ -27,9 +28,9 @@ internal static class StatisticsInfo
             ("instantaneous_output_kbps", InfoText.Decimal(sampler.BytesOut.PerSecond / 1024)),
             ("instantaneous_input_repl_kbps", "0.00"),
             ("instantaneous_output_repl_kbps", "0.00"),
-            ("rejected_connections", services.Clients.Rejected));
+            ("rejected_connections", clients.Rejected));
         // The replication module inserts its sync_* fields here.
-        services.InfoRows.Write("stats.sync", text);
+        hooks.InfoRows.Write("stats.sync", text);
         InfoText.Fields(text,
             ("expired_subkeys", databases.ExpiredFields),
             ("expired_subkeys_active", databases.ActivelyExpired.Fields),
@@ -39,15 +40,15 @@ internal static class StatisticsInfo
             ("expired_time_cap_reached_count", 0),
             ("expire_cycle_cpu_milliseconds", 0),
             ("evicted_keys", 0),
-            ("evicted_clients", services.Clients.Evicted),
-            ("evicted_scripts", services.Scripts.Cache.Evicted),
+            ("evicted_clients", clients.Evicted),
+            ("evicted_scripts", scripts.Cache.Evicted),
             ("total_eviction_exceeded_time", 0),
             ("current_eviction_exceeded_time", 0),
             ("keyspace_hits", databases.Hits),
             ("keyspace_misses", databases.Misses),
-            ("pubsub_channels", services.Channels.Count(SubscriptionKind.Channel)),
-            ("pubsub_patterns", services.Channels.Count(SubscriptionKind.Pattern)),
-            ("pubsubshard_channels", services.Channels.Count(SubscriptionKind.ShardChannel)),
+            ("pubsub_channels", channels.Count(SubscriptionKind.Channel)),
+            ("pubsub_patterns", channels.Count(SubscriptionKind.Pattern)),
+            ("pubsubshard_channels", channels.Count(SubscriptionKind.ShardChannel)),
             ("latest_fork_usec", 0),
             ("total_forks", 0),
             ("migrate_cached_sockets", 0),
@@ -58,11 +59,11 @@ internal static class StatisticsInfo
             ("active_defrag_key_misses", 0),
             ("total_active_defrag_time", 0),
             ("current_active_defrag_time", 0),
-            ("tracking_total_keys", services.Invalidations.KeyCount),
-            ("tracking_total_items", services.Invalidations.ItemCount),
-            ("tracking_total_prefixes", services.Invalidations.PrefixCount),
+            ("tracking_total_keys", invalidations.KeyCount),
+            ("tracking_total_items", invalidations.ItemCount),
+            ("tracking_total_prefixes", invalidations.PrefixCount),
             ("unexpected_error_replies", 0),
-            ("total_error_replies", services.Meter.Statistics.Errors),
+            ("total_error_replies", meter.Statistics.Errors),
             ("dump_payload_sanitizations", 0),
             ("total_reads_processed", traffic.Reads),
             ("total_writes_processed", traffic.Writes),
@@ -70,13 +71,13 @@ internal static class StatisticsInfo
             ("io_threaded_writes_processed", 0),
             ("io_threaded_total_prefetch_batches", 0),
             ("io_threaded_total_prefetch_entries", 0),
-            ("client_query_buffer_limit_disconnections", services.Clients.InputLimitDisconnects),
-            ("client_output_buffer_limit_disconnections", services.Clients.OutputLimitDisconnects),
+            ("client_query_buffer_limit_disconnections", clients.InputLimitDisconnects),
+            ("client_output_buffer_limit_disconnections", clients.OutputLimitDisconnects),
             ("reply_buffer_shrinks", 0),
             ("reply_buffer_expands", 0),
             ("eventloop_cycles", iterations),
             ("eventloop_duration_sum", (long)busy.TotalMicroseconds),
-            ("eventloop_duration_cmd_sum", services.Meter.Statistics.Records.Sum(record => record.Nanoseconds) / 1000),
+            ("eventloop_duration_cmd_sum", meter.Statistics.Records.Sum(record => record.Nanoseconds) / 1000),
             ("instantaneous_eventloop_cycles_per_sec", (long)iterationsPerSecond),
             ("instantaneous_eventloop_duration_usec",
                 (long)(iterationsPerSecond > 0 ? sampler.BusyTime.PerSecond / iterationsPerSecond : 0)),
@@ -87,10 +88,10 @@ internal static class StatisticsInfo
             ("slowlog_commands_count", slow.Count),
             ("slowlog_commands_time_ms_max", InfoText.Decimal(slow.Longest / 1000.0)),
             ("slowlog_commands_time_ms_sum", InfoText.Decimal(slow.Sum / 1000.0)),
-            ("acl_access_denied_auth", services.AclLog.CountOf(AclReason.Auth)),
-            ("acl_access_denied_cmd", services.AclLog.CountOf(AclReason.Command)),
-            ("acl_access_denied_key", services.AclLog.CountOf(AclReason.Key)),
-            ("acl_access_denied_channel", services.AclLog.CountOf(AclReason.Channel)),
+            ("acl_access_denied_auth", users.Log.CountOf(AclReason.Auth)),
+            ("acl_access_denied_cmd", users.Log.CountOf(AclReason.Command)),
+            ("acl_access_denied_key", users.Log.CountOf(AclReason.Key)),
+            ("acl_access_denied_channel", users.Log.CountOf(AclReason.Channel)),
             ("acl_access_denied_tls_cert", 0));
     }
 

@@ -6,6 +6,9 @@ namespace Redis.Server.Frontend;
 /// <summary>Sends RESP requests to other nodes on dedicated connections, with this node's login.</summary>
 internal sealed class NodeClient(ServerOptions options, TransportDialer dial)
 {
+    /// <summary>Opens a connection to another node.</summary>
+    public TransportDialer Dial => dial;
+
     /// <summary>Sends one request on a new connection. Returns its reply, or the error of the login.</summary>
     /// <exception cref="IOException">No reply arrived.</exception>
     public async Task<RespReply> CallAsync(string address, IReadOnlyList<string> words, CancellationToken cancellation)

@@ -22,7 +22,7 @@ internal enum PeerPurpose
 /// one port. The dialling node sends AUTH if it has a password, and <c>RAFT.PEER version cluster-id from to address
 /// [PROXY]</c>. The reply <c>+OK version</c> gives the negotiated version, and binary frames follow. The receiver
 /// checks the ids, so that a node never talks to an unrelated process that has taken over a member's old address.
-/// <see cref="InboundPeerHandshake"/> is the inbound side.
+/// <see cref="PeerAcceptor"/> is the inbound side.
 /// </summary>
 internal static class PeerHandshake
 {
@@ -42,6 +42,12 @@ internal static class PeerHandshake
     public const string RemovedErrorPrefix = "ERR removed from the cluster";
 
     private const int MaxReplyLength = 4096;
+
+    /// <summary>The handshake with which another node turns its connection into a peer link.</summary>
+    public static Command Row { get; } = new(
+        CommandName, -6,
+        CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti | CommandFlags.Local | CommandFlags.AllowBusy,
+        AclCategories.None, handler: null);
 
     /// <summary>Connects to a node and runs the handshake.</summary>
     /// <exception cref="NodeRemovedException">This node was removed from the cluster.</exception>

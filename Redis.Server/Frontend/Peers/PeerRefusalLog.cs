@@ -47,6 +47,18 @@ internal sealed class PeerRefusalLog(ServerOptions options, Func<long> ticks, IL
             logger.LogWarning("Refused a TLS connection from {Address}: {Reason}", address, reason);
     }
 
+    /// <summary>Logs an HTTP request, with which a web page may try to send commands.</summary>
+    public void LogHttpRequest(string address)
+    {
+        if (ShouldLog("any browser"))
+        {
+            logger.LogWarning(
+                "Possible SECURITY ATTACK detected. It looks like somebody is sending POST or Host: commands to Redis. "
+                + "This is likely due to an attacker attempting to use Cross Protocol Scripting to compromise your Redis instance. Connection from {Address} aborted.",
+                address);
+        }
+    }
+
     private static string HostOf(string address) => address[..Math.Max(0, address.LastIndexOf(':'))];
 
     private bool ShouldLog(string peer)

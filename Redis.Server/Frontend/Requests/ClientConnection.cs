@@ -17,32 +17,32 @@ internal sealed class ClientConnection
     // How long a client whose user was deleted may take to read its last replies.
     private static readonly TimeSpan GraceForReplies = TimeSpan.FromSeconds(1);
 
-    private readonly ClientServices _services;
+    private readonly ConnectionContext _node;
     private readonly ClientSocket _socket;
     private volatile bool _hasLostUser;
     private volatile bool _closing;
     private bool _isOverLimit;
-    private InboundPeerHandshake? _peer;
+    private InboundPeer? _peer;
     private ReplicaHandler? _replica;
 
     // When SampleIdleTime first saw that the client's exemption from the timeout had ended; null while it lasts.
     private long? _exemptUntil = long.MinValue;
 
-    public ClientConnection(ClientServices services, Transport transport, ClientSession session)
+    public ClientConnection(ConnectionContext node, Transport transport, ClientSession session)
     {
-        _services = services;
-        _socket = new ClientSocket(transport, session, services.Options, () => LogOutOfMemory("reply"));
+        _node = node;
+        _socket = new ClientSocket(transport, session, node.Options, () => LogOutOfMemory("reply"));
         Session = session;
-        ApplySide = new LocalClient(services, this);
-        Requests = new RequestStream(ApplySide, Output);
-        Transaction = new TransactionQueue(services.Clients.CountQueued);
-        Pipeline = new RequestPipeline(services, this, _socket);
+        ApplySide = new LocalClient(node, this);
+        Requests = new RequestQueue(ApplySide, Output);
+        Transaction = new TransactionQueue(node.Clients.CountQueued);
+        Pipeline = new RequestPipeline(node, this, _socket);
     }
 
     public ClientSession Session { get; }
 
     /// <summary>The client's unanswered requests.</summary>
-    public RequestStream Requests { get; }
+    public RequestQueue Requests { get; }
 
     /// <summary>Parses, checks and submits the client's requests.</summary>
     public RequestPipeline Pipeline { get; }
@@ -58,7 +58,7 @@ internal sealed class ClientConnection
     /// <summary>The side of the connection that the apply thread uses.</summary>
     public LocalClient ApplySide { get; }
 
-    public ClientServices Services => _services;
+    public ServerOptions Options => _node.Options;
 
     /// <summary>Whether an option such as enable-debug-command admits this client.</summary>
     public bool IsAllowedBy(CommandAccess access) => access == CommandAccess.Yes
@@ -70,18 +70,18 @@ internal sealed class ClientConnection
 
     /// <summary>
     /// The database of the next request that is queued for execution. Network thread only.
-    /// <see cref="RequestStream.Database"/> takes the same value later, once the earlier requests have run.
+    /// <see cref="RequestQueue.Database"/> takes the same value later, once the earlier requests have run.
     /// </summary>
     public int NextDatabase { get; set; }
 
     /// <summary>The database of the running request.</summary>
-    public Keyspace Keyspace => _services.Databases[Requests.Database];
+    public Keyspace Keyspace => _node.Engine.Databases[Requests.Database];
 
     /// <summary>Commands queued by MULTI.</summary>
     public TransactionQueue Transaction { get; }
 
     /// <summary>The commands that the client can call. A port opened by a server module has its own table.</summary>
-    public CommandTable Commands => Session.ModulePort?.Commands ?? _services.Commands;
+    public CommandTable Commands => Session.ModulePort?.Commands ?? _node.Commands;
 
     /// <summary>Set by ASKING: another shard group has redirected the client's next request here.</summary>
     public bool IsAsking { get; set; }
@@ -151,7 +151,7 @@ internal sealed class ClientConnection
         }
         catch (Exception exception)
         {
-            _services.Logger.LogError(exception, "Closing client {Id} at {Address}", Session.Id, Session.Address);
+            _node.Logger.LogError(exception, "Closing client {Id} at {Address}", Session.Id, Session.Address);
         }
         finally
         {
@@ -174,7 +174,7 @@ internal sealed class ClientConnection
         if (_closing)
             await _socket.FlushAsync().ConfigureAwait(false);
 
-        _services.Clients.Remove(this);
+        _node.Clients.Remove(this);
         _socket.Close(isGraceful: _closing);
     }
 
@@ -184,6 +184,11 @@ internal sealed class ClientConnection
     /// </summary>
     public bool IsIdle => Pipeline.IsEmpty && !Requests.WantsNoReply && !ApplySide.ReceivesPushes
         && !Transaction.IsOpen && Requests.Tracking is null;
+
+    /// <summary>
+    /// Finishes a command that has deferred its reply: runs <paramref name="write"/> on the apply thread.
+    /// </summary>
+    public void Complete(Action<RespWriter> write) => _node.Consensus.ApplyLoop.Complete(Requests, write);
 
     /// <summary>Answers an idle client from the network thread.</summary>
     public void AnswerAtOnce(ReadOnlySpan<byte> reply)
@@ -207,7 +212,7 @@ internal sealed class ClientConnection
     {
         Requests.IsKilled = true;
         Requests.DropsReplies = true;
-        _services.Clients.Remove(this);
+        _node.Clients.Remove(this);
         _socket.Abort();
     }
 
@@ -218,9 +223,9 @@ internal sealed class ClientConnection
     public void OnUserDeleted()
     {
         _hasLostUser = true;
-        Session.Login = _services.Users.Anonymous;
+        Session.Login = _node.Users.Anonymous;
         Session.IsAuthenticated = false;
-        _services.Clients.Remove(this);
+        _node.Clients.Remove(this);
         Output.ShutdownWhenSent();
         Platform.Delay(GraceForReplies).ConfigureAwait(false).GetAwaiter().OnCompleted(Kill);
     }
@@ -249,22 +254,22 @@ internal sealed class ClientConnection
     public bool IsReplica => _replica is not null;
 
     /// <summary>Turns the connection into a link from another node.</summary>
-    public void BecomePeer(InboundPeerHandshake handshake) => _peer = handshake;
+    public void BecomePeer(InboundPeer handshake) => _peer = handshake;
 
     /// <summary>Turns the connection into a replication stream, after SYNC or PSYNC.</summary>
     public void BecomeReplica(ReplicaHandler handler) => _replica = handler;
 
     /// <summary>Logs that the connection is closed for lack of memory. Thread-safe.</summary>
-    public void LogOutOfMemory(string purpose) => _services.Logger.LogWarning(
+    public void LogOutOfMemory(string purpose) => _node.Logger.LogWarning(
         "Client {Id} at {Address} closed: this node has no memory left for its {Purpose}. INFO memory shows what it may use as total_system_memory",
         Session.Id, Session.Address, purpose);
 
     /// <summary>Closes the connection because a request exceeds client-query-buffer-limit.</summary>
     public void CloseForQueryBufferLimit()
     {
-        _services.Logger.LogWarning("Client {Id} at {Address} closed: its request exceeds client-query-buffer-limit",
+        _node.Logger.LogWarning("Client {Id} at {Address} closed: its request exceeds client-query-buffer-limit",
             Session.Id, Session.Address);
-        _services.Clients.CountInputLimitDisconnect();
+        _node.Clients.CountInputLimitDisconnect();
         Abandon();
     }
 
@@ -277,14 +282,14 @@ internal sealed class ClientConnection
         Requests.HasInputEnded = true;
         if (Requests.InFlight > 0 || ApplySide.ReceivesPushes || Requests.Tracking is not null)
         {
-            _services.Host.ApplyLoop.Post(() =>
+            _node.Consensus.ApplyLoop.Post(() =>
             {
                 ApplySide.EndPushes();
-                _services.Host.ApplyLoop.Unblock(Requests, UnblockReason.Disconnected);
+                _node.Consensus.ApplyLoop.Unblock(Requests, UnblockReason.Disconnected);
             });
         }
 
-        _services.Host.Router?.Unblock(Requests, UnblockReason.Disconnected);
+        _node.Hooks.Router?.Unblock(Requests, UnblockReason.Disconnected);
     }
 
     /// <summary>
@@ -296,10 +301,17 @@ internal sealed class ClientConnection
         await Pipeline.DrainAsync(continuesInline: false).ConfigureAwait(false);
         Transaction.Close();
         if (Requests.Watches is { } watches)
-            _services.Host.ApplyLoop.Post(() => _services.Host.ApplyLoop.Unwatch(watches));
+            _node.Consensus.ApplyLoop.Post(() => _node.Consensus.ApplyLoop.Unwatch(watches));
 
         if (ApplySide.ReceivesPushes || Requests.Tracking is not null)
-            _services.Host.ApplyLoop.Post(ApplySide.EndPushes);
+            _node.Consensus.ApplyLoop.Post(ApplySide.EndPushes);
+    }
+
+    /// <summary>Backpressure: waits until Raft, or else the shard router, has capacity for more writes.</summary>
+    private Task WaitForCapacityAsync()
+    {
+        Task capacity = _node.Consensus.Backpressure.WaitForCapacityAsync();
+        return capacity.IsCompleted && _node.Hooks.Router is { } router ? router.WaitForCapacityAsync() : capacity;
     }
 
     private async Task ServeAsync()
@@ -330,8 +342,8 @@ internal sealed class ClientConnection
 
             if (_peer is { } peer)
             {
-                _services.Clients.Remove(this);
-                await peer.RunAsync(_socket.Transport).ConfigureAwait(false);
+                _node.Clients.Remove(this);
+                await _node.Peers.RunAsync(peer, _socket.Transport).ConfigureAwait(false);
                 return;
             }
 
@@ -347,7 +359,7 @@ internal sealed class ClientConnection
                 needsInput = false;
             }
 
-            if (Pipeline.AddsToBacklog && _services.Host.WaitForCapacityAsync() is { IsCompleted: false } capacity)
+            if (Pipeline.AddsToBacklog && WaitForCapacityAsync() is { IsCompleted: false } capacity)
                 await Pipeline.WaitForCapacityAsync(capacity).ConfigureAwait(false);
 
             if (needsInput

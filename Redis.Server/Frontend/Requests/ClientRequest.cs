@@ -51,7 +51,7 @@ internal enum RequestState : byte
     Blocked,
 
     /// <summary>
-    /// Its handler has run, and will supply the reply later through <see cref="IApplyLoop.Complete"/>.
+    /// Its handler has run, and will supply the reply later through <see cref="ServerApplyLoop.Complete"/>.
     /// </summary>
     Deferred,
 
@@ -64,13 +64,13 @@ internal enum RequestState : byte
 
 /// <summary>
 /// One request from parsing to its reply. The object is a slot in a connection's queue of unanswered requests
-/// (<see cref="RequestStream"/>), and is reused for a later request.
+/// (<see cref="RequestQueue"/>), and is reused for a later request.
 /// </summary>
 /// <remarks>
 /// The usual paths are Staged, Proposed, Free for a write, and Staged, Confirming, Ready, Free for a read.
 /// <see cref="MayBecome"/> lists all transitions, and any other transition stops the node. Without this check, a bug
 /// could answer a request twice, or with another request's outcome, and go unnoticed.
-/// <para>The network thread owns a request until <see cref="RequestStream.Publish"/> hands it over, and the apply
+/// <para>The network thread owns a request until <see cref="RequestQueue.Publish"/> hands it over, and the apply
 /// thread from then on.</para>
 /// </remarks>
 internal sealed class ClientRequest

@@ -23,7 +23,7 @@ internal readonly record struct StagedToken(bool IsInFrame = false, byte[]? AclC
 /// <see cref="RequestClassifier"/>, which stages it. The prefixes RAFT and RAFT.ONCE (which adds an idempotency token)
 /// are unwrapped here. Network thread only.
 /// </summary>
-internal sealed class Gate(ClientServices services, ClientConnection client, RequestPipeline pipeline)
+internal sealed class Gate(ConnectionContext node, ClientConnection client, RequestPipeline pipeline)
 {
     /// <summary>
     /// The prefix with which clients of the RedisRaft module send a command through Raft. In this server no command
@@ -41,8 +41,9 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     // Redis treats a monitor as a replica.
     private static readonly byte[] NotForMonitors = "-ERR Replica can't interact with the keyspace\r\n"u8.ToArray();
 
-    private readonly AccessCheck _access = new(services.AclLog, client);
-    private readonly RequestClassifier _classifier = new(services, client, pipeline);
+    private readonly AccessCheck _access = new(node.Users.Log, client);
+    private readonly RequestClassifier _classifier = new(node, client, pipeline);
+    private readonly TransactionControl _transactions = new(node);
 
     // The "verdict" for the fast path (TryStagePlain): the cached result of the checks that do not depend on the
     // command. If they passed, this holds the user's ACL rights, which remain to be checked for each command. If it is
@@ -53,11 +54,25 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     /// <summary>
     /// Holds back a request until this node has caught up, if stale ACL users could lead to a wrong decision.
     /// </summary>
-    public UserBarrier Barrier { get; } = new(services);
+    public UserBarrier Barrier { get; } = new(node.Options, Scripts.Of(node.Engine), node.Consensus, node.Status);
+
+    private bool IsLoggedIn => client.Session.IsAuthenticated || node.Users.AllowsAnonymous;
+
+    private bool IsOutOfMemoryHere => node.Capacity.IsOutOfMemory && !pipeline.IsRoutedToOtherGroup;
+
+    /// <summary>
+    /// Whether the state of the connection or the node may refuse a data command. <see cref="RefusalOf"/> looks no
+    /// further unless this holds, so a rule that is missing here fails on both paths alike.
+    /// </summary>
+    private bool IsRestricted => client.Transaction.IsOpen || client.ApplySide.ReceivesPushes
+        || node.Capacity.IsOutOfMemory || DataReplacement.Of(node.Engine).IsReadOnly
+        || Scripts.Of(node.Engine).Monitor.BusyError is not null;
+
+    /// <summary>The verdict: whether only permissions can keep a plain command from being staged as it is.</summary>
+    private bool IsOrdinary => IsLoggedIn && !client.HasLostUser && !IsRestricted && !_classifier.ChangesPlainCommands;
 
     /// <summary>Whether the client has to log in before it may run the command.</summary>
-    public static bool NeedsAuth(ClientConnection client, Command command) =>
-        !client.Session.IsAuthenticated && !command.Has(CommandFlags.NoAuth) && !client.Services.Users.AllowsAnonymous;
+    private bool NeedsAuth(Command command) => !IsLoggedIn && !command.Has(CommandFlags.NoAuth);
 
     /// <summary>The position of the command after any number of RAFT prefixes.</summary>
     public static int SkipRaftPrefixes(ClientConnection client, CommandArgs args, int first)
@@ -103,7 +118,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
             return false;
 
         if (!_hasVerdict)
-            (_plainRights, _hasVerdict) = (PlainRights(), true);
+            (_plainRights, _hasVerdict) = (IsOrdinary ? client.Session.User.Rights : null, true);
 
         if (_plainRights is not { } rights || (!rights.IsUnrestricted && rights.Check(command, args).IsDenied))
             return false;
@@ -127,17 +142,35 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     }
 
     /// <summary>
-    /// Computes the cached verdict. It must cover every condition of <see cref="Check"/> that can apply to a plain
-    /// command.
+    /// Whether the request has to wait for the end of a pause. A request that would be refused anyway does not wait. As
+    /// in Redis, CLIENT PAUSE also holds back a request that MULTI would only queue.
     /// </summary>
-    private AclRights? PlainRights()
+    public bool MustWaitForPause(CommandArgs args)
     {
-        AclRights rights = client.Session.User.Rights;
-        bool isOrdinary = (client.Session.IsAuthenticated || services.Users.AllowsAnonymous) && !client.HasLostUser
-            && !client.Transaction.IsOpen && !client.ApplySide.ReceivesPushes && !services.IsOutOfMemory
-            && !DataReplacement.Of(services.Context).IsReadOnly && services.Scripts.Monitor.BusyError is null
-            && !services.Commands.HasRenamed && services.Options.Raft.IgnoredCommands.Count == 0;
-        return isOrdinary ? rights : null;
+        // Skip RedisRaft's optional prefix, as in "RAFT SET key value".
+        args = args.From(SkipRaftPrefixes(client, args, 0));
+        Command? command = client.Commands.Lookup(args);
+
+        // Unknown, malformed and unauthenticated requests are refused at once. Commands that the network thread answers
+        // itself (InlineReply) never wait. A peer's handshake never waits either, because electing a leader may need
+        // that connection.
+        if (command is null || !command.Accepts(args.Count) || command == PeerHandshake.Row
+            || node.Handlers.Find(command)?.InlineReply is not null || NeedsAuth(command))
+        {
+            return false;
+        }
+
+        if (node.Consensus.ElectionPause.IsActive && NeedsLeader(command, args))
+            return true;
+
+        return node.Clients.Pause.Kind switch
+        {
+            PauseKind.All => true,
+            PauseKind.Write when TransactionControl.IsExec(command) => client.Transaction.IsHeldByWritePause,
+            PauseKind.Write => command.MayWrite
+                && !(command is ScriptCommand script && script.IsDeclaredReadOnly(Scripts.Of(node.Engine), args)),
+            _ => false,
+        };
     }
 
     private void Stage(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
@@ -150,9 +183,9 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
 
     private void RefuseUnknown(Command? command, CommandArgs args)
     {
-        if (CrossProtocolScripting.IsHttpRequest(args))
+        if (args.Is(0, "post"u8) || args.Is(0, "host:"u8))
         {
-            services.CrossProtocol.LogWarning(client.Session.Address);
+            node.Logins.Refusals.LogHttpRequest(client.Session.Address);
             client.Abandon();
             return;
         }
@@ -167,22 +200,22 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     {
         client.Session.LastCommand = command.FullName;
         bool isPublic = client.Session.ModulePort?.IsPublic(command.FullName) == true;
-        bool needsAuth = !isPublic && NeedsAuth(client, command);
+        bool needsAuth = !isPublic && NeedsAuth(command);
         AclDenial denial = needsAuth || isPublic ? default : _access.Check(command, args);
         bool needsCurrentState =
-            (NeedsCurrentUsers(command, args, needsAuth, denial.IsDenied) && services.ReplicatesUsers)
-            || (!needsAuth && (MayLackMemory(command) || PubSubCommands.ReadsCounts(command)));
+            (NeedsCurrentUsers(command, args, needsAuth, denial.IsDenied) && node.Users.AreReplicated(node.Status))
+            || (!needsAuth && (MayLackMemory(command) || command is LocalCommand { Role: LocalRole.CountSubscribers }));
         if (needsCurrentState && Barrier.TryRequest())
             return false;
 
-        if ((needsAuth || denial.IsDenied) && command == ConnectionCommands.Peer)
+        if ((needsAuth || denial.IsDenied) && command == PeerHandshake.Row)
             LogRefusedPeer(needsAuth);
 
         byte[]? refusal = needsAuth ? NoAuth
             : denial.IsDenied ? _access.Deny(denial, command, args)
             : command == OnceCommand.Row ? null // the command inside it is checked next
             : RefusalOf(command, token.IsInFrame || client.Transaction.HasIdempotencyToken)
-                ?? services.Hooks.CheckRequest?.Invoke(client, command, args);
+                ?? node.Hooks.CheckRequest?.Invoke(client, command, args);
         if (refusal is not null)
             Refuse(client, command, refusal);
 
@@ -199,19 +232,19 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         {
             StageFrame(FrameRewriting.ToFrame(args.From(SkipRaftPrefixes(client, args, 1))), token);
         }
-        else if (command == ConnectionCommands.Peer)
+        else if (command == PeerHandshake.Row)
         {
             StagePeer(args);
         }
-        else if (command is LocalCommand { InlineReply: { } answer } && client.IsIdle)
+        else if (node.Handlers.Find(command)?.InlineReply is { } answer && client.IsIdle)
         {
-            client.AnswerAtOnce(answer(services));
+            client.AnswerAtOnce(answer());
         }
         else if (TransactionControl.IsControl(command, client.Transaction))
         {
             _access.RecheckQueued();
             client.Requests.SentLowerCaseMultiExec = args[0] is [>= (byte)'a', ..];
-            TransactionControl.Stage(client, command, args, _classifier.WithOriginalName(command, args, frame));
+            _transactions.Stage(client, command, args, _classifier.WithOriginalName(command, args, frame));
         }
         else
         {
@@ -227,8 +260,8 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     /// </summary>
     private bool NeedsCurrentUsers(Command command, CommandArgs args, bool needsAuth, bool isDenied) =>
         needsAuth || isDenied
-            ? command != ConnectionCommands.Peer
-                && (isDenied || services.Users.Replicated.TryFind(UserDirectory.DefaultName, out _))
+            ? command != PeerHandshake.Row
+                && (isDenied || node.Users.Replicated.TryFind(UserDirectory.DefaultName, out _))
             : command is LocalCommand local && Barrier.IsDecidedLocally(local, args, client.Session);
 
     /// <summary>
@@ -238,7 +271,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     private bool MayLackMemory(Command command) =>
         (MayAddData(command) || (command is ScriptCommand && command.MayWrite)
             || (TransactionControl.IsExec(command) && client.Transaction.HasScript))
-        && services.IsOutOfMemory && !pipeline.IsRoutedToOtherGroup;
+        && IsOutOfMemoryHere;
 
     /// <summary>Why the command cannot run here or now, whatever the client's rights; null if it can.</summary>
     /// <param name="command">The command.</param>
@@ -248,19 +281,22 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     /// </param>
     private byte[]? RefusalOf(Command command, bool hasIdempotencyToken)
     {
+        if (command is not LocalCommand && !IsRestricted)
+            return null;
+
         if (client.Transaction.IsOpen
             && (command.Has(CommandFlags.NoMulti) || command is LocalCommand { IsForbiddenInMulti: true }))
         {
             return NotInTransaction;
         }
 
-        if (command is LocalCommand local && local.Refusal(client) is { } refusal)
+        if (node.Handlers.Find(command)?.Refusal?.Invoke(client) is { } refusal)
             return Encoding.ASCII.GetBytes($"-{refusal}\r\n");
 
-        if (MayAddData(command) && services.IsOutOfMemory && !pipeline.IsRoutedToOtherGroup && !hasIdempotencyToken)
-            return OutOfMemoryReply.Build(services.Databases);
+        if (MayAddData(command) && IsOutOfMemoryHere && !hasIdempotencyToken)
+            return OutOfMemoryReply.Build(node.Engine.Databases);
 
-        if (DataReplacement.Of(services.Context).IsReadOnly && ChangesKeys(command) && !hasIdempotencyToken
+        if (DataReplacement.Of(node.Engine).IsReadOnly && ChangesKeys(command) && !hasIdempotencyToken
             && IsReadOnlyStateCurrent)
         {
             return ReadOnly;
@@ -275,7 +311,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         if (client.ApplySide.IsMonitor && AccessesData(command))
             return NotForMonitors;
 
-        return command.Has(CommandFlags.AllowBusy) ? null : services.Scripts.Monitor.BusyError;
+        return command.Has(CommandFlags.AllowBusy) ? null : Scripts.Of(node.Engine).Monitor.BusyError;
     }
 
     /// <summary>
@@ -287,7 +323,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     /// </summary>
     private bool IsReadOnlyStateCurrent =>
         client.Transaction.IsOpen
-            ? !services.Host.ElectionPause.IsCatchingUp : services.Host.Consensus.IsUpToDateLeader;
+            ? !node.Consensus.ElectionPause.IsCatchingUp : node.Consensus.IsUpToDateLeader;
 
     private bool MayAddData(Command command) =>
         command.Has(CommandFlags.DenyOom) || (TransactionControl.IsExec(command) && client.Transaction.MayAddData);
@@ -325,7 +361,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         else if (inside is null or LocalCommand || !inside.Accepts(args.Count - first) || _classifier.IsIgnored(inside))
         {
             // The inner command is invalid or runs on this node only, so stage it without the RAFT.ONCE prefix.
-            bool changesUsers = inside == AclCommands.SetUser || inside == AclCommands.DelUser;
+            bool changesUsers = inside is LocalCommand { Role: LocalRole.SetUser or LocalRole.DeleteUser };
             StagedToken token = new(AclChangeToken: changesUsers ? args[1].ToArray() : null);
             StageFrame(FrameRewriting.ToFrame(args.From(first)), token);
         }
@@ -347,7 +383,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     /// <summary>Handles the handshake with which another node turns this connection into a Raft peer link.</summary>
     private void StagePeer(CommandArgs args)
     {
-        if (InboundPeerHandshake.TryAccept(args, client, out InboundPeerHandshake? handshake, out string refusal))
+        if (node.Peers.TryAccept(args, client, out InboundPeer? handshake, out string refusal))
         {
             AnswerPeer($"+OK {handshake.Version}\r\n");
             client.BecomePeer(handshake);
@@ -355,9 +391,9 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         else
         {
             // A node that has not started refuses only temporarily, which is not worth logging.
-            if (services.Host.Consensus.IsStarted)
+            if (node.Consensus.IsStarted)
             {
-                services.PeerRefusalLog.LogHandshake(client.Session.Address, refusal, node: AclText.Decode(args[5]));
+                node.Logins.Refusals.LogHandshake(client.Session.Address, refusal, node: AclText.Decode(args[5]));
             }
 
             AnswerPeer($"-ERR {refusal}\r\n");
@@ -376,7 +412,22 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     }
 
     private void LogRefusedPeer(bool needsAuth) =>
-        services.PeerRefusalLog.LogHandshake(client.Session.Address, needsAuth
+        node.Logins.Refusals.LogHandshake(client.Session.Address, needsAuth
             ? "it did not log in, or not with this node's password: raft.cluster-user and raft.cluster-password have to be the same on all nodes"
             : $"its user '{client.Session.User.Name}' may not run {PeerHandshake.CommandName}: see raft.cluster-user");
+
+    private bool NeedsLeader(Command command, CommandArgs args)
+    {
+        if (node.Status.State is not (NodeState.Up or NodeState.Loading) || pipeline.IsRoutedToOtherGroup)
+            return false;
+
+        // Inside MULTI only EXEC runs anything. An EXEC with arguments has conditions (such as IFEQ) that read keys.
+        if (client.Transaction.IsOpen)
+            return TransactionControl.IsExec(command) && (client.Transaction.AccessesData || args.Count > 1);
+
+        // Of the node-local commands, only the WAIT commands need a leader, and only if this node does not forward
+        // requests. A data command needs a leader unless it is a read after READONLY.
+        return command is LocalCommand local ? local.Role == LocalRole.Wait && !node.Consensus.ForwardsRequests
+            : command.EntersLog || !client.Requests.AllowsFollowerReads;
+    }
 }

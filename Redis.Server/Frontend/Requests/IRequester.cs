@@ -12,7 +12,7 @@ internal enum ClientPresence : byte
 }
 
 /// <summary>
-/// The client whose requests a <see cref="RequestStream"/> queues. It is either connected to this node, or connected to
+/// The client whose requests a <see cref="RequestQueue"/> queues. It is either connected to this node, or connected to
 /// another node that relays its requests (a relayed session). Called on the apply thread.
 /// </summary>
 internal interface IRequester : IDenialObserver
@@ -35,11 +35,8 @@ internal interface IRequester : IDenialObserver
     /// <summary>Receives push messages; null for a relayed session, whose own node sends them.</summary>
     ISubscriber? Subscriber { get; }
 
-    /// <summary>
-    /// Runs a command that bypasses the log, such as CLIENT or CONFIG, and writes its reply. Returns false if the reply
-    /// is deferred.
-    /// </summary>
-    bool ExecuteLocal(ClientRequest request, RespWriter reply);
+    /// <summary>Runs a command that bypasses the log, such as CLIENT or CONFIG, and writes its reply.</summary>
+    LocalResult ExecuteLocal(ClientRequest request, RespWriter reply);
 
     /// <summary>Runs a local command that was queued by MULTI.</summary>
     void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply);
@@ -64,6 +61,6 @@ internal interface IRequester : IDenialObserver
     /// </summary>
     void OnGroupUnreachable();
 
-    /// <summary>Called after each request has been answered and removed from the stream.</summary>
+    /// <summary>Called after each request has been answered and removed from the queue.</summary>
     void OnAnswered();
 }

@@ -1,64 +1,43 @@
+using System.Text;
+
 namespace Redis.Server.Frontend;
 
-/// <summary>
-/// Executes a node-local command. Returns true if it has replied, and false if it will reply later through
-/// <see cref="IApplyLoop.Complete"/>.
-/// </summary>
-internal delegate bool LocalHandler(ClientConnection client, CommandArgs args, RespWriter reply);
+internal enum LocalResult
+{
+    Replied,
+
+    /// <summary>The reply follows through <see cref="ClientConnection.Complete"/>.</summary>
+    Deferred,
+}
+
+/// <summary>The local commands for which the request path has a rule of their own.</summary>
+internal enum LocalRole
+{
+    None,
+    SetUser,
+    DeleteUser,
+    Unblock,
+    Wait,
+    CountSubscribers,
+}
+
+/// <summary>Executes a node-local command.</summary>
+internal delegate LocalResult LocalHandler(ClientConnection client, CommandArgs args, RespWriter reply);
 
 /// <summary>A <see cref="LocalHandler"/> that always replies immediately.</summary>
 internal delegate void LocalReplyHandler(ClientConnection client, CommandArgs args, RespWriter reply);
 
 /// <summary>A <see cref="LocalReplyHandler"/> whose reply does not depend on the client.</summary>
-internal delegate void NodeReplyHandler(ClientServices services, CommandArgs args, RespWriter reply);
+internal delegate void NodeReplyHandler(CommandArgs args, RespWriter reply);
 
 /// <summary>A command that never enters the log. The node that receives it executes it.</summary>
-internal sealed class LocalCommand : Command
+internal abstract class LocalCommand(
+    string name, int arity, CommandFlags flags, AclCategories categories, IReadOnlyList<KeySpec> keys)
+    : Command(name, arity, flags | CommandFlags.Local, categories, handler: null, keys)
 {
-    public LocalCommand(
-        string name, int arity, CommandFlags flags, AclCategories categories, LocalReplyHandler run,
-        params IReadOnlyList<KeySpec> keys)
-        : base(name, arity, flags | CommandFlags.Local, categories, handler: null, keys)
-    {
-        Run = (client, args, reply) =>
-        {
-            run(client, args, reply);
-            return true;
-        };
-    }
+    public LocalRole Role { get; init; }
 
-    public LocalCommand(
-        string name, int arity, CommandFlags flags, AclCategories categories, LocalHandler run,
-        params IReadOnlyList<KeySpec> keys)
-        : base(name, arity, flags | CommandFlags.Local, categories, handler: null, keys) => Run = run;
-
-    /// <summary>Creates a command that does not depend on the client, so that scripts can call it too.</summary>
-    public static LocalCommand ClientIndependent(string name, int arity, CommandFlags flags, AclCategories categories,
-        NodeReplyHandler run, bool allowsPipelining = false) =>
-        new(name, arity, flags, categories, (client, args, reply) => run(client.Services, args, reply))
-        {
-            InScript = run,
-            AllowsPipelining = allowsPipelining,
-        };
-
-    public LocalHandler Run { get; }
-
-    /// <summary>The handler for calls from scripts; null if they may not call it.</summary>
-    public NodeReplyHandler? InScript { get; init; }
-
-    /// <summary>The handler inside EXEC, where a reply cannot be deferred.</summary>
-    public LocalHandler InTransaction
-    {
-        get => field ?? Run;
-        init;
-    }
-
-    /// <summary>
-    /// Returns the error with which this node refuses the command regardless of its arguments, or null. The check runs
-    /// when the command arrives. Inside MULTI, a refusal therefore aborts the transaction, as it does for Redis's
-    /// protected commands.
-    /// </summary>
-    public Func<ClientConnection, string?> Refusal { get; init; } = static _ => null;
+    public abstract bool RunsInScripts { get; }
 
     /// <summary>
     /// Whether the command leaves the user, the protocol and the options unchanged. If so, the requests pipelined after
@@ -66,25 +45,8 @@ internal sealed class LocalCommand : Command
     /// </summary>
     public bool AllowsPipelining { get; init; }
 
-    /// <summary>
-    /// Runs as soon as the command arrives, for a command that changes how the requests pipelined after it are treated.
-    /// <see cref="Run"/> is still called later, in request order.
-    /// </summary>
-    public Action<ClientConnection, CommandArgs>? OnArrival { get; init; }
-
-    /// <summary>
-    /// Produces the reply on the network thread, so that the command works while the apply thread is busy. Used only if
-    /// the client has no other request pending.
-    /// </summary>
-    public Func<ClientServices, byte[]>? InlineReply { get; init; }
-
-    public override bool RunsOnReceipt => OnArrival is not null;
-
     /// <summary>Whether the command may change replicated state although it is not flagged as a write.</summary>
     public bool MayChangeCluster { get; init; }
-
-    /// <summary>Whether the argument at an index may be a password, which logs must redact.</summary>
-    public Func<CommandArgs, int, bool>? IsSecret { get; init; }
 
     /// <summary>
     /// Whether MULTI refuses to queue it. The restriction comes from RedisRaft, not from Redis, so COMMAND INFO does
@@ -100,4 +62,121 @@ internal sealed class LocalCommand : Command
 
     /// <summary>Whether a RESP2 client may call it in subscribed mode.</summary>
     public bool IsAllowedToSubscribers { get; init; }
+
+    /// <summary>Takes the handlers from the command's family, which must be among the given ones.</summary>
+    public abstract BoundCommand Bind(IEnumerable<object> families);
+}
+
+/// <summary>
+/// A local command whose handlers are methods of <typeparamref name="T"/>, its family. All nodes of a process share the
+/// row, and each node creates the family with the parts that it uses. A command that uses none has the family
+/// <see cref="object"/>.
+/// </summary>
+internal sealed class LocalCommand<T>(string name, int arity, CommandFlags flags, AclCategories categories,
+    Func<T, LocalHandler> run, params IReadOnlyList<KeySpec> keys) : LocalCommand(name, arity, flags, categories, keys)
+{
+    public LocalCommand(string name, int arity, CommandFlags flags, AclCategories categories,
+        Func<T, LocalReplyHandler> run, params IReadOnlyList<KeySpec> keys)
+        : this(name, arity, flags, categories, family => LocalReplies.Immediate(run(family)), keys)
+    {
+    }
+
+    /// <summary>Creates a command that does not depend on the client, so that scripts can call it too.</summary>
+    public LocalCommand(string name, int arity, CommandFlags flags, AclCategories categories,
+        Func<T, NodeReplyHandler> run)
+        : this(name, arity, flags, categories, family => ForClients(run(family))) => InScript = run;
+
+    /// <summary>The handler for calls from scripts; null if they may not call it.</summary>
+    public Func<T, NodeReplyHandler>? InScript { get; init; }
+
+    /// <summary>The handler inside EXEC, where a reply cannot be deferred.</summary>
+    public Func<T, LocalReplyHandler>? InTransaction { get; init; }
+
+    /// <summary>
+    /// Returns the error with which this node refuses the command regardless of its arguments, or null. The check runs
+    /// when the command arrives. Inside MULTI, a refusal therefore aborts the transaction, as it does for Redis's
+    /// protected commands.
+    /// </summary>
+    public Func<T, Func<ClientConnection, string?>>? Refusal { get; init; }
+
+    /// <summary>
+    /// Runs as soon as the command arrives, for a command that changes how the requests pipelined after it are treated.
+    /// Its handler is still called later, in request order.
+    /// </summary>
+    public Func<T, Action<ClientConnection, CommandArgs>>? OnArrival { get; init; }
+
+    /// <summary>
+    /// Produces the reply on the network thread, so that the command works while the apply thread is busy. Used only if
+    /// the client has no other request pending.
+    /// </summary>
+    public Func<T, Func<byte[]>>? InlineReply { get; init; }
+
+    public override bool RunsOnReceipt => OnArrival is not null;
+
+    public override bool RunsInScripts => InScript is not null;
+
+    public override BoundCommand Bind(IEnumerable<object> families)
+    {
+        T family = families.OfType<T>().FirstOrDefault()
+            ?? throw new InvalidOperationException($"The node has no {typeof(T).Name} to run {FullName}.");
+        return new BoundCommand(run(family), InTransaction?.Invoke(family), InScript?.Invoke(family),
+            Refusal?.Invoke(family), OnArrival?.Invoke(family), InlineReply?.Invoke(family));
+    }
+
+    private static LocalReplyHandler ForClients(NodeReplyHandler handler) => (_, args, reply) => handler(args, reply);
+}
+
+/// <summary>The handlers of a <see cref="LocalCommand{T}"/> on one node.</summary>
+internal sealed record BoundCommand(
+    LocalHandler Run, LocalReplyHandler? InTransaction, NodeReplyHandler? InScript,
+    Func<ClientConnection, string?>? Refusal, Action<ClientConnection, CommandArgs>? OnArrival,
+    Func<byte[]>? InlineReply);
+
+/// <summary>The handlers of all local commands on one node.</summary>
+internal sealed class LocalHandlers(CommandTable table, IReadOnlyList<object> families)
+{
+    private readonly Dictionary<int, BoundCommand> _byOrdinal = table.Commands
+        .SelectMany(command => command.Subcommands.Prepend(command)).OfType<LocalCommand>()
+        .ToDictionary(command => command.Ordinal, command => command.Bind(families));
+
+    /// <summary>Parses node-local commands. Apply thread only.</summary>
+    public RequestParser Parser { get; } = new() { MaxBulkLength = int.MaxValue };
+
+    /// <summary>The handlers of a local command; null for any other command.</summary>
+    public BoundCommand? Find(Command command) => command is LocalCommand ? _byOrdinal[command.Ordinal] : null;
+}
+
+/// <summary>The usual ways in which a <see cref="LocalHandler"/> ends.</summary>
+internal static class LocalReplies
+{
+    public static LocalHandler Immediate(LocalReplyHandler handler) => (client, args, reply) =>
+    {
+        handler(client, args, reply);
+        return LocalResult.Replied;
+    };
+
+    public static LocalResult Fail(this RespWriter reply, string error) => reply.Fail(Encoding.Latin1.GetBytes(error));
+
+    public static LocalResult Fail(this RespWriter reply, ReadOnlySpan<byte> error)
+    {
+        reply.Error(error);
+        return LocalResult.Replied;
+    }
+
+    /// <summary>Writes an error that is already in RESP form.</summary>
+    public static LocalResult Refuse(this RespWriter reply, byte[] refusal)
+    {
+        reply.Raw(refusal);
+        return LocalResult.Replied;
+    }
+
+    /// <summary>Replies when an operation has ended: OK if its result is null, or else ERR with that text.</summary>
+    public static LocalResult ReplyWhenDone(this ClientConnection client, Task<string?> operation)
+    {
+        _ = CompleteAsync();
+        return LocalResult.Deferred;
+
+        async Task CompleteAsync() => client.Complete(await operation.ConfigureAwait(false) is { } failure
+            ? reply => reply.Error($"ERR {failure}") : reply => reply.Ok());
+    }
 }

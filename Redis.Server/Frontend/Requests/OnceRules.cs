@@ -49,7 +49,7 @@ internal static class OnceRules
     /// it. Such a command cannot have a token, because no log entry would record the token.
     /// </summary>
     private static bool ChangesClusterFromNode(Command command) => command is LocalCommand local
-        && (command.IsWrite || command == ClientCommands.Unblock || local.MayChangeCluster
+        && (command.IsWrite || local.Role == LocalRole.Unblock || local.MayChangeCluster
             || (command.Has(CommandFlags.Admin) && command.TopLevelName.StartsWith("raft."u8)
                 && command.Name != "raft.config"));
 
@@ -72,7 +72,7 @@ internal static class OnceRules
     public static ReadOnlyMemory<byte> ToPayload(ClientConnection client, CommandArgs args, Command innerCommand,
         ReadOnlyMemory<byte> frame)
     {
-        if (client.Services.Commands.HasRenamed)
+        if (client.Commands.HasRenamed)
             frame = OnceCommand.Build(args[1], innerCommand, OnceCommand.Unwrap(OnceCommand.Row, args));
 
         return WithProtocol(client, frame);
@@ -102,8 +102,8 @@ internal static class OnceRules
     /// it may be a retry. When the entry is applied, a retry gets its stored reply, and a new request gets the OOM
     /// error.
     /// </summary>
-    public static ReadOnlyMemory<byte> WithLimits(ClientServices services, Command command,
+    public static ReadOnlyMemory<byte> WithLimits(NodeCapacity capacity, Command command,
         ReadOnlyMemory<byte> payload) =>
-        command.Has(CommandFlags.DenyOom) && command is not ScriptCommand && services.IsOutOfMemory
-            ? LimitsPayload.Wrap(services.ScriptLimits, payload) : payload;
+        command.Has(CommandFlags.DenyOom) && command is not ScriptCommand && capacity.IsOutOfMemory
+            ? LimitsPayload.Wrap(capacity.ScriptLimits, payload) : payload;
 }

@@ -2,10 +2,7 @@ using Raft.Core;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>
-/// Runs each read once its read index is confirmed and applied. Apply thread only. A "stream" is one client's queue of
-/// unanswered requests, which are numbered in order.
-/// </summary>
+/// <summary>Runs each read once its read index is confirmed and applied. Apply thread only.</summary>
 /// <remarks>
 /// A read must not change the state, so in two cases it waits for a log entry and then runs again. First, a key may
 /// have expired by the leader's clock but not yet by cluster time, the timestamp of the last applied entry. The read
@@ -14,8 +11,8 @@ namespace Redis.Server.Frontend;
 /// entry is lost. Its second attempt judges expiry by cluster time alone. That attempt is still linearizable, because
 /// the read index is already confirmed.
 /// </remarks>
-internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandMeter meter, Responder responder,
-    IRequestHost host)
+internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, CommandMeter meter, Responder responder,
+    Consensus consensus)
 {
     private static readonly byte[] Loading = "-LOADING Redis is loading the dataset in memory\r\n"u8.ToArray();
 
@@ -23,7 +20,7 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
 
     // Reads that arrived while a tick was in flight. That tick's timestamp may be too early for them, so they share the
     // next tick.
-    private readonly List<(RequestStream Stream, long Number)> _forNextTick = [];
+    private readonly List<(RequestQueue Queue, long Number)> _forNextTick = [];
     private bool _isTickInFlight;
 
     // Consecutive reads of one client, up to request number _runThrough, form a "run". They share one key prefetch and
@@ -36,7 +33,7 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
     /// Answers a client's oldest request, a read. Returns false if it has to wait or to run elsewhere.
     /// <paramref name="isInline"/> means that a network thread is doing the apply work, and must not run anything slow.
     /// </summary>
-    public bool TryAnswer(RequestStream stream, ClientRequest read, bool isInline)
+    public bool TryAnswer(RequestQueue queue, ClientRequest read, bool isInline)
     {
         if (loop.IsStateIncomplete)
         {
@@ -45,95 +42,95 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
         }
 
         if (_runThrough < read.Number)
-            BeginRun(stream, read.Number);
+            BeginRun(queue, read.Number);
 
-        responder.BeginReply(stream);
+        responder.BeginReply(queue);
 
         PreparedRequest prepared = runner.Prepare(read.Payload, read.Command, read.Arguments);
         if (!prepared.IsQuick && isInline)
-            return DeferToApplyThread(stream);
+            return DeferToApplyThread(queue);
 
-        if (runner.IsWritingFunction(prepared) && TryConvertToWrite(stream, read))
+        if (runner.IsWritingFunction(prepared) && TryConvertToWrite(queue, read))
             return read.State == RequestState.Resolved;
 
         // Command is null for a transaction. Node-local commands such as CLIENT KILL have side effects, so a
         // transaction that contains one must not run twice.
-        bool runsOnce = read.Command is null && stream.LocalCommands is not null;
-        if (!read.UsesClusterTime && NeedsTickFirst(read, runsOnce) && TryWaitForEntry(stream, read, entry: null))
+        bool runsOnce = read.Command is null && queue.LocalCommands is not null;
+        if (!read.UsesClusterTime && NeedsTickFirst(read, runsOnce) && TryWaitForEntry(queue, read, entry: null))
             return false;
 
         _context.Reply.DeferralThreshold = isInline ? Responder.MaxInlineReply : int.MaxValue;
         if (IsAborted(read, loop.ClusterTime))
         {
-            responder.EndReply(stream, read);
+            responder.EndReply(queue, read);
             return true;
         }
 
         // If another read follows at once, tell the meter, which can then time the two reads together.
-        meter.NextCommand = read.Number < _runThrough && read.Number < stream.ConfirmedThrough
-            ? stream[read.Number + 1].Command : null;
+        meter.NextCommand = read.Number < _runThrough && read.Number < queue.ConfirmedThrough
+            ? queue[read.Number + 1].Command : null;
         // Only the leader proposes a read as an entry in order to cache its result ("write-back").
         bool isAnswered = runner.Read(prepared, loop.LastApplied.Position, loop.ClusterTime, _now,
-            read.UsesClusterTime || runsOnce, stream, skipsWriteBack: !_isLeader);
+            read.UsesClusterTime || runsOnce, queue, skipsWriteBack: !_isLeader);
         meter.NextCommand = null;
         if (isAnswered)
         {
-            if (responder.TryRedirect(stream, read.Payload))
+            if (responder.TryRedirect(queue, read.Payload))
                 return false;
 
-            responder.EndReply(stream, read);
+            responder.EndReply(queue, read);
             return true;
         }
 
         // The reply was discarded. Either it was too long for a network thread, or the read needs a log entry first.
-        return _context.Reply.IsDeferred ? DeferToApplyThread(stream)
-            : !TryWaitForEntry(stream, read, _context.Request.NeedsWriteBack ? read.Payload.ToArray() : null);
+        return _context.Reply.IsDeferred ? DeferToApplyThread(queue)
+            : !TryWaitForEntry(queue, read, _context.Request.NeedsWriteBack ? read.Payload.ToArray() : null);
     }
 
     /// <summary>Answers a read that cannot wait, because a later write of its client is about to be applied.</summary>
-    public void AnswerAsOf(long time, RequestStream stream, ClientRequest read)
+    public void AnswerAsOf(long time, RequestQueue queue, ClientRequest read)
     {
         read.Assert(!loop.IsStateIncomplete, "a read sees one complete state");
         if (read.State != RequestState.Ready)
             read.MarkReady();
 
-        responder.BeginReply(stream);
+        responder.BeginReply(queue);
         if (!IsAborted(read, time))
         {
             PreparedRequest prepared = runner.Prepare(read.Payload, read.Command, read.Arguments);
-            runner.Read(prepared, loop.LastApplied.Position, time, time, isByClusterTime: true, stream);
+            runner.Read(prepared, loop.LastApplied.Position, time, time, isByClusterTime: true, queue);
         }
 
-        responder.EndReply(stream, read);
+        responder.EndReply(queue, read);
     }
 
     /// <summary>Makes the next read begin a new run, with a new timestamp.</summary>
     public void EndRun() => _runThrough = 0;
 
-    private void BeginRun(RequestStream stream, long first)
+    private void BeginRun(RequestQueue queue, long first)
     {
-        long limit = Math.Min(stream.LastPublished, first + Prefetch.MaxKeys - 1);
+        long limit = Math.Min(queue.LastPublished, first + Prefetch.MaxKeys - 1);
         long last = first;
-        while (last < limit && stream[last + 1].Kind == RequestKind.Read)
+        while (last < limit && queue[last + 1].Kind == RequestKind.Read)
             last++;
 
         if (KeyPrefetcher.IsWorthwhile((int)(last - first + 1)))
         {
             for (long number = first; number <= last; number++)
-                runner.Prefetcher.Note(stream[number].Payload.Span, default);
+                runner.Prefetcher.Note(queue[number].Payload.Span, default);
 
             runner.Prefetcher.Fetch();
         }
 
         _runThrough = last;
-        _now = host.ReadTime();
-        _isLeader = host.Consensus.State.Role == RaftRole.Leader;
+        _now = consensus.ReadTime();
+        _isLeader = consensus.State.Role == RaftRole.Leader;
     }
 
     /// <summary>Leaves the client's read to the dedicated apply thread. Always returns false (not answered).</summary>
-    private bool DeferToApplyThread(RequestStream stream)
+    private bool DeferToApplyThread(RequestQueue queue)
     {
-        responder.Unfinished = stream;
+        responder.Unfinished = queue;
         return false;
     }
 
@@ -161,12 +158,12 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
     /// write. The client's requests stay in order, because its connection holds back writes while an FCALL read is in
     /// flight.
     /// </summary>
-    private bool TryConvertToWrite(RequestStream stream, ClientRequest read)
+    private bool TryConvertToWrite(RequestQueue queue, ClientRequest read)
     {
-        if (stream.HasLaterWrite() || _context.Version < GroupVersion.ProposalIds)
+        if (queue.HasLaterWrite() || _context.Version < GroupVersion.ProposalIds)
             return false;
 
-        if (!host.ForwardsRequests && host.Consensus.RefusalUnlessLeader() is { } refusal)
+        if (!consensus.ForwardsRequests && consensus.RefusalUnlessLeader() is { } refusal)
         {
             read.Resolve(refusal);
             return true;
@@ -174,7 +171,7 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
 
         byte[] payload = read.Payload.ToArray();
         read.MarkProposed();
-        host.Consensus.ProposeAgain(stream, payload);
+        consensus.ProposeAgain(queue, payload);
         return true;
     }
 
@@ -182,14 +179,14 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
     /// Proposes the given entry, or a tick if it is null, and makes the read wait for it. Returns false if nothing can
     /// be proposed.
     /// </summary>
-    private bool TryWaitForEntry(RequestStream stream, ClientRequest read, byte[]? entry)
+    private bool TryWaitForEntry(RequestQueue queue, ClientRequest read, byte[]? entry)
     {
         read.Assert(!read.UsesClusterTime, "a read waits for at most one entry");
         read.UsesClusterTime = true;
-        (RequestStream, long) waiter = (stream, read.Number);
+        (RequestQueue, long) waiter = (queue, read.Number);
         bool waits = true;
         if (entry is not null)
-            waits = host.Consensus.ProposeAsLeader(entry, _ => Wake([waiter]));
+            waits = consensus.ProposeAsLeader(entry, _ => Wake([waiter]));
         else if (_isTickInFlight)
             _forNextTick.Add(waiter);
         else
@@ -201,12 +198,12 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
         return waits;
     }
 
-    private bool TryTick((RequestStream, long)[] reads) =>
-        _isTickInFlight = host.Consensus.ProposeViaLeader(EntryPayload.TickBytes, fate => OnTickEnded(reads, fate));
+    private bool TryTick((RequestQueue, long)[] reads) =>
+        _isTickInFlight = consensus.ProposeViaLeader(EntryPayload.TickBytes, fate => OnTickEnded(reads, fate));
 
-    private void OnTickEnded((RequestStream, long)[] reads, ProposalFate fate)
+    private void OnTickEnded((RequestQueue, long)[] reads, ProposalFate fate)
     {
-        (RequestStream, long)[] next = [.. _forNextTick];
+        (RequestQueue, long)[] next = [.. _forNextTick];
         _forNextTick.Clear();
         _isTickInFlight = false;
         bool isNextProposed = next.Length > 0 && fate == ProposalFate.Committed && TryTick(next);
@@ -215,15 +212,15 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
             Wake(next);
     }
 
-    private void Wake((RequestStream Stream, long Number)[] reads)
+    private void Wake((RequestQueue Queue, long Number)[] reads)
     {
-        foreach ((RequestStream stream, long number) in reads)
+        foreach ((RequestQueue queue, long number) in reads)
         {
             // The read may have been answered meanwhile, just before a later write of its pipeline.
-            if (stream.Find(number) is { State: RequestState.Repeating } read)
+            if (queue.Find(number) is { State: RequestState.Repeating } read)
             {
                 read.MarkReady();
-                responder.Advance(stream, isInline: false);
+                responder.Advance(queue, isInline: false);
             }
         }
     }

@@ -8,9 +8,15 @@ namespace Redis.Server.Frontend;
 /// arity and permissions. It rewrites the request's frame (its RESP bytes) for the log where necessary. Then it either
 /// queues the request in the open MULTI, or stages it (adds it to the connection's next batch). Network thread only.
 /// </summary>
-internal sealed class RequestClassifier(ClientServices services, ClientConnection client, RequestPipeline pipeline)
+internal sealed class RequestClassifier(ConnectionContext node, ClientConnection client, RequestPipeline pipeline)
 {
+    // Transactions may queue this much even if maxmemory is smaller.
+    private const long MinQueueLimit = 16 << 20;
+
     private static readonly byte[] Queued = "+QUEUED\r\n"u8.ToArray();
+
+    /// <summary>Whether the options make even a plain command need this class.</summary>
+    public bool ChangesPlainCommands => node.Commands.HasRenamed || node.Options.Raft.IgnoredCommands.Count > 0;
 
     /// <summary>
     /// Whether the command is an ordinary data command that needs none of this class's special cases. It is staged
@@ -25,13 +31,13 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
     /// Whether a request is certainly a read. An FCALL that looks read-only can still turn out to be a write, so a
     /// request may be pipelined after such an FCALL only if this method returns true.
     /// </summary>
-    public static bool IsRead(ClientConnection client, Command? command, CommandArgs args) =>
+    public static bool IsRead(ClientConnection client, Scripts scripts, Command? command, CommandArgs args) =>
         !client.Transaction.IsOpen && command is not null && command.Accepts(args.Count)
-        && (command is ScriptCommand script ? script.IsRead(client.Services.Scripts, args)
+        && (command is ScriptCommand script ? script.IsRead(scripts, args)
             : command.Has(CommandFlags.ReadOnly) && !command.EntersLog && !command.MayWait(args));
 
     /// <summary>Whether raft.ignored-commands makes the command run on this node only, bypassing the log.</summary>
-    public bool IsIgnored(Command command) => services.Options.Raft.IgnoredCommands is { Count: > 0 } ignored
+    public bool IsIgnored(Command command) => node.Options.Raft.IgnoredCommands is { Count: > 0 } ignored
         && ignored.Contains(command.FullName.Split('|')[0]);
 
     /// <summary>
@@ -39,7 +45,7 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
     /// renames.
     /// </summary>
     public ReadOnlyMemory<byte> WithOriginalName(Command command, CommandArgs args, ReadOnlyMemory<byte> frame) =>
-        services.Commands.HasRenamed && !args.Is(0, command.TopLevelName)
+        node.Commands.HasRenamed && !args.Is(0, command.TopLevelName)
             ? FrameRewriting.Build([command.TopLevelName], args, 1) : frame;
 
     /// <summary>
@@ -49,11 +55,12 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
     /// </summary>
     public void Stage(Command command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
     {
-        bool setsUser = command == AclCommands.SetUser && services.ReplicatesUsers
-            && !services.UserEntries.HasInvalidRule(args);
-        bool changesUsers = setsUser || (command == AclCommands.DelUser && services.ReplicatesUsers);
-        if (changesUsers && services.HasPeers
-            && services.UserEntries.CheckPeerLockout(args, services.Options) is { } reason)
+        LocalRole? role = (command as LocalCommand)?.Role;
+        bool setsUser = role == LocalRole.SetUser && node.Users.AreReplicated(node.Status)
+            && !node.UserEntries.HasInvalidRule(args);
+        bool changesUsers = setsUser || (role == LocalRole.DeleteUser && node.Users.AreReplicated(node.Status));
+        if (changesUsers && node.Consensus.HasPeers
+            && node.UserEntries.CheckPeerLockout(args, node.Options) is { } reason)
         {
             Gate.Refuse(client, command, AclText.Bytes($"-{reason}\r\n"));
             return;
@@ -64,14 +71,14 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
         if (changesUsers)
         {
             client.Session.OriginalAclRules = setsUser ? UserEntries.TypedRulesByHash(args) : [];
-            (command, frame) = services.UserEntries.Rewrite(args, services.Host.GroupVersion);
+            (command, frame) = node.UserEntries.Rewrite(args, node.Consensus.GroupVersion);
             if (token.AclChangeToken is { } userToken)
                 frame = OnceRules.WithToken(client, userToken, frame);
         }
-        else if (command == ClientCommands.Unblock && !client.Transaction.IsOpen
-            && UnblockEntry.Rewrite(services, args) is { } unblock)
+        else if (role == LocalRole.Unblock && !client.Transaction.IsOpen
+            && UnblockEntry.Rewrite(node.Clients, node.Consensus, args) is { } unblock)
         {
-            (command, frame) = (UnblockEntry.Row, unblock);
+            (command, frame) = (UnblockEntry.RowIn(node.Engine.Table), unblock);
         }
         else if (!token.IsInFrame)
         {
@@ -90,8 +97,9 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
         }
 
         // Scripts and SORT check permissions while they are applied, so their entries carry the user's ACL rules.
-        frame = command.NeedsCallerRights ? AccessCheck.WithCallerRights(client, frame) : frame;
-        Classify(command, args, token.IsInFrame ? OnceRules.WithLimits(services, command, frame) : frame);
+        frame = command.NeedsCallerRights
+            ? AccessCheck.WithCallerRights(client, node.Consensus.GroupVersion, frame) : frame;
+        Classify(command, args, token.IsInFrame ? OnceRules.WithLimits(node.Capacity, command, frame) : frame);
         if (changesUsers)
             pipeline.DrainAfterThis();
     }
@@ -104,7 +112,7 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
     {
         if (command is LocalCommand || IsIgnored(command))
         {
-            (command as LocalCommand)?.OnArrival?.Invoke(client, args);
+            node.Handlers.Find(command)?.OnArrival?.Invoke(client, args);
             pipeline.Stage(RequestKind.Local, command, frame);
             if (command is LocalCommand { Subscription: not null })
                 pipeline.HoldBackAllButSubscriptions();
@@ -113,8 +121,8 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
         }
         else if (command is ScriptCommand script)
         {
-            bool isRead = script.IsRead(services.Scripts, args);
-            frame = LimitsPayload.Wrap(services.ScriptLimits, frame);
+            bool isRead = script.IsRead(Scripts.Of(node.Engine), args);
+            frame = LimitsPayload.Wrap(node.Capacity.ScriptLimits, frame);
             pipeline.Stage(isRead ? RequestKind.Read : RequestKind.Write, command, frame);
             if (isRead && script.IsReadStateDependent)
                 pipeline.HoldBackWrites();
@@ -134,13 +142,13 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
     private void Enqueue(Command command, ReadOnlyMemory<byte> frame)
     {
         TransactionQueue queue = client.Transaction;
-        if (services.ExceedsQueueMemory(command, queue.HasIdempotencyToken))
+        if (ExceedsQueueMemory(command, queue.HasIdempotencyToken))
         {
-            Gate.Refuse(client, command, OutOfMemoryReply.Build(services.Databases));
+            Gate.Refuse(client, command, OutOfMemoryReply.Build(node.Engine.Databases));
             return;
         }
 
-        if (frame.Length + queue.Bytes > services.Options.ClientQueryBufferLimit)
+        if (frame.Length + queue.Bytes > node.Options.ClientQueryBufferLimit)
         {
             client.CloseForQueryBufferLimit();
             return;
@@ -151,4 +159,20 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
 
         pipeline.Stage(RequestKind.Reply, null, Queued);
     }
+
+    /// <summary>
+    /// Whether MULTI must refuse to queue a command for lack of memory. A command that can add data is refused if the
+    /// data and the queued commands of all clients together exceed maxmemory. Any other command is refused only if the
+    /// queued commands alone exceed it.
+    /// </summary>
+    /// <param name="command">The command.</param>
+    /// <param name="mayBeRetry">
+    /// Whether the transaction may be a retry of one that has already run. Such a retry would add no data, so the
+    /// memory used by data is not checked until the log entry is applied.
+    /// </param>
+    private bool ExceedsQueueMemory(Command command, bool mayBeRetry) =>
+        node.Options.Data.MaxMemory is > 0 and long limit
+        && (command.Has(CommandFlags.DenyOom) && !mayBeRetry
+            ? node.Capacity.UsedMemory + node.Clients.QueuedBytes > limit
+            : node.Clients.QueuedBytes > Math.Max(limit, MinQueueLimit));
 }

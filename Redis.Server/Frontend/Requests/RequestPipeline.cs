@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using System.Text;
 using Microsoft.Extensions.Logging;
 using Raft.Storage;
+using Redis.Server.Engine.Scripting;
 
 namespace Redis.Server.Frontend;
 
@@ -41,10 +42,10 @@ internal sealed class RequestPipeline
     // Under backpressure, an incomplete request is read up to this length. Handshakes and health checks are shorter.
     private const int MaxInputUnderBackpressure = 16 * 1024;
 
-    private readonly ClientServices _services;
+    private readonly ConnectionContext _node;
     private readonly ClientConnection _client;
     private readonly ClientSocket _socket;
-    private readonly RequestStream _requests;
+    private readonly RequestQueue _requests;
     private readonly Gate _gate;
     private readonly UserHeaders _userHeaders;
     private readonly RequestParser _parser = new();
@@ -72,15 +73,15 @@ internal sealed class RequestPipeline
     private long _timedSince;
     private long _timedRequest;
 
-    public RequestPipeline(ClientServices services, ClientConnection client, ClientSocket socket)
+    public RequestPipeline(ConnectionContext node, ClientConnection client, ClientSocket socket)
     {
-        _services = services;
+        _node = node;
         _client = client;
         _socket = socket;
         _requests = client.Requests;
-        _gate = new Gate(services, client, this);
-        _userHeaders = new UserHeaders(services);
-        _parser.MaxBulkLength = services.Options.ProtoMaxBulkLength;
+        _gate = new Gate(node, client, this);
+        _userHeaders = new UserHeaders(node.Consensus, node.Consensus.ApplyLoop, node.Status, node.Users);
+        _parser.MaxBulkLength = node.Options.ProtoMaxBulkLength;
     }
 
     /// <summary>The minimum length of the incomplete request in the input.</summary>
@@ -122,15 +123,14 @@ internal sealed class RequestPipeline
         if (_requests.StagedCount == 0)
             return needsInput;
 
-        if (_services.ReplyLatency.IsDue)
+        if (_node.Meter.ReplyLatency.IsDue)
             BeginTiming(_requests[_requests.LastStaged]);
 
-        ClientSession session = _client.Session;
-        _requests.LoginRefusal = session.PeerUser is null ? _services.Access.RefusalOf(session.Login) : null;
+        _requests.LoginRefusal = _node.Logins.RefusalOf(_client.Session);
         if (_route is { IsRemote: true })
             _route.Submit();
         else
-            _services.Host.Consensus.Submit(_requests);
+            _node.Consensus.Submit(_requests);
 
         return needsInput;
     }
@@ -145,7 +145,7 @@ internal sealed class RequestPipeline
         if (_client.IsAsking)
         {
             _client.IsAsking = false; // ASKING counts for one request or transaction
-            bytes = _services.Topology is null ? bytes : AskingPayload.Wrap(bytes.Span);
+            bytes = _node.Hooks.Topology is null ? bytes : AskingPayload.Wrap(bytes.Span);
         }
 
         return _requests.Stage(kind, command, bytes, _client.NextDatabase);
@@ -240,7 +240,7 @@ internal sealed class RequestPipeline
 
         TaskCompletionSource drained = continuesInline ? new TaskCompletionSource() : new Completion();
         _drained = drained;
-        Interlocked.MemoryBarrier(); // pairs with the one in RequestStream.Remove
+        Interlocked.MemoryBarrier(); // pairs with the one in RequestQueue.Remove
         if (_requests.InFlight == 0)
             drained.TrySetResult();
 
@@ -252,7 +252,7 @@ internal sealed class RequestPipeline
     {
         if (Volatile.Read(ref _timedRequest) is > 0 and long timed && _requests.LastAnswered >= timed)
         {
-            _services.ReplyLatency.End(_timedSince);
+            _node.Meter.ReplyLatency.End(_timedSince);
             Volatile.Write(ref _timedRequest, 0);
         }
 
@@ -281,8 +281,8 @@ internal sealed class RequestPipeline
     private bool StageBatch()
     {
         IdentifyUser();
-        _parser.IsAuthenticated = _client.Session.IsAuthenticated || _services.Users.AllowsAnonymous;
-        _route = _services.Host.Router?.RouteOf(_client);
+        _parser.IsAuthenticated = _client.Session.IsAuthenticated || _node.Users.AllowsAnonymous;
+        _route = _node.Hooks.Router?.RouteOf(_client);
         _gate.ForgetVerdict();
         bool mayHold = MayHoldRequests();
         while (_requests.StagedCount < _window.BatchSize)
@@ -302,7 +302,7 @@ internal sealed class RequestPipeline
             {
                 if (status == ParseStatus.Error)
                     _client.StageClose(Encoding.Latin1.GetBytes($"-{_parser.Error}\r\n"));
-                else if (input.Length > _services.Options.ClientQueryBufferLimit)
+                else if (input.Length > _node.Options.ClientQueryBufferLimit)
                     _client.CloseForQueryBufferLimit();
 
                 return true;
@@ -318,7 +318,7 @@ internal sealed class RequestPipeline
 
                 // A node's login ends the batch, because it changes the user. For other requests, try the fast path for
                 // simple commands such as GET and SET, unless requests may have to wait.
-                if (_bytesParsed == 0 && PeerLogin.TryAnswer(_client, command, args, bytes[length..]))
+                if (_bytesParsed == 0 && _node.Peers.TryAnswerLogin(_client, command, args, bytes[length..]))
                 {
                     endsBatch = true;
                 }
@@ -346,7 +346,7 @@ internal sealed class RequestPipeline
         _route is not null || Math.Max(_writesWaitFor, _lastSubscription) > _requests.LastAnswered || IsAnyPauseActive;
 
     private bool IsAnyPauseActive =>
-        _services.ClientPause.Kind != PauseKind.None || _services.Host.ElectionPause.IsActive;
+        _node.Clients.Pause.Kind != PauseKind.None || _node.Consensus.ElectionPause.IsActive;
 
     /// <summary>
     /// Stages a request with all checks. Returns false if the request has to wait; it then stays in the input and is
@@ -366,13 +366,14 @@ internal sealed class RequestPipeline
             return false;
         }
 
-        if (IsAnyPauseActive && PauseRules.MustWait(_client, args))
+        if (IsAnyPauseActive && _gate.MustWaitForPause(args))
         {
             _isPaused = true;
             return false;
         }
 
-        if (_writesWaitFor > _requests.LastAnswered && !RequestClassifier.IsRead(_client, command, args))
+        if (_writesWaitFor > _requests.LastAnswered
+            && !RequestClassifier.IsRead(_client, Scripts.Of(_node.Engine), command, args))
         {
             _mustDrain = true;
             return false;
@@ -401,7 +402,7 @@ internal sealed class RequestPipeline
         // password is required.
         _requests.UserHeader = session.PeerUser is not null ? null
             : _userHeaders.ForClient(session.User.Name, session.IsAuthenticated ? session.AdmittedAt : long.MaxValue);
-        if (_services.Users.Replicated.LocksOut(session.AdmittedAt))
+        if (_node.Users.Replicated.LocksOut(session.AdmittedAt))
             (session.IsAuthenticated, session.AdmittedAt) = (false, 0);
     }
 
@@ -413,29 +414,29 @@ internal sealed class RequestPipeline
         if (last.Kind is RequestKind.Read or RequestKind.Write && !last.MayBlock
             && Volatile.Read(ref _timedRequest) == 0)
         {
-            _timedSince = _services.ReplyLatency.Begin();
+            _timedSince = _node.Meter.ReplyLatency.Begin();
             Volatile.Write(ref _timedRequest, last.Number);
         }
     }
 
     private async ValueTask WaitForEndOfPauseAsync()
     {
-        _services.ClientPause.AddPausedClients(1);
+        _node.Clients.Pause.AddPausedClients(1);
         try
         {
             // As in Redis, the requests of a client that leaves during CLIENT PAUSE never run.
-            Task unpaused = _services.ClientPause.WaitForEndAsync();
+            Task unpaused = _node.Clients.Pause.WaitForEndAsync();
             while (!unpaused.IsCompleted && !_requests.HasInputEnded)
                 await ReadAheadAsync(unpaused).ConfigureAwait(false);
 
             if (unpaused.IsCompleted)
-                await ReceiveUntilAsync(_services.Host.ElectionPause.WaitForEndAsync()).ConfigureAwait(false);
+                await ReceiveUntilAsync(_node.Consensus.ElectionPause.WaitForEndAsync()).ConfigureAwait(false);
             else
                 _socket.Clear();
         }
         finally
         {
-            _services.ClientPause.AddPausedClients(-1);
+            _node.Clients.Pause.AddPausedClients(-1);
             _isPaused = false;
             _disconnectedWhileWaiting = _requests.IsGone;
         }
@@ -451,7 +452,7 @@ internal sealed class RequestPipeline
         // If the client's input has ended, treat the client as gone only if the wait was long. After a short wait, the
         // client may merely have closed its sending side and still expect its replies.
         _disconnectedWhileWaiting |= _requests.IsGone
-            && Platform.TickCount - began >= _services.Options.Raft.ElectionTimeout.TotalMilliseconds;
+            && Platform.TickCount - began >= _node.Options.Raft.ElectionTimeout.TotalMilliseconds;
     }
 
     /// <summary>One step of a wait: returns when it has ended, input has arrived, or some time has passed.</summary>
@@ -465,7 +466,7 @@ internal sealed class RequestPipeline
             // The server waits for the client to read, and the client may wait for the server to read. Buffer its
             // requests, which are usually smaller than their replies.
             if (_parser.IsAuthenticated)
-                limit = Math.Min(_services.Options.ClientQueryBufferLimit, MaxReadAheadWhileBackedUp);
+                limit = Math.Min(_node.Options.ClientQueryBufferLimit, MaxReadAheadWhileBackedUp);
 
             if (_socket.Length >= limit && _socket.OutputStalledFor >= DeadlockMilliseconds)
                 KillForUnreadReplies();
@@ -482,10 +483,10 @@ internal sealed class RequestPipeline
 
     private void KillForUnreadReplies()
     {
-        _services.Logger.LogWarning(
+        _node.Logger.LogWarning(
             "Client {Id} at {Address} closed: it reads no replies, and its waiting requests have reached client-query-buffer-limit. Send shorter pipelines",
             _client.Session.Id, _client.Session.Address);
-        _services.Clients.CountInputLimitDisconnect();
+        _node.Clients.CountInputLimitDisconnect();
         _client.Kill();
     }
 }

@@ -30,7 +30,7 @@ internal enum ReplyMode : byte
 /// <see cref="LastStaged"/>.
 /// </para>
 /// </remarks>
-internal sealed class RequestStream(IRequester client, SendQueue output) : EngineClient, IClientIdentity
+internal sealed class RequestQueue(IRequester client, SendQueue output) : EngineClient, IClientIdentity
 {
     // Capacities are powers of two.
     private const int InitialCapacity = 2;
@@ -85,7 +85,7 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     /// The error reply for reads and writes if the leader would not accept the client's credentials; otherwise null
     /// (<see cref="AccessComparison"/>).
     /// </summary>
-    public byte[]? LoginRefusal { get; set; }
+    public Refusal? LoginRefusal { get; set; }
 
     /// <summary>The commands in the current EXEC that run only on this node; null if it has none.</summary>
     public TransactionLocalCommands? LocalCommands { get; set; }
@@ -100,7 +100,7 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     /// With <see cref="StopsAtRefusal"/>, the first refusal, which all later requests also get. Guarded by the
     /// consensus lock.
     /// </summary>
-    public byte[]? Refusal { get; set; }
+    public Refusal? Refusal { get; set; }
 
     /// <summary>Per-client state that only the <see cref="IShardRouter"/> uses.</summary>
     public object? RouterState { get; set; }

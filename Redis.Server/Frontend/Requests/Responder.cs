@@ -7,9 +7,8 @@ namespace Redis.Server.Frontend;
 /// are sent with one flush per client. Every request ends in <see cref="Finish"/>. Apply thread only.
 /// </summary>
 /// <remarks>
-/// A <see cref="RequestStream"/> is one client's queue of unanswered requests, and its head is the oldest request. A
-/// request is a write (answered when its log entry is applied), a read (answered once its read index is confirmed), or
-/// a local command, which concerns only this node. A request that was relayed to another shard group waits for that
+/// A request is a write (answered when its log entry is applied), a read (answered once its read index is confirmed),
+/// or a local command, which concerns only this node. A request that was relayed to another shard group waits for that
 /// group's reply. To save a thread switch, a network thread may act as the apply thread for quick requests ("inline").
 /// </remarks>
 internal sealed class Responder
@@ -29,19 +28,20 @@ internal sealed class Responder
     // The error for a relayed request whose shard group has not replied.
     private static readonly byte[] NoReplyFromGroup = [(byte)'-', .. Errors.NoReplyFromLeader, .. "\r\n"u8];
 
-    private readonly IApplyLoop _loop;
-    private readonly IRequestHost _host;
+    private readonly ServerApplyLoop _loop;
+    private readonly ModuleHooks _hooks;
     private readonly CommandContext _context;
     private readonly CommandMeter _meter;
     private readonly RespWriter _reply;
     private readonly ReadRunner _reads;
     private readonly RespWriter _pushesAfterReply;
-    private readonly List<RequestStream> _unflushed = [];
+    private readonly List<RequestQueue> _unflushed = [];
 
-    public Responder(IApplyLoop loop, CommandRunner runner, CommandMeter meter, IRequestHost host)
+    public Responder(ServerApplyLoop loop, CommandRunner runner, CommandMeter meter, Consensus consensus,
+        ModuleHooks hooks)
     {
         _loop = loop;
-        _host = host;
+        _hooks = hooks;
         _context = runner.Context;
         _meter = meter;
         Invalidations = runner.Observers.Invalidations;
@@ -50,19 +50,19 @@ internal sealed class Responder
         _reply.MayGrowTo = length => Running?.Client.MayReceive(length) != false;
         _reply.CanBeDropped = true;
         _pushesAfterReply = CreateWriter(canBeDropped: false);
-        _reads = new ReadRunner(loop, runner, meter, this, host);
+        _reads = new ReadRunner(loop, runner, meter, this, consensus);
     }
 
     public Invalidations Invalidations { get; }
 
     /// <summary>The client whose request is running; null for an entry of another node.</summary>
-    public RequestStream? Running { get; private set; }
+    public RequestQueue? Running { get; private set; }
 
     /// <summary>
     /// A client whose next request is too slow to run inline on a network thread. The apply loop's dedicated thread
     /// takes over, and serves this client first.
     /// </summary>
-    public RequestStream? Unfinished { get; set; }
+    public RequestQueue? Unfinished { get; set; }
 
     /// <summary>
     /// Creates a writer for output that is produced while the main reply writer (the command context's) holds another
@@ -72,13 +72,13 @@ internal sealed class Responder
         new() { UsesBlocks = true, CanBeDropped = canBeDropped, ErrorWritten = _reply.ErrorWritten };
 
     /// <summary>Answers a client's requests until one has to wait.</summary>
-    /// <param name="stream">The client.</param>
+    /// <param name="queue">The client.</param>
     /// <param name="isInline">Whether this is a network thread, which must not run slow commands.</param>
-    public void Advance(RequestStream stream, bool isInline)
+    public void Advance(RequestQueue queue, bool isInline)
     {
         // Consecutive reads share a timestamp. Time has passed since the last call, so the next read needs a new one.
         _reads.EndRun();
-        while (stream.Head is { } request && TryAnswer(stream, request, isInline))
+        while (queue.Head is { } request && TryAnswer(queue, request, isInline))
         {
         }
     }
@@ -88,39 +88,39 @@ internal sealed class Responder
     /// returns the write. The client's earlier reads need no confirmed read index here. The entry was committed after
     /// those reads arrived, so the state just before the entry is recent enough for them.
     /// </summary>
-    /// <param name="stream">The client.</param>
-    /// <param name="number">The write's sequence number in the stream.</param>
+    /// <param name="queue">The client.</param>
+    /// <param name="number">The write's sequence number in the queue.</param>
     /// <param name="time">The entry's timestamp.</param>
-    public ClientRequest AdvanceTo(RequestStream stream, long number, long time)
+    public ClientRequest AdvanceTo(RequestQueue queue, long number, long time)
     {
-        ClientRequest write = stream[number];
+        ClientRequest write = queue[number];
         write.Assert(write.Number == number && write.State == RequestState.Proposed,
             "an entry answers the request that proposed it, once");
-        while (stream.Head is { } request && request != write)
+        while (queue.Head is { } request && request != write)
         {
             if (request.State == RequestState.Relayed)
                 request.Abandon(NoReplyFromGroup);
 
             if (request.State == RequestState.Resolved)
-                AnswerResolved(stream, request);
+                AnswerResolved(queue, request);
             else if (request.Kind == RequestKind.Read)
-                _reads.AnswerAsOf(time, stream, request);
+                _reads.AnswerAsOf(time, queue, request);
             else
-                request.Assert(TryRunLocal(stream, request), "no write is staged after a request that may wait");
+                request.Assert(TryRunLocal(queue, request), "no write is staged after a request that may wait");
         }
 
         return write;
     }
 
     /// <summary>Writes the reply to a request that has already run and deferred its reply.</summary>
-    public void Complete(RequestStream stream, Action<RespWriter> write)
+    public void Complete(RequestQueue queue, Action<RespWriter> write)
     {
-        if (stream.Head is { State: RequestState.Deferred } request)
+        if (queue.Head is { State: RequestState.Deferred } request)
         {
-            BeginReply(stream);
+            BeginReply(queue);
             write(_reply);
-            EndReply(stream, request);
-            Advance(stream, isInline: false);
+            EndReply(queue, request);
+            Advance(queue, isInline: false);
         }
     }
 
@@ -128,48 +128,48 @@ internal sealed class Responder
     /// Prepares the main reply writer for a client's oldest request. The writer is muted if there is no client, or if
     /// the client wants no reply.
     /// </summary>
-    public void BeginReply(RequestStream? stream)
+    public void BeginReply(RequestQueue? queue)
     {
         EndRequest(); // the previous request may be waiting without a reply
-        Running = stream;
+        Running = queue;
         _reply.Clear();
         _reply.DeferralThreshold = int.MaxValue;
-        _reply.IsMuted = stream is null || stream.WantsNoReply;
-        _reply.Version = stream?.ProtocolVersion ?? _reply.Version;
+        _reply.IsMuted = queue is null || queue.WantsNoReply;
+        _reply.Version = queue?.ProtocolVersion ?? _reply.Version;
     }
 
     /// <summary>Sends what was written since <see cref="BeginReply"/>.</summary>
-    public void EndReply(RequestStream stream, ClientRequest request)
+    public void EndReply(RequestQueue queue, ClientRequest request)
     {
-        Finish(stream, request, _reply);
+        Finish(queue, request, _reply);
         if (Invalidations.HasPending)
             Invalidations.FlushOwnChanges();
     }
 
-    /// <summary>Queues the reply to the request at the head of a stream, and frees its slot.</summary>
-    public void Finish(RequestStream stream, ClientRequest request, RespWriter reply)
+    /// <summary>Queues the reply to the request at the head of a queue, and frees its slot.</summary>
+    public void Finish(RequestQueue queue, ClientRequest request, RespWriter reply)
     {
-        if (stream.IsWithdrawn && (request.MayBlock || request.State == RequestState.Blocked)
-            && reply.Head.SequenceEqual(stream.NullReply))
+        if (queue.IsWithdrawn && (request.MayBlock || request.State == RequestState.Blocked)
+            && reply.Head.SequenceEqual(queue.NullReply))
         {
-            ReplaceWithdrawnReply(stream, reply);
+            ReplaceWithdrawnReply(queue, reply);
         }
 
         // A reply that grew too long was dropped. Disconnect the client.
         if (reply.IsDropped)
-            stream.Client.CutOff(reply.IsOutOfMemory);
+            queue.Client.CutOff(reply.IsOutOfMemory);
         else if (reply.Length > 0)
-            stream.Client.Respond(reply);
+            queue.Client.Respond(reply);
 
-        ScheduleFlush(stream);
+        ScheduleFlush(queue);
         if (request.Watches is { } watches)
             _context.Databases.Unwatch(watches);
 
-        stream.Remove(request);
-        if (stream == Running)
+        queue.Remove(request);
+        if (queue == Running)
             EndRequest();
 
-        stream.Client.OnAnswered();
+        queue.Client.OnAnswered();
     }
 
     /// <summary>
@@ -177,9 +177,9 @@ internal sealed class Responder
     /// redirected only if the client has no other request in flight, because a later request would otherwise overtake
     /// the redirected request.
     /// </summary>
-    public bool TryRedirect(RequestStream stream, ReadOnlyMemory<byte> payload) =>
-        _context.State.Slots is { LastRefusal: { Length: > 0 } refusal } && stream.InFlight == 1
-            && _host.Router?.TryRedirect(stream, refusal, payload) == true;
+    public bool TryRedirect(RequestQueue queue, ReadOnlyMemory<byte> payload) =>
+        _context.State.Slots is { LastRefusal: { Length: > 0 } refusal } && queue.InFlight == 1
+            && _hooks.Router?.TryRedirect(queue, refusal, payload) == true;
 
     /// <summary>
     /// If the write has just given the default user a password, delays its reply briefly and returns true.
@@ -190,32 +190,32 @@ internal sealed class Responder
     /// Rounding can make that estimate slightly early. Without the delay, a connection opened right after the reply
     /// could count as old, and need no password.
     /// </remarks>
-    public bool TryDelayNewPassword(RequestStream stream, ClientRequest write, long entryTime)
+    public bool TryDelayNewPassword(RequestQueue queue, ClientRequest write, long entryTime)
     {
         // Only EXEC (whose Command is null) and ACL SETUSER can set a password. The connection submits no further
         // request until such a command is answered, so deferring the reply is safe. LockedAt is the timestamp of the
         // entry that set the password.
-        bool mayChangeUsers = write.Command is null ? !stream.Client.IsProxied
-            : write.Command.Form?.ClientCommand == AclCommands.SetUser;
+        bool mayChangeUsers = write.Command is null ? !queue.Client.IsProxied
+            : write.Command.Form?.ClientCommand is LocalCommand { Role: LocalRole.SetUser };
         if (!mayChangeUsers || ReplicatedUsers.Of(_context).LockedAt != entryTime)
             return false;
 
         write.MarkDeferred();
-        _ = CompleteLaterAsync(stream, _reply.Written.ToArray());
+        _ = CompleteLaterAsync(queue, _reply.Written.ToArray());
         return true;
     }
 
-    /// <inheritdoc cref="IApplyLoop.Push"/>
-    public void Push(RequestStream stream, ReadOnlySpan<byte> message, bool isAhead)
+    /// <inheritdoc cref="ServerApplyLoop.Push"/>
+    public void Push(RequestQueue queue, ReadOnlySpan<byte> message, bool isAhead)
     {
-        if (stream == Running && !isAhead)
+        if (queue == Running && !isAhead)
         {
             _pushesAfterReply.Raw(message);
             return;
         }
 
-        stream.Output.Append(message);
-        ScheduleFlush(stream);
+        queue.Output.Append(message);
+        ScheduleFlush(queue);
     }
 
     /// <summary>Sends the replies and invalidation messages of a batch.</summary>
@@ -233,10 +233,10 @@ internal sealed class Responder
 
     public void Flush()
     {
-        foreach (RequestStream stream in _unflushed)
+        foreach (RequestQueue queue in _unflushed)
         {
-            stream.IsFlushPending = false;
-            stream.Output.Flush();
+            queue.IsFlushPending = false;
+            queue.Output.Flush();
         }
 
         _unflushed.Clear();
@@ -246,38 +246,38 @@ internal sealed class Responder
     /// A withdrawn command must not seem to have timed out. Its client sees the connection end, as when Redis stops. A
     /// node that has relayed it gets a refusal, and sends it again.
     /// </summary>
-    private static void ReplaceWithdrawnReply(RequestStream stream, RespWriter reply)
+    private static void ReplaceWithdrawnReply(RequestQueue queue, RespWriter reply)
     {
         reply.Clear();
-        if (stream.Client.IsProxied)
-            reply.Raw(Admission.NoLeader);
+        if (queue.Client.IsProxied)
+            reply.Raw(Refusal.NoLeader.Reply);
         else
-            stream.ReplyMode = ReplyMode.Off; // a later reply would be taken for this one
+            queue.ReplyMode = ReplyMode.Off; // a later reply would be taken for this one
     }
 
     /// <summary>Answers the request at the head; false if it has to wait.</summary>
-    private bool TryAnswer(RequestStream stream, ClientRequest request, bool isInline)
+    private bool TryAnswer(RequestQueue queue, ClientRequest request, bool isInline)
     {
-        if (request.State == RequestState.Confirming && request.Number <= stream.ConfirmedThrough)
+        if (request.State == RequestState.Confirming && request.Number <= queue.ConfirmedThrough)
             request.MarkReady();
 
         switch (request.State)
         {
-            case RequestState.Ready when IsBackedUp(stream):
+            case RequestState.Ready when IsBackedUp(queue):
                 return false;
             case RequestState.Ready when request.Kind == RequestKind.Read:
-                return _reads.TryAnswer(stream, request, isInline);
+                return _reads.TryAnswer(queue, request, isInline);
             case RequestState.Ready when isInline && !request.Command!.IsQuick:
-            case RequestState.Resolved when isInline && IsSlowToWrite(stream, request):
-                Unfinished = stream;
+            case RequestState.Resolved when isInline && IsSlowToWrite(queue, request):
+                Unfinished = queue;
                 return false;
             case RequestState.Ready:
-                return TryRunLocal(stream, request);
+                return TryRunLocal(queue, request);
             case RequestState.Resolved
-                when request.WasRelayed && _host.Router!.TryRedirect(stream, request.Reply.Span, request.Payload):
+                when request.WasRelayed && _hooks.Router!.TryRedirect(queue, request.Reply.Span, request.Payload):
                 return false;
             case RequestState.Resolved:
-                AnswerResolved(stream, request);
+                AnswerResolved(queue, request);
                 return true;
             default:
                 return false;
@@ -288,36 +288,36 @@ internal sealed class Responder
     /// Whether a reply is too slow to write on a network thread: it is large, or it answers a relayed transaction
     /// (Command is null) whose local commands have yet to run.
     /// </summary>
-    private static bool IsSlowToWrite(RequestStream stream, ClientRequest request) =>
+    private static bool IsSlowToWrite(RequestQueue queue, ClientRequest request) =>
         request.Reply.Length > MaxInlineReply
-            || (request is { WasRelayed: true, Command: null } && stream.LocalCommands is not null);
+            || (request is { WasRelayed: true, Command: null } && queue.LocalCommands is not null);
 
     /// <summary>Runs a local command. Returns false if the command has deferred its reply.</summary>
-    private bool TryRunLocal(RequestStream stream, ClientRequest request)
+    private bool TryRunLocal(RequestQueue queue, ClientRequest request)
     {
         request.Assert(request is { Kind: RequestKind.Local, State: RequestState.Ready }, "it cannot run now");
-        BeginReply(stream);
-        if (!stream.Client.ExecuteLocal(request, _reply))
+        BeginReply(queue);
+        if (queue.Client.ExecuteLocal(request, _reply) == LocalResult.Deferred)
         {
             request.MarkDeferred();
             return false;
         }
 
-        EndReply(stream, request);
+        EndReply(queue, request);
         return true;
     }
 
     /// <summary>Sends the reply that is already stored in the request.</summary>
-    private void AnswerResolved(RequestStream stream, ClientRequest request)
+    private void AnswerResolved(RequestQueue queue, ClientRequest request)
     {
-        BeginReply(stream);
-        _meter.RecordAnswered(request, stream);
+        BeginReply(queue);
+        _meter.RecordAnswered(request.Command, request.Reply.Span, request.IsFailedCall, queue);
         if (request.WasRelayed)
-            _host.Router!.WriteRelayedReply(stream, request, _reply);
+            _hooks.Router!.WriteRelayedReply(queue, request, _reply);
         else
             _reply.Raw(request.Reply.Span);
 
-        EndReply(stream, request);
+        EndReply(queue, request);
     }
 
     /// <summary>
@@ -325,31 +325,31 @@ internal sealed class Responder
     /// resume once the output has drained. Writes cannot be held back like this, so client-output-buffer-limit bounds
     /// their replies.
     /// </summary>
-    private bool IsBackedUp(RequestStream stream)
+    private bool IsBackedUp(RequestQueue queue)
     {
-        if (stream.Output.QueuedBytes <= MaxUnsentBytes || stream.Output.IsClosed)
+        if (queue.Output.QueuedBytes <= MaxUnsentBytes || queue.Output.IsClosed)
             return false;
 
-        if (!stream.IsBackedUp)
+        if (!queue.IsBackedUp)
         {
-            stream.IsBackedUp = true;
-            _ = ResumeAsync(stream);
+            queue.IsBackedUp = true;
+            _ = ResumeAsync(queue);
         }
 
         return true;
     }
 
-    private async Task CompleteLaterAsync(RequestStream stream, byte[] reply)
+    private async Task CompleteLaterAsync(RequestQueue queue, byte[] reply)
     {
         await Platform.Delay(ClockResolution).ConfigureAwait(false);
-        _loop.Complete(stream, writer => writer.Raw(reply));
+        _loop.Complete(queue, writer => writer.Raw(reply));
     }
 
-    private async Task ResumeAsync(RequestStream stream)
+    private async Task ResumeAsync(RequestQueue queue)
     {
-        await stream.Output.WaitUntilEmptyAsync().ConfigureAwait(false);
-        stream.IsBackedUp = false;
-        _loop.Add(Work.Advance(stream));
+        await queue.Output.WaitUntilEmptyAsync().ConfigureAwait(false);
+        queue.IsBackedUp = false;
+        _loop.Add(Work.Advance(queue));
         _loop.Signal();
     }
 
@@ -359,23 +359,23 @@ internal sealed class Responder
     /// </summary>
     private void EndRequest()
     {
-        if (Running is not { } stream)
+        if (Running is not { } queue)
             return;
 
         Running = null;
         if (_pushesAfterReply.Length > 0)
         {
-            Push(stream, _pushesAfterReply.Written, isAhead: false);
+            Push(queue, _pushesAfterReply.Written, isAhead: false);
             _pushesAfterReply.Clear();
         }
     }
 
-    private void ScheduleFlush(RequestStream stream)
+    private void ScheduleFlush(RequestQueue queue)
     {
-        if (!stream.IsFlushPending)
+        if (!queue.IsFlushPending)
         {
-            stream.IsFlushPending = true;
-            _unflushed.Add(stream);
+            queue.IsFlushPending = true;
+            _unflushed.Add(queue);
         }
     }
 }

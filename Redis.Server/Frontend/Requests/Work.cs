@@ -6,7 +6,7 @@ namespace Redis.Server.Frontend;
 /// <summary>
 /// Identifies what waits for a proposed entry or a read index: a client's request, or an internal callback.
 /// </summary>
-/// <param name="Stream">The queue of the client's unanswered requests; null for a callback.</param>
+/// <param name="Queue">The queue of the client's unanswered requests; null for a callback.</param>
 /// <param name="Number">
 /// The request's sequence number within its connection. For a batch of pipelined reads, which share one read index,
 /// this is the number of the batch's last request.
@@ -15,13 +15,13 @@ namespace Redis.Server.Frontend;
 /// <param name="SurvivesLeaderChange">Whether the callback goes on waiting when the leader changes.</param>
 /// <param name="IsRead">Whether the client waits for a read index.</param>
 internal readonly record struct Proposer(
-    RequestStream? Stream, long Number, Action<ProposalFate>? Done = null, bool SurvivesLeaderChange = false,
+    RequestQueue? Queue, long Number, Action<ProposalFate>? Done = null, bool SurvivesLeaderChange = false,
     bool IsRead = false)
 {
     /// <summary>
     /// The client's write request. It is valid until Raft has reported the outcome; after that the object is reused.
     /// </summary>
-    public ClientRequest? Request => Stream?[Number];
+    public ClientRequest? Request => Queue?[Number];
 
     /// <summary>
     /// The client's WATCH keys, if the request is an EXEC whose log entry does not include them. The leader then has to
@@ -56,27 +56,27 @@ internal enum WorkKind : byte
 
 /// <summary>An item in the queue of the apply loop, the single thread that runs all commands.</summary>
 /// <param name="Kind">What to do.</param>
-/// <param name="Stream">The client's unanswered requests, if it is connected to this node.</param>
+/// <param name="Queue">The client's unanswered requests, if it is connected to this node.</param>
 /// <param name="Number">The sequence number of the client's request, or of the last request of a batch.</param>
 /// <param name="Entry">The entry to apply. For <see cref="WorkKind.Resolve"/>, its payload is the reply.</param>
 /// <param name="Action">Runs after the entry, or alone.</param>
 /// <param name="Proposal">The entry's proposal id, if it has one.</param>
 internal readonly record struct Work(
-    WorkKind Kind, RequestStream? Stream, long Number, LogEntry Entry = default, Action? Action = null,
+    WorkKind Kind, RequestQueue? Queue, long Number, LogEntry Entry = default, Action? Action = null,
     ProposalId Proposal = default)
 {
     public static Work Apply(in LogEntry entry, in Proposer proposer, ProposalId proposalId, Action? then) =>
-        new(WorkKind.Apply, proposer.Stream, proposer.Number, entry, then, proposalId);
+        new(WorkKind.Apply, proposer.Queue, proposer.Number, entry, then, proposalId);
 
-    public static Work ConfirmReads(RequestStream stream, long through) => new(WorkKind.ConfirmReads, stream, through);
+    public static Work ConfirmReads(RequestQueue queue, long through) => new(WorkKind.ConfirmReads, queue, through);
 
-    public static Work Advance(RequestStream stream) => new(WorkKind.Advance, stream, 0);
+    public static Work Advance(RequestQueue queue) => new(WorkKind.Advance, queue, 0);
 
     public static Work Fail(in Proposer waiter) =>
-        new(waiter.IsRead ? WorkKind.FailReads : WorkKind.FailWrite, waiter.Stream, waiter.Number);
+        new(waiter.IsRead ? WorkKind.FailReads : WorkKind.FailWrite, waiter.Queue, waiter.Number);
 
-    public static Work Resolve(RequestStream stream, long number, ReadOnlyMemory<byte> reply) =>
-        new(WorkKind.Resolve, stream, number, new LogEntry(default, default, 0, reply));
+    public static Work Resolve(RequestQueue queue, long number, ReadOnlyMemory<byte> reply) =>
+        new(WorkKind.Resolve, queue, number, new LogEntry(default, default, 0, reply));
 
     public static Work Run(Action action) => new(WorkKind.Run, null, 0, Action: action);
 }

@@ -16,22 +16,7 @@ internal sealed class SecretArguments(OptionTable options)
     public static byte[] Placeholder { get; } = "(redacted)"u8.ToArray();
 
     public bool IsSecret(Command command, CommandArgs args, int index) =>
-        (command as LocalCommand)?.IsSecret?.Invoke(args, index) ?? IsSecret(command.FullName, args, index);
-
-    /// <summary>Returns a copy of the request with all passwords redacted.</summary>
-    public byte[] Redact(Command command, byte[] frame)
-    {
-        RequestParser parser = new() { MaxBulkLength = int.MaxValue };
-        parser.Parse(frame, out _);
-        CommandArgs args = parser.Args(frame);
-        List<byte[]> words = [];
-        for (int i = 0; i < args.Count; i++)
-            words.Add(IsSecret(command, args, i) ? Placeholder : args[i].ToArray());
-
-        return FrameRewriting.Build(words, default, 0);
-    }
-
-    private bool IsSecret(string name, CommandArgs args, int index) => name switch
+        command.FullName switch
     {
         "auth" => index > 0,
         "acl|setuser" => index > 1,
@@ -52,8 +37,22 @@ internal sealed class SecretArguments(OptionTable options)
         // The remaining arguments are an arbitrary nested command, which may contain a password.
         "command|getkeys" or "command|getkeysandflags" => index > 2,
         "acl|dryrun" => index > 3,
+        "raft.debug" => index > 2 && !args.Is(1, "nodecfg"u8),
         _ => false,
     };
+
+    /// <summary>Returns a copy of the request with all passwords redacted.</summary>
+    public byte[] Redact(Command command, byte[] frame)
+    {
+        RequestParser parser = new() { MaxBulkLength = int.MaxValue };
+        parser.Parse(frame, out _);
+        CommandArgs args = parser.Args(frame);
+        List<byte[]> words = [];
+        for (int i = 0; i < args.Count; i++)
+            words.Add(IsSecret(command, args, i) ? Placeholder : args[i].ToArray());
+
+        return FrameRewriting.Build(words, default, 0);
+    }
 
     private Option? Find(ReadOnlySpan<byte> name) => options.Find(ByteText.Decode(name));
 

@@ -20,6 +20,7 @@ internal sealed class UserDirectory
     public UserDirectory(CommandTable table, SecuritySection options)
     {
         Table = table;
+        Log = new AclLog(() => options.AclLogMaxLength);
         _options = options;
         Replicated = new ReplicatedUsers(table, Refresh);
         AclRights rights = Rules.NewUser();
@@ -30,6 +31,8 @@ internal sealed class UserDirectory
 
     /// <summary>The command table, ignoring rename-command.</summary>
     public CommandTable Table { get; }
+
+    public AclLog Log { get; }
 
     /// <summary>The users that were defined through the Raft log.</summary>
     public ReplicatedUsers Replicated { get; }
@@ -76,6 +79,9 @@ internal sealed class UserDirectory
                 return [.. _local.Select(pair => (pair.Key, pair.Value))];
         }
     }
+
+    /// <summary>Whether changes to users are replicated.</summary>
+    public bool AreReplicated(NodeStatus status) => !UsesFile && status.State != NodeState.Uninitialized;
 
     public AclUser? Find(string name)
     {

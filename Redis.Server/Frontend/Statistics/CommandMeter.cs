@@ -31,6 +31,16 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
 
     public LatencyEvents Latency { get; } = new();
 
+    public ReplyLatencySampler ReplyLatency { get; } = new();
+
+    public ServerSampler Sampler { get; } = new();
+
+    /// <summary>Counts the requests that were forwarded to the leader.</summary>
+    public ProxyCounters Proxy { get; } = new();
+
+    /// <summary>Called with the duration of each sync of the log.</summary>
+    public Action<TimeSpan>? SyncMeasured { get; set; }
+
     /// <summary>The current or last HOTKEYS session; null if there is none.</summary>
     public HotKeyTracker? HotKeys { get; set; }
 
@@ -87,14 +97,14 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
 
     void ICommandMeter.OnExecuted(
         Command command, CommandArgs args, long started, bool failed, EngineClient? client, long replyBytes) =>
-        RecordExecuted(command, args, started, failed, (RequestStream?)client, replyBytes);
+        RecordExecuted(command, args, started, failed, (IClientIdentity?)client, replyBytes);
 
     IScriptCallObserver? ICommandMeter.OnScriptStarting(Command command, CommandArgs args, EngineClient client)
     {
         if (Monitors.Count == 0)
             return null;
 
-        Monitors.ShowScript(command, args, (RequestStream)client);
+        Monitors.ShowScript(command, args, (IClientIdentity)client);
         return Monitors;
     }
 
@@ -129,16 +139,16 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
     /// Records a request that was answered without running a command: a refusal, or a reply such as QUEUED that belongs
     /// to a transaction.
     /// </summary>
-    public void RecordAnswered(ClientRequest request, IClientIdentity client)
+    public void RecordAnswered(Command? command, ReadOnlySpan<byte> reply, bool isFailedCall, IClientIdentity client)
     {
-        bool failed = request.Reply.Span is [(byte)'-', ..];
+        bool failed = reply is [(byte)'-', ..];
         if (failed)
-            Statistics.CountError(request.Reply.Span[1..]);
+            Statistics.CountError(reply[1..]);
 
-        if (request.Command is not { } command)
+        if (command is null)
             return;
 
-        if (failed && !request.IsFailedCall)
+        if (failed && !isFailedCall)
         {
             Statistics.OnRejected(command);
         }

@@ -2,6 +2,9 @@ using System.Text;
 
 namespace Redis.Server.Frontend;
 
+/// <summary>A section of INFO. Default sections are included when INFO is called without arguments.</summary>
+internal sealed record InfoSection(string Name, bool IsDefault, Action<StringBuilder> Write);
+
 /// <summary>
 /// The fields that optional modules add to INFO. A module registers a writer for a named insertion point, such as
 /// "stats.sync". The code that builds INFO calls <see cref="Write"/> at each insertion point, so the fields appear in

@@ -4,7 +4,7 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>Samples the node's counters, for the rates and peaks in INFO.</summary>
-internal sealed class ServerSampler(ClientRegistry clients, CommandMeter meter, Func<long> usedMemory)
+internal sealed class ServerSampler
 {
     private long _sampledAt = Stopwatch.GetTimestamp();
 
@@ -33,19 +33,18 @@ internal sealed class ServerSampler(ClientRegistry clients, CommandMeter meter, 
     public long PeakMemoryAt { get; private set; } = Platform.UnixMilliseconds;
 
     /// <summary>Takes a sample. Called about ten times a second, never concurrently.</summary>
-    public void Sample()
+    public void Sample(Traffic traffic, long commands, long used)
     {
         TimeSpan elapsed = Stopwatch.GetElapsedTime(_sampledAt);
         _sampledAt = Stopwatch.GetTimestamp();
-        Traffic traffic = clients.Traffic;
-        Commands.Sample(meter.Statistics.Processed, elapsed);
+        Commands.Sample(commands, elapsed);
         BytesIn.Sample(traffic.BytesIn, elapsed);
         BytesOut.Sample(traffic.BytesOut, elapsed);
         Requests.Sample(traffic.Requests, elapsed);
         (long iterations, TimeSpan busy) = SocketLoop.Statistics;
         LoopIterations.Sample(iterations, elapsed);
         BusyTime.Sample((long)busy.TotalMicroseconds, elapsed);
-        if (usedMemory() is var used && used > PeakMemory)
+        if (used > PeakMemory)
             (PeakMemory, PeakMemoryAt) = (used, Platform.UnixMilliseconds);
 
         Sampled?.Invoke();

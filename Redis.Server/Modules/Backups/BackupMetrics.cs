@@ -5,13 +5,13 @@ namespace Redis.Server.Modules.Backups;
 /// <summary>Metrics of backups and restores. Alerts and the monitoring web page read them by name.</summary>
 internal static class BackupMetrics
 {
-    public static void Register(ClientServices services, LogArchiver archiver)
+    public static void Register(ModuleContext node, LogArchiver archiver)
     {
-        MetricRegistry metrics = services.Metrics;
-        BackupTimes times = BackupTimes.Of(services.Context);
-        RestoreState restoring = RestoreState.Of(services.Context);
+        MetricRegistry metrics = node.Hooks.Metrics;
+        BackupTimes times = BackupTimes.Of(node.Engine);
+        RestoreState restoring = RestoreState.Of(node.Engine);
         metrics.Gauge("raft.backup.age.seconds", "Seconds since the last backup, or since startup if there was none",
-            () => SinceLastBackup() ?? (Interval() is null ? null : SecondsSince(services.StartedAt)), "s");
+            () => SinceLastBackup() ?? (Interval() is null ? null : SecondsSince(node.Status.StartedAt)), "s");
         metrics.Gauge("raft.backup.interval.seconds", "backup-every of this node", Interval, "s");
         metrics.Gauge("raft.restore.unfinished", "1 while a restore is in progress and writes are refused",
             () => restoring.IsInProgress ? 1 : 0);
@@ -26,7 +26,7 @@ internal static class BackupMetrics
 
         double? SinceLastBackup() => times.LastAt > 0 ? SecondsSince(times.LastAt) : null;
 
-        double? Interval() => services.Options.Backups.Interval is { Ticks: > 0 } every ? every.TotalSeconds : null;
+        double? Interval() => node.Options.Backups.Interval is { Ticks: > 0 } every ? every.TotalSeconds : null;
 
         static double SecondsSince(long time) => Math.Max(0, Platform.UnixMilliseconds - time) / 1000.0;
     }

@@ -10,23 +10,23 @@ namespace Redis.Server.Modules.Backups;
 /// </summary>
 internal sealed class BackupService : IModuleService
 {
-    private readonly ClientServices _services;
+    private readonly ModuleContext _node;
     private readonly ScheduledBackups _backups;
     private readonly RestoreLog _restoreLog;
     private readonly LogArchiver _archiver;
 
-    public BackupService(ClientServices services)
+    public BackupService(ModuleContext node)
     {
-        _services = services;
-        _backups = new ScheduledBackups(services, services.Loggers.CreateLogger<ScheduledBackups>());
-        _archiver = new LogArchiver(services, services.Loggers.CreateLogger<LogArchiver>());
+        _node = node;
+        _backups = new ScheduledBackups(node, node.Loggers.CreateLogger<ScheduledBackups>());
+        _archiver = new LogArchiver(node, node.Loggers.CreateLogger<LogArchiver>());
         _restoreLog = new RestoreLog(
-            RestoreState.Of(services.Context), () => services.Host.Time,
-            services.Loggers.CreateLogger<RestoreLog>()).Attach();
-        RestoreAdmission.Attach(services);
-        BackupMetrics.Register(services, _archiver);
-        services.InfoRows.Add("raft_warnings", WriteWarnings);
-        services.InfoRows.Add("raft_stats", _archiver.WriteInfo);
+            RestoreState.Of(node.Engine), () => node.Consensus.Time,
+            node.Loggers.CreateLogger<RestoreLog>()).Attach();
+        RestoreAdmission.Attach(node);
+        BackupMetrics.Register(node, _archiver);
+        node.Hooks.InfoRows.Add("raft_warnings", WriteWarnings);
+        node.Hooks.InfoRows.Add("raft_stats", _archiver.WriteInfo);
     }
 
     public void Start()
@@ -46,8 +46,8 @@ internal sealed class BackupService : IModuleService
 
     private void WriteWarnings(StringBuilder text)
     {
-        if (RestoreState.Of(_services.Context).Progress is { } restore)
-            InfoText.Fields(text, ("raft_restore_warning", restore.Warning(_services.Host.Time)));
+        if (RestoreState.Of(_node.Engine).Progress is { } restore)
+            InfoText.Fields(text, ("raft_restore_warning", restore.Warning(_node.Consensus.Time)));
 
         if (_archiver.Warning is { } warning)
             InfoText.Fields(text, ("raft_archive_warning", warning));

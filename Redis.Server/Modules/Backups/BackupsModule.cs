@@ -31,5 +31,5 @@ internal sealed class BackupsModule : ServerModule, ISubcommandSource
         context.State.TermBegan += ArchiveState.Of(context).OnTermBegan;
     }
 
-    public override IModuleService Attach(ClientServices services) => new BackupService(services);
+    public override IModuleService Attach(ModuleContext node) => new BackupService(node);
 }

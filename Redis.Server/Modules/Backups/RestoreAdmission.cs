@@ -8,7 +8,7 @@ namespace Redis.Server.Modules.Backups;
 /// and would do so again at each restart. The restore tool checks all nodes beforehand; this check protects against
 /// other callers, and knows only the node that receives the request.
 /// </summary>
-internal sealed class RestoreAdmission(ClientServices services)
+internal sealed class RestoreAdmission(ModuleContext node)
 {
     // Compression and the overhead of small elements make data at most this many times larger than its file.
     private const int MaxExpansion = 128;
@@ -16,12 +16,12 @@ internal sealed class RestoreAdmission(ClientServices services)
     // Where the last admitted chunk ends in the file. In a pipeline it is not applied yet when END arrives.
     private long _admittedBytes;
 
-    public static void Attach(ClientServices services)
+    public static void Attach(ModuleContext node)
     {
-        Func<ClientConnection, Command, CommandArgs, byte[]?>? next = services.Hooks.CheckRequest;
+        Func<ClientConnection, Command, CommandArgs, byte[]?>? next = node.Hooks.CheckRequest;
         Command restore = BackupCommands.RestoreRow;
-        RestoreAdmission admission = new(services);
-        services.Hooks.CheckRequest = (client, command, args) =>
+        RestoreAdmission admission = new(node);
+        node.Hooks.CheckRequest = (client, command, args) =>
             command == restore ? admission.Check(args) : next?.Invoke(client, command, args);
     }
 
@@ -49,13 +49,13 @@ internal sealed class RestoreAdmission(ClientServices services)
 
     private byte[]? Check(CommandArgs args)
     {
-        IncomingCopy? copy = DataReplacement.Of(services.Context).Copy;
+        IncomingCopy? copy = DataReplacement.Of(node.Engine).Copy;
         if (args.Count == 3 && args.Is(1, "end"u8) && copy is not null)
         {
             if (copy.HasEnded)
                 return CheckMemory(copy, 0);
 
-            long received = RestoreState.Of(services.Context).Progress?.Received ?? 0;
+            long received = RestoreState.Of(node.Engine).Progress?.Received ?? 0;
             return CheckMemory(copy, MaxExpansion * Math.Max(received, Volatile.Read(ref _admittedBytes))) is null
                 ? null : "-TRYAGAIN the backup is not loaded yet: wait for it with RAFT.RESTORE CHECK\r\n"u8.ToArray();
         }
@@ -65,9 +65,8 @@ internal sealed class RestoreAdmission(ClientServices services)
             return null;
 
         int length = args[4].Length;
-        RaftReplica replica = services.Host.Replica;
         Volatile.Write(ref _admittedBytes, Math.Clamp(offset, 0, HeapBudget.Memory) + length);
-        return replica.Read(_ => replica.Disk.HasSpaceForData(length), true)
+        return node.Capacity.HasDiskSpaceFor(length)
             ? CheckMemory(copy, Math.Max(length, offset == 0 ? DeclaredMemory(args[4]) : 0))
             : "-MISCONF the disks have no room for the backup. Cancel it with RAFT.RESTORE ABORT\r\n"u8.ToArray();
     }
@@ -76,8 +75,7 @@ internal sealed class RestoreAdmission(ClientServices services)
     private byte[]? CheckMemory(IncomingCopy? copy, long bytes)
     {
         long capacity = HeapBudget.DataCapacity(HeapBudget.Memory);
-        long free = capacity - services.UsedMemory - (copy?.UsedMemory ?? 0);
-        return bytes <= free && copy is not { IsTooLarge: true } ? null : Encoding.ASCII.GetBytes(
+        return node.Capacity.HasMemoryFor(bytes, copy) ? null : Encoding.ASCII.GetBytes(
             $"-OOM this node has memory for {InfoText.HumanBytes(capacity)} of data, which the backup and the present data "
             + "exceed. Cancel the restore with RAFT.RESTORE ABORT\r\n");
     }

@@ -8,7 +8,7 @@ namespace Redis.Server.Modules.Backups;
 /// Implements the backup-every option. When a backup is due, each node tries to acquire a lease in the replicated state
 /// (<see cref="BackupTimes"/>). The node that gets it takes the backup on a low-priority thread.
 /// </summary>
-internal sealed partial class ScheduledBackups(ClientServices services, ILogger logger) : IDisposable
+internal sealed partial class ScheduledBackups(ModuleContext node, ILogger logger) : IDisposable
 {
     private const int Niceness = 10;
 
@@ -21,12 +21,12 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
     private readonly Lock _lock = new();
     private Thread? _thread;
 
-    private ServerOptions Options => services.Options;
+    private ServerOptions Options => node.Options;
 
     private TimeSpan Interval => Options.Backups.Interval;
 
-    private bool IsDue => Interval > TimeSpan.Zero && services.Host.Admission.State == NodeState.Up
-        && services.Host.Time - BackupTimes.Of(services.Context).LastAt >= Interval.TotalMilliseconds;
+    private bool IsDue => Interval > TimeSpan.Zero && node.Status.State == NodeState.Up
+        && node.Consensus.Time - BackupTimes.Of(node.Engine).LastAt >= Interval.TotalMilliseconds;
 
     /// <summary>Starts the schedule now, or later when backup-every is set.</summary>
     public void Start()
@@ -137,7 +137,7 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
 
     /// <summary>Acquires or renews the backup lease. Returns false if the leader does not grant it.</summary>
     private bool TryAcquireLease(LeaderLink leader) => leader.Call("RAFT.BACKUP", "BEGIN",
-        services.Host.Group.NameOf(services.Host.Self.NodeId), ((long)Interval.TotalMilliseconds).ToString()) switch
+        node.Consensus.Group.NameOf(node.Consensus.Self.NodeId), ((long)Interval.TotalMilliseconds).ToString()) switch
     {
         { IsError: true } refusal => throw new IOException(refusal.Text),
         var reply => reply.Text == "1",

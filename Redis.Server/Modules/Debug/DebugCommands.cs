@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text;
 using Microsoft.Extensions.Logging;
 using Raft.Storage;
+using static Redis.Server.Frontend.LocalReplies;
 
 namespace Redis.Server.Modules.Debugging;
 
@@ -9,7 +10,7 @@ namespace Redis.Server.Modules.Debugging;
 /// Implements DEBUG. It requires enable-debug-command, unless it is called through RAFT.DEBUG EXEC. Replicas must not
 /// diverge, so a subcommand that changes data is either replicated through the log or refused.
 /// </summary>
-internal static class DebugCommands
+internal sealed class DebugCommands
 {
     private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.Loading |
         CommandFlags.Stale;
@@ -23,7 +24,16 @@ internal static class DebugCommands
 
     private static readonly byte[] Accepted = "OK"u8.ToArray();
 
-    private static readonly Dictionary<string, Subcommand> Subcommands = new(StringComparer.OrdinalIgnoreCase)
+    private readonly Dictionary<string, Subcommand> _subcommands;
+    private readonly ModuleContext _node;
+
+    public DebugCommands(ModuleContext node)
+    {
+        _node = node;
+        _subcommands = CreateTable(new DebugValues(node.Options, node.Engine.Databases, node.Consensus));
+    }
+
+    private Dictionary<string, Subcommand> CreateTable(DebugValues values) => new(StringComparer.OrdinalIgnoreCase)
     {
         ["help"] = new(2, 2, Immediate((_, _, reply) => HelpReply.Write(reply, "DEBUG"))),
         ["change-repl-id"] = Refused("a Raft log has no replication id to change"),
@@ -43,17 +53,17 @@ internal static class DebugCommands
         ["restart"] = Refused(NoCrashes),
         ["segfault"] = Refused(NoCrashes),
         ["replicate"] = Refused("sending a command to only some nodes would make them diverge"),
-        ["digest"] = new(2, 2, Immediate(DebugValues.Digest)),
+        ["digest"] = new(2, 2, Immediate(values.Digest)),
         ["digest-value"] = new(2, int.MaxValue, Immediate(DebugValues.DigestValue)),
         ["error"] = new(3, 3, Immediate((_, args, reply) => reply.Error(args[2]))),
         ["log"] = new(3, 3, Immediate(Log)),
-        ["htstats"] = new(3, 3, Immediate(DebugValues.TableStatistics)),
+        ["htstats"] = new(3, 3, Immediate(values.TableStatistics)),
         ["htstats-key"] = new(3, 3, Immediate(DebugValues.TableStatisticsOfKey)),
         ["listpack"] = new(3, 3, Immediate(DebugValues.ListPack)),
         ["loadaof"] = new(2, 2, Immediate(Reload)),
-        ["object"] = new(3, 3, Immediate(DebugValues.Object)),
+        ["object"] = new(3, 3, Immediate(values.Object)),
         ["pause-cron"] = new(3, 3, Immediate(Ignore)),
-        ["populate"] = new(3, 5, DebugPopulate.Run),
+        ["populate"] = new(3, 5, (client, args, reply) => DebugPopulate.Run(_node.Consensus, client, args, reply)),
         ["protocol"] = new(3, 3, Immediate(DebugProtocol.Run)),
         ["quicklist"] = new(3, 4, Immediate(DebugValues.QuickList)),
         ["quicklist-packed-threshold"] = new(3, 3, Immediate(PackedThreshold)),
@@ -72,43 +82,35 @@ internal static class DebugCommands
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        new LocalCommand("debug", -2, Flags, AclCategories.None, Run) { Refusal = RefusalOf, MayChangeCluster = true },
+        new LocalCommand<DebugCommands>("debug", -2, Flags, AclCategories.None, self => self.Run)
+        { Refusal = self => self.RefusalOf, MayChangeCluster = true },
     ];
 
-    /// <summary>
-    /// Runs a subcommand without checking enable-debug-command. Returns false if the reply is deferred.
-    /// </summary>
-    public static bool Run(ClientConnection client, CommandArgs args, RespWriter reply)
+    /// <summary>Runs a subcommand without checking enable-debug-command.</summary>
+    public LocalResult Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (Subcommands.TryGetValue(Encoding.Latin1.GetString(args[1]), out Subcommand? found)
+        if (_subcommands.TryGetValue(Encoding.Latin1.GetString(args[1]), out Subcommand? found)
             && args.Count >= found.MinArguments && args.Count <= found.MaxArguments)
         {
             return found.Run(client, args, reply);
         }
 
         reply.Error("ERR unknown subcommand or wrong number of arguments for '"u8, args[1], "'. Try DEBUG HELP."u8);
-        return true;
+        return LocalResult.Replied;
     }
 
-    private static string? RefusalOf(ClientConnection client) =>
-        client.IsAllowedBy(client.Services.Options.Debug.Access)
+    private string? RefusalOf(ClientConnection client) =>
+        client.IsAllowedBy(_node.Options.Debug.Access)
             ? null
             : "ERR not supported by RedisRaft: DEBUG needs enable-debug-command yes or local, in the configuration file";
 
-    /// <summary>Adapts a handler that always replies at once.</summary>
-    private static LocalHandler Immediate(LocalReplyHandler handler) => (client, args, reply) =>
-    {
-        handler(client, args, reply);
-        return true;
-    };
-
     /// <summary>Creates the handler of a subcommand that turns a setting on (1) or off (0).</summary>
-    private static LocalHandler Switch(
+    private LocalHandler Switch(
         Func<DataOptions, bool, DataOptions> change) => Immediate((client, args, reply) =>
     {
         // As with atoi in Redis, anything that is not a number counts as 0.
         bool isOn = Numbers.TryParseInteger(args[2], out long value) && value != 0;
-        ChangeDataOptions(client, reply, options => change(options, isOn));
+        ChangeDataOptions(reply, options => change(options, isOn));
     });
 
     private static Subcommand Refused(string reason) =>
@@ -118,9 +120,10 @@ internal static class DebugCommands
     private static void Ignore(ClientConnection client, CommandArgs args, RespWriter reply) =>
         reply.SimpleString(Accepted);
 
-    private static void Log(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void Log(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        client.Services.Logger.LogWarning("DEBUG LOG: {Message}", Encoding.UTF8.GetString(args[2]));
+        _node.Loggers.CreateLogger<DebugCommands>().LogWarning("DEBUG LOG: {Message}",
+            Encoding.UTF8.GetString(args[2]));
         reply.Ok();
     }
 
@@ -150,13 +153,13 @@ internal static class DebugCommands
         reply.Ok();
     }
 
-    private static void PackedThreshold(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void PackedThreshold(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         // The limit is 4 GiB minus 1 MiB, as in Redis. A size of 0 restores the default.
         if (MemorySize.TryParse(Encoding.Latin1.GetString(args[2]), out long bytes) && bytes <= (4L << 30) - (1 << 20))
         {
             long threshold = bytes == 0 ? new DataOptions().QuickListPackedThreshold : bytes;
-            ChangeDataOptions(client, reply, options => options with { QuickListPackedThreshold = threshold });
+            ChangeDataOptions(reply, options => options with { QuickListPackedThreshold = threshold });
         }
         else
         {
@@ -164,10 +167,10 @@ internal static class DebugCommands
         }
     }
 
-    private static void RewriteAll(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void RewriteAll(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        ServerOptions options = client.Services.Options;
-        if (ConfigRewrite.Write(options, Frontend.ConfiguredUsers.Lines(client.Services.Users, options.Security),
+        ServerOptions options = _node.Options;
+        if (ConfigRewrite.Write(options, Frontend.ConfiguredUsers.Lines(_node.Users, options.Security),
             writesDefaults: true) is { } refusal)
         {
             reply.Error(refusal);
@@ -179,14 +182,13 @@ internal static class DebugCommands
     }
 
     /// <summary>Changes a setting that affects the data. A log entry carries it to all nodes.</summary>
-    private static void ChangeDataOptions(
-        ClientConnection client, RespWriter reply, Func<DataOptions, DataOptions> change)
+    private void ChangeDataOptions(RespWriter reply, Func<DataOptions, DataOptions> change)
     {
-        client.Services.Host.OverrideDataOptions(change);
+        _node.Control.OverrideDataOptions(change);
         reply.Ok();
     }
 
-    private static void Reload(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void Reload(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         bool savesFirst = true;
         for (int i = 2; i < args.Count; i++)
@@ -199,26 +201,25 @@ internal static class DebugCommands
             }
         }
 
-        ClientServices services = client.Services;
         if (!savesFirst)
         {
             reply.Error("ERR not supported by RedisRaft: only this node would have the data of the older file"u8);
         }
-        else if (!services.Host.Consensus.IsStarted)
+        else if (!_node.Consensus.IsStarted)
         {
-            reply.Raw(services.Host.Admission.Refusal(null)!);
+            reply.Raw(_node.Status.NotRunningReply);
         }
-        else if (services.Host.Snapshots.IsInProgress)
+        else if (_node.Consensus.Replica.Snapshots.IsInProgress)
         {
             reply.Error("ERR Background save already in progress"u8);
         }
-        else if (DataReplacement.Of(services.Context).Copy is not null)
+        else if (DataReplacement.Of(_node.Engine).Copy is not null)
         {
             reply.Error("ERR the cluster is copying the data of a Redis"u8);
         }
         else
         {
-            services.Host.ReloadData();
+            _node.Control.ReloadData();
             reply.Ok();
         }
     }

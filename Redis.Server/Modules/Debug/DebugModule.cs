@@ -7,6 +7,14 @@ internal sealed class DebugModule : ServerModule
 
     // The first access to options.Debug creates DebugOptions, which registers the option.
     public override void AddOptions(ServerOptions options) => _ = options.Debug;
+
+    public override IModuleService? Attach(ModuleContext node)
+    {
+        node.Hooks.CommandFamilies.Add(new DebugCommands(node));
+        node.Hooks.CommandFamilies.Add(new RaftDebugCommands(node.Options, node.Commands, node.Engine.Databases,
+            node.Consensus, node.Status, node.Membership));
+        return null;
+    }
 }
 
 /// <summary>The option enable-debug-command.</summary>

@@ -12,43 +12,38 @@ internal sealed class DebugPopulate
     private const int KeysPerEntry = 1000;
 
     private readonly ClientConnection _client;
+    private readonly Consensus _consensus;
     private readonly string _prefix;
     private readonly long _count;
     private readonly int _size;
     private long _next;
 
-    private DebugPopulate(ClientConnection client, long count, string prefix, int size)
+    private DebugPopulate(Consensus consensus, ClientConnection client, long count, string prefix, int size)
     {
-        _client = client;
+        (_consensus, _client) = (consensus, client);
         _count = count;
         _prefix = prefix;
         _size = size;
     }
 
-    /// <summary>Starts populating. Returns false if the reply is deferred until the last entry is applied.</summary>
-    public static bool Run(ClientConnection client, CommandArgs args, RespWriter reply)
+    /// <summary>Starts populating.</summary>
+    public static LocalResult Run(Consensus consensus, ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (!TryParse(client, args, reply, out DebugPopulate? populate))
-            return true;
+        if (!TryParse(consensus, client, args, reply, out DebugPopulate? populate))
+            return LocalResult.Replied;
 
-        IConsensus consensus = client.Services.Host.Consensus;
-        // Only the leader may populate. Refusal(null) is the error for a node on which Raft is not running.
-        byte[]? refusal = consensus.Read((server, _) => client.Services.Host.Admission.Refusal(server),
-            client.Services.Host.Admission.Refusal(null));
-        if (refusal is not null)
-        {
-            reply.Raw(refusal);
-            return true;
-        }
+        if (consensus.RefusalUnlessLeader() is { } refusal)
+            return reply.Refuse(refusal);
 
         populate!.Continue(ProposalFate.Committed); // proposes the first entry
-        return false;
+        return LocalResult.Deferred;
     }
 
     /// <summary>Populates only this node, bypassing the log (RAFT.DEBUG EXEC).</summary>
-    public static void RunLocally(ClientConnection client, CommandArgs args, RespWriter reply)
+    public static void RunLocally(Consensus consensus, Databases databases, ClientConnection client, CommandArgs args,
+        RespWriter reply)
     {
-        if (!TryParse(client, args, reply, out DebugPopulate? populate))
+        if (!TryParse(consensus, client, args, reply, out DebugPopulate? populate))
             return;
 
         for (long i = 0; i < populate!._count; i++)
@@ -58,11 +53,11 @@ internal sealed class DebugPopulate
                 client.Keyspace.SetString(key, populate.Value(i));
         }
 
-        client.Services.Databases.EndEntry(); // no log entry runs here, so do its cleanup explicitly
+        databases.EndEntry(); // no log entry runs here, so do its cleanup explicitly
         reply.Ok();
     }
 
-    private static bool TryParse(ClientConnection client, CommandArgs args, RespWriter reply,
+    private static bool TryParse(Consensus consensus, ClientConnection client, CommandArgs args, RespWriter reply,
         out DebugPopulate? populate)
     {
         populate = null;
@@ -74,7 +69,8 @@ internal sealed class DebugPopulate
             return false;
         }
 
-        populate = new DebugPopulate(client, count, args.Count > 3 ? Encoding.Latin1.GetString(args[3]) : "key",
+        populate = new DebugPopulate(consensus, client, count,
+            args.Count > 3 ? Encoding.Latin1.GetString(args[3]) : "key",
             (int)size);
         return true;
     }
@@ -92,15 +88,14 @@ internal sealed class DebugPopulate
     /// <summary>Proposes the next entry once the previous one is committed, or replies when done or failed.</summary>
     private void Continue(ProposalFate fate)
     {
-        IApplyLoop applyLoop = _client.Services.Host.ApplyLoop;
         if (fate == ProposalFate.Committed && _next == _count)
         {
-            applyLoop.Complete(_client.Requests, reply => reply.Ok());
+            _client.Complete(reply => reply.Ok());
         }
         else if (fate != ProposalFate.Committed
-            || !_client.Services.Host.Consensus.ProposeAsLeader(NextEntry(), Continue))
+            || !_consensus.ProposeAsLeader(NextEntry(), Continue))
         {
-            applyLoop.Complete(_client.Requests, reply => reply.Error(Errors.NotCommitted));
+            _client.Complete(reply => reply.Error(Errors.NotCommitted));
         }
     }
 

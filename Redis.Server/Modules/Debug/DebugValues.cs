@@ -5,13 +5,13 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Debugging;
 
 /// <summary>The DEBUG subcommands that inspect values on this node.</summary>
-internal static class DebugValues
+internal sealed class DebugValues(ServerOptions options, Databases databases, Consensus consensus)
 {
     // A DUMP payload wraps the value in a type byte, a version and a checksum.
     private const int DumpOverhead = 1 + 2 + 8;
 
-    public static void Digest(ClientConnection client, CommandArgs args, RespWriter reply) =>
-        reply.SimpleString(Encoding.ASCII.GetBytes(RedisDigest.Of(client.Services.Databases).ToString()));
+    public void Digest(ClientConnection client, CommandArgs args, RespWriter reply) =>
+        reply.SimpleString(Encoding.ASCII.GetBytes(RedisDigest.Of(databases).ToString()));
 
     public static void DigestValue(ClientConnection client, CommandArgs args, RespWriter reply)
     {
@@ -20,13 +20,13 @@ internal static class DebugValues
             reply.SimpleString(Encoding.ASCII.GetBytes(RedisDigest.Of(client.Keyspace, args[i]).ToString()));
     }
 
-    public static void Object(ClientConnection client, CommandArgs args, RespWriter reply)
+    public void Object(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (!TryFind(client, args, reply, out RedisValue value))
             return;
 
         using DumpPayload dump = new();
-        int idle = client.Keyspace.IdleSeconds(args[2], client.Services.Host.Time);
+        int idle = client.Keyspace.IdleSeconds(args[2], consensus.Time);
         // Redis's LRU clock: the time of the last access in seconds, truncated to 24 bits.
         long lruClock = ((Platform.UnixMilliseconds / 1000) - idle) & 0xFFFFFF;
         string list = value.Object is QuickList quickList && value.Encoding == "quicklist"
@@ -67,19 +67,19 @@ internal static class DebugValues
         ReplyStatusOrError(reply, value.IsString && !value.IsInteger, text, "ERR Not an sds encoded string.");
     }
 
-    public static void TableStatistics(ClientConnection client, CommandArgs args, RespWriter reply)
+    public void TableStatistics(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (!Numbers.TryParseInteger(args[2], out long number))
         {
             reply.Error(Errors.NotInteger);
         }
-        else if (number < 0 || number >= client.Services.Options.Data.Databases)
+        else if (number < 0 || number >= options.Data.Databases)
         {
             reply.Error("ERR Out of range database"u8);
         }
         else
         {
-            Keyspace keyspace = client.Services.Databases[(int)number];
+            Keyspace keyspace = databases[(int)number];
             reply.VerbatimString("txt"u8,
                 Encoding.ASCII.GetBytes($"[Dictionary HT]\n{Table(keyspace.Count)}[Expires HT]\n{Table(keyspace.ExpiringCount)}"));
         }

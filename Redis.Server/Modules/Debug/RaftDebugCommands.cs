@@ -4,7 +4,8 @@ using System.Text;
 namespace Redis.Server.Modules.Debugging;
 
 /// <summary>RAFT.DEBUG, for operators and tests.</summary>
-internal static class RaftDebugCommands
+internal sealed class RaftDebugCommands(ServerOptions options, CommandTable commands, Databases databases,
+    Consensus consensus, NodeStatus nodeStatus, ClusterMembership membership)
 {
     private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti |
         CommandFlags.Loading | CommandFlags.Stale;
@@ -24,19 +25,14 @@ internal static class RaftDebugCommands
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        new LocalCommand("raft.debug", -2, Flags, AclCategories.None, Debug)
-        {
-            // The arguments of EXEC are an arbitrary command, which may contain a password. The word EXEC may be
-            // mistyped, so the arguments of every subcommand but NODECFG are redacted too.
-            IsSecret = static (args, index) => index > 2 && !args.Is(1, "nodecfg"u8),
-        },
+        new LocalCommand<RaftDebugCommands>("raft.debug", -2, Flags, AclCategories.None, self => self.Debug),
     ];
 
-    /// <summary>Runs a subcommand. Returns true if it has replied, and false if the reply follows later.</summary>
-    private static bool Debug(ClientConnection client, CommandArgs args, RespWriter reply)
+    /// <summary>Runs a subcommand.</summary>
+    private LocalResult Debug(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (RaftHelp.TryWrite("RAFT.DEBUG", args, reply, Help))
-            return true;
+            return LocalResult.Replied;
 
         switch (Encoding.ASCII.GetString(args[1]).ToLowerInvariant(), args.Count)
         {
@@ -46,50 +42,48 @@ internal static class RaftDebugCommands
                 return Compact(client, args, reply);
             case ("digest", 2):
                 // Unlike DEBUG DIGEST, this covers everything that must be identical on all members.
-                reply.SimpleString(Encoding.ASCII.GetBytes(Digest.Of(client.Services.Databases).ToString()));
-                return true;
+                reply.SimpleString(Encoding.ASCII.GetBytes(Digest.Of(databases).ToString()));
+                return LocalResult.Replied;
             case ("nodecfg", 3):
-                WriteMember(client.Services, args, reply);
-                return true;
+                WriteMember(args, reply);
+                return LocalResult.Replied;
             case ("nodecfg", 4):
-                return RaftVoteCommands.Configure(client, args, reply);
+                return new RaftVoteCommands(consensus, nodeStatus, membership).Configure(client, args, reply);
             case ("sendsnapshot", 3):
-                SendSnapshot(client.Services, args, reply);
-                return true;
+                SendSnapshot(args, reply);
+                return LocalResult.Replied;
             case ("used_node_ids", 2):
-                WriteUsedIds(client.Services, reply);
-                return true;
+                WriteUsedIds(reply);
+                return LocalResult.Replied;
             case ("commandspec", 3):
-                WriteSpecification(client.Services.Commands.Find(args[2]), reply);
-                return true;
+                WriteSpecification(commands.Find(args[2]), reply);
+                return LocalResult.Replied;
             case ("disable_apply", 3):
-                SetFaultOption(client, "raft.log-disable-apply",
+                SetFaultOption("raft.log-disable-apply",
                     args.Is(2, "0"u8) ? "no" : args.Is(2, "1"u8) ? "yes" : Encoding.Latin1.GetString(args[2]), reply);
-                return true;
+                return LocalResult.Replied;
             case ("delay_apply", 3):
-                SetFaultOption(client, "raft.log-delay-apply", Encoding.Latin1.GetString(args[2]), reply);
-                return true;
+                SetFaultOption("raft.log-delay-apply", Encoding.Latin1.GetString(args[2]), reply);
+                return LocalResult.Replied;
             case ("exec" or "compact" or "digest" or "nodecfg" or "sendsnapshot" or "used_node_ids" or "commandspec"
                 or "disable_apply" or "delay_apply", _):
-                reply.Error("ERR wrong number of arguments for 'raft.debug' command"u8);
-                return true;
+                return reply.Fail("ERR wrong number of arguments for 'raft.debug' command"u8);
             default:
-                reply.Error("ERR invalid debug subcommand"u8);
-                return true;
+                return reply.Fail("ERR invalid debug subcommand"u8);
         }
     }
 
     /// <summary>EXEC: runs any command on this node only, bypassing the log.</summary>
-    private static bool Execute(ClientConnection client, CommandArgs args, RespWriter reply)
+    private LocalResult Execute(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        Command? command = client.Services.Commands.Resolve(args, reply);
+        Command? command = commands.Resolve(args, reply);
         switch (command)
         {
             case null:
-                return true;
+                return LocalResult.Replied;
             case { Name: "debug" } when args.Is(1, "populate"u8) && args.Count is >= 3 and <= 5:
-                DebugPopulate.RunLocally(client, args, reply);
-                return true;
+                DebugPopulate.RunLocally(consensus, databases, client, args, reply);
+                return LocalResult.Replied;
             default:
                 return client.ApplySide.Run(command, args, reply);
         }
@@ -99,73 +93,54 @@ internal static class RaftDebugCommands
     /// COMPACT [async]: takes a snapshot and discards all log entries that it covers. A non-zero number also means
     /// async.
     /// </summary>
-    private static bool Compact(ClientConnection client, CommandArgs args, RespWriter reply)
+    private LocalResult Compact(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (!client.Services.Host.Consensus.IsStarted)
-        {
-            reply.Raw(client.Services.Host.Admission.Refusal(null)!);
-            return true;
-        }
+        if (!consensus.IsStarted)
+            return reply.Refuse(nodeStatus.NotRunningReply);
 
         long number = 0;
         bool isAsync = args.Count > 2
             && (args.Is(2, "async"u8) || (Numbers.TryParseInteger(args[2], out number) && number != 0));
         if (args.Count > 2 && !isAsync && !args.Is(2, "0"u8))
-        {
-            reply.Error("ERR invalid compact async value"u8);
-            return true;
-        }
+            return reply.Fail("ERR invalid compact async value"u8);
 
-        Task<string?> taking = client.Services.Host.Snapshots.TakeAsync(keepsTail: false);
+        Task<string?> taking = consensus.Replica.Snapshots.TakeAsync(keepsTail: false);
         if (isAsync)
         {
             reply.Ok();
-            return true;
+            return LocalResult.Replied;
         }
 
-        _ = ReplyWhenCompactedAsync(client, taking);
-        return false;
-    }
-
-    private static async Task ReplyWhenCompactedAsync(ClientConnection client, Task<string?> taking)
-    {
-        string? failure = await taking.ConfigureAwait(false);
-        client.Services.Host.ApplyLoop.Complete(client.Requests, reply =>
-        {
-            if (failure is null)
-                reply.Ok();
-            else
-                reply.Error($"ERR {failure}");
-        });
+        return client.ReplyWhenDone(taking);
     }
 
     /// <summary>SENDSNAPSHOT id: makes the leader send its latest snapshot to a member.</summary>
-    private static void SendSnapshot(ClientServices services, CommandArgs args, RespWriter reply)
+    private void SendSnapshot(CommandArgs args, RespWriter reply)
     {
-        if (!services.Host.Consensus.IsStarted)
+        if (!consensus.IsStarted)
         {
-            reply.Raw(services.Host.Admission.Refusal(null)!);
+            reply.Raw(nodeStatus.NotRunningReply);
         }
         else if (!Numbers.TryParseInteger(args[2], out long id))
         {
             reply.Error("ERR invalid node id"u8);
         }
-        else if (id == services.Host.Self.NodeId)
+        else if (id == consensus.Self.NodeId)
         {
             reply.Error("ERR cannot send snapshot itself"u8);
         }
-        else if (!services.Host.Consensus.Read((server, _) => server.Configuration.Find((int)id) is not null, false))
+        else if (!consensus.Read((server, _) => server.Configuration.Find((int)id) is not null, false))
         {
             reply.Error("ERR node does not exist"u8);
         }
-        else if (services.Host.Consensus.RefusalUnlessLeader() is { } refusal)
+        else if (consensus.RefusalUnlessLeader() is { } refusal)
         {
             reply.Raw(refusal);
         }
         else
         {
             bool isSent = false;
-            services.Host.Consensus.Step(server => isSent = server.SendSnapshot((int)id));
+            consensus.Step(server => isSent = server.SendSnapshot((int)id));
             if (isSent)
                 reply.Ok();
             else
@@ -173,18 +148,18 @@ internal static class RaftDebugCommands
         }
     }
 
-    private static void WriteUsedIds(ClientServices services, RespWriter reply)
+    private void WriteUsedIds(RespWriter reply)
     {
-        int[] ids = services.Host.Consensus.Read<int[]>((server, _) => [.. server.Configuration.UsedIds], []);
+        int[] ids = consensus.Read<int[]>((server, _) => [.. server.Configuration.UsedIds], []);
         reply.ArrayHeader(ids.Length);
         foreach (int id in ids)
             reply.Integer(id);
     }
 
     /// <summary>DISABLE_APPLY and DELAY_APPLY, which later versions of RedisRaft turned into options.</summary>
-    private static void SetFaultOption(ClientConnection client, string option, string value, RespWriter reply)
+    private void SetFaultOption(string option, string value, RespWriter reply)
     {
-        if (client.Services.Options.Table.Set([(option, value)]) is { } refusal)
+        if (options.Table.Set([(option, value)]) is { } refusal)
             reply.Error(refusal);
         else
             reply.Ok();
@@ -206,13 +181,13 @@ internal static class RaftDebugCommands
             | (command.Has(CommandFlags.Local) ? 1 << 4 : 0));
     }
 
-    private static void WriteMember(ClientServices services, CommandArgs args, RespWriter reply)
+    private void WriteMember(CommandArgs args, RespWriter reply)
     {
         if (!Numbers.TryParseInteger(args[2], out long id))
         {
             reply.Error("ERR invalid node id"u8);
         }
-        else if (services.Host.Group.LeaderFirst.FirstOrDefault(one => one.Id == id) is not { } member)
+        else if (consensus.Group.LeaderFirst.FirstOrDefault(one => one.Id == id) is not { } member)
         {
             reply.Error("ERR node does not exist"u8);
         }

@@ -8,53 +8,38 @@ namespace Redis.Server.Modules.Debugging;
 /// changes only the local node's view. Here it is a replicated membership change, because nodes that disagree about the
 /// majority could elect two leaders.
 /// </summary>
-internal static class RaftVoteCommands
+internal sealed class RaftVoteCommands(Consensus consensus, NodeStatus nodeStatus, ClusterMembership membership)
 {
-    /// <summary>Runs the command. Returns true if the reply is written, and false if it follows later.</summary>
-    public static bool Configure(ClientConnection client, CommandArgs args, RespWriter reply)
+    /// <summary>Runs the command.</summary>
+    public LocalResult Configure(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        ClientServices services = client.Services;
-        if (!services.Host.Consensus.IsStarted)
-        {
-            reply.Raw(services.Host.Admission.Refusal(null)!);
-            return true;
-        }
+        if (!consensus.IsStarted)
+            return reply.Refuse(nodeStatus.NotRunningReply);
 
         if (!Numbers.TryParseInteger(args[2], out long id))
-        {
-            reply.Error("ERR invalid node id"u8);
-            return true;
-        }
+            return reply.Fail("ERR invalid node id"u8);
 
-        if (services.Host.Consensus.Read((server, _) => server.Configuration.Find((int)id), null) is not { } member)
-        {
-            reply.Error("ERR node does not exist"u8);
-            return true;
-        }
+        if (consensus.Read((server, _) => server.Configuration.Find((int)id), null) is not { } member)
+            return reply.Fail("ERR node does not exist"u8);
 
-        if (services.Host.Consensus.RefusalUnlessLeader() is { } refusal)
-        {
-            reply.Raw(refusal);
-            return true;
-        }
+        if (consensus.RefusalUnlessLeader() is { } refusal)
+            return reply.Refuse(refusal);
 
         switch (Encoding.ASCII.GetString(args[3]).Trim().ToLowerInvariant())
         {
             case "+voting" when member.Role == MemberRole.Learner:
-                reply.Error($"ERR the node is a learner: RAFT.NODE ROLE {member.Id} VOTER");
-                return true;
+                return reply.Fail($"ERR the node is a learner: RAFT.NODE ROLE {member.Id} VOTER");
             case "+voting":
-                services.Host.Consensus.Step(server => server.AllowPromotion(member.Id));
+                consensus.Step(server => server.AllowPromotion(member.Id));
                 reply.Ok();
-                return true;
+                return LocalResult.Replied;
             case "-voting" when !member.IsVoter:
                 reply.Ok();
-                return true;
+                return LocalResult.Replied;
             case "-voting":
-                return MemberCommands.Submit(client, new(MembershipChange.Demote, member.Id));
+                return MemberCommands.Submit(membership, client, new(MembershipChange.Demote, member.Id));
             default:
-                reply.Error("ERR invalid nodecfg option"u8);
-                return true;
+                return reply.Fail("ERR invalid nodecfg option"u8);
         }
     }
 }

@@ -6,7 +6,7 @@ internal sealed class MonitoringModule : ServerModule
     // The first access to the property creates and registers the options.
     public override void AddOptions(ServerOptions options) => _ = options.Monitoring;
 
-    public override IModuleService Attach(ClientServices services) => new MonitoringService(services);
+    public override IModuleService Attach(ModuleContext node) => new MonitoringService(node);
 }
 
 internal static class MonitoringParts

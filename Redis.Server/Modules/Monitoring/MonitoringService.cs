@@ -9,28 +9,29 @@ namespace Redis.Server.Modules.Monitoring;
 /// </summary>
 internal sealed class MonitoringService : IModuleService
 {
-    private readonly ClientServices _services;
+    private readonly ModuleContext _node;
     private readonly ActivityHistory _history;
     private readonly PrometheusText _prometheus;
     private readonly MetricsEndpoint _endpoint;
 
-    public MonitoringService(ClientServices services)
+    public MonitoringService(ModuleContext node)
     {
-        _services = services;
-        _history = new ActivityHistory(services.ReplyLatency);
-        NodeMetrics.Register(services);
-        _prometheus = new PrometheusText(services.Metrics.Meter);
-        MemberReportCache reports = new(services, slowLog => NodeReport.Of(services, _history, slowLog));
-        _endpoint = new MetricsEndpoint(_prometheus, new ClusterPage(reports), services.ProtectedMode,
-            services.Loggers.CreateLogger<MetricsEndpoint>());
-        services.Sampler.Sampled += OnSampled;
-        services.NodeSubcommands["report"] = Report;
+        _node = node;
+        _history = new ActivityHistory(node.Meter.ReplyLatency);
+        NodeMetrics.Register(node);
+        _prometheus = new PrometheusText(node.Hooks.Metrics.Meter);
+        MemberReportCache reports = new(node, slowLog => NodeReport.Of(node, _history, slowLog));
+        _endpoint = new MetricsEndpoint(_prometheus, new ClusterPage(reports),
+            new ProtectedMode(node.Options, node.Users),
+            node.Loggers.CreateLogger<MetricsEndpoint>());
+        node.Meter.Sampler.Sampled += OnSampled;
+        node.Hooks.NodeSubcommands["report"] = Report;
     }
 
     public void Start()
     {
-        MonitoringOptions options = _services.Options.Monitoring;
-        IReadOnlyList<string> addresses = options.MetricsBind is [] ? _services.Options.Bind : options.MetricsBind;
+        MonitoringOptions options = _node.Options.Monitoring;
+        IReadOnlyList<string> addresses = options.MetricsBind is [] ? _node.Options.Bind : options.MetricsBind;
         if (options.MetricsPort > 0)
             _endpoint.Start(addresses, options.MetricsPort);
     }
@@ -43,25 +44,22 @@ internal sealed class MonitoringService : IModuleService
 
     private void OnSampled()
     {
-        _history.Sample(Environment.TickCount64, _services.Clients.Traffic.Requests);
-        _services.ReplyLatency.RequestSample();
+        _history.Sample(Environment.TickCount64, _node.Clients.Traffic.Requests);
+        _node.Meter.ReplyLatency.RequestSample();
     }
 
-    /// <summary>
-    /// RAFT.NODE REPORT: this node's <see cref="NodeReport"/> as JSON. Returns false because the reply is written
-    /// later.
-    /// </summary>
-    private bool Report(ClientConnection client, CommandArgs args, RespWriter reply)
+    /// <summary>RAFT.NODE REPORT: this node's <see cref="NodeReport"/> as JSON. The reply is written later.</summary>
+    private LocalResult Report(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        SlowLogEntry[] slowLog = [.. _services.Meter.SlowLog.Entries];
+        SlowLogEntry[] slowLog = [.. _node.Meter.SlowLog.Entries];
 
         // Building the report queries the file system, so keep it off the thread that applies log entries.
         ThreadPool.UnsafeQueueUserWorkItem(_ =>
         {
             byte[] report = JsonSerializer.SerializeToUtf8Bytes(
-                NodeReport.Of(_services, _history, slowLog), ReportJson.Default.NodeReport);
-            _services.Host.ApplyLoop.Complete(client.Requests, writer => writer.BulkString(report));
+                NodeReport.Of(_node, _history, slowLog), ReportJson.Default.NodeReport);
+            client.Complete(writer => writer.BulkString(report));
         }, null);
-        return false;
+        return LocalResult.Deferred;
     }
 }

@@ -14,34 +14,34 @@ internal static class NodeMetrics
     private static readonly double[] FsyncBuckets =
         [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5];
 
-    public static void Register(ClientServices services)
+    public static void Register(ModuleContext node)
     {
-        AddConsensus(services, services.Metrics);
-        AddSnapshots(services, services.Metrics);
-        AddPeers(services, services.Metrics.Meter);
-        AddDisk(services, services.Metrics);
-        AddServer(services, services.Metrics);
-        AddProcess(services, services.Metrics);
+        AddConsensus(node, node.Hooks.Metrics);
+        AddSnapshots(node, node.Hooks.Metrics);
+        AddPeers(node, node.Hooks.Metrics.Meter);
+        AddDisk(node, node.Hooks.Metrics);
+        AddServer(node, node.Hooks.Metrics);
+        AddProcess(node, node.Hooks.Metrics);
     }
 
     /// <summary>Seconds since the latest snapshot was written, or since startup if there is none.</summary>
-    public static double SnapshotAge(ClientServices services)
+    public static double SnapshotAge(ModuleContext node)
     {
-        FileInfo file = new(services.Options.ResolvePath(services.Options.DbFileName));
-        return file.Exists && services.Host.LatestSnapshot.Size > 0
+        FileInfo file = new(node.Options.ResolvePath(node.Options.DbFileName));
+        return file.Exists && node.Consensus.Replica.Snapshots.Latest.Size > 0
             ? (DateTime.UtcNow - file.LastWriteTimeUtc).TotalSeconds
-            : (Platform.UnixMilliseconds - services.StartedAt) / 1000.0;
+            : (Platform.UnixMilliseconds - node.Status.StartedAt) / 1000.0;
     }
 
-    public static bool IsSnapshotOverdue(ClientServices services) => services.Host.Snapshots.ConsecutiveFailures > 0
-        || (!services.Host.Snapshots.IsInProgress && services.Options.Raft.LogMaxFileSize is > 0 and var limit
-            && services.Host.Consensus.Read(static (_, log) => log.FileSize, 0L) > limit);
+    public static bool IsSnapshotOverdue(ModuleContext node) => node.Consensus.Replica.Snapshots.ConsecutiveFailures > 0
+        || (!node.Consensus.Replica.Snapshots.IsInProgress && node.Options.Raft.LogMaxFileSize is > 0 and var limit
+            && node.Consensus.Read(static (_, log) => log.FileSize, 0L) > limit);
 
-    private static void AddConsensus(ClientServices services, MetricRegistry metrics)
+    private static void AddConsensus(ModuleContext node, MetricRegistry metrics)
     {
-        IConsensus consensus = services.Host.Consensus;
-        IApplyLoop applyLoop = services.Host.ApplyLoop;
-        ReplicaCounters counters = consensus.Counters;
+        Consensus consensus = node.Consensus;
+        ServerApplyLoop applyLoop = node.Consensus.ApplyLoop;
+        ReplicaCounters counters = consensus.Replica.Counters;
         metrics.Gauge("raft.role", "3 leader, 2 candidate, 1 pre-candidate, 0 follower, -1 not a member",
             () => RoleNumber(Status()?.Role));
         metrics.Gauge("raft.term", "Current term", () => Status()?.Term ?? 0);
@@ -55,7 +55,7 @@ internal static class NodeMetrics
         metrics.Gauge("raft.pending.bytes", "Uncommitted bytes on the leader",
             () => consensus.Read((server, _) => server.WaitingBytes, 0L));
         metrics.Counter("raft.intake.held", "Times that backpressure from uncommitted writes paused clients",
-            () => services.Host.BackpressureCount);
+            () => node.Consensus.Backpressure.HoldCount);
         metrics.Counter("raft.proposals", "Entries proposed by this node for its clients", () => counters.Proposals);
         metrics.Counter("raft.reads", "Batches of reads confirmed for this node", () => counters.Reads);
         metrics.Counter("raft.read.rounds", "Heartbeat rounds that confirmed reads", () => counters.ReadRounds);
@@ -65,32 +65,32 @@ internal static class NodeMetrics
         metrics.Counter("raft.leader.changes", "Leader changes seen by this node", () => counters.LeaderChanges);
         metrics.Counter("raft.apply.throttled", "Times that applying moved from a network thread to the apply thread",
             () => applyLoop.HandOverCount);
-        metrics.Counter("raft.proxy.requests", "Requests forwarded to the leader",
-            () => services.Host.ProxyCounters.Requests);
+        metrics.Counter("raft.proxy.requests", "Requests forwarded to the leader", () => node.Meter.Proxy.Requests);
         metrics.Counter("raft.proxy.failures", "Requests that could not be forwarded or got no reply",
-            () => services.Host.ProxyCounters.FailedRequests + services.Host.ProxyCounters.FailedResponses);
+            () => node.Meter.Proxy.FailedRequests + node.Meter.Proxy.FailedResponses);
 
-        RaftStatus? Status() => StatusOf(services);
+        RaftStatus? Status() => StatusOf(node);
     }
 
-    private static void AddSnapshots(ClientServices services, MetricRegistry metrics)
+    private static void AddSnapshots(ModuleContext node, MetricRegistry metrics)
     {
         metrics.Gauge("raft.snapshot.running", "1 while a snapshot is being written",
-            () => services.Host.Snapshots.IsInProgress ? 1 : 0);
+            () => node.Consensus.Replica.Snapshots.IsInProgress ? 1 : 0);
         metrics.Gauge("raft.snapshot.index", "Index of the last entry in the latest snapshot",
-            () => services.Host.LatestSnapshot.Last.Index);
-        metrics.Gauge("raft.snapshot.bytes", "Size of the latest snapshot", () => services.Host.LatestSnapshot.Size);
+            () => node.Consensus.Replica.Snapshots.Latest.Last.Index);
+        metrics.Gauge("raft.snapshot.bytes", "Size of the latest snapshot",
+            () => node.Consensus.Replica.Snapshots.Latest.Size);
         metrics.Gauge("raft.snapshot.age.seconds",
             "Seconds since the latest snapshot was written, or since startup if there is none",
-            () => SnapshotAge(services), "s");
+            () => SnapshotAge(node), "s");
         metrics.Gauge("raft.snapshot.overdue", "1 if the last snapshot failed, or one is due and has not begun",
-            () => IsSnapshotOverdue(services) ? 1 : 0);
-        metrics.Counter("raft.snapshots.taken", "Snapshots taken", () => services.Host.Snapshots.TakenCount);
+            () => IsSnapshotOverdue(node) ? 1 : 0);
+        metrics.Counter("raft.snapshots.taken", "Snapshots taken", () => node.Consensus.Replica.Snapshots.TakenCount);
         metrics.Counter("raft.snapshots.received", "Snapshots received from a leader",
-            () => services.Host.Snapshots.ReceivedCount);
+            () => node.Consensus.Replica.Snapshots.ReceivedCount);
     }
 
-    private static void AddPeers(ClientServices services, Meter meter)
+    private static void AddPeers(ModuleContext node, Meter meter)
     {
         PerFollower("raft.peer.lag", "Entries that a member has not acknowledged; leader only",
             peer => peer.LagEntries);
@@ -103,62 +103,63 @@ internal static class NodeMetrics
 
         void PerFollower(string name, string description, Func<PeerStatus, double> value) =>
             meter.CreateObservableGauge(name,
-                () => (StatusOf(services)?.Peers ?? []).Select(peer => Labeled(value(peer), "peer", peer.Id)),
+                () => (StatusOf(node)?.Peers ?? []).Select(peer => Labeled(value(peer), "peer", peer.Id)),
                 null, description);
 
         void PerLink(string name, string description, Func<PeerLink, double> value) =>
             meter.CreateObservableGauge(name,
-                () => services.Host.Mesh.Links.Select(link => Labeled(value(link), "peer", link.NodeId)),
+                () => node.Consensus.Mesh.Links.Select(link => Labeled(value(link), "peer", link.NodeId)),
                 null, description);
     }
 
-    private static void AddDisk(ClientServices services, MetricRegistry metrics)
+    private static void AddDisk(ModuleContext node, MetricRegistry metrics)
     {
-        metrics.Counter("raft.fsyncs", "Syncs of the log", () => services.Host.Syncs?.FsyncCount ?? 0);
+        metrics.Counter("raft.fsyncs", "Syncs of the log",
+            () => node.Consensus.Replica.Files?.Log?.Statistics.FsyncCount ?? 0);
         metrics.Counter("raft.fsync.seconds", "Total time spent syncing the log",
-            () => services.Host.Syncs?.FsyncTotal.TotalSeconds ?? 0, "s");
+            () => node.Consensus.Replica.Files?.Log?.Statistics.FsyncTotal.TotalSeconds ?? 0, "s");
         Histogram<double> durations = metrics.Meter.CreateHistogram(
             "raft.fsync.duration.seconds", "s", "Duration of log syncs", tags: null,
             new InstrumentAdvice<double> { HistogramBucketBoundaries = FsyncBuckets });
-        services.Host.SyncMeasured += elapsed => durations.Record(elapsed.TotalSeconds);
+        node.Meter.SyncMeasured += elapsed => durations.Record(elapsed.TotalSeconds);
         metrics.Gauge("raft.log.bytes", "Size of the log files",
-            () => services.Host.Consensus.Read((_, log) => log.FileSize, 0L));
-        DiskScrubber scrubber = services.Host.Replica.Scrubber;
+            () => node.Consensus.Read((_, log) => log.FileSize, 0L));
+        DiskScrubber scrubber = node.Consensus.Replica.Scrubber;
         metrics.Counter("raft.scrub.passes", "Complete checks of the node's files", () => scrubber.PassCount);
         metrics.Gauge("raft.disk.damage.found", "Files found damaged since startup", () => scrubber.DamageCount);
         metrics.Gauge("raft.disk.damaged.files", "Damaged files that are not replaced yet",
             () => scrubber.DamagedFiles);
         metrics.Gauge("raft.disk.free.bytes", "Free space for the data directory, if the file system reports it",
-            () => DiskSpace.FreeBytes(services.Options.Directory) is >= 0 and long free ? free : null);
+            () => DiskSpace.FreeBytes(node.Options.Directory) is >= 0 and long free ? free : null);
     }
 
-    private static void AddServer(ClientServices services, MetricRegistry metrics)
+    private static void AddServer(ModuleContext node, MetricRegistry metrics)
     {
-        metrics.Gauge("redis.clients.connected", "Connected clients", () => services.Clients.Count);
-        metrics.Counter("redis.commands", "Commands processed", () => services.Meter.Statistics.Processed);
-        metrics.Gauge("redis.keys", "Keys", () => services.Databases.Count);
-        metrics.Gauge("redis.memory.bytes", "Memory used by the data", () => services.UsedMemory);
+        metrics.Gauge("redis.clients.connected", "Connected clients", () => node.Clients.Count);
+        metrics.Counter("redis.commands", "Commands processed", () => node.Meter.Statistics.Processed);
+        metrics.Gauge("redis.keys", "Keys", () => node.Engine.Databases.Count);
+        metrics.Gauge("redis.memory.bytes", "Memory used by the data", () => node.Capacity.UsedMemory);
         metrics.Gauge("redis.memory.limit.bytes", "maxmemory, if it is set",
-            () => services.Options.Data.MaxMemory is > 0 and long limit ? limit : null);
+            () => node.Options.Data.MaxMemory is > 0 and long limit ? limit : null);
         metrics.Gauge("raft.foreign.clusters",
             "Other clusters whose nodes connect to this one or share its name in raft.bootstrap",
-            () => services.Membership.ForeignClusterWarnings.Count);
+            () => node.Membership.ForeignClusterWarnings.Count);
         metrics.Gauge("raft.state.differs",
             "1 while data differs without a majority, and for an hour after this node's has differed",
-            () => services.Host.Replica.Digests.NeedsAttention ? 1 : 0);
+            () => node.Consensus.Replica.Digests.NeedsAttention ? 1 : 0);
         metrics.Gauge("raft.access.differs", "1 while another node has different users or passwords for clients",
-            () => services.Access.Warning.Length > 0 ? 1 : 0);
+            () => node.Status.AccessWarning.Length > 0 ? 1 : 0);
         metrics.Meter.CreateObservableGauge("tls.certificate.left.seconds",
-            () => services.Tls.CertificateExpiries.Select(
+            () => node.Tls.CertificateExpiries.Select(
                 expiry => Labeled((expiry.ExpiresAt - DateTime.UtcNow).TotalSeconds, "option", expiry.Option)),
             "s", "Seconds until a certificate of this node, or one in its chain, expires");
-        metrics.Counter("redis.keys.expired", "Keys removed by expiry", () => services.Databases.ExpiredKeys);
+        metrics.Counter("redis.keys.expired", "Keys removed by expiry", () => node.Engine.Databases.ExpiredKeys);
     }
 
-    private static void AddProcess(ClientServices services, MetricRegistry metrics)
+    private static void AddProcess(ModuleContext node, MetricRegistry metrics)
     {
         metrics.Gauge("process.clock.seconds", "Unix time by this machine's clock",
-            () => (Platform.UnixMilliseconds + services.Options.Raft.Failures.ClockOffset) / 1000.0, "s");
+            () => (Platform.UnixMilliseconds + node.Options.Raft.Failures.ClockOffset) / 1000.0, "s");
         metrics.Gauge("process.resident.memory.bytes", "Resident memory of the process", () => Environment.WorkingSet);
         metrics.Counter("process.cpu.seconds", "CPU time of the process",
             () => Environment.CpuUsage.TotalTime.TotalSeconds, "s");
@@ -173,8 +174,8 @@ internal static class NodeMetrics
             "Size of a generation after the last collection; 3 is the large object heap, 4 the pinned one");
     }
 
-    private static RaftStatus? StatusOf(ClientServices services) =>
-        services.Host.Consensus.Read<RaftStatus?>((server, _) => server.Status(), null);
+    private static RaftStatus? StatusOf(ModuleContext node) =>
+        node.Consensus.Read<RaftStatus?>((server, _) => server.Status(), null);
 
     private static int RoleNumber(RaftRole? role) => role switch
     {

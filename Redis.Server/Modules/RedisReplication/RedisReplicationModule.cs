@@ -32,7 +32,7 @@ internal sealed class RedisReplicationModule : ServerModule
         context.State.SnapshotParts.Add(ReplicaFeed.Of(context));
     }
 
-    public override IModuleService Attach(ClientServices services) => new ReplicationService(services);
+    public override IModuleService Attach(ModuleContext node) => new ReplicationService(node);
 
     public override IInitialData CreateInitialData(ServerOptions options, CommandContext context, ILogger logger) =>
         new AppendOnlyImport(options, context, logger);

@@ -12,11 +12,6 @@ internal static class ReplicationParts
             options.Parts.Get(static ownerOptions => new ReplicationOptions(ownerOptions.Table));
     }
 
-    extension(ClientServices services)
-    {
-        public Replicas Replicas => services.Parts.Get(static ownerServices => new Replicas(ownerServices));
-    }
-
     extension(ClientSession session)
     {
         /// <summary>What the client has announced with REPLCONF, and its progress as a replica.</summary>

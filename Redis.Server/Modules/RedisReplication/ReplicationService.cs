@@ -1,4 +1,5 @@
 using System.Text;
+using Microsoft.Extensions.Logging;
 using Raft.Core;
 
 namespace Redis.Server.Modules.RedisReplication;
@@ -10,28 +11,29 @@ namespace Redis.Server.Modules.RedisReplication;
 /// </summary>
 internal sealed class ReplicationService : IModuleService, IExternalReplication
 {
-    private readonly IConsensus _consensus;
+    private readonly Consensus _consensus;
     private readonly SourceState _state;
     private readonly SourceConnector _connector;
     private readonly Replicas _replicas;
 
-    public ReplicationService(ClientServices services)
+    public ReplicationService(ModuleContext node)
     {
-        ServerOptions options = services.Options;
-        _consensus = services.Host.Consensus;
-        _state = SourceState.Of(services.Context);
-        _replicas = services.Replicas;
-        _connector = new SourceConnector(services.Host, services.Context, options,
+        ServerOptions options = node.Options;
+        _consensus = node.Consensus;
+        _state = SourceState.Of(node.Engine);
+        _replicas = new Replicas(node);
+        node.Hooks.CommandFamilies.Add(new ReplicaCommands(node.Engine, node.Consensus, node.Status, _replicas));
+        _connector = new SourceConnector(node,
             (address, cancellation) =>
-                services.Tls.DialAsync(address, options.Replication.Timeout, options.Replication.UsesTls, cancellation),
-            services.Loggers.CreateRaftLogger<SourceConnector>());
+                node.Tls.DialAsync(address, options.Replication.Timeout, options.Replication.UsesTls, cancellation),
+            node.Loggers.CreateRaftLogger<SourceConnector>());
         ReplicaOfFilter filter =
-            new(_consensus, services.Host.Self, services.Host.NodeClient, options, services.Logger);
-        services.Hooks.CheckRequest = filter.Refusal;
-        services.ExternalReplication = this;
-        services.NodeSubcommands["replicas"] = RenewFeed;
-        services.NodeSubcommands["memory"] = SourceAdmission.ReplyMemory;
-        services.InfoRows.Add("stats.sync", text => InfoText.Fields(text,
+            new(_consensus, _state, node.NodeClient, options, node.Loggers.CreateLogger<ReplicationService>());
+        node.Hooks.CheckRequest = filter.Refusal;
+        node.Hooks.ExternalReplication = this;
+        node.Hooks.NodeSubcommands["replicas"] = RenewFeed;
+        node.Hooks.NodeSubcommands["memory"] = SourceAdmission.ReplyMemory;
+        node.Hooks.InfoRows.Add("stats.sync", text => InfoText.Fields(text,
             ("sync_full", _replicas.FullSyncCount),
             ("sync_partial_ok", _replicas.PartialSyncCount),
             ("sync_partial_err", 0)));
@@ -122,7 +124,7 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
     /// Handles RAFT.NODE REPLICAS. The cluster produces the replication stream only while a lease is renewed. A
     /// follower that has external replicas sends this command, so that the leader proposes a renewal.
     /// </summary>
-    private bool RenewFeed(ClientConnection client, CommandArgs args, RespWriter reply)
+    private LocalResult RenewFeed(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (_consensus.RefusalUnlessLeader() is { } refusal)
         {
@@ -134,6 +136,6 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
             reply.Ok();
         }
 
-        return true;
+        return LocalResult.Replied;
     }
 }

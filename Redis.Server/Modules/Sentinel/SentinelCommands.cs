@@ -8,46 +8,49 @@ namespace Redis.Server.Modules.Sentinel;
 /// the other members as replicas, and every member as a sentinel. Every node answers these commands, on its client
 /// ports and on sentinel-port. https://redis.io/docs/latest/develop/reference/sentinel-clients/
 /// </summary>
-internal static class SentinelCommands
+internal sealed class SentinelCommands(ServerOptions options, Consensus consensus, ServerApplyLoop applyLoop,
+    SentinelView view)
 {
     private const CommandFlags Flags = CommandFlags.Loading | CommandFlags.Stale;
     private const string NoSuchMaster = "ERR No such master with that name";
 
-    private delegate void MasterHandler(ClientConnection client, SentinelView view, string name, RespWriter reply);
+    private delegate void MasterHandler(ClientConnection client, string name, RespWriter reply);
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("sentinel", -2, CommandFlags.None, AclCategories.None,
         [
-            Row("get-master-addr-by-name", 3, Address),
-            Row("masters", 2, Masters),
-            Row("master", 3, ForMaster(Master)),
-            Row("replicas", 3, ForMaster(Replicas)),
-            Row("slaves", 3, ForMaster(Replicas)),
-            Row("sentinels", 3, ForMaster(Sentinels)),
-            Row("ckquorum", 3, ForMaster(CheckQuorum)),
-            Row("myid", 2, (client, _, reply) =>
-                reply.BulkString(client.Services.Sentinel.Group.NameOf(client.Services.Host.Self.NodeId))),
+            Row("get-master-addr-by-name", 3, self => self.Address),
+            Row("masters", 2, self => self.Masters),
+            Row("master", 3, self => self.ForMaster(self.Master)),
+            Row("replicas", 3, self => self.ForMaster(self.Replicas)),
+            Row("slaves", 3, self => self.ForMaster(self.Replicas)),
+            Row("sentinels", 3, self => self.ForMaster(self.Sentinels)),
+            Row("ckquorum", 3, self => self.ForMaster(self.CheckQuorum)),
+            Row("myid", 2, self => self.MyId),
             HelpSubcommand.Create("SENTINEL"),
         ]),
     ];
 
-    private static LocalCommand Row(string name, int arity, LocalReplyHandler run) =>
+    private static LocalCommand<SentinelCommands> Row(string name, int arity,
+        Func<SentinelCommands, LocalReplyHandler> run) =>
         new(name, arity, Flags, AclCategories.None, run) { AllowsPipelining = true };
 
     /// <summary>Wraps a handler whose argument is a master name, and rejects unknown names.</summary>
-    private static LocalReplyHandler ForMaster(MasterHandler answer) => (client, args, reply) =>
+    private LocalReplyHandler ForMaster(MasterHandler answer) => (client, args, reply) =>
     {
         string name = Encoding.UTF8.GetString(args[2]);
-        if (client.Services.Sentinel.AcceptsName(name))
-            answer(client, client.Services.Sentinel, name, reply);
+        if (view.AcceptsName(name))
+            answer(client, name, reply);
         else
             reply.Error(NoSuchMaster);
     };
 
-    private static void Address(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void MyId(ClientConnection client, CommandArgs args, RespWriter reply) =>
+        reply.BulkString(view.Group.NameOf(consensus.Self.NodeId));
+
+    private void Address(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        SentinelView view = client.Services.Sentinel;
         if (!view.AcceptsName(Encoding.UTF8.GetString(args[2])))
         {
             reply.NullArray();
@@ -60,34 +63,33 @@ internal static class SentinelCommands
         reply.BulkInteger(port);
     }
 
-    private static void Masters(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void Masters(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        SentinelView view = client.Services.Sentinel;
         IReadOnlyList<string> names = view.Master is null ? [] : view.Names;
         reply.ArrayHeader(names.Count);
         foreach (string name in names)
-            Master(client, view, name, reply);
+            Master(client, name, reply);
     }
 
-    private static void Master(ClientConnection client, SentinelView view, string name, RespWriter reply)
+    private void Master(ClientConnection client, string name, RespWriter reply)
     {
         Raft.Core.Member master = view.Master!;
         int others = view.Group.LeaderFirst.Count - 1;
         Write(reply,
         [
-            .. Instance(client, view, name, ClientPorts.EndpointOf(master.Address, client), master,
+            .. Instance(name, ClientPorts.EndpointOf(master.Address, client), master,
                 view.Group.Leader is null ? "s_down,o_down,master" : "master"),
             .. ReportedRoleFields("master"),
             ("config-epoch", view.Group.Term),
             ("num-slaves", others),
             ("num-other-sentinels", others),
             ("quorum", view.Majority),
-            ("failover-timeout", DownAfterMilliseconds(client)),
+            ("failover-timeout", DownAfterMilliseconds()),
             ("parallel-syncs", 1),
         ]);
     }
 
-    private static void Replicas(ClientConnection client, SentinelView view, string name, RespWriter reply)
+    private void Replicas(ClientConnection client, string name, RespWriter reply)
     {
         Raft.Core.Member master = view.Master!;
         Raft.Core.Member[] replicas = [.. view.Group.LeaderFirst.Where(member => member.Id != master.Id)];
@@ -99,22 +101,20 @@ internal static class SentinelCommands
             (string host, int port) = ClientPorts.EndpointOf(replica.Address, client);
             Write(reply,
             [
-                .. Instance(
-                    client, view, $"{host}:{port}", (host, port), replica,
-                    isUp ? "slave" : "s_down,slave,disconnected"),
+                .. Instance($"{host}:{port}", (host, port), replica, isUp ? "slave" : "s_down,slave,disconnected"),
                 .. ReportedRoleFields("slave"),
                 ("master-link-down-time", 0),
                 ("master-link-status", isUp && view.Group.Leader is not null ? "ok" : "err"),
                 ("master-host", masterHost),
                 ("master-port", masterPort),
                 ("slave-priority", 100),
-                ("slave-repl-offset", client.Services.Host.ApplyLoop.AppliedIndex),
+                ("slave-repl-offset", applyLoop.AppliedIndex),
                 ("replica-announced", 1),
             ]);
         }
     }
 
-    private static void Sentinels(ClientConnection client, SentinelView view, string name, RespWriter reply)
+    private void Sentinels(ClientConnection client, string name, RespWriter reply)
     {
         Raft.Core.Member[] others = [.. view.Group.LeaderFirst.Where(member => member.Id != view.Group.Self)];
         string leader = view.Group.Leader is { } known ? view.Group.NameOf(known.Id) : "?";
@@ -126,7 +126,7 @@ internal static class SentinelCommands
                 ? view.SentinelOf(other) : ClientPorts.EndpointOf(other.Address, client);
             Write(reply,
             [
-                .. Instance(client, view, view.Group.NameOf(other.Id), address, other,
+                .. Instance(view.Group.NameOf(other.Id), address, other,
                     view.IsReachable(other) ? "sentinel" : "s_down,sentinel,disconnected"),
                 ("last-hello-message", 0),
                 ("voted-leader", leader),
@@ -135,7 +135,7 @@ internal static class SentinelCommands
         }
     }
 
-    private static void CheckQuorum(ClientConnection client, SentinelView view, string name, RespWriter reply)
+    private void CheckQuorum(ClientConnection client, string name, RespWriter reply)
     {
         int usable = view.Group.LeaderFirst.Count(member => member.IsVoter && view.IsReachable(member));
         if (usable >= view.Majority)
@@ -151,8 +151,7 @@ internal static class SentinelCommands
     }
 
     /// <summary>The fields that Sentinel reports first for every master, replica and sentinel.</summary>
-    private static (string Name, object Value)[] Instance(
-        ClientConnection client, SentinelView view, string name, (string Host, int Port) address,
+    private (string Name, object Value)[] Instance(string name, (string Host, int Port) address,
         Raft.Core.Member member, string flags) =>
     [
         ("name", name),
@@ -165,14 +164,13 @@ internal static class SentinelCommands
         ("last-ping-sent", 0),
         ("last-ok-ping-reply", 0),
         ("last-ping-reply", 0),
-        ("down-after-milliseconds", DownAfterMilliseconds(client)),
+        ("down-after-milliseconds", DownAfterMilliseconds()),
     ];
 
     private static (string Name, object Value)[] ReportedRoleFields(string role) =>
         [("info-refresh", 0), ("role-reported", role), ("role-reported-time", 0)];
 
-    private static long DownAfterMilliseconds(ClientConnection client) =>
-        (long)client.Services.Options.Raft.ElectionTimeout.TotalMilliseconds;
+    private long DownAfterMilliseconds() => (long)options.Raft.ElectionTimeout.TotalMilliseconds;
 
     /// <summary>Writes a map in which all values are strings, as Sentinel does.</summary>
     private static void Write(RespWriter reply, (string Name, object Value)[] fields)

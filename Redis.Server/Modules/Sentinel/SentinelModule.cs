@@ -16,7 +16,7 @@ internal sealed class SentinelModule : ServerModule
         ];
     }
 
-    public override IModuleService Attach(ClientServices services) => new SentinelService(services);
+    public override IModuleService Attach(ModuleContext node) => new SentinelService(node);
 }
 
 /// <summary>Gives access to this module's per-node objects, which are created on first use.</summary>
@@ -25,11 +25,5 @@ internal static class SentinelParts
     extension(ServerOptions options)
     {
         public SentinelOptions Sentinel => options.Parts.Get(static owner => new SentinelOptions(owner.Table));
-    }
-
-    extension(ClientServices services)
-    {
-        public SentinelView Sentinel => services.Parts.Get(static owner =>
-            new SentinelView(owner.Host.Consensus, owner.Host.Mesh, owner.Host.Self, owner.Options, owner.Channels));
     }
 }

@@ -8,32 +8,35 @@ namespace Redis.Server.Modules.Sentinel;
 /// </summary>
 internal sealed class SentinelService : IModuleService
 {
-    private readonly ClientServices _services;
+    private readonly ModuleContext _node;
     private readonly SentinelView _view;
     private readonly bool _hasPort;
     private bool _wasLeader;
 
-    public SentinelService(ClientServices services)
+    public SentinelService(ModuleContext node)
     {
-        _services = services;
-        _view = services.Sentinel;
-        _hasPort = services.Options.Sentinel.Port > 0;
+        _node = node;
+        _view = new SentinelView(node.Consensus, node.Consensus.Mesh, node.Consensus.Self, node.Options,
+            node.Consensus.ApplyLoop.Observers.Channels);
+        node.Hooks.CommandFamilies.Add(new SentinelCommands(node.Options, node.Consensus, node.Consensus.ApplyLoop,
+            _view));
+        _hasPort = node.Options.Sentinel.Port > 0;
         if (_hasPort)
         {
-            services.Hooks.Ports.Add(new SentinelPort(services.Options.Sentinel, services.Commands, _view));
-            services.Hooks.Moved = OnMoved;
+            node.Hooks.Ports.Add(new SentinelPort(node.Options.Sentinel, node.Commands, _view));
+            node.Hooks.Moved = OnMoved;
         }
     }
 
     public void OnLeaderChanged(in RaftChange change)
     {
         bool isLeader = change.Role == RaftRole.Leader;
-        if (_hasPort && _wasLeader && !isLeader && !_services.Host.ForwardsRequests)
-            _services.Host.ApplyLoop.Add(Work.Run(DisconnectClients));
+        if (_hasPort && _wasLeader && !isLeader && !_node.Consensus.ForwardsRequests)
+            _node.Consensus.ApplyLoop.Add(Work.Run(DisconnectClients));
 
         _wasLeader = isLeader;
         int leader = change.Leader;
-        _services.Host.ApplyLoop.Add(Work.Run(() => _view.OnLeaderChanged(leader)));
+        _node.Consensus.ApplyLoop.Add(Work.Run(() => _view.OnLeaderChanged(leader)));
     }
 
     public void Dispose()
@@ -46,7 +49,7 @@ internal sealed class SentinelService : IModuleService
     /// </summary>
     private void OnMoved(ClientConnection client)
     {
-        if (!_services.Options.Raft.FollowerProxy && _services.Topology is null)
+        if (!_node.Options.Raft.FollowerProxy && _node.Hooks.Topology is null)
             client.ApplySide.CloseWhenIdle();
     }
 
@@ -56,7 +59,7 @@ internal sealed class SentinelService : IModuleService
     /// </summary>
     private void DisconnectClients()
     {
-        foreach (ClientConnection client in _services.Clients.All)
+        foreach (ClientConnection client in _node.Clients.All)
         {
             bool stays = client.Session.ModulePort is not null || client.ApplySide.ReceivesPushes
                 || client.Session.LastCommand.StartsWith("raft", StringComparison.Ordinal);

@@ -9,7 +9,7 @@ namespace Redis.Server.Modules.Sentinel;
 /// leader. Apply thread only.
 /// </summary>
 internal sealed class SentinelView(
-    IConsensus consensus, PeerMesh mesh, NodeIdentity self, ServerOptions options, Channels channels)
+    Consensus consensus, PeerMesh mesh, NodeIdentity self, ServerOptions options, Channels channels)
 {
     private const string DefaultName = "mymaster";
     private const int MaxNames = 16;
@@ -29,7 +29,7 @@ internal sealed class SentinelView(
     /// <summary>The master names under which the cluster is reported.</summary>
     public IReadOnlyList<string> Names => options.Sentinel.Name.Length > 0 ? [options.Sentinel.Name] : _names;
 
-    public GroupView Group => GroupView.Of(consensus, self);
+    public GroupView Group => consensus.Group;
 
     /// <summary>The current or most recent leader; null before the first election.</summary>
     public Raft.Core.Member? Master => Group.Leader ?? PreviousMaster;

@@ -1,3 +1,4 @@
+using Microsoft.Extensions.Logging;
 using Raft.Storage;
 using Redis.Server.Tools;
 
@@ -36,12 +37,18 @@ internal sealed class ShardingModule : ServerModule, ISubcommandSource
 
     public override ITopology? TopologyOf(CommandContext context) => ShardState.Of(context).Table;
 
-    public override IModuleService Attach(ClientServices services)
+    public override IModuleService Attach(ModuleContext node)
     {
-        ShardingService service = services.Sharding;
-        services.Host.Router = service;
-        services.InfoRows.Add("raft_stats", service.WriteInfo);
-        return service;
+        ShardingService sharding = new(node);
+        node.Hooks.Router = sharding;
+        node.Hooks.CommandFamilies.AddRange(
+            new ShardGroupCommand(node.Options, node.Engine, node.Consensus, node.Consensus.ApplyLoop, node.NodeClient,
+                node.Hooks, sharding, node.Loggers.CreateLogger<ShardingModule>()),
+            new MigrateCommand(node.Consensus, sharding),
+            new ImportCommand(node.Consensus, node.Capacity, sharding),
+            new SlotScanCommand(node.Options, node.Engine.Databases, node.Consensus, sharding));
+        node.Hooks.InfoRows.Add("raft_stats", sharding.WriteInfo);
+        return sharding;
     }
 }
 
@@ -53,12 +60,7 @@ internal static class ShardingParts
         public ShardingOptions Sharding => options.Parts.Get(static own => new ShardingOptions(own.Table));
     }
 
-    extension(ClientServices services)
-    {
-        public ShardingService Sharding => services.Parts.Get(static own => new ShardingService(own));
-    }
-
-    extension(IApplyLoop loop)
+    extension(ServerApplyLoop loop)
     {
         /// <summary>Runs a function on the apply thread. The caller continues on the thread pool.</summary>
         public Task<T> RunAsync<T>(Func<T> function)
@@ -80,8 +82,8 @@ internal static class ShardingParts
         }
     }
 
-    extension(RequestStream stream)
+    extension(RequestQueue queue)
     {
-        public RoutingState Routing => (RoutingState)(stream.RouterState ??= new RoutingState());
+        public RoutingState Routing => (RoutingState)(queue.RouterState ??= new RoutingState());
     }
 }

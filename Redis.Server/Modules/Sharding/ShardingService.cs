@@ -8,28 +8,32 @@ namespace Redis.Server.Modules.Sharding;
 /// <summary>Creates a node's sharding objects, and forwards the node's calls to them.</summary>
 internal sealed class ShardingService : IShardRouter, IModuleService
 {
-    private readonly ClientServices _services;
+    private readonly ModuleContext _node;
     private readonly GroupProxy _proxy;
     private readonly Redirections _redirections;
     private readonly RelayedReplies _replies;
+    private readonly SlotQueryBarrier _slotQueries;
 
-    public ShardingService(ClientServices services)
+    public ShardingService(ModuleContext node)
     {
-        _services = services;
-        IServerHost host = services.Host;
-        ILogger logger = services.Loggers.CreateRaftLogger<ShardingService>();
-        State = ShardState.Of(services.Context);
-        Proposals = new ShardProposals(host.Consensus, host.Self, State);
-        Clocks = new GroupClocks(() => host.NextEntryTime, services.Options.Raft, services.Logger);
-        Migration = new KeyMigration(host.ApplyLoop, host.NodeClient, Proposals, State, services.Databases[0], Clocks,
-            services.Options, services.Logger);
-        _proxy = new GroupProxy(host.Dial, host.Self.ForPeers, services.Options, State, host.ApplyLoop,
-            host.ProxyCounters, logger);
-        Finder = new GroupFinder(host.NodeClient, services.Options.Raft, State, Proposals);
-        Metadata = new MetadataService(services, logger);
-        _redirections = new Redirections(_proxy, State, services.Context.Table, services.Options.Raft, host.ApplyLoop,
-            () => host.Consensus.LeaderAddress);
-        _replies = new RelayedReplies(services.Context, services.Invalidations);
+        _node = node;
+        ILogger logger = node.Loggers.CreateRaftLogger<ShardingService>();
+        State = ShardState.Of(node.Engine);
+        Proposals = new ShardProposals(node.Consensus, node.Consensus.Self, State);
+        Clocks = new GroupClocks(() => node.Consensus.NextEntryTime, node.Options.Raft,
+            node.Loggers.CreateLogger<ShardingService>());
+        Migration = new KeyMigration(node.Consensus.ApplyLoop, node.NodeClient, Proposals, State,
+            node.Engine.Databases[0], Clocks,
+            node.Options, node.Loggers.CreateLogger<ShardingService>());
+        _proxy = new GroupProxy(node.NodeClient.Dial, node.Consensus.Self.ForPeers, node.Options, State,
+            node.Consensus.ApplyLoop,
+            node.Meter.Proxy, logger);
+        Finder = new GroupFinder(node.NodeClient, node.Options.Raft, State, Proposals);
+        Metadata = new MetadataService(node, Proposals, Finder, logger);
+        _redirections = new Redirections(_proxy, State, node.Engine.Table, node.Options.Raft, node.Consensus.ApplyLoop,
+            () => node.Consensus.LeaderAddress);
+        _slotQueries = new SlotQueryBarrier(node.Consensus);
+        _replies = new RelayedReplies(node.Engine, node.Consensus.ApplyLoop.Observers.Invalidations);
     }
 
     public ShardState State { get; }
@@ -44,7 +48,7 @@ internal sealed class ShardingService : IShardRouter, IModuleService
 
     public MetadataService Metadata { get; }
 
-    public bool IsEnabled => _services.Options.Sharding.IsEnabled;
+    public bool IsEnabled => _node.Options.Sharding.IsEnabled;
 
     public ITopology? Topology => State.Table;
 
@@ -61,7 +65,7 @@ internal sealed class ShardingService : IShardRouter, IModuleService
     /// <exception cref="StorageException">The entry could not be committed.</exception>
     public async Task OnBootstrappedAsync()
     {
-        string ownId = _services.Host.Self.ClusterId;
+        string ownId = _node.Consensus.Self.ClusterId;
         ShardWriter? entry = null;
         if (State.Table is { } known)
         {
@@ -70,7 +74,7 @@ internal sealed class ShardingService : IShardRouter, IModuleService
         }
         else
         {
-            _ = SlotRanges.TryParse(_services.Options.Sharding.SlotConfig, out List<SlotRange> slots);
+            _ = SlotRanges.TryParse(_node.Options.Sharding.SlotConfig, out List<SlotRange> slots);
             if (!ShardTable.ForSingleGroup(ownId, slots).IsSingleGroupWithAllSlots)
                 entry = new ShardWriter(ShardAction.Bootstrap).Text(ownId).Ranges(slots);
         }
@@ -79,28 +83,35 @@ internal sealed class ShardingService : IShardRouter, IModuleService
             throw new StorageException($"The cluster could not be given its slots: {failure}");
     }
 
+    public LocalResult AnswerWhenCaughtUp(ClientConnection client, RespWriter reply, Action<RespWriter> answer) =>
+        _slotQueries.Answer(client, reply, answer);
+
+    /// <summary>Proposes an entry, and replies to the client with its outcome.</summary>
+    public LocalResult Propose(ClientConnection client, ShardWriter entry) =>
+        ShardCommands.Defer(client, Proposals.RunAsync(entry));
+
     public IConnectionRoute? RouteOf(ClientConnection client) =>
-        _proxy.IsEnabled && _services.Host.Admission.State == NodeState.Up
-            ? client.Requests.Routing.Route ??= new ClientRoute(_services.Commands, State, _proxy, client) : null;
+        _proxy.IsEnabled && _node.Status.State == NodeState.Up
+            ? client.Requests.Routing.Route ??= new ClientRoute(_node.Commands, State, _proxy, client) : null;
 
     public Task WaitForCapacityAsync() => _proxy.WaitForCapacityAsync();
 
-    public bool TryRedirect(RequestStream stream, ReadOnlySpan<byte> refusal, ReadOnlyMemory<byte> payload) =>
-        _redirections.TryFollow(stream, refusal, payload);
+    public bool TryRedirect(RequestQueue queue, ReadOnlySpan<byte> refusal, ReadOnlyMemory<byte> payload) =>
+        _redirections.TryFollow(queue, refusal, payload);
 
-    public void WriteRelayedReply(RequestStream stream, ClientRequest request, RespWriter reply) =>
-        _replies.Write(stream, request, reply);
+    public void WriteRelayedReply(RequestQueue queue, ClientRequest request, RespWriter reply) =>
+        _replies.Write(queue, request, reply);
 
-    public bool TryHoldReply(RequestStream stream, RespWriter reply) => Metadata.TryHoldReply(stream, reply);
+    public bool TryHoldReply(RequestQueue queue, RespWriter reply) => Metadata.TryHoldReply(queue, reply);
 
-    public bool Unblock(RequestStream stream, UnblockReason reason) => _proxy.Notify(stream, reason switch
+    public bool Unblock(RequestQueue queue, UnblockReason reason) => _proxy.Notify(queue, reason switch
     {
         UnblockReason.Disconnected => ProxyNote.End,
         UnblockReason.Error => ProxyNote.Unblock,
         _ => ProxyNote.TimeOut,
     });
 
-    public IPeerReceiver AcceptProxy(Transport transport, int from) => new ProxyInlet(transport, from, _services);
+    public IPeerReceiver AcceptProxy(Transport transport, int from) => new ProxyInlet(transport, from, _node);
 
     public void WriteInfo(StringBuilder text) => text.Append(CultureInfo.InvariantCulture,
         $"raft_migrated_keys:{Migration.Moved}\r\n"

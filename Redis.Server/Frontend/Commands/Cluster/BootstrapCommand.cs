@@ -5,23 +5,24 @@ namespace Redis.Server.Frontend;
 /// run of the node, its phase (such as waiting, joining or member), its cluster id, its seed addresses and its cluster
 /// name.
 /// </summary>
-internal static class BootstrapCommand
+internal sealed class BootstrapCommand(ClusterMembership membership)
 {
     private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti |
         CommandFlags.Loading | CommandFlags.Stale;
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        new LocalCommand("raft.bootstrap", 1, Flags, AclCategories.None, (client, _, reply) =>
-        {
-            // Release 0.2.0 accepts exactly four items, so the cluster name is sent only if it is set.
-            (string instance, string phase, string clusterId, string? seeds, string name) =
-                client.Services.Membership.BootstrapState;
-            string[] words =
-                name.Length == 0 ? [instance, phase, clusterId, seeds!] : [instance, phase, clusterId, seeds!, name];
-            reply.ArrayHeader(words.Length);
-            foreach (string word in words)
-                reply.BulkString(System.Text.Encoding.ASCII.GetBytes(word));
-        }),
+        new LocalCommand<BootstrapCommand>("raft.bootstrap", 1, Flags, AclCategories.None, self => self.Run),
     ];
+
+    private void Run(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        // Release 0.2.0 accepts exactly four items, so the cluster name is sent only if it is set.
+        (string instance, string phase, string clusterId, string? seeds, string name) = membership.BootstrapState;
+        string[] words =
+            name.Length == 0 ? [instance, phase, clusterId, seeds!] : [instance, phase, clusterId, seeds!, name];
+        reply.ArrayHeader(words.Length);
+        foreach (string word in words)
+            reply.BulkString(System.Text.Encoding.ASCII.GetBytes(word));
+    }
 }

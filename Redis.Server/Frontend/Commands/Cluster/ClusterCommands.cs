@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text;
 using Raft.Storage;
+using Local = Redis.Server.Frontend.LocalCommand<Redis.Server.Frontend.ClusterCommands>;
 
 namespace Redis.Server.Frontend;
 
@@ -8,7 +9,8 @@ namespace Redis.Server.Frontend;
 /// The CLUSTER command. Each Raft group is presented as a shard whose master is its leader, so that cluster clients
 /// find the leaders. Without sharding, the one group has all slots.
 /// </summary>
-internal static class ClusterCommands
+internal sealed class ClusterCommands(ServerOptions options, Databases databases, Consensus consensus,
+    ServerApplyLoop applyLoop, NodeStatus nodeStatus, ModuleHooks hooks, ReportedRole role, SlotIndexer slotIndexer)
 {
     private const CommandFlags Flags = CommandFlags.Loading | CommandFlags.Stale;
     private const int LastSlot = KeySlot.Count - 1;
@@ -18,35 +20,36 @@ internal static class ClusterCommands
         new("cluster", -2, CommandFlags.None, AclCategories.None,
         [
             HelpSubcommand.Create("CLUSTER"),
-            SlotOwnershipCommand("slots", Topology(Slots)),
-            SlotOwnershipCommand("shards", Topology(Shards)),
-            SlotOwnershipCommand("nodes", Topology(Nodes)),
-            new LocalCommand(
-                "replicas", 3, Flags | CommandFlags.Admin, AclCategories.None, RequireMembership(Replicas)),
-            new LocalCommand("slaves", 3, Flags | CommandFlags.Admin, AclCategories.None, RequireMembership(Replicas)),
-            SlotOwnershipCommand("info", Info),
-            LocalCommand.ClientIndependent("myid", 2, Flags, AclCategories.None, ClientIndependent(MyId)),
-            LocalCommand.ClientIndependent("myshardid", 2, Flags, AclCategories.None, ClientIndependent(MyShardId)),
-            LocalCommand.ClientIndependent("keyslot", 3, Flags, AclCategories.None, ClientIndependent(KeySlotOf)),
-            SlotKeysCommand("countkeysinslot", 3, CommandFlags.Stale, CountKeysInSlot),
-            SlotKeysCommand("getkeysinslot", 4, CommandFlags.Stale, GetKeysInSlot),
-            SlotKeysCommand("slot-stats", -4, Flags, SlotStats),
+            SlotOwnershipCommand("slots", self => self.Topology(self.Slots)),
+            SlotOwnershipCommand("shards", self => self.Topology(self.Shards)),
+            SlotOwnershipCommand("nodes", self => self.Topology(self.Nodes)),
+            new Local(
+                "replicas", 3, Flags | CommandFlags.Admin, AclCategories.None, self =>
+                    self.RequireMembership(self.Replicas)),
+            new Local("slaves", 3, Flags | CommandFlags.Admin, AclCategories.None,
+                self => self.RequireMembership(self.Replicas)),
+            SlotOwnershipCommand("info", self => self.Info),
+            new Local("myid", 2, Flags, AclCategories.None, self => self.ClientIndependent(MyId)),
+            new Local("myshardid", 2, Flags, AclCategories.None, self => self.ClientIndependent(MyShardId)),
+            new Local("keyslot", 3, Flags, AclCategories.None, self => self.ClientIndependent(KeySlotOf)),
+            SlotKeysCommand("countkeysinslot", 3, CommandFlags.Stale, self => self.CountKeysInSlot),
+            SlotKeysCommand("getkeysinslot", 4, CommandFlags.Stale, self => self.GetKeysInSlot),
+            SlotKeysCommand("slot-stats", -4, Flags, self => self.SlotStats),
         ]),
-        new LocalCommand("readonly", 1, CommandFlags.Fast | Flags, AclCategories.Connection,
-            (client, _, reply) => SetFollowerReads(client, true, reply)),
-        new LocalCommand("readwrite", 1, CommandFlags.Fast | Flags, AclCategories.Connection,
-            (client, _, reply) => SetFollowerReads(client, false, reply)),
-        new LocalCommand("asking", 1, CommandFlags.Fast, AclCategories.Connection, Ask) { IsNeverQueued = true },
+        new Local("readonly", 1, CommandFlags.Fast | Flags, AclCategories.Connection,
+            self => (client, _, reply) => self.SetFollowerReads(client, true, reply)),
+        new Local("readwrite", 1, CommandFlags.Fast | Flags, AclCategories.Connection,
+            self => (client, _, reply) => self.SetFollowerReads(client, false, reply)),
+        new Local("asking", 1, CommandFlags.Fast, AclCategories.Connection, self => self.Ask) { IsNeverQueued = true },
     ];
 
     private delegate void GroupHandler(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply);
 
-    private delegate void ClientIndependentHandler(ClientServices services, GroupView group, CommandArgs args,
-        RespWriter reply);
+    private delegate void ClientIndependentHandler(GroupView group, CommandArgs args, RespWriter reply);
 
-    private static void Ask(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void Ask(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (RefuseIfStandalone(client.Services, client.Session, reply))
+        if (RefuseIfStandalone(client.Session, reply))
             return;
 
         client.IsAsking = true;
@@ -54,9 +57,9 @@ internal static class ClusterCommands
     }
 
     /// <summary>READONLY and READWRITE: whether a follower may answer this client's reads.</summary>
-    private static void SetFollowerReads(ClientConnection client, bool takesFollowerReads, RespWriter reply)
+    private void SetFollowerReads(ClientConnection client, bool takesFollowerReads, RespWriter reply)
     {
-        if (RefuseIfStandalone(client.Services, client.Session, reply))
+        if (RefuseIfStandalone(client.Session, reply))
             return;
 
         client.Requests.AllowsFollowerReads = takesFollowerReads;
@@ -64,25 +67,25 @@ internal static class ClusterCommands
     }
 
     /// <summary>Wraps a subcommand that fails unless the node is in a cluster.</summary>
-    private static LocalReplyHandler RequireMembership(GroupHandler handler) => (client, args, reply) =>
+    private LocalReplyHandler RequireMembership(GroupHandler handler) => (client, args, reply) =>
     {
-        if (!RefuseIfNoCluster(client.Services, client.Session, reply))
-            handler(client, client.Services.Host.Group, args, reply);
+        if (!RefuseIfNoCluster(client.Session, reply))
+            handler(client, consensus.Group, args, reply);
     };
 
     /// <summary>
     /// Wraps a subcommand whose reply does not depend on the client, so that scripts can call it too.
     /// </summary>
-    private static NodeReplyHandler ClientIndependent(ClientIndependentHandler handler) => (services, args, reply) =>
+    private NodeReplyHandler ClientIndependent(ClientIndependentHandler handler) => (args, reply) =>
     {
-        if (!RefuseIfNoCluster(services, session: null, reply))
-            handler(services, services.Host.Group, args, reply);
+        if (!RefuseIfNoCluster(session: null, reply))
+            handler(consensus.Group, args, reply);
     };
 
     /// <summary>Wraps a subcommand from which cluster clients learn the nodes and their roles.</summary>
-    private static GroupHandler Topology(GroupHandler handler) => (client, group, args, reply) =>
+    private GroupHandler Topology(GroupHandler handler) => (client, group, args, reply) =>
     {
-        if (client.Services.Role.HidesTopology(client.Session))
+        if (role.HidesTopology(client.Session))
         {
             reply.Error(ReportedRole.NoClusterSupport);
             return;
@@ -97,48 +100,46 @@ internal static class ClusterCommands
     /// node has replayed its log; otherwise the node could claim slots that have since moved away. Inside MULTI the
     /// subcommand cannot wait, so it replies at once.
     /// </summary>
-    private static LocalCommand SlotOwnershipCommand(string name, GroupHandler handler)
-    {
-        return new LocalCommand(name, 2, Flags, AclCategories.None, Ask)
-        {
-            InTransaction = (client, args, reply) =>
-            {
-                RequireMembership(handler)(client, args, reply);
-                return true;
-            },
-        };
+    private static Local SlotOwnershipCommand(
+        string name, Func<ClusterCommands, GroupHandler> handler) =>
+        new(name, 2, Flags, AclCategories.None, self => self.WhenCaughtUp(handler(self)))
+        { InTransaction = self => self.RequireMembership(handler(self)) };
 
-        // Returns false if the reply is deferred.
-        bool Ask(ClientConnection client, CommandArgs args, RespWriter reply) =>
-            RefuseIfNoCluster(client.Services, client.Session, reply) || client.Services.SlotQueryBarrier.Answer(
-                client, reply, answer => handler(client, client.Services.Host.Group, default, answer));
-    }
+    private LocalHandler WhenCaughtUp(GroupHandler handler) => (client, _, reply) =>
+    {
+        if (RefuseIfNoCluster(client.Session, reply))
+            return LocalResult.Replied;
+
+        void Answer(RespWriter writer) => handler(client, consensus.Group, default, writer);
+        if (hooks.Router is { IsEnabled: true } router)
+            return router.AnswerWhenCaughtUp(client, reply, Answer);
+
+        Answer(reply);
+        return LocalResult.Replied;
+    };
 
     /// <summary>
     /// Creates a subcommand about the keys of a slot. The index of keys by slot may have to be built first. That
     /// happens in short slices between other work, and the reply is deferred until the index is complete.
     /// </summary>
-    private static LocalCommand SlotKeysCommand(string name, int arity, CommandFlags flags, GroupHandler handler)
+    private static Local SlotKeysCommand(
+        string name, int arity, CommandFlags flags, Func<ClusterCommands, GroupHandler> handler) =>
+        new(name, arity, flags, AclCategories.None, self => self.WhenIndexed(self.RequireMembership(handler(self))))
+        { InTransaction = self => self.RequireMembership(handler(self)) };
+
+    private LocalHandler WhenIndexed(LocalReplyHandler answer)
     {
-        LocalReplyHandler answer = RequireMembership(handler);
-        return new LocalCommand(name, arity, flags, AclCategories.None, Ask)
+        return Ask;
+
+        LocalResult Ask(ClientConnection client, CommandArgs args, RespWriter reply)
         {
-            InTransaction = (client, args, reply) =>
+            if (RefuseIfStandalone(client.Session, reply))
+                return LocalResult.Replied;
+
+            if (slotIndexer.GetOrCreate().IsComplete)
             {
                 answer(client, args, reply);
-                return true;
-            },
-        };
-
-        bool Ask(ClientConnection client, CommandArgs args, RespWriter reply)
-        {
-            if (RefuseIfStandalone(client.Services, client.Session, reply))
-                return true;
-
-            if (SlotIndexOf(client).IsComplete)
-            {
-                answer(client, args, reply);
-                return true;
+                return LocalResult.Replied;
             }
 
             byte[] frame = args.Frame.ToArray();
@@ -148,60 +149,56 @@ internal static class ClusterCommands
                 parser.Parse(frame, out _);
                 answer(client, parser.Args(frame), deferredReply);
             });
-            return false;
+            return LocalResult.Deferred;
         }
 
         // Post may run its action inline. Posting each slice from the thread pool keeps a network thread from running
         // all slices in a row.
-        static void Extend(ClientConnection client, Action<RespWriter> answer) =>
+        void Extend(ClientConnection client, Action<RespWriter> answer) =>
             Platform.Queue<object?>(_ =>
             {
-                IApplyLoop applyLoop = client.Services.Host.ApplyLoop;
                 applyLoop.Post(() =>
                 {
-                    client.Services.SlotIndexer.Step();
-                    if (client.Services.SlotIndexer.IsIndexing)
+                    slotIndexer.Step();
+                    if (slotIndexer.IsIndexing)
                         Extend(client, answer);
                     else
-                        applyLoop.Complete(client.Requests, answer);
+                        client.Complete(answer);
                 });
             }, null);
     }
 
-    private static SlotIndex SlotIndexOf(ClientConnection client) => client.Services.SlotIndexer.GetOrCreate();
-
     /// <summary>Replies with an error and returns true if this node is not a cluster member yet.</summary>
-    private static bool RefuseIfNoCluster(ClientServices services, ClientSession? session, RespWriter reply)
+    private bool RefuseIfNoCluster(ClientSession? session, RespWriter reply)
     {
-        if (RefuseIfStandalone(services, session, reply))
+        if (RefuseIfStandalone(session, reply))
             return true;
 
-        Admission admission = services.Host.Admission;
-        if (admission.State is not (NodeState.Uninitialized or NodeState.Joining))
+        if (nodeStatus.State is not (NodeState.Uninitialized or NodeState.Joining))
             return false;
 
-        reply.Raw(admission.Refusal(null)!);
+        reply.Raw(nodeStatus.NotRunningReply);
         return true;
     }
 
-    private static bool RefuseIfStandalone(ClientServices services, ClientSession? session, RespWriter reply)
+    private bool RefuseIfStandalone(ClientSession? session, RespWriter reply)
     {
-        if (!services.Role.IsStandalone || session?.Name == ReportedRole.ToolName)
+        if (!role.IsStandalone || session?.Name == ReportedRole.ToolName)
             return false;
 
         reply.Error(ReportedRole.NoClusterSupport);
         return true;
     }
 
-    private static void Slots(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
+    private void Slots(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
     {
         if (group.Leader is null)
         {
-            reply.Raw(Admission.NoLeader);
+            reply.Raw(Refusal.NoLeader.Reply);
             return;
         }
 
-        IReadOnlyList<ShardView> shards = [.. ShardsOf(client, group).Where(shard => shard.Nodes.Count > 0)];
+        IReadOnlyList<ShardView> shards = [.. ShardsOf(group).Where(shard => shard.Nodes.Count > 0)];
         reply.ArrayHeader(shards.Sum(shard => shard.VisibleRanges.Count()));
         foreach (ShardView shard in shards)
         {
@@ -223,12 +220,11 @@ internal static class ClusterCommands
         }
     }
 
-    private static IReadOnlyList<ShardView> ShardsOf(ClientConnection client, GroupView group) =>
-        ShardView.Of(group, client.Services.Topology, client.Services.Host.Mesh);
+    private IReadOnlyList<ShardView> ShardsOf(GroupView group) => ShardView.Of(group, hooks.Topology, consensus.Mesh);
 
-    private static void Shards(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
+    private void Shards(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
     {
-        IReadOnlyList<ShardView> shards = ShardsOf(client, group);
+        IReadOnlyList<ShardView> shards = ShardsOf(group);
         reply.ArrayHeader(shards.Count);
         foreach (ShardView shard in shards)
         {
@@ -245,7 +241,7 @@ internal static class ClusterCommands
             reply.BulkString("nodes"u8);
             reply.ArrayHeader(shard.Nodes.Count);
             foreach (NodeView node in shard.Nodes)
-                ShowNode(node, client.Services.Options, reply);
+                ShowNode(node, options, reply);
         }
     }
 
@@ -277,16 +273,16 @@ internal static class ClusterCommands
         reply.BulkString(node.HasFailed ? "fail"u8 : "online"u8);
     }
 
-    private static void Nodes(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
+    private void Nodes(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
     {
         StringBuilder text = new();
-        foreach (ShardView shard in ShardsOf(client, group))
+        foreach (ShardView shard in ShardsOf(group))
         {
             foreach (NodeView node in shard.Nodes)
             {
                 text.Append(Describe(client, node, shard, group));
                 if (node.IsLeader)
-                    AppendSlots(text, shard, IsSelf(node, group) ? client.Services.Topology : null);
+                    AppendSlots(text, shard, IsSelf(node, group) ? hooks.Topology : null);
 
                 text.Append('\n'); // no CR, which clients would read as part of the slot list
             }
@@ -296,10 +292,10 @@ internal static class ClusterCommands
     }
 
     /// <summary>CLUSTER REPLICAS node-id: the followers of a leader, as NODES shows them.</summary>
-    private static void Replicas(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
+    private void Replicas(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
     {
         string id = Encoding.Latin1.GetString(args[2]);
-        if (ShardsOf(client, group).FirstOrDefault(shard => shard.Nodes.Any(node => node.Id == id)) is not { } shard)
+        if (ShardsOf(group).FirstOrDefault(shard => shard.Nodes.Any(node => node.Id == id)) is not { } shard)
         {
             reply.Error("ERR Unknown node "u8, args[2], ""u8);
             return;
@@ -355,10 +351,10 @@ internal static class ClusterCommands
         }
     }
 
-    private static void Info(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
+    private void Info(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
     {
-        IReadOnlyList<ShardView> shards = ShardsOf(client, group);
-        int assigned = client.Services.Topology?.AssignedSlotCount ?? KeySlot.Count;
+        IReadOnlyList<ShardView> shards = ShardsOf(group);
+        int assigned = hooks.Topology?.AssignedSlotCount ?? KeySlot.Count;
         string state = group.Leader is null || assigned < KeySlot.Count ? "fail" : "ok";
         string text = string.Create(CultureInfo.InvariantCulture,
             $"cluster_state:{state}\r\ncluster_slots_assigned:{assigned}\r\ncluster_slots_ok:{assigned}\r\ncluster_slots_pfail:0\r\n" +
@@ -368,20 +364,20 @@ internal static class ClusterCommands
         reply.VerbatimString("txt"u8, Encoding.UTF8.GetBytes(text));
     }
 
-    private static void MyId(ClientServices services, GroupView group, CommandArgs args, RespWriter reply) =>
+    private static void MyId(GroupView group, CommandArgs args, RespWriter reply) =>
         reply.BulkString(group.NameOf(group.Self));
 
     /// <summary>
     /// CLUSTER MYSHARDID. A node's name is the cluster id followed by its node id. The shard's name uses node id 0,
     /// which no member has.
     /// </summary>
-    private static void MyShardId(ClientServices services, GroupView group, CommandArgs args, RespWriter reply) =>
+    private static void MyShardId(GroupView group, CommandArgs args, RespWriter reply) =>
         reply.BulkString(group.NameOf(0));
 
-    private static void KeySlotOf(ClientServices services, GroupView group, CommandArgs args, RespWriter reply) =>
+    private static void KeySlotOf(GroupView group, CommandArgs args, RespWriter reply) =>
         reply.Integer(KeySlot.Of(args[2]));
 
-    private static void CountKeysInSlot(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
+    private void CountKeysInSlot(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
     {
         if (!TryInteger(args[2], reply, out long slot))
             return;
@@ -392,12 +388,12 @@ internal static class ClusterCommands
             return;
         }
 
-        SlotIndex index = SlotIndexOf(client);
+        SlotIndex index = slotIndexer.GetOrCreate();
         index.Complete();
         reply.Integer(index.CountOf((int)slot));
     }
 
-    private static void GetKeysInSlot(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
+    private void GetKeysInSlot(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
     {
         if (!TryInteger(args[2], reply, out long slot) || !TryInteger(args[3], reply, out long count))
             return;
@@ -408,8 +404,8 @@ internal static class ClusterCommands
             return;
         }
 
-        Keyspace keyspace = client.Services.Databases[0];
-        SlotIndex index = SlotIndexOf(client);
+        Keyspace keyspace = databases[0];
+        SlotIndex index = slotIndexer.GetOrCreate();
         index.Complete();
         int[] keys =
             [.. index.KeysOf((int)slot).Where(i => !keyspace.IsExpiredAt(i)).Take((int)Math.Min(count, int.MaxValue))];
@@ -418,12 +414,12 @@ internal static class ClusterCommands
             reply.BulkString(keyspace.KeyAt(key));
     }
 
-    private static void SlotStats(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
+    private void SlotStats(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
     {
-        SlotIndex index = SlotIndexOf(client);
+        SlotIndex index = slotIndexer.GetOrCreate();
         index.Complete();
         SlotStatistics.Reply(
-            ShardsOf(client, group).Where(static shard => shard.IsOwn).SelectMany(shard => shard.VisibleRanges),
+            ShardsOf(group).Where(static shard => shard.IsOwn).SelectMany(shard => shard.VisibleRanges),
             index, args, reply);
     }
 

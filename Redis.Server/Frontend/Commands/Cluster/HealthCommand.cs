@@ -7,17 +7,17 @@ namespace Redis.Server.Frontend;
 /// RAFT.HEALTH: readiness, for probes and load balancers. It is answered even while a slow command runs, or when
 /// maxclients is reached. It needs no password, so it reveals only role and readiness.
 /// </summary>
-internal static class HealthCommand
+internal sealed class HealthCommand(ClusterMembership membership)
 {
     private const CommandFlags Flags = CommandFlags.Fast | CommandFlags.NoScript | CommandFlags.Loading
         | CommandFlags.Stale | CommandFlags.NoAuth | CommandFlags.AllowBusy;
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        new LocalCommand("raft.health", 1, Flags, AclCategories.Connection,
-            (client, _, reply) => reply.Raw(Reply(client.Services)))
+        new LocalCommand<HealthCommand>("raft.health", 1, Flags, AclCategories.Connection,
+            self => (_, _, reply) => reply.Raw(self.Reply()))
         {
-            InlineReply = Reply,
+            InlineReply = self => self.Reply,
             AllowsPipelining = true,
             IsAllowedToSubscribers = true,
         },
@@ -35,6 +35,5 @@ internal static class HealthCommand
     }
 
     /// <summary>The encoded reply. Any thread; never blocks.</summary>
-    public static byte[] Reply(ClientServices services) =>
-        Encoding.ASCII.GetBytes($"+{Describe(services.Membership.Readiness)}\r\n");
+    public byte[] Reply() => Encoding.ASCII.GetBytes($"+{Describe(membership.Readiness)}\r\n");
 }

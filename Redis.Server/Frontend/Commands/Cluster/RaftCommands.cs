@@ -1,14 +1,13 @@
 using System.Text;
 using Raft.Core;
 using Raft.Storage;
+using Local = Redis.Server.Frontend.LocalCommand<Redis.Server.Frontend.RaftCommands>;
 
 namespace Redis.Server.Frontend;
 
 /// <summary>RAFT.CLUSTER, RAFT.TRANSFER_LEADER and RAFT.TIMEOUT_NOW, as in RedisRaft.</summary>
-/// <remarks>
-/// A handler returns true if it has written its reply, and false if an asynchronous task will send the reply later.
-/// </remarks>
-internal static class RaftCommands
+internal sealed class RaftCommands(ServerOptions options, Consensus consensus, NodeStatus nodeStatus,
+    ClusterMembership membership)
 {
     private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti |
         CommandFlags.Loading | CommandFlags.Stale;
@@ -21,52 +20,43 @@ internal static class RaftCommands
     [
         // RedisRaft's "RAFT <command>" prefix. It needs no handler, because it is stripped before a request runs.
         new(Gate.RaftPrefix, -2, CommandFlags.None, AclCategories.None, handler: null),
-        new LocalCommand("raft.cluster", -2, Flags, AclCategories.None, Cluster),
-        new LocalCommand("raft.transfer_leader", -1, Flags, AclCategories.None, TransferLeader),
-        new LocalCommand("raft.timeout_now", 1, Flags, AclCategories.None, TimeoutNow),
+        new Local("raft.cluster", -2, Flags, AclCategories.None, self => self.Cluster),
+        new Local("raft.transfer_leader", -1, Flags, AclCategories.None, self => self.TransferLeader),
+        new Local("raft.timeout_now", 1, Flags, AclCategories.None, self => self.TimeoutNow),
     ];
 
-    private static bool Cluster(ClientConnection client, CommandArgs args, RespWriter reply)
+    private LocalResult Cluster(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (RaftHelp.TryWrite("RAFT.CLUSTER", args, reply))
-            return true;
+            return LocalResult.Replied;
 
         if (args.Is(1, "init"u8))
             return Init(client, args, reply);
 
         if (!args.Is(1, "join"u8))
-        {
-            reply.Error("ERR RAFT.CLUSTER supports INIT / JOIN only"u8);
-            return true;
-        }
+            return reply.Fail("ERR RAFT.CLUSTER supports INIT / JOIN only"u8);
 
         if (args.Count < 3)
-        {
-            reply.Error("ERR wrong number of arguments for 'raft.cluster' command"u8);
-            return true;
-        }
+            return reply.Fail("ERR wrong number of arguments for 'raft.cluster' command"u8);
 
         List<string> addresses = [];
         for (int i = 2; i < args.Count; i++)
         {
             string address = Encoding.Latin1.GetString(args[i]);
             if (!HostPort.TryParse(address, out _, out _))
-            {
-                reply.Error("ERR invalid node address"u8);
-                return true;
-            }
+                return reply.Fail("ERR invalid node address"u8);
 
             addresses.Add(address);
         }
 
-        if (!CanEnterCluster(client.Services, reply))
-            return true;
+        if (!CanEnterCluster(reply))
+            return LocalResult.Replied;
 
         _ = JoinAsync(client, addresses);
-        return false;
+        return LocalResult.Deferred;
     }
 
-    private static bool Init(ClientConnection client, CommandArgs args, RespWriter reply)
+    private LocalResult Init(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         string? id = args.Count > 2 ? Encoding.Latin1.GetString(args[2]) : null;
         if (args.Count > 3)
@@ -81,42 +71,39 @@ internal static class RaftCommands
         {
             reply.Error("ERR cluster id must have no spaces or control characters"u8);
         }
-        else if (CanEnterCluster(client.Services, reply))
+        else if (CanEnterCluster(reply))
         {
             _ = InitAsync(client, id);
-            return false;
+            return LocalResult.Deferred;
         }
 
-        return true;
+        return LocalResult.Replied;
     }
 
-    private static async Task InitAsync(ClientConnection client, string? clusterId)
+    private async Task InitAsync(ClientConnection client, string? clusterId)
     {
-        IServerHost host = client.Services.Host;
         try
         {
-            string id = await client.Services.Membership.BootstrapAsync(clusterId).ConfigureAwait(false);
-            host.ApplyLoop.Complete(client.Requests,
-                reply => reply.SimpleString(Encoding.Latin1.GetBytes("OK " + id)));
+            string id = await membership.BootstrapAsync(clusterId).ConfigureAwait(false);
+            client.Complete(reply => reply.SimpleString(Encoding.Latin1.GetBytes("OK " + id)));
         }
         catch (StorageException exception)
         {
-            host.ApplyLoop.Complete(client.Requests, reply => reply.Error($"ERR {exception.Message}"));
+            client.Complete(reply => reply.Error($"ERR {exception.Message}"));
         }
     }
 
     /// <summary>
     /// Whether this node belongs to no cluster and knows its own address. If not, writes the error.
     /// </summary>
-    private static bool CanEnterCluster(ClientServices services, RespWriter reply)
+    private bool CanEnterCluster(RespWriter reply)
     {
-        IServerHost host = services.Host;
-        if (host.Admission.State == NodeState.Uninitialized)
+        if (nodeStatus.State == NodeState.Uninitialized)
         {
             try
             {
                 // The getter throws if the address cannot be determined.
-                return services.Options.AdvertisedAddress.Length > 0;
+                return options.AdvertisedAddress.Length > 0;
             }
             catch (IOException exception)
             {
@@ -125,8 +112,8 @@ internal static class RaftCommands
             }
         }
 
-        if (host.Admission.State == NodeState.Joining)
-            reply.Raw(host.Admission.Refusal(null)!);
+        if (nodeStatus.State == NodeState.Joining)
+            reply.Raw(nodeStatus.NotRunningReply);
         else
             reply.Error("ERR Already cluster member"u8);
 
@@ -136,10 +123,10 @@ internal static class RaftCommands
     /// <summary>
     /// Tries to join for as long as the client stays connected. If the client disconnects, the node accepts INIT again.
     /// </summary>
-    private static async Task JoinAsync(ClientConnection client, List<string> addresses)
+    private async Task JoinAsync(ClientConnection client, List<string> addresses)
     {
         using CancellationTokenSource disconnected = new();
-        Task<string?> joining = client.Services.Membership.JoinAsync(addresses, disconnected.Token);
+        Task<string?> joining = membership.JoinAsync(addresses, disconnected.Token);
         while (await Task.WhenAny(joining, Platform.Delay(PollInterval)).ConfigureAwait(false) != joining)
         {
             if (client.Requests.HasInputEnded)
@@ -150,7 +137,7 @@ internal static class RaftCommands
         }
 
         string? failure = await joining.ConfigureAwait(false);
-        client.Services.Host.ApplyLoop.Complete(client.Requests, reply =>
+        client.Complete(reply =>
         {
             if (failure is null)
                 reply.Ok();
@@ -168,57 +155,31 @@ internal static class RaftCommands
             + "the next free one; then RAFT.NODE REMOVE the old id"
         : "";
 
-    private static bool TransferLeader(ClientConnection client, CommandArgs args, RespWriter reply)
+    private LocalResult TransferLeader(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        IServerHost host = client.Services.Host;
-
         // 0 lets the leader choose the most up-to-date voter.
         long target = 0;
         if (args.Count > 2)
-        {
-            reply.Error("ERR wrong number of arguments for 'raft.transfer_leader' command"u8);
-            return true;
-        }
+            return reply.Fail("ERR wrong number of arguments for 'raft.transfer_leader' command"u8);
 
         if (args.Count == 2 && (!Numbers.TryParseInteger(args[1], out target) || target is <= 0 or > int.MaxValue))
-        {
-            reply.Error("ERR invalid node id"u8);
-            return true;
-        }
+            return reply.Fail("ERR invalid node id"u8);
 
-        if (!host.Consensus.IsStarted)
-        {
-            reply.Raw(host.Admission.Refusal(null)!);
-            return true;
-        }
+        if (!consensus.IsStarted)
+            return reply.Refuse(nodeStatus.NotRunningReply);
 
-        _ = TransferAsync(client, (int)target);
-        return false;
+        return client.ReplyWhenDone(membership.TransferLeadershipAsync((int)target));
     }
 
-    private static async Task TransferAsync(ClientConnection client, int target)
+    private void TimeoutNow(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        IServerHost host = client.Services.Host;
-        string? failure = await client.Services.Membership.TransferLeadershipAsync(target).ConfigureAwait(false);
-        host.ApplyLoop.Complete(client.Requests, reply =>
+        if (!consensus.IsStarted)
         {
-            if (failure is null)
-                reply.Ok();
-            else
-                reply.Error($"ERR {failure}");
-        });
-    }
-
-    private static void TimeoutNow(ClientConnection client, CommandArgs args, RespWriter reply)
-    {
-        IServerHost host = client.Services.Host;
-        if (!host.Consensus.IsStarted)
-        {
-            reply.Raw(host.Admission.Refusal(null)!);
+            reply.Raw(nodeStatus.NotRunningReply);
             return;
         }
 
-        host.Consensus.Step(server => server.Campaign());
+        consensus.Step(server => server.Campaign());
         reply.Ok();
     }
 }

@@ -4,24 +4,24 @@ namespace Redis.Server.Frontend;
 /// RAFT.CONFIG GET and SET, for compatibility with earlier versions of RedisRaft. They work like CONFIG GET and SET on
 /// the raft.* options, whose names are given without the "raft." prefix.
 /// </summary>
-internal static class RaftConfigCommand
+internal sealed class RaftConfigCommand(ServerOptions options, UserDirectory users)
 {
     private const string Prefix = "raft.";
     private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti |
         CommandFlags.Loading | CommandFlags.Stale;
 
     public static IReadOnlyList<Command> Rows { get; } =
-        [new LocalCommand("raft.config", -2, Flags, AclCategories.None, Run)];
+        [new LocalCommand<RaftConfigCommand>("raft.config", -2, Flags, AclCategories.None, self => self.Run)];
 
-    private static void Run(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (RaftHelp.TryWrite("RAFT.CONFIG", args, reply))
             return;
 
         if (args.Is(1, "get"u8) && args.Count == 3)
         {
-            List<(string Name, string Value)> found = client.Services.Options.Table.Get([FullName(args[2])],
-                client.Services.Users.MaySetOptions(client.Session.User));
+            List<(string Name, string Value)> found = options.Table.Get([FullName(args[2])],
+                users.MaySetOptions(client.Session.User));
             reply.MapHeader(found.Count);
             foreach ((string name, string value) in found)
             {
@@ -31,7 +31,7 @@ internal static class RaftConfigCommand
         }
         else if (args.Is(1, "set"u8) && args.Count == 4)
         {
-            if (client.Services.Options.Table.Set([(FullName(args[2]), ByteText.Decode(args[3]))]) is { } refusal)
+            if (options.Table.Set([(FullName(args[2]), ByteText.Decode(args[3]))]) is { } refusal)
                 reply.Error(ByteText.Encode(refusal));
             else
                 reply.Ok();

@@ -6,7 +6,7 @@ namespace Redis.Server.Frontend;
 /// Builds the index from hash slot to keys, in short steps so that requests are not stalled. The index costs memory for
 /// every key, so an unsharded cluster builds it only on demand, and drops it after a minute without use.
 /// </summary>
-internal sealed class SlotIndexer(ClientServices services)
+internal sealed class SlotIndexer(Databases databases, ServerApplyLoop applyLoop, ModuleHooks hooks)
 {
     // About two milliseconds of work.
     private const int KeysPerStep = 20_000;
@@ -17,7 +17,7 @@ internal sealed class SlotIndexer(ClientServices services)
     /// <summary>Whether an index exists and is incomplete. Thread-safe.</summary>
     public bool IsIndexing => Keyspace.Slots is { IsComplete: false };
 
-    private Keyspace Keyspace => services.Databases[0];
+    private Keyspace Keyspace => databases[0];
 
     /// <summary>Returns the index, creating it if necessary. It may be incomplete. Apply thread only.</summary>
     public SlotIndex GetOrCreate()
@@ -40,9 +40,9 @@ internal sealed class SlotIndexer(ClientServices services)
 
         // Topology is null while the cluster is unsharded. The posted action checks again, because sharding may be
         // enabled before it runs.
-        if (services.Topology is null && Platform.TickCount - Volatile.Read(ref _usedAt) > IdleMilliseconds)
-            services.Host.ApplyLoop.Post(() => Keyspace.IndexSlots(services.Topology is not null));
-        else if (services.Topology is not null && IsIndexing)
-            services.Host.ApplyLoop.Post(Step);
+        if (hooks.Topology is null && Platform.TickCount - Volatile.Read(ref _usedAt) > IdleMilliseconds)
+            applyLoop.Post(() => Keyspace.IndexSlots(hooks.Topology is not null));
+        else if (hooks.Topology is not null && IsIndexing)
+            applyLoop.Post(Step);
     }
 }

@@ -20,22 +20,24 @@ internal static class UnblockEntry
     /// <summary>
     /// The command table's row. Its Form makes the statistics and the slow log show the command as CLIENT UNBLOCK.
     /// </summary>
-    public static Command Row { get; } = new("raft.unblock", -FirstClientArgument - 1,
+    public static Command CreateRow(Command clientUnblock) => new("raft.unblock", -FirstClientArgument - 1,
         CommandFlags.Write | CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.Fast, AclCategories.None, Run)
     {
-        Form = new EntryForm(ClientCommands.Unblock, ClientArguments),
+        Form = new EntryForm(clientUnblock, ClientArguments),
     };
+
+    public static Command RowIn(CommandTable table) => table.Find(Name)!;
 
     /// <summary>
     /// Rewrites CLIENT UNBLOCK id [TIMEOUT|ERROR] to a RAFT.UNBLOCK request. Returns null if the arguments are invalid,
     /// if the target client has no blocking command in flight, or if this node can neither append nor forward a write.
     /// </summary>
-    public static byte[]? Rewrite(ClientServices services, CommandArgs args)
+    public static byte[]? Rewrite(ClientRegistry clients, Consensus consensus, CommandArgs args)
     {
-        return args.Count <= 4 && ClientCommands.ReasonOf(args, 3) is not null
+        return args.Count <= 4 && ReasonOf(args, 3) is not null
             && Numbers.TryParseInteger(args[2], out long id)
-            && services.Clients.Find(id)?.Requests.UnblockableEntry is { } entry
-            && (services.Host.Consensus.State.Role == RaftRole.Leader || services.Host.ForwardsRequests)
+            && clients.Find(id)?.Requests.UnblockableEntry is { } entry
+            && (consensus.State.Role == RaftRole.Leader || consensus.ForwardsRequests)
             ? FrameRewriting.Build([Name, Digits(entry.Term), Digits(entry.Index)], args, 2)
             : null;
     }
@@ -44,19 +46,27 @@ internal static class UnblockEntry
     /// Rewrites the CLIENT UNBLOCK calls in a transaction. Permissions need no check here: any command that the client
     /// may no longer run has already been replaced in the queue.
     /// </summary>
-    public static void RewriteQueued(ClientServices services, TransactionQueue queue)
+    public static void RewriteQueued(ClientRegistry clients, Consensus consensus, CommandTable table,
+        TransactionQueue queue)
     {
         RequestParser parser = new() { MaxBulkLength = int.MaxValue };
         for (int i = 0; i < queue.Frames.Count; i++)
         {
             (Command command, byte[] frame) = queue.Frames[i];
-            if (command == ClientCommands.Unblock && parser.Parse(frame, out _) == ParseStatus.Complete
-                && parser.Args(frame) is var args && args.Is(0, "client"u8) && Rewrite(services, args) is { } entry)
+            if (command is LocalCommand { Role: LocalRole.Unblock }
+                && parser.Parse(frame, out _) == ParseStatus.Complete
+                && parser.Args(frame) is var args && args.Is(0, "client"u8)
+                && Rewrite(clients, consensus, args) is { } entry)
             {
-                queue.Replace(i, Row, entry);
+                queue.Replace(i, RowIn(table), entry);
             }
         }
     }
+
+    /// <summary>Parses the optional last argument of CLIENT UNBLOCK; null if it is neither TIMEOUT nor ERROR.</summary>
+    public static UnblockReason? ReasonOf(CommandArgs args, int at) =>
+        args.Count == at || args.Is(at, "timeout"u8) ? UnblockReason.TimedOut : args.Is(at, "error"u8)
+            ? UnblockReason.Error : null;
 
     /// <summary>The arguments that the client passed to CLIENT UNBLOCK, for the slow log.</summary>
     private static List<byte[]> ClientArguments(CommandArgs args)
@@ -75,7 +85,7 @@ internal static class UnblockEntry
         context.Reply.Integer(
             Numbers.TryParseInteger(args[1], out long term)
             && Numbers.TryParseInteger(args[2], out long index)
-            && ClientCommands.ReasonOf(args, FirstClientArgument + 1) is { } reason
+            && ReasonOf(args, FirstClientArgument + 1) is { } reason
             && context.State.Waiting.Unblock(new EntryPosition(term, index), reason));
     }
 }

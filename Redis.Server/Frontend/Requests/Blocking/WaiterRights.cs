@@ -12,24 +12,24 @@ internal sealed class WaiterRights
     private readonly CommandContext _context;
     private readonly UserDirectory _users;
     private readonly BlockedRequests _blocked;
-    private readonly IRequestHost _host;
+    private readonly Consensus _consensus;
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
 
-    public WaiterRights(CommandContext context, UserDirectory users, BlockedRequests blocked, IRequestHost host)
+    public WaiterRights(CommandContext context, UserDirectory users, BlockedRequests blocked, Consensus consensus)
     {
         _context = context;
         _users = users;
         _blocked = blocked;
-        _host = host;
+        _consensus = consensus;
         users.Changed += OnUserChanged;
     }
 
     /// <summary>
     /// Checks a command that has just blocked, because its user may have changed since the command arrived.
     /// </summary>
-    public void OnBlocked(EntryPosition waiter, RequestStream stream)
+    public void OnBlocked(EntryPosition waiter, RequestQueue queue)
     {
-        if (_users.Find(stream.Client.UserName) is { Rights: { IsUnrestricted: false } rights } user
+        if (_users.Find(queue.Client.UserName) is { Rights: { IsUnrestricted: false } rights } user
             && RefusalOf(waiter, user, rights) is { } refusal)
         {
             ProposeVerdict(waiter, refusal);
@@ -37,20 +37,20 @@ internal sealed class WaiterRights
     }
 
     /// <summary>Adds the denial to the ACL log when the waiter gets its error.</summary>
-    public void LogDenial(RequestStream stream, BlockedClient waiter)
+    public void LogDenial(RequestQueue queue, BlockedClient waiter)
     {
-        if (_users.Find(stream.Client.UserName) is { } user
+        if (_users.Find(queue.Client.UserName) is { } user
             && Check(waiter, user.Rights, out Command command, out CommandArgs args) is { IsDenied: true } denial)
         {
-            stream.Client.OnDenied(denial.Reason, AclContext.TopLevel, denial.Object(command, args));
+            queue.Client.OnDenied(denial.Reason, AclContext.TopLevel, denial.Object(command, args));
         }
     }
 
     private void OnUserChanged(AclUser user, AclRights before)
     {
-        foreach ((EntryPosition waiter, RequestStream stream) in _blocked.Clients)
+        foreach ((EntryPosition waiter, RequestQueue queue) in _blocked.Clients)
         {
-            if (stream.Client.UserName != user.Name)
+            if (queue.Client.UserName != user.Name)
                 continue;
 
             string? refusal = RefusalOf(waiter, user, user.Rights);
@@ -78,6 +78,6 @@ internal sealed class WaiterRights
     {
         // Older releases do not know this entry, so propose it only once all members support it.
         if (_context.Version >= GroupVersion.Streams)
-            _host.Consensus.ProposeViaLeader(UnblockPayload.BuildRefusal(waiter, refusal), _ => { });
+            _consensus.ProposeViaLeader(UnblockPayload.BuildRefusal(waiter, refusal), _ => { });
     }
 }

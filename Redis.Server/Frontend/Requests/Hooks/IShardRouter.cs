@@ -6,7 +6,6 @@ namespace Redis.Server.Frontend;
 /// The server's interface to the sharding module, which divides the hash slots among several Raft groups and relays
 /// requests between them. Without a router, this group serves all slots.
 /// </summary>
-/// <remarks>A <see cref="RequestStream"/> is the queue of one client's unanswered requests.</remarks>
 internal interface IShardRouter
 {
     /// <summary>Whether sharding is configured, even if the node knows no other group yet. Thread-safe.</summary>
@@ -17,6 +16,9 @@ internal interface IShardRouter
 
     /// <summary>Called on the first member of a new cluster, once its first entry is committed.</summary>
     Task OnBootstrappedAsync();
+
+    /// <summary>Writes a reply about slot ownership, after a restart only once this node has caught up.</summary>
+    LocalResult AnswerWhenCaughtUp(ClientConnection client, RespWriter reply, Action<RespWriter> answer);
 
     /// <summary>
     /// The route for a connection's next requests; null if they all go to this group. Network thread only.
@@ -33,22 +35,22 @@ internal interface IShardRouter
     /// another group, or retries it later. Returns false if the refusal must go to the client instead. Apply thread
     /// only.
     /// </summary>
-    bool TryRedirect(RequestStream stream, ReadOnlySpan<byte> refusal, ReadOnlyMemory<byte> payload);
+    bool TryRedirect(RequestQueue queue, ReadOnlySpan<byte> refusal, ReadOnlyMemory<byte> payload);
 
     /// <summary>
     /// Called after an entry is applied. If the entry changed users, functions or scripts, defers its reply until the
     /// other groups have received the change. Returns false if there is nothing to wait for. Apply thread only.
     /// </summary>
-    bool TryHoldReply(RequestStream stream, RespWriter reply);
+    bool TryHoldReply(RequestQueue queue, RespWriter reply);
 
     /// <summary>Writes another group's reply to the client's oldest unanswered request. Apply thread only.</summary>
-    void WriteRelayedReply(RequestStream stream, ClientRequest request, RespWriter reply);
+    void WriteRelayedReply(RequestQueue queue, ClientRequest request, RespWriter reply);
 
     /// <summary>
     /// Unblocks a client whose blocking command waits in another group. Returns false if the client has no such
     /// command. Thread-safe.
     /// </summary>
-    bool Unblock(RequestStream stream, UnblockReason reason);
+    bool Unblock(RequestQueue queue, UnblockReason reason);
 
     /// <summary>Serves a connection on which another node relays its clients' requests.</summary>
     IPeerReceiver AcceptProxy(Transport transport, int from);

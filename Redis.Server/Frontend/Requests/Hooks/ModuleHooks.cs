@@ -7,10 +7,8 @@ namespace Redis.Server.Frontend;
 /// </summary>
 internal delegate Task ReplicaHandler(Transport transport);
 
-/// <summary>
-/// The hooks through which modules extend client connections. All hooks must be set before the node starts.
-/// </summary>
-internal sealed class ConnectionHooks
+/// <summary>The hooks through which modules extend a node. All hooks must be set before the node starts.</summary>
+internal sealed class ModuleHooks
 {
     /// <summary>Ports that the node listens on in addition to its own.</summary>
     public List<IModulePort> Ports { get; } = [];
@@ -23,6 +21,39 @@ internal sealed class ConnectionHooks
 
     /// <summary>Called on the apply thread after a MOVED reply was queued for a client.</summary>
     public Action<ClientConnection>? Moved { get; set; }
+
+    /// <summary>The objects that handle the modules' commands (<see cref="LocalCommand{T}"/>).</summary>
+    public List<object> CommandFamilies { get; } = [];
+
+    /// <summary>Routes requests to other shard groups; null if the server has no sharding module.</summary>
+    public IShardRouter? Router { get; set; }
+
+    /// <summary>
+    /// The shard groups and their hash slots; null while this Raft group is the only one and owns all slots.
+    /// Thread-safe.
+    /// </summary>
+    public ITopology? Topology => Router?.Topology;
+
+    /// <summary>
+    /// The mode that HELLO and INFO report. An unsharded Raft group reports "standalone", because it accepts requests
+    /// whose keys are in different hash slots. All nodes must report the same mode, because StackExchange.Redis avoids
+    /// a node whose mode differs.
+    /// </summary>
+    public string Mode => Topology is null ? "standalone" : "cluster";
+
+    /// <summary>Replication to and from external Redis servers; null in a build without that feature.</summary>
+    public IExternalReplication? ExternalReplication { get; set; }
+
+    /// <summary>The fields that modules add to INFO.</summary>
+    public InfoRows InfoRows { get; } = new();
+
+    public MetricRegistry Metrics { get; } = new();
+
+    /// <summary>
+    /// The handlers of RAFT.NODE subcommands that modules register. A module sends such a subcommand, which takes no
+    /// arguments, to reach its counterpart on another node.
+    /// </summary>
+    public Dictionary<string, LocalHandler> NodeSubcommands { get; } = new(StringComparer.OrdinalIgnoreCase);
 }
 
 /// <summary>

@@ -14,7 +14,7 @@ namespace Redis.Server.Frontend;
 /// answer is therefore read as soon as it is committed, while the apply thread waits in the middle of the script. A
 /// question is identified by the index of the script's entry and its number within the script.
 /// </remarks>
-internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IRequestHost host)
+internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, Consensus consensus)
 {
     // In milliseconds.
     private const int WaitInterval = 10;
@@ -73,12 +73,12 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IRequestHost ho
                 if (proposedAt > 0 && !isLifted)
                 {
                     isLifted = true;
-                    host.LiftUnappliedLimit(true);
+                    consensus.LiftUnappliedLimit(true);
                 }
 
                 proposedAt = now;
                 // Only the leader can propose. A follower keeps trying anyway, because it may become the leader.
-                host.Consensus.ProposeAsLeader(
+                consensus.ProposeAsLeader(
                     ScriptAnswerPayload.Build(entry, number, scriptMonitor.LocalVerdict, reply), static _ => { });
                 continue;
             }
@@ -90,7 +90,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IRequestHost ho
         }
 
         if (isLifted)
-            host.LiftUnappliedLimit(false);
+            consensus.LiftUnappliedLimit(false);
 
         IsStale |= answer.Value.Verdict == ScriptVerdict.Abandoned;
         return answer.Value;

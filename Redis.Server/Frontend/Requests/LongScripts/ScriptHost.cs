@@ -9,22 +9,22 @@ namespace Redis.Server.Frontend;
 /// KILL, are run. Writes that are already proposed wait for the script to end. Apply thread only.
 /// </summary>
 internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Responder responder, ScriptAnswers answers,
-    CommandMeter meter, IRequestHost host) : IScriptHost
+    CommandMeter meter, Consensus consensus, DataSection options) : IScriptHost
 {
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     // The request queues (one per connection) of the clients that have work waiting for the apply thread.
-    private readonly HashSet<RequestStream> _streams = [];
+    private readonly HashSet<RequestQueue> _queues = [];
 
     // A separate writer for the replies to other clients, because the engine's writer holds the script's reply.
     private readonly RespWriter _reply = responder.CreateWriter(canBeDropped: false);
     // How many items of the apply loop's queue have been examined during the current script.
     private int _visitedCount;
 
-    public long BusyThreshold => host.BusyThreshold;
+    public long BusyThreshold => (long)options.BusyReplyThreshold.TotalMilliseconds;
 
     public long Milliseconds => Platform.TickCount;
 
-    public bool IsLeader => host.Consensus.State.Role == Raft.Core.RaftRole.Leader;
+    public bool IsLeader => consensus.State.Role == Raft.Core.RaftRole.Leader;
 
     public ScriptVerdict WaitForVerdict(long entry, int number) => answers.Await(entry, number);
 
@@ -44,32 +44,32 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
         }
 
         loop.VisitQueued(ref _visitedCount, Visit);
-        foreach (RequestStream stream in _streams)
+        foreach (RequestQueue queue in _queues)
         {
-            while (stream.Head is { } request && TryWriteReply(stream, request))
-                responder.Finish(stream, request, _reply);
+            while (queue.Head is { } request && TryWriteReply(queue, request))
+                responder.Finish(queue, request, _reply);
         }
 
-        _streams.Clear();
+        _queues.Clear();
         responder.Flush();
     }
 
     /// <summary>Notes the client of a waiting work item, unless it is the client that runs the script.</summary>
     private void Visit(in Work work)
     {
-        if (work.Stream is { } stream && stream != responder.Running)
-            _streams.Add(stream);
+        if (work.Queue is { } queue && queue != responder.Running)
+            _queues.Add(queue);
     }
 
     /// <summary>
     /// Writes the reply to a request into <see cref="_reply"/>. Returns false if the request has to wait for the end of
     /// the script.
     /// </summary>
-    private bool TryWriteReply(RequestStream stream, ClientRequest request)
+    private bool TryWriteReply(RequestQueue queue, ClientRequest request)
     {
         _reply.Clear();
-        _reply.Version = stream.ProtocolVersion;
-        _reply.IsMuted = stream.WantsNoReply;
+        _reply.Version = queue.ProtocolVersion;
+        _reply.IsMuted = queue.WantsNoReply;
 
         // These reads wait for a read index (Confirming) or for a log entry (Repeating). During a script they need not
         // wait: most reads get BUSY, and the few commands that are allowed do not read the dataset.
@@ -81,16 +81,16 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
         {
             // The reply already exists, and does not come from another shard group.
             case RequestState.Resolved when !request.WasRelayed:
-                meter.RecordAnswered(request, stream);
+                meter.RecordAnswered(request.Command, request.Reply.Span, request.IsFailedCall, queue);
                 _reply.Raw(request.Reply.Span);
                 return true;
             case RequestState.Ready when !mayRun:
                 _reply.Raw(Scripts.Of(runner.Context).Monitor.BusyError);
                 return true;
             case RequestState.Ready when request.Kind == RequestKind.Read:
-                RunRead(request, stream.Watches);
+                RunRead(request, queue.Watches);
                 return true;
-            case RequestState.Ready when stream.Client.ExecuteLocal(request, _reply):
+            case RequestState.Ready when queue.Client.ExecuteLocal(request, _reply) == LocalResult.Replied:
                 return true;
             // ExecuteLocal has started the command, and its reply follows later.
             case RequestState.Ready:

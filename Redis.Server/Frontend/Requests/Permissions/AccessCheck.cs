@@ -9,11 +9,12 @@ internal sealed class AccessCheck(AclLog log, ClientConnection client)
     /// Adds a restricted user's ACL rules to a log entry's payload. Every node needs them to check the commands that a
     /// script, for example, calls while it runs.
     /// </summary>
-    public static ReadOnlyMemory<byte> WithCallerRights(ClientConnection client, ReadOnlyMemory<byte> payload)
+    public static ReadOnlyMemory<byte> WithCallerRights(ClientConnection client, int groupVersion,
+        ReadOnlyMemory<byte> payload)
     {
         AclUser user = client.Session.User;
         return user.Rights.IsUnrestricted ? payload
-            : CallerPayload.Build(CallerCache.Serialize(user, client.Services.Host.GroupVersion), payload.Span);
+            : CallerPayload.Build(CallerCache.Serialize(user, groupVersion), payload.Span);
     }
 
     /// <summary>

@@ -1,4 +1,5 @@
 using Raft.Storage;
+using Redis.Server.Engine.Scripting;
 
 namespace Redis.Server.Frontend;
 
@@ -18,7 +19,7 @@ namespace Redis.Server.Frontend;
 /// able to log in during an outage.
 /// </para>
 /// </remarks>
-internal sealed class UserBarrier(ClientServices services)
+internal sealed class UserBarrier(ServerOptions options, Scripts scripts, Consensus consensus, NodeStatus nodeStatus)
 {
     // A position in the client's input. Requests that end at or before it were sent before the last barrier began, so
     // they need no new barrier.
@@ -39,7 +40,7 @@ internal sealed class UserBarrier(ClientServices services)
 
         // Requests from other nodes are exempt. PeerUser is set on a connection that has logged in as a node.
         return (command.Has(CommandFlags.Admin) || command.Has(CommandFlags.PubSub)) && session.PeerUser is null
-            && command != ConnectionCommands.Peer && !IsClusterUser(session.User);
+            && command != PeerHandshake.Row && !IsClusterUser(session.User);
     }
 
     /// <summary>Records where the next request ends in the client's input.</summary>
@@ -52,10 +53,9 @@ internal sealed class UserBarrier(ClientServices services)
     /// </summary>
     public bool TryRequest()
     {
-        IConsensus consensus = services.Host.Consensus;
         return IsRequested = _requestEnd > _coveredBytes
-            && services.Host.Admission.State == NodeState.Up && consensus.State.Leader != 0
-            && services.Scripts.Monitor.BusyError is null;
+            && nodeStatus.State == NodeState.Up && consensus.State.Leader != 0
+            && scripts.Monitor.BusyError is null;
     }
 
     /// <summary>
@@ -66,9 +66,9 @@ internal sealed class UserBarrier(ClientServices services)
     {
         (IsRequested, _coveredBytes) = (false, received);
         Completion passed = new();
-        if (services.Host.Consensus.ReadBarrier(_ => passed.TrySetResult()))
+        if (consensus.ReadBarrier(_ => passed.TrySetResult()))
         {
-            await passed.Task.WaitAsync(services.Options.Raft.ProxyResponseTimeout, Platform.Time)
+            await passed.Task.WaitAsync(options.Raft.ProxyResponseTimeout, Platform.Time)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
@@ -92,13 +92,13 @@ internal sealed class UserBarrier(ClientServices services)
             return false;
 
         ReadOnlySpan<byte> name = userIndex == 0 ? "default"u8 : args[userIndex];
-        return services.Options.PeerCredentials is not { } login
-            || !name.SequenceEqual(ByteText.Encode(services.Options.Raft.ClusterUser))
+        return options.PeerCredentials is not { } login
+            || !name.SequenceEqual(ByteText.Encode(options.Raft.ClusterUser))
             || !AclPassword.AreEqual(args[userIndex + 1], ByteText.Encode(login.Password));
     }
 
     /// <summary>
     /// Whether this is raft.cluster-user. Its commands form and repair the cluster, so they never wait for a barrier.
     /// </summary>
-    private bool IsClusterUser(AclUser user) => user.Name == services.Options.Raft.ClusterUser;
+    private bool IsClusterUser(AclUser user) => user.Name == options.Raft.ClusterUser;
 }

@@ -5,7 +5,8 @@ namespace Redis.Server.Frontend;
 /// checked again when the entry is applied. The last header built is cached, and reused while the user name and the
 /// revision of the users (which changes with every ACL change) stay the same.
 /// </summary>
-internal sealed class UserHeaders(ClientServices services)
+internal sealed class UserHeaders(Consensus consensus, ServerApplyLoop applyLoop, NodeStatus nodeStatus,
+    UserDirectory users)
 {
     private (string? User, long Revision, long AdmittedAt) _key;
     private byte[]? _header;
@@ -20,23 +21,22 @@ internal sealed class UserHeaders(ClientServices services)
     /// </param>
     public byte[]? ForClient(string user, long admittedAt = 0)
     {
-        if (services.Host.AppliedGroupVersion < GroupVersion.OrderedRights || !services.ReplicatesUsers)
+        if (consensus.AppliedGroupVersion < GroupVersion.OrderedRights || !users.AreReplicated(nodeStatus))
             return null;
 
         // A lagging node may not yet have applied an entry that sets a password, and so may accept a connection without
         // one. To detect this, the header carries admittedAt, which is compared with that entry's timestamp. The header
         // can omit admittedAt once the last applied entry's timestamp (ClusterTime) has reached it. Timestamps never
         // decrease, so any password change that is still unapplied is then newer than the connection.
-        if (admittedAt <= services.Host.ApplyLoop.ClusterTime)
+        if (admittedAt <= applyLoop.ClusterTime)
             admittedAt = 0;
 
-        ReplicatedUsers users = services.Users.Replicated;
-        long revision = users.Revision;
+        long revision = users.Replicated.Revision;
         if (_key != (user, revision, admittedAt))
         {
             _key = (user, revision, admittedAt);
             _header = admittedAt > 0 ? UserPayload.AnonymousHeader(revision, admittedAt)
-                : UserPayload.Header(user, revision, users.TryFind(user, out _));
+                : UserPayload.Header(user, revision, users.Replicated.TryFind(user, out _));
         }
 
         return _header;
@@ -55,6 +55,6 @@ internal sealed class UserHeaders(ClientServices services)
         // also marked as replicated. When the entry is applied, that user is missing from the replicated users, and so
         // counts as deleted.
         return own is null or [EntryPayload.DefaultUser] ? own : UserPayload.Header(user, revision: -1,
-            isShared: services.Users.Replicated.TryFind(user, out _) || services.Users.Find(user) is null);
+            isShared: users.Replicated.TryFind(user, out _) || users.Find(user) is null);
     }
 }

@@ -7,7 +7,7 @@ namespace Redis.Server.Frontend;
 /// requests pipelined after them mean. To "stage" a request is to add it to the connection's next batch for the apply
 /// thread. If the reply is already known, the reply is staged instead.
 /// </summary>
-internal static class TransactionControl
+internal sealed class TransactionControl(ConnectionContext node)
 {
     private const CommandFlags Flags = CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale |
         CommandFlags.AllowBusy;
@@ -34,8 +34,8 @@ internal static class TransactionControl
         handler: null);
 
     // Inside MULTI, UNWATCH is queued like any other command and then does nothing, because EXEC has ended WATCH.
-    private static readonly LocalCommand Unwatch = new("unwatch", 1, Flags | CommandFlags.Fast,
-        AclCategories.Transaction, (_, _, reply) => reply.Ok());
+    private static readonly LocalCommand<object> Unwatch = new("unwatch", 1, Flags | CommandFlags.Fast,
+        AclCategories.Transaction, _ => (_, _, reply) => reply.Ok());
 
     public static IReadOnlyList<Command> Rows { get; } = [Multi, Exec, Discard, Unwatch];
 
@@ -46,7 +46,7 @@ internal static class TransactionControl
         command == Multi || command == Exec || command == Discard || command.Has(CommandTraits.Watches)
             || (command == Unwatch && !queue.IsOpen);
 
-    public static void Stage(ClientConnection client, Command command, CommandArgs args, ReadOnlyMemory<byte> frame)
+    public void Stage(ClientConnection client, Command command, CommandArgs args, ReadOnlyMemory<byte> frame)
     {
         TransactionQueue queue = client.Transaction;
         if (command == Multi)
@@ -131,7 +131,7 @@ internal static class TransactionControl
     /// <param name="queue">Its transaction.</param>
     /// <param name="args">The EXEC request.</param>
     /// <param name="conditions">The frame of an EXEC with conditions such as IFEQ; otherwise empty.</param>
-    private static void StageExec(ClientConnection client, TransactionQueue queue, CommandArgs args,
+    private void StageExec(ClientConnection client, TransactionQueue queue, CommandArgs args,
         ReadOnlyMemory<byte> conditions)
     {
         if (!queue.IsOpen)
@@ -148,7 +148,7 @@ internal static class TransactionControl
         {
             RefuseExec(client, [(byte)'-', .. Errors.Syntax, .. "\r\n"u8]);
         }
-        else if (!conditions.IsEmpty && client.Services.Host.GroupVersion < GroupVersion.Redis88)
+        else if (!conditions.IsEmpty && node.Consensus.GroupVersion < GroupVersion.Redis88)
         {
             RefuseExec(client,
                 "-ERR conditions can be used once all nodes of the cluster run a release that knows them: INFO raft shows their versions\r\n"u8);
@@ -169,7 +169,7 @@ internal static class TransactionControl
         {
             // Local commands, such as AUTH or CLIENT UNBLOCK, are those that only the client's own node runs.
             if (queue.HasLocal)
-                UnblockEntry.RewriteQueued(client.Services, queue);
+                UnblockEntry.RewriteQueued(node.Clients, node.Consensus, node.Engine.Table, queue);
 
             ReadOnlyMemory<byte> payload = TransactionPayload.Build(
                 [.. queue.Frames.Select(queued => RedactForLog(client, queued.Command, queued.Frame))],
@@ -178,9 +178,10 @@ internal static class TransactionControl
             // and this node's script and memory limits.
             payload = queue.Token is { } token
                 ? OncePayload.Wrap(client.Requests.ProtocolVersion, token, payload.Span) : payload;
-            payload = queue.NeedsCallerRights ? AccessCheck.WithCallerRights(client, payload) : payload;
+            payload = queue.NeedsCallerRights
+                ? AccessCheck.WithCallerRights(client, node.Consensus.GroupVersion, payload) : payload;
             payload = queue.HasScript || (queue.HasIdempotencyToken && queue.MayAddData)
-                ? LimitsPayload.Wrap(client.Services.ScriptLimits, payload) : payload;
+                ? LimitsPayload.Wrap(node.Capacity.ScriptLimits, payload) : payload;
             client.Requests.LocalCommands = LocalCommandsOf(queue);
             queue.OnExecStaged();
             client.Pipeline.StageEndOfWatch(queue.HasWrite ? RequestKind.Write : RequestKind.Read, null, payload);
@@ -195,7 +196,7 @@ internal static class TransactionControl
     /// commands stay on this node in <see cref="TransactionLocalCommands"/>.
     /// </summary>
     private static byte[] RedactForLog(ClientConnection client, Command command, byte[] frame) =>
-        command is LocalCommand ? client.Services.Secrets.Redact(command, frame) : frame;
+        command is LocalCommand ? new SecretArguments(client.Options.Table).Redact(command, frame) : frame;
 
     private static TransactionLocalCommands? LocalCommandsOf(TransactionQueue queue) => !queue.HasLocal ? null
         : new TransactionLocalCommands([.. queue.Frames

@@ -28,7 +28,7 @@ internal sealed class ArchiveTerm : IDisposable
     private static readonly TimeSpan CommitTimeout = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan SnapshotPollInterval = TimeSpan.FromMilliseconds(50);
 
-    private readonly ClientServices _services;
+    private readonly ModuleContext _node;
     private readonly ILogger _logger;
     private readonly IBackupStore _store;
     private readonly Func<bool> _isCurrent;
@@ -51,17 +51,17 @@ internal sealed class ArchiveTerm : IDisposable
     private long _bytesUntilBudgetCheck = long.MaxValue;
     private bool _isBudgetDue;
 
-    /// <param name="services">The node.</param>
+    /// <param name="node">The node.</param>
     /// <param name="logger">Receives gaps and deletions.</param>
     /// <param name="store">The destination.</param>
     /// <param name="term">The term in which this node leads.</param>
     /// <param name="isCurrent">Whether it still leads in that term, with that destination.</param>
     /// <param name="stop">Cancels a transfer.</param>
-    public ArchiveTerm(ClientServices services, ILogger logger, IBackupStore store, long term, Func<bool> isCurrent,
+    public ArchiveTerm(ModuleContext node, ILogger logger, IBackupStore store, long term, Func<bool> isCurrent,
         CancellationToken stop)
     {
-        (_services, _logger, _store, _isCurrent) = (services, logger, store, isCurrent);
-        string groupId = services.Host.Self.ClusterId;
+        (_node, _logger, _store, _isCurrent) = (node, logger, store, isCurrent);
+        string groupId = node.Consensus.Self.ClusterId;
         _inventory = new ArchiveInventory(store, BackupName.ShortId(groupId), stop);
         _writer = new ArchiveWriter(store, groupId, term, Checkpoint.Last, stop);
         _writer.Stored += (file, size) =>
@@ -81,21 +81,21 @@ internal sealed class ArchiveTerm : IDisposable
     /// <summary>Evidence that the nodes do not share their destination, or null. Thread-safe.</summary>
     public string? Warning =>
         _lacksBackup ? "backup-to lacks the last scheduled backup: check that all nodes share it"
-        : _services.Host.Time - Volatile.Read(ref _lackedFilesAt) < TimeSpan.MillisecondsPerDay
+        : _node.Consensus.Time - Volatile.Read(ref _lackedFilesAt) < TimeSpan.MillisecondsPerDay
             ? "backup-to lacked entries that had been archived: check that it is mounted, and that all nodes share it"
         : null;
 
     /// <summary>Whether to upload now. The space that a backup has freed in a full store is left to it.</summary>
     public bool IsDue => (HasElapsed(_uploadedAt, intervals: 1) || HasLargeBacklog())
-        && !(_isStoreFull && Backups.IsRunningAt(_services.Host.Time));
+        && !(_isStoreFull && Backups.IsRunningAt(_node.Consensus.Time));
 
-    private IConsensus Consensus => _services.Host.Consensus;
+    private Consensus Consensus => _node.Consensus;
 
-    private ArchiveCheckpoint Checkpoint => ArchiveState.Of(_services.Context).Current;
+    private ArchiveCheckpoint Checkpoint => ArchiveState.Of(_node.Engine).Current;
 
-    private BackupTimes Backups => BackupTimes.Of(_services.Context);
+    private BackupTimes Backups => BackupTimes.Of(_node.Engine);
 
-    private TimeSpan Interval => _services.Options.Backups.ArchiveEvery;
+    private TimeSpan Interval => _node.Options.Backups.ArchiveEvery;
 
     /// <summary>Stores all committed entries.</summary>
     /// <exception cref="IOException">The store has failed.</exception>
@@ -141,7 +141,7 @@ internal sealed class ArchiveTerm : IDisposable
         if (!(_isBudgetDue || _bytesUntilBudgetCheck < 0) || !_isCurrent())
             return;
 
-        long budget = _services.Options.Backups.ArchiveMaxSize is > 0 and long size ? size : long.MaxValue;
+        long budget = _node.Options.Backups.ArchiveMaxSize is > 0 and long size ? size : long.MaxValue;
         if (budget == long.MaxValue && _store.FreeBytes is null)
             return;
 
@@ -155,7 +155,7 @@ internal sealed class ArchiveTerm : IDisposable
         if (_store.FreeBytes is { } free)
         {
             long space = free + _inventory.LogBytesAfter(0);
-            long reserve = Math.Clamp(2 * _services.Host.LatestSnapshot.Size, space / 5, space / 2);
+            long reserve = Math.Clamp(2 * _node.Consensus.Replica.Snapshots.Latest.Size, space / 5, space / 2);
             budget = Math.Min(budget, space - reserve);
         }
 
@@ -167,7 +167,7 @@ internal sealed class ArchiveTerm : IDisposable
 
         // A snapshot that is larger than the entries that it replaces would save nothing.
         long start = _inventory.NewestStart()?.Index ?? 0;
-        if (_inventory.LogBytesAfter(start) > Math.Max(budget / 2, _services.Host.LatestSnapshot.Size))
+        if (_inventory.LogBytesAfter(start) > Math.Max(budget / 2, _node.Consensus.Replica.Snapshots.Latest.Size))
         {
             TakeSnapshot();
             WriteBase(after: start);
@@ -192,7 +192,7 @@ internal sealed class ArchiveTerm : IDisposable
     /// <exception cref="IOException">The store has failed.</exception>
     public void CoverImport()
     {
-        if (!_isImportCheckDue || _services.Host.LatestSnapshot.Last.Index == 0 || !AgreesWithAllVoters())
+        if (!_isImportCheckDue || _node.Consensus.Replica.Snapshots.Latest.Last.Index == 0 || !AgreesWithAllVoters())
             return;
 
         _isImportCheckDue = false;
@@ -206,7 +206,7 @@ internal sealed class ArchiveTerm : IDisposable
     public void Dispose() => _writer.Dispose();
 
     private bool AgreesWithAllVoters() => Consensus.Read((server, _) => server.Configuration.Members.Count == 1
-        || (_services.Host.Replica.Digests.Latest is { } latest
+        || (_node.Consensus.Replica.Digests.Latest is { } latest
             && server.Configuration.Members.All(member => !member.IsVoter || latest.Agreeing.Contains(member.Id))),
         false);
 
@@ -237,9 +237,9 @@ internal sealed class ArchiveTerm : IDisposable
             if (ArchiveCatalog.LatestGap(_inventory.Files.Where(file => file.First <= Position.Index)) is { } gap)
                 ReportGap(gap.From, gap.To);
         }
-        else if (_uploadedAt is null || !Backups.IsRunningAt(_services.Host.Time)) // it may have evicted the files
+        else if (_uploadedAt is null || !Backups.IsRunningAt(_node.Consensus.Time)) // it may have evicted the files
         {
-            Volatile.Write(ref _lackedFilesAt, _services.Host.Time);
+            Volatile.Write(ref _lackedFilesAt, _node.Consensus.Time);
             MoveTo(index, time);
         }
 
@@ -289,7 +289,7 @@ internal sealed class ArchiveTerm : IDisposable
     private bool HasLargeBacklog() => Consensus.Read((server, log) =>
         (double)(server.Cursors.Committed - _writer.Position.Index) * log.FileSize
             / (log.Last.Index - log.Base.Index + 1)
-            > Math.Min(MaxBacklogBytes, _services.Options.Raft.LogMaxFileSize / 16), false);
+            > Math.Min(MaxBacklogBytes, _node.Options.Raft.LogMaxFileSize / 16), false);
 
     /// <summary>
     /// Adds committed entries to the writer until its archive file is full or <paramref name="through"/> is reached.
@@ -324,7 +324,7 @@ internal sealed class ArchiveTerm : IDisposable
             throw new IOException("it cannot keep up with the writes, and has another gap");
 
         LogPoint before = Position;
-        Volatile.Write(ref _retainAfter, _services.Host.LatestSnapshot.Last.Index);
+        Volatile.Write(ref _retainAfter, _node.Consensus.Replica.Snapshots.Latest.Last.Index);
         _writer.MoveTo(WriteBase(after: before.Index));
         _baseAt = Platform.Timestamp;
         CommitGap(before);
@@ -333,7 +333,7 @@ internal sealed class ArchiveTerm : IDisposable
     /// <summary>Stores the node's snapshot unless it ends by the given index, and returns its last entry.</summary>
     private LogPoint WriteBase(long after)
     {
-        using Stream snapshot = _services.Host.Snapshots.OpenLatest();
+        using Stream snapshot = _node.Consensus.Replica.Snapshots.OpenLatest();
         LogPoint last = SnapshotFile.ReadPosition(snapshot).Last;
         snapshot.Position = 0;
         if (last.Index > after)
@@ -346,7 +346,7 @@ internal sealed class ArchiveTerm : IDisposable
     private void TakeSnapshot()
     {
         long startedAt = Platform.Timestamp;
-        Task<string?> taken = _services.Host.Snapshots.TakeAsync(keepsTail: true);
+        Task<string?> taken = _node.Consensus.Replica.Snapshots.TakeAsync(keepsTail: true);
         while (!taken.IsCompleted && _isCurrent() && !HasElapsed(startedAt, intervals: 1))
             Platform.Sleep(SnapshotPollInterval);
     }
@@ -370,7 +370,7 @@ internal sealed class ArchiveTerm : IDisposable
             return;
 
         LogGap(from, to);
-        if (_services.Host.AppliedGroupVersion >= GroupVersion.ArchiveInspection)
+        if (_node.Consensus.AppliedGroupVersion >= GroupVersion.ArchiveInspection)
             Commit("MISSING", from, to);
     }
 

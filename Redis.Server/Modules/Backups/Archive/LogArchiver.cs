@@ -23,7 +23,7 @@ namespace Redis.Server.Modules.Backups;
 /// be restored.
 /// </para>
 /// </remarks>
-internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDisposable
+internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposable
 {
     public const string ThreadName = "log archive";
 
@@ -39,7 +39,7 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
     private static readonly TimeSpan FailureLogInterval = TimeSpan.FromMinutes(5);
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(2);
 
-    private readonly ArchiveState _state = ArchiveState.Of(services.Context);
+    private readonly ArchiveState _state = ArchiveState.Of(node.Engine);
     private readonly CancellationTokenSource _stop = new();
     private readonly object _gate = new();
     private readonly Lock _lock = new();
@@ -54,12 +54,12 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
     private volatile ArchiveTerm? _term;
 
     /// <summary>The number of seconds by which the archive's lag exceeds backup-archive-every. Thread-safe.</summary>
-    public double OverdueSeconds => !IsActive ? 0 : Math.Max(0, ((services.Host.Time
+    public double OverdueSeconds => !IsActive ? 0 : Math.Max(0, ((node.Consensus.Time
         - Math.Max(_state.Current.Last.Time, Volatile.Read(ref _enabledAt))) / 1000.0) - Interval.TotalSeconds);
 
     /// <summary>Whether the archive has a gap whose end lies within the last day. Thread-safe.</summary>
     public bool HasRecentGap =>
-        _state.Current.GapTo is > 0 and long end && services.Host.Time - end < TimeSpan.MillisecondsPerDay;
+        _state.Current.GapTo is > 0 and long end && node.Consensus.Time - end < TimeSpan.MillisecondsPerDay;
 
     /// <summary>The warning that the <c>status</c> subcommand shows, or null. Thread-safe.</summary>
     public string? Warning =>
@@ -71,24 +71,24 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
     /// <summary>What this node has found wrong with its own destination as leader, or null. Thread-safe.</summary>
     public string? DestinationWarning => _term?.Warning;
 
-    private IConsensus Consensus => services.Host.Consensus;
+    private Consensus Consensus => node.Consensus;
 
-    private TimeSpan Interval => services.Options.Backups.ArchiveEvery;
+    private TimeSpan Interval => node.Options.Backups.ArchiveEvery;
 
     private TimeSpan RetryDelay => Interval < MaxRetryDelay ? Interval : MaxRetryDelay;
 
-    private string Destination => services.Options.Backups.Destination;
+    private string Destination => node.Options.Backups.Destination;
 
     private bool IsEnabled => Interval > TimeSpan.Zero && Destination.Length > 0;
 
-    private bool IsActive => IsEnabled && services.Host.Admission.State == NodeState.Up
-        && services.Host.AppliedGroupVersion >= GroupVersion.LogArchive;
+    private bool IsActive => IsEnabled && node.Status.State == NodeState.Up
+        && node.Consensus.AppliedGroupVersion >= GroupVersion.LogArchive;
 
     public void Start()
     {
-        services.Host.Snapshots.RetainAfter = () => !IsEnabled ? long.MaxValue
+        node.Consensus.Replica.Snapshots.RetainAfter = () => !IsEnabled ? long.MaxValue
             : _term?.RetainAfter ?? _state.Current.Last.Index;
-        services.Options.Table.Changed += _ => OnOptionsChanged();
+        node.Options.Table.Changed += _ => OnOptionsChanged();
         OnOptionsChanged();
     }
 
@@ -122,7 +122,7 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
     {
         lock (_lock)
         {
-            Volatile.Write(ref _enabledAt, !IsEnabled ? 0 : _enabledAt > 0 ? _enabledAt : services.Host.Time);
+            Volatile.Write(ref _enabledAt, !IsEnabled ? 0 : _enabledAt > 0 ? _enabledAt : node.Consensus.Time);
             if (_thread is null && IsEnabled)
                 _thread = BackgroundThread.Start(ThreadName, Run);
         }
@@ -145,9 +145,9 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
     private void ArchiveWhileLeading()
     {
         (RaftChange leadership, string destination) = (Consensus.State, Destination);
-        IBackupStore store = services.Options.Backups.OpenStore(
-            services.Options.ResolvePath(destination), BackupStores.DefaultTimeout, _stop.Token);
-        using ArchiveTerm term = _term = new(services, logger, store, leadership.Term, IsCurrent, _stop.Token);
+        IBackupStore store = node.Options.Backups.OpenStore(
+            node.Options.ResolvePath(destination), BackupStores.DefaultTimeout, _stop.Token);
+        using ArchiveTerm term = _term = new(node, logger, store, leadership.Term, IsCurrent, _stop.Token);
         try
         {
             while (IsCurrent())

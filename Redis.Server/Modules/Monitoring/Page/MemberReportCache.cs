@@ -8,8 +8,7 @@ namespace Redis.Server.Modules.Monitoring;
 /// Collects each member's status report for the monitoring web page. It does so on demand, at most once a second
 /// however many browsers poll. It keeps the last report of a member that stops responding.
 /// </summary>
-internal sealed class MemberReportCache(
-    ClientServices services, Func<IReadOnlyList<SlowLogEntry>, NodeReport> ownReport)
+internal sealed class MemberReportCache(ModuleContext node, Func<IReadOnlyList<SlowLogEntry>, NodeReport> ownReport)
 {
     /// <summary>The status of a member to which this node has no connection.</summary>
     public const string Unreachable = "does not answer";
@@ -28,7 +27,7 @@ internal sealed class MemberReportCache(
     private Task<ClusterReport>? _collection;
     private long _collectedAt;
 
-    private NodeIdentity Self => services.Host.Self;
+    private NodeIdentity Self => node.Consensus.Self;
 
     /// <summary>Returns a report that is at most a second old, or the one being collected.</summary>
     public Task<ClusterReport> ReportAsync()
@@ -48,14 +47,15 @@ internal sealed class MemberReportCache(
 
     private async Task<ClusterReport> CollectAsync()
     {
-        GroupView group = services.Host.Group;
+        GroupView group = node.Consensus.Group;
         // A node that knows no members yet reports only itself.
         IReadOnlyList<Raft.Core.Member> members = group.LeaderFirst.Count > 0 ? group.LeaderFirst
-            : [new Raft.Core.Member(Self.NodeId, IsVoter: false, $"port {services.Options.AdvertisedPort}")];
+            : [new Raft.Core.Member(Self.NodeId, IsVoter: false, $"port {node.Options.AdvertisedPort}")];
         MemberReport[] reports = await Task.WhenAll(members.OrderBy(member => member.Id).Select(MemberReportAsync))
             .ConfigureAwait(false);
         return ClusterReport.Of(Self.NodeId, Self.ClusterId, reports, Self.ClusterId.Length == 0 ? []
-            : ClusterReport.GroupsOf(services.Topology, Self.ClusterId, [.. members.Select(member => member.Address)]));
+            : ClusterReport.GroupsOf(node.Hooks.Topology, Self.ClusterId,
+                [.. members.Select(member => member.Address)]));
     }
 
     private async Task<MemberReport> MemberReportAsync(Raft.Core.Member member)
@@ -71,7 +71,7 @@ internal sealed class MemberReportCache(
                 // To estimate the clock skew, assume that the member read its clock halfway through the round trip.
                 // ClockOffset is a skew that tests simulate.
                 double halfway =
-                    Platform.UnixMilliseconds + services.Options.Raft.Failures.ClockOffset - ((now - started) / 2.0);
+                    Platform.UnixMilliseconds + node.Options.Raft.Failures.ClockOffset - ((now - started) / 2.0);
                 _latest[member.Id] = (report, now, (report.Time - halfway) / 1000);
             }
 
@@ -86,7 +86,7 @@ internal sealed class MemberReportCache(
     private async Task<(NodeReport? Report, string Trouble)> LocalReportAsync()
     {
         TaskCompletionSource<SlowLogEntry[]> slow = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        services.Host.ApplyLoop.Post(() => slow.SetResult([.. services.Meter.SlowLog.Entries]));
+        node.Consensus.ApplyLoop.Post(() => slow.SetResult([.. node.Meter.SlowLog.Entries]));
         Task first = await Task.WhenAny(slow.Task, Task.Delay(RequestTimeout)).ConfigureAwait(false);
         return (ownReport(first == slow.Task ? await slow.Task.ConfigureAwait(false) : []), "");
     }
@@ -94,7 +94,7 @@ internal sealed class MemberReportCache(
     /// <summary>Requests another member's report. On failure, Report is null and Trouble says why.</summary>
     private async Task<(NodeReport? Report, string Trouble)> RemoteReportAsync(Raft.Core.Member member)
     {
-        if (services.Host.Mesh.LinkTo(member.Id) is not { IsConnected: true } link)
+        if (node.Consensus.Mesh.LinkTo(member.Id) is not { IsConnected: true } link)
             return (null, Unreachable);
 
         if (link.Version < GroupVersion.Reports)
@@ -103,7 +103,7 @@ internal sealed class MemberReportCache(
         using CancellationTokenSource timeout = new(RequestTimeout);
         try
         {
-            RespReply reply = await services.Host.NodeClient.CallAsync(member.Address, ReportRequest, timeout.Token)
+            RespReply reply = await node.NodeClient.CallAsync(member.Address, ReportRequest, timeout.Token)
                 .ConfigureAwait(false);
             if (reply.IsError)
                 return (null, $"replied with an error: {reply.Text}");

@@ -141,57 +141,57 @@ internal sealed record NodeReport
     /// <summary>
     /// Builds this node's report. It queries the file system, so it must not run on the apply thread.
     /// </summary>
-    /// <param name="services">The node.</param>
+    /// <param name="node">The node.</param>
     /// <param name="history">Its activity in the last hour.</param>
     /// <param name="slowLog">A copy of its slow log, taken on the apply thread.</param>
-    public static NodeReport Of(ClientServices services, ActivityHistory history, IReadOnlyList<SlowLogEntry> slowLog)
+    public static NodeReport Of(ModuleContext node, ActivityHistory history, IReadOnlyList<SlowLogEntry> slowLog)
     {
-        MetricRegistry metrics = services.Metrics;
-        RaftStatus? status = services.Host.Consensus.Read<RaftStatus?>(static (server, _) => server.Status(), null);
-        (long p50, long p99) = services.ReplyLatency.Percentiles();
+        MetricRegistry metrics = node.Hooks.Metrics;
+        RaftStatus? status = node.Consensus.Read<RaftStatus?>(static (server, _) => server.Status(), null);
+        (long p50, long p99) = node.Meter.ReplyLatency.Percentiles();
         return new NodeReport
         {
-            Cluster = services.Host.Self.ClusterId,
-            Id = services.Host.Self.NodeId,
+            Cluster = node.Consensus.Self.ClusterId,
+            Id = node.Consensus.Self.NodeId,
             Release = ServerVersion.Text,
-            Time = Platform.UnixMilliseconds + services.Options.Raft.Failures.ClockOffset,
-            Uptime = (Platform.UnixMilliseconds - services.StartedAt) / 1000,
+            Time = Platform.UnixMilliseconds + node.Options.Raft.Failures.ClockOffset,
+            Uptime = (Platform.UnixMilliseconds - node.Status.StartedAt) / 1000,
             Leads = status?.Role == RaftRole.Leader,
-            Health = HealthCommand.Describe(services.Membership.Readiness),
+            Health = HealthCommand.Describe(node.Membership.Readiness),
             Term = status?.Term ?? 0,
             Leader = status?.Leader ?? 0,
             Last = status?.Cursors.Last ?? 0,
-            Applied = services.Host.ApplyLoop.AppliedIndex,
+            Applied = node.Consensus.ApplyLoop.AppliedIndex,
             Followers = [.. (status?.Peers ?? []).Select(peer => new FollowerReport(
                 peer.Id, peer.LagEntries, peer.LagTime?.TotalSeconds, peer.Silence.TotalSeconds))],
-            Keys = services.Databases.Count,
-            Clients = services.Clients.Count,
-            Memory = services.UsedMemory,
-            MemoryLimit = services.Options.Data.MaxMemory,
+            Keys = node.Engine.Databases.Count,
+            Clients = node.Clients.Count,
+            Memory = node.Capacity.UsedMemory,
+            MemoryLimit = node.Options.Data.MaxMemory,
             ProcessMemory = Environment.WorkingSet,
             MachineMemory = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes,
-            DiskFree = DiskSpace.FreeBytes(services.Options.Directory),
-            Log = services.Host.Consensus.Read(static (_, log) => log.FileSize, 0L),
-            Snapshot = services.Host.LatestSnapshot.Size,
-            SnapshotAge = NodeMetrics.SnapshotAge(services),
-            IsSnapshotOverdue = NodeMetrics.IsSnapshotOverdue(services),
+            DiskFree = DiskSpace.FreeBytes(node.Options.Directory),
+            Log = node.Consensus.Read(static (_, log) => log.FileSize, 0L),
+            Snapshot = node.Consensus.Replica.Snapshots.Latest.Size,
+            SnapshotAge = NodeMetrics.SnapshotAge(node),
+            IsSnapshotOverdue = NodeMetrics.IsSnapshotOverdue(node),
             BackupAge = metrics.Read("raft.backup.age.seconds") ?? -1,
             BackupEvery = metrics.Read("raft.backup.interval.seconds") ?? 0,
             LastBackupAge = metrics.Read("raft.backup.last.age.seconds"),
-            ForeignClusters = services.Membership.ForeignClusterWarnings.Count,
-            AccessDiffers = services.Access.Warning.Length > 0,
+            ForeignClusters = node.Membership.ForeignClusterWarnings.Count,
+            AccessDiffers = node.Status.AccessWarning.Length > 0,
             DamagedFiles = (int)(metrics.Read("raft.disk.damaged.files") ?? 0),
             DamageFound = (long)(metrics.Read("raft.disk.damage.found") ?? 0),
-            StateDiffers = services.Host.Replica.Digests.NeedsAttention,
+            StateDiffers = node.Consensus.Replica.Digests.NeedsAttention,
             ArchiveOverdue = metrics.Read("raft.archive.overdue.seconds") ?? 0,
             HasArchiveGap = metrics.Read("raft.archive.recent.gap") > 0,
             IsRestoring = metrics.Read("raft.restore.unfinished") > 0,
-            Certificates = [.. services.Tls.CertificateExpiries.Select(expiry =>
+            Certificates = [.. node.Tls.CertificateExpiries.Select(expiry =>
                 new CertificateReport(expiry.Option, (expiry.ExpiresAt - DateTime.UtcNow).TotalSeconds))],
-            PagePort = services.Options.Monitoring.MetricsPort,
-            Now = new Activity(services.Sampler.Requests.PerSecond, p50, p99),
+            PagePort = node.Options.Monitoring.MetricsPort,
+            Now = new Activity(node.Meter.Sampler.Requests.PerSecond, p50, p99),
             History = history.Latest,
-            Slow = SlowCommand.LatestOf(slowLog, services.Commands),
+            Slow = SlowCommand.LatestOf(slowLog, node.Commands),
         };
     }
 }

@@ -1,3 +1,5 @@
+using Local = Redis.Server.Frontend.LocalCommand<Redis.Server.Modules.RedisReplication.ReplicaCommands>;
+
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
@@ -5,20 +7,22 @@ namespace Redis.Server.Modules.RedisReplication;
 /// of the cluster.
 /// </summary>
 /// <remarks>https://redis.io/docs/latest/operate/oss_and_stack/management/replication/</remarks>
-internal static class ReplicaCommands
+internal sealed class ReplicaCommands(CommandContext context, Consensus consensus, NodeStatus nodeStatus,
+    Replicas replicas)
 {
     private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript;
     private const CommandFlags Sync = Admin | CommandFlags.NoAsyncLoading | CommandFlags.NoMulti;
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        new LocalCommand("replconf", -1, Admin | CommandFlags.Loading | CommandFlags.Stale | CommandFlags.AllowBusy,
-            AclCategories.None, ReplConf),
-        new LocalCommand("psync", -3, Sync, AclCategories.None, PSync),
-        new LocalCommand("sync", 1, Sync, AclCategories.None, (client, _, reply) => Begin(client, null, 0, reply)),
+        new Local("replconf", -1, Admin | CommandFlags.Loading | CommandFlags.Stale | CommandFlags.AllowBusy,
+            AclCategories.None, self => self.ReplConf),
+        new Local("psync", -3, Sync, AclCategories.None, self => self.PSync),
+        new Local("sync", 1, Sync, AclCategories.None,
+            self => (client, _, reply) => self.Begin(client, null, 0, reply)),
     ];
 
-    private static void ReplConf(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void ReplConf(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         ReplicaDescription replica = client.Session.Replica;
         if (args.Count % 2 == 0)
@@ -62,8 +66,8 @@ internal static class ReplicaCommands
             {
                 // This server's own option: a cluster sends its identity, so that it cannot end up replicating from
                 // itself.
-                if (LoopDetection.WouldFormLoop(value, client.Services.Host.Self.ClusterId,
-                    SourceState.Of(client.Services.Context).Source))
+                if (LoopDetection.WouldFormLoop(value, consensus.Self.ClusterId,
+                    SourceState.Of(context).Source))
                 {
                     reply.Error(LoopDetection.Loop);
                     return;
@@ -83,7 +87,7 @@ internal static class ReplicaCommands
         reply.Ok();
     }
 
-    private static void PSync(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void PSync(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         // PSYNC names the next byte that the replica needs, which is one more than the offset that it has reached.
         if (Numbers.TryParseInteger(args[2], out long next))
@@ -96,10 +100,10 @@ internal static class ReplicaCommands
     /// Turns the connection into a replica's link. <paramref name="id"/> is the replication id from PSYNC, or null for
     /// SYNC.
     /// </summary>
-    private static void Begin(ClientConnection client, string? id, long offset, RespWriter reply)
+    private void Begin(ClientConnection client, string? id, long offset, RespWriter reply)
     {
-        if (client.Services.Host.Admission.State == NodeState.Up)
-            client.BecomeReplica(new ReplicaConnection(client, client.Services.Replicas, id, offset).RunAsync);
+        if (nodeStatus.State == NodeState.Up)
+            client.BecomeReplica(new ReplicaConnection(client, replicas, id, offset).RunAsync);
         else
             reply.Error("NOMASTERLINK Can't SYNC while not connected with my master"u8);
     }

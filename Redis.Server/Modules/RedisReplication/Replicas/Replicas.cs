@@ -26,7 +26,7 @@ internal sealed class Replicas : IDisposable
     public const string NoLeader = "NOMASTERLINK Can't SYNC while not connected with my master";
 
     private readonly Lock _lock = new();
-    private readonly IConsensus _consensus;
+    private readonly Consensus _consensus;
     private readonly NodeIdentity _self;
     private readonly NodeClient _nodeClient;
     private readonly ServerOptions _options;
@@ -36,15 +36,15 @@ internal sealed class Replicas : IDisposable
     private long _fullSyncs;
     private long _partialSyncs;
 
-    public Replicas(ClientServices services)
+    public Replicas(ModuleContext node)
     {
-        ServerOptions options = _options = services.Options;
-        _consensus = services.Host.Consensus;
-        _self = services.Host.Self;
-        _nodeClient = services.Host.NodeClient;
-        _logger = services.Loggers.CreateLogger<Replicas>();
-        Snapshots = services.Host.Snapshots;
-        Feed = ReplicaFeed.Of(services.Context);
+        ServerOptions options = _options = node.Options;
+        _consensus = node.Consensus;
+        _self = node.Consensus.Self;
+        _nodeClient = node.NodeClient;
+        _logger = node.Loggers.CreateLogger<Replicas>();
+        Snapshots = node.Consensus.Replica.Snapshots;
+        Feed = ReplicaFeed.Of(node.Engine);
         Backlog.Size = () => options.Replication.BacklogSize;
         Backlog.MaxReaderLag = () => options.OutputBufferLimits.Replica.Hard;
         _timer = Platform.Time.CreateTimer(_ => OnTimer(), null, RenewalInterval, RenewalInterval);

@@ -10,7 +10,7 @@ namespace Redis.Server.Modules.RedisReplication;
 /// because that would replace the cluster's data. Nobody may point the cluster at one of its own members.
 /// </remarks>
 internal sealed class ReplicaOfFilter(
-    IConsensus consensus, NodeIdentity identity, NodeClient nodes, ServerOptions options, ILogger logger)
+    Consensus consensus, SourceState state, NodeClient nodes, ServerOptions options, ILogger logger)
 {
     // In milliseconds. Sentinels retry every ten seconds, so the warning is limited to once an hour.
     private const long WarningInterval = 3600_000;
@@ -26,7 +26,7 @@ internal sealed class ReplicaOfFilter(
         if (!command.Has(CommandFlags.Logged) || !ReplicaOfCommands.Rows.Contains(command) || args.Count != 3)
             return null;
 
-        if (SourceState.Of(client.Services.Context).AwaitsWithdrawal)
+        if (state.AwaitsWithdrawal)
             return "-TRYAGAIN the cluster is discarding a copy that does not fit in memory\r\n"u8.ToArray();
 
         bool isSentinel = client.Session.Name.StartsWith(SentinelNamePrefix, StringComparison.Ordinal);
@@ -62,7 +62,7 @@ internal sealed class ReplicaOfFilter(
     /// <summary>A Sentinel has chosen this node as the master, so leadership is transferred to it.</summary>
     private void RequestLeadership()
     {
-        GroupView group = GroupView.Of(consensus, identity);
+        GroupView group = consensus.Group;
         if (group.Leader is { } leader && leader.Id != group.Self)
             _ = RequestTransferAsync(leader.Address, group.Self);
     }
@@ -86,7 +86,7 @@ internal sealed class ReplicaOfFilter(
     /// the replication handshake (<see cref="LoopDetection"/>).
     /// </summary>
     private bool IsMember(string address) =>
-        GroupView.Of(consensus, identity).LeaderFirst.Any(member => HostPort.AreSame(member.Address, address))
+        consensus.Group.LeaderFirst.Any(member => HostPort.AreSame(member.Address, address))
         || (HostPort.TryParse(address, out string host, out int port) && LocalAddresses.IsLoopback(host)
             && (port == options.Port || port == options.Tls.Port));
 }

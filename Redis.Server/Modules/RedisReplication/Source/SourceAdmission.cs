@@ -9,7 +9,7 @@ namespace Redis.Server.Modules.RedisReplication;
 /// </summary>
 /// <param name="host">This node.</param>
 /// <param name="capacity">The bytes of data that the member with the least memory can hold.</param>
-internal sealed class SourceAdmission(IServerHost host, long capacity)
+internal sealed class SourceAdmission(ModuleContext node, long capacity)
 {
     /// <summary>How the reason begins when a full sync is refused for lack of memory. The log records it.</summary>
     public const string CopyTooLarge = "its data does not fit in memory";
@@ -37,22 +37,22 @@ internal sealed class SourceAdmission(IServerHost host, long capacity)
     public bool IsBatchFull => _padding > MaxPaddingPerEntry;
 
     private string Shortage => $"a node has memory for {InfoText.HumanBytes(capacity)} of data, and the cluster "
-        + $"holds {InfoText.HumanBytes(host.UsedMemory)}. Give the nodes more memory";
+        + $"holds {InfoText.HumanBytes(node.Capacity.UsedMemory)}. Give the nodes more memory";
 
     /// <summary>Asks the members for their memory. One that does not tell is assumed to have enough.</summary>
-    public static async Task<SourceAdmission> CreateAsync(IServerHost host, TimeSpan timeout)
+    public static async Task<SourceAdmission> CreateAsync(ModuleContext node, TimeSpan timeout)
     {
         using CancellationTokenSource limit = Platform.NewTimeout(timeout);
-        long[] others = await Task.WhenAll(host.Group.LeaderFirst
-            .Where(member => member.Id != host.Self.NodeId && host.Mesh.IsConnected(member.Id))
+        long[] others = await Task.WhenAll(node.Consensus.Group.LeaderFirst
+            .Where(member => member.Id != node.Consensus.Self.NodeId && node.Consensus.Mesh.IsConnected(member.Id))
             .Select(member => AskAsync(member.Address))).ConfigureAwait(false);
-        return new SourceAdmission(host, HeapBudget.DataCapacity(others.Append(HeapBudget.Memory).Min()));
+        return new SourceAdmission(node, HeapBudget.DataCapacity(others.Append(HeapBudget.Memory).Min()));
 
         async Task<long> AskAsync(string address)
         {
             try
             {
-                RespReply reply = await host.NodeClient.CallAsync(address, ["RAFT.NODE", "MEMORY"], limit.Token)
+                RespReply reply = await node.NodeClient.CallAsync(address, ["RAFT.NODE", "MEMORY"], limit.Token)
                     .ConfigureAwait(false);
                 return long.TryParse(reply.Text, CultureInfo.InvariantCulture, out long bytes) ? bytes : long.MaxValue;
             }
@@ -64,20 +64,20 @@ internal sealed class SourceAdmission(IServerHost host, long capacity)
     }
 
     /// <summary>RAFT.NODE MEMORY: the memory of this process, in bytes.</summary>
-    public static bool ReplyMemory(ClientConnection client, CommandArgs args, RespWriter reply)
+    public static LocalResult ReplyMemory(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         reply.Integer(HeapBudget.Memory);
-        return true;
+        return LocalResult.Replied;
     }
 
     /// <summary>Why a full sync cannot continue with a chunk of this length, or null.</summary>
     public string? CheckCopy(IncomingCopy? copy, int length)
     {
-        if (copy is not null && (copy.IsTooLarge || host.UsedMemory + copy.UsedMemory > capacity))
+        if (copy is not null && !node.Capacity.HasMemoryFor(0, copy, capacity))
             return $"{CopyTooLarge} beside the cluster's: {Shortage}, or first run REPLICAOF NO ONE and FLUSHALL";
 
         // Waiting would not help: the log cannot be compacted during a full sync.
-        return host.Replica.Read(_ => host.Replica.Disk.HasSpaceForData(length), true) ? null
+        return node.Capacity.HasDiskSpaceFor(length) ? null
             : "its data does not fit on the nodes' disks, which need room for it in the log and in a snapshot";
     }
 
@@ -119,16 +119,16 @@ internal sealed class SourceAdmission(IServerHost host, long capacity)
             return null;
 
         long growth = ((long)MaxExpansion * length) + padding;
-        _projected = Math.Max(_projected, host.UsedMemory) + growth;
+        _projected = Math.Max(_projected, node.Capacity.UsedMemory) + growth;
         if (_projected <= capacity)
             return null;
 
         // The estimate is too high for a refusal, so measure what the earlier commands have really added.
         await proposer.SettledAsync().ConfigureAwait(false);
-        _projected = host.UsedMemory + growth;
+        _projected = node.Capacity.UsedMemory + growth;
         return Check(length + padding);
     }
 
     private string? Check(long bytes) =>
-        host.UsedMemory + bytes > capacity ? $"its writes do not fit in memory: {Shortage}" : null;
+        !node.Capacity.HasMemoryFor(bytes, limit: capacity) ? $"its writes do not fit in memory: {Shortage}" : null;
 }

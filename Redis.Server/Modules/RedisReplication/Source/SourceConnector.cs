@@ -14,8 +14,8 @@ internal sealed class SourceConnector : IDisposable
     private static readonly TimeSpan RetryInterval = TimeSpan.FromSeconds(1);
 
     private readonly Lock _lock = new();
-    private readonly IConsensus _consensus;
-    private readonly IServerHost _host;
+    private readonly Consensus _consensus;
+    private readonly ModuleContext _node;
     private readonly CommandContext _context;
     private readonly ServerOptions _options;
     private readonly TransportDialer _dial;
@@ -26,19 +26,19 @@ internal sealed class SourceConnector : IDisposable
     private long _currentSourceId;
     private volatile SourceLink? _link;
 
-    public SourceConnector(
-        IServerHost host, CommandContext context, ServerOptions options, TransportDialer dial, ILogger logger)
+    public SourceConnector(ModuleContext node, TransportDialer dial, ILogger logger)
     {
-        _consensus = host.Consensus;
-        _host = host;
-        _context = context;
-        _options = options;
+        _consensus = node.Consensus;
+        _node = node;
+        CommandContext context = _context = node.Engine;
+        _options = node.Options;
         _dial = dial;
         _logger = logger;
         SourceState.Of(context).Changed += OnSourceChanged;
 
         // After a restart with more memory, a replay of the log would load the copy that the cluster has refused.
-        SourceState.Of(context).CopyWithdrawn += () => _ = host.Snapshots.TakeAsync(keepsTail: false, waits: true);
+        SourceState.Of(context).CopyWithdrawn += () =>
+            _ = node.Consensus.Replica.Snapshots.TakeAsync(keepsTail: false, waits: true);
     }
 
     /// <summary>The current link, or null. Thread-safe.</summary>
@@ -116,7 +116,7 @@ internal sealed class SourceConnector : IDisposable
             }
 
             SourceAdmission admission =
-                await SourceAdmission.CreateAsync(_host, _options.Raft.ConnectionTimeout).ConfigureAwait(false);
+                await SourceAdmission.CreateAsync(_node, _options.Raft.ConnectionTimeout).ConfigureAwait(false);
             if (DataReplacement.Of(_context).Copy is { IsTooLarge: true } copy
                 && admission.CheckCopy(copy, 0) is { } refusal)
             {
@@ -130,7 +130,8 @@ internal sealed class SourceConnector : IDisposable
 
             Transport transport = await _dial($"{source.Host}:{source.Port}", stop).ConfigureAwait(false);
             using SourceLink link =
-                new(source, _host.Self.ClusterId, _context, proposer, admission, transport, _options, _logger);
+                new(source, _node.Consensus.Self.ClusterId, _context, proposer, admission, transport, _options,
+                    _logger);
             using CancellationTokenRegistration closing = stop.Register(transport.Shutdown);
             _link = link;
             await link.RunAsync().ConfigureAwait(false);

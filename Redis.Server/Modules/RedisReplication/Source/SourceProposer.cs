@@ -7,7 +7,7 @@ namespace Redis.Server.Modules.RedisReplication;
 /// entries (steps), in order: the chunks of the RDB file, the commands, and changes of the link's state. The caller has
 /// to wait while too many proposed bytes are not yet applied.
 /// </summary>
-internal sealed class SourceProposer(IConsensus consensus, long sourceId)
+internal sealed class SourceProposer(Consensus consensus, long sourceId)
 {
     private const long MaxPendingBytes = 8 * 1024 * 1024;
     private const long TimeoutMilliseconds = 60_000;

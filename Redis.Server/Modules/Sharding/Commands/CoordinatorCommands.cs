@@ -4,26 +4,27 @@ namespace Redis.Server.Modules.Sharding;
 /// The subcommands of RAFT.SHARDGROUP with which an operator shows or changes the coordinator: the shard group that
 /// orders changes of the metadata (users, functions and scripts) for all groups.
 /// </summary>
-internal static class CoordinatorCommands
+internal sealed class CoordinatorCommands(Consensus consensus, ShardingService sharding)
 {
     /// <summary>COORDINATOR: the coordinator's id or null, its epoch (term), and the metadata version here.</summary>
-    public static bool Show(ClientConnection client, RespWriter reply) => ShardCommands.Read(client, reply, answer =>
-    {
-        ShardState state = client.Services.Sharding.State;
-        answer.ArrayHeader(3);
-        if ((state.HasOthers ? state.Coordination.Coordinator?.Id : client.Services.Host.Self.ClusterId) is { } id)
-            answer.BulkString(id);
-        else
-            answer.Null();
+    public LocalResult Show(ClientConnection client, RespWriter reply) =>
+        ShardCommands.Read(consensus, client, reply, answer =>
+        {
+            ShardState state = sharding.State;
+            answer.ArrayHeader(3);
+            if ((state.HasOthers ? state.Coordination.Coordinator?.Id : consensus.Self.ClusterId) is { } id)
+                answer.BulkString(id);
+            else
+                answer.Null();
 
-        answer.Integer(state.Coordination.Position.Epoch);
-        answer.Integer(state.Coordination.Position.Version);
-    });
+            answer.Integer(state.Coordination.Position.Epoch);
+            answer.Integer(state.Coordination.Position.Version);
+        });
 
     /// <summary>
     /// HANDOVER group: moves the coordinator role from this group to another one, named by a prefix of its id.
     /// </summary>
-    public static async Task<string?> HandOverAsync(ShardingService sharding, string name)
+    public async Task<string?> HandOverAsync(string name)
     {
         Coordination coordination = sharding.State.Coordination;
         if (!coordination.IsCoordinator || sharding.State.Table is not { } table)
@@ -48,7 +49,7 @@ internal static class CoordinatorCommands
     /// TAKEOVER address: resolves a conflict with the group at that address, whose metadata has diverged from this
     /// group's. This group becomes the coordinator, and overwrites the other's metadata once the two are linked.
     /// </summary>
-    public static async Task<string?> SupersedeAsync(ShardingService sharding, string ownId, string address)
+    public async Task<string?> SupersedeAsync(string ownId, string address)
     {
         GroupDigest? theirs = await sharding.Finder.TryFetchDigestAsync(address).ConfigureAwait(false);
         return sharding.State.IsRestored ? ShardState.RestoredError
@@ -59,7 +60,7 @@ internal static class CoordinatorCommands
     }
 
     /// <summary>TAKEOVER: makes this group the coordinator in place of a lost one.</summary>
-    public static async Task<string?> TakeOverAsync(ShardingService sharding)
+    public async Task<string?> TakeOverAsync()
     {
         ShardState state = sharding.State;
         MetadataPosition own = state.Coordination.Position;

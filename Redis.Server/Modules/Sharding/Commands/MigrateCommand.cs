@@ -4,16 +4,16 @@ namespace Redis.Server.Modules.Sharding;
 /// MIGRATE "" "" "" "" "" [AUTH2 user password] KEYS key ...: moves keys of one slot to the group that imports it.
 /// Host, port, database, timeout and the other options of Redis's MIGRATE are accepted and ignored.
 /// </summary>
-internal static class MigrateCommand
+internal sealed class MigrateCommand(Consensus consensus, ShardingService sharding)
 {
     private const int SingleKeyIndex = 3;
     private const int FirstOption = 6;
     private const int MaxLoginLength = 255;
     private const KeyFlags MigratedKeyFlags = KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete;
 
-    public static Command Row { get; } = new LocalCommand(
+    public static Command Row { get; } = new LocalCommand<MigrateCommand>(
         "migrate", -6, CommandFlags.Write | CommandFlags.MovableKeys, AclCategories.Keyspace | AclCategories.Dangerous,
-        Run,
+        self => self.Run,
         Keys.At(SingleKeyIndex, MigratedKeyFlags),
         Keys.RangeAfterKeyword("KEYS", -2, -1, MigratedKeyFlags | KeyFlags.Incomplete))
     { IsForbiddenInMulti = true, KeyParser = ParseKeys };
@@ -36,28 +36,28 @@ internal static class MigrateCommand
         return true;
     }
 
-    private static bool Run(ClientConnection client, CommandArgs args, RespWriter reply)
+    private LocalResult Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (!ShardCommands.IsLeader(client, reply))
-            return true;
+        if (!ShardCommands.IsLeader(consensus, reply))
+            return LocalResult.Replied;
 
         if (Parse(args, out List<byte[]> keys, out (string, string)? login) is { } error)
-            return ShardCommands.Fail(reply, error);
+            return reply.Fail(error);
 
-        KeyMigration migration = client.Services.Sharding.Migration;
+        KeyMigration migration = sharding.Migration;
         if (!migration.TryBegin())
-            return ShardCommands.Fail(reply, KeyMigration.BusyError);
+            return reply.Fail(KeyMigration.BusyError);
 
-        string? refusal = RefusalOf(client.Services.Sharding.State, keys);
-        if (refusal is null && keys.Exists(client.Services.Sharding.State.HasKeyToMigrate))
+        string? refusal = RefusalOf(sharding.State, keys);
+        if (refusal is null && keys.Exists(sharding.State.HasKeyToMigrate))
             return ShardCommands.Defer(client, MigrateAsync(migration, migration.Batches(keys), login));
 
         migration.End();
         if (refusal is not null)
-            return ShardCommands.Fail(reply, refusal);
+            return reply.Fail(refusal);
 
         reply.BulkString("OK"u8);
-        return true;
+        return LocalResult.Replied;
     }
 
     private static async Task<string?> MigrateAsync(KeyMigration migration, List<KeyBatch> batches,

@@ -1,7 +1,7 @@
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>The subcommands of RAFT.SHARDGROUP that only nodes send. They run on the leader.</summary>
-internal static class PeerCommands
+internal sealed class PeerCommands(CommandContext context, Consensus consensus, ShardingService sharding)
 {
     private const string Invalid = "ERR invalid shard group message";
 
@@ -9,16 +9,16 @@ internal static class PeerCommands
     /// HEARD group: replies with the sequence number of the last pub/sub message that was delivered from that group, or
     /// -1. The sender resumes after that message. The second element of the reply is unused, and always -1.
     /// </summary>
-    public static bool Heard(ClientConnection client, List<string> words, RespWriter reply)
+    public LocalResult Heard(List<string> words, RespWriter reply)
     {
-        ShardState state = client.Services.Sharding.State;
+        ShardState state = sharding.State;
         if (!state.HasOthers)
-            return ShardCommands.Fail(reply, ShardState.AloneError);
+            return reply.Fail(ShardState.AloneError);
 
         reply.ArrayHeader(2);
         reply.Integer(state.Messages.DeliveredFrom(words.Count == 3 ? words[2] : "") ?? -1);
         reply.Integer(-1);
-        return true;
+        return LocalResult.Replied;
     }
 
     /// <summary>
@@ -26,35 +26,36 @@ internal static class PeerCommands
     /// or joining group uses this reply to decide that it has caught up. A deposed leader must therefore not send stale
     /// versions, so the command is served as a linearizable read.
     /// </summary>
-    public static bool Known(ClientConnection client, RespWriter reply) => ShardCommands.Read(client, reply, answer =>
-    {
-        (ShardState state, int version) = (client.Services.Sharding.State, client.Services.Context.Version);
-        ShardTable table = state.TableOrAllSlots(client.Services.Host.Self.ClusterId);
-        if (version < GroupVersion.ShardAgreement || (state.Table is null && !state.Coordination.IsOrdered))
-            answer.Error(ShardState.AloneError);
-        else
-            answer.BulkString(GroupDigest.Write(state, table, version >= GroupVersion.OrderedMetadata).ToBase64());
-    });
+    public LocalResult Known(ClientConnection client, RespWriter reply) =>
+        ShardCommands.Read(consensus, client, reply, answer =>
+        {
+            (ShardState state, int version) = (sharding.State, context.Version);
+            ShardTable table = state.TableOrAllSlots(consensus.Self.ClusterId);
+            if (version < GroupVersion.ShardAgreement || (state.Table is null && !state.Coordination.IsOrdered))
+                answer.Error(ShardState.AloneError);
+            else
+                answer.BulkString(GroupDigest.Write(state, table, version >= GroupVersion.OrderedMetadata).ToBase64());
+        });
 
     /// <summary>
     /// ITEMS: replies with this group's users, function libraries and scripts. The coordinator group requests them when
     /// this group joins.
     /// </summary>
-    public static bool Items(ClientConnection client, RespWriter reply) => ShardCommands.Read(client, reply,
+    public LocalResult Items(ClientConnection client, RespWriter reply) => ShardCommands.Read(consensus, client, reply,
         answer => answer.BulkString(
-            new ShardWriter().Items(client.Services.Sharding.State.SharedItems.ExportForMerge()).ToBase64()));
+            new ShardWriter().Items(sharding.State.SharedItems.ExportForMerge()).ToBase64()));
 
     /// <summary>
     /// AWAIT position: a follower asks its leader to wait until all groups have received the changes to users and
     /// functions, up to that position. If the wait times out, the reply names the groups that are still behind.
     /// </summary>
-    public static bool Await(ClientConnection client, List<string> words, RespWriter reply)
+    public LocalResult Await(ClientConnection client, List<string> words, RespWriter reply)
     {
-        return words.Count != 3 ? ShardCommands.Fail(reply, Invalid) : ShardCommands.Defer(client, WaitAsync());
+        return words.Count != 3 ? reply.Fail(Invalid) : ShardCommands.Defer(client, WaitAsync());
 
         async Task<Action<RespWriter>> WaitAsync()
         {
-            string? missing = await client.Services.Sharding.Metadata.WaitForAllAsync(
+            string? missing = await sharding.Metadata.WaitForAllAsync(
                 ShardReader.FromBase64(words[2], static (ref ShardReader reader) => reader.Position()))
                     .ConfigureAwait(false);
             return answer => answer.BulkString(missing ?? "");
@@ -62,16 +63,16 @@ internal static class PeerCommands
     }
 
     /// <summary>TELL entry: commits, in this group's log, an entry that another group has sent.</summary>
-    public static bool Tell(ClientConnection client, CommandArgs args, RespWriter reply)
+    public LocalResult Tell(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (args.Count != 3 || SenderOf(args[2], client.Services.Context.Version) is not { } group)
-            return ShardCommands.Fail(reply, Invalid);
+        if (args.Count != 3 || SenderOf(args[2], context.Version) is not { } group)
+            return reply.Fail(Invalid);
 
         // Refuse a sender that is not in the table of groups. It may be a clone of a group, or a new group that this
         // one has not learned of yet.
-        return client.Services.Sharding.State.Table?.Find(group) is null
-            ? ShardCommands.Fail(reply, $"TRYAGAIN shard group {group} is not known here")
-            : ShardCommands.Propose(client, new ShardWriter(args[2]));
+        return sharding.State.Table?.Find(group) is null
+            ? reply.Fail($"TRYAGAIN shard group {group} is not known here")
+            : sharding.Propose(client, new ShardWriter(args[2]));
     }
 
     /// <summary>

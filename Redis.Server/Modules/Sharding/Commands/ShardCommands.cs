@@ -1,27 +1,17 @@
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>
-/// The module's commands, and helpers for their handlers. A handler returns true if it has written its reply, and
-/// false if the reply is deferred.
-/// </summary>
+/// <summary>The module's commands, and helpers for their handlers.</summary>
 internal static class ShardCommands
 {
-    public const string NoLeader = "CLUSTERDOWN No raft leader";
     public const string InternalError = "ERR internal error, see the server's log";
 
     public static IReadOnlyList<Command> Rows { get; } =
         [ShardGroupCommand.Row, MigrateCommand.Row, ImportCommand.Row, SlotScanCommand.Row];
 
-    public static bool Fail(RespWriter reply, string error)
-    {
-        reply.Error(error);
-        return true;
-    }
-
     /// <summary>Whether this node is the leader. If not, the reply redirects the client.</summary>
-    public static bool IsLeader(ClientConnection client, RespWriter reply)
+    public static bool IsLeader(Consensus consensus, RespWriter reply)
     {
-        if (client.Services.Host.Consensus.RefusalUnlessLeader() is not { } refusal)
+        if (consensus.RefusalUnlessLeader() is not { } refusal)
             return true;
 
         reply.Raw(refusal);
@@ -29,17 +19,14 @@ internal static class ShardCommands
     }
 
     /// <summary>Replies after a read barrier, so that a deposed leader cannot answer from stale state.</summary>
-    public static bool Read(ClientConnection client, RespWriter reply, Action<RespWriter> answer) =>
-        !client.Services.Host.Consensus.ReadBarrier(isCurrent => client.Services.Host.ApplyLoop.Complete(
-            client.Requests, isCurrent ? answer : static late => late.Error(NoLeader)))
-        && Fail(reply, NoLeader);
-
-    /// <summary>Replies OK once an entry has been applied, or with its error.</summary>
-    public static bool Propose(ClientConnection client, ShardWriter entry) =>
-        Defer(client, client.Services.Sharding.Proposals.RunAsync(entry));
+    public static LocalResult Read(Consensus consensus, ClientConnection client, RespWriter reply,
+        Action<RespWriter> answer) =>
+        consensus.ReadBarrier(isCurrent =>
+            client.Complete(isCurrent ? answer : static late => late.Error(Refusal.NoLeader.Text)))
+        ? LocalResult.Deferred : reply.Fail(Refusal.NoLeader.Text);
 
     /// <summary>Replies OK if the operation returns null, and otherwise with the error that it returns.</summary>
-    public static bool Defer(ClientConnection client, Task<string?> operation)
+    public static LocalResult Defer(ClientConnection client, Task<string?> operation)
     {
         return Defer(client, AnswerAsync());
 
@@ -48,10 +35,10 @@ internal static class ShardCommands
     }
 
     /// <summary>Awaits an operation, which returns the action that writes the reply.</summary>
-    public static bool Defer(ClientConnection client, Task<Action<RespWriter>> operation)
+    public static LocalResult Defer(ClientConnection client, Task<Action<RespWriter>> operation)
     {
         _ = CompleteAsync();
-        return false;
+        return LocalResult.Deferred;
 
         async Task CompleteAsync()
         {
@@ -66,7 +53,7 @@ internal static class ShardCommands
             }
             finally
             {
-                client.Services.Host.ApplyLoop.Complete(client.Requests, answer);
+                client.Complete(answer);
             }
         }
     }

@@ -9,7 +9,8 @@ namespace Redis.Server.Modules.Sharding;
 /// RAFT.SHARDGROUP: describes this group, and changes its table of groups. GET, ADD, REPLACE and LINK are compatible
 /// with RedisRaft.
 /// </summary>
-internal static class ShardGroupCommand
+internal sealed class ShardGroupCommand(ServerOptions options, CommandContext context, Consensus consensus,
+    ServerApplyLoop applyLoop, NodeClient nodeClient, ModuleHooks hooks, ShardingService sharding, ILogger logger)
 {
     public const string WrongArity = "ERR wrong number of arguments for 'raft.shardgroup' command";
 
@@ -29,24 +30,27 @@ internal static class ShardGroupCommand
         ("RESUME", "Let a restored or joining group serve without hearing from the others."),
     ];
 
-    public static Command Row { get; } = new LocalCommand(
+    private readonly PeerCommands _peers = new(context, consensus, sharding);
+    private readonly CoordinatorCommands _coordinator = new(consensus, sharding);
+    private readonly SlotMigration _slots = new(options, context.Databases, consensus, applyLoop, nodeClient, sharding);
+
+    public static Command Row { get; } = new LocalCommand<ShardGroupCommand>(
         "raft.shardgroup", -2, CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti, AclCategories.None,
-        Run);
+        self => self.Run);
 
-    private static bool Run(ClientConnection client, CommandArgs args, RespWriter reply)
+    private LocalResult Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        ClientServices services = client.Services;
         if (RaftHelp.TryWrite("RAFT.SHARDGROUP", args, reply, Help))
-            return true;
+            return LocalResult.Replied;
 
-        if (!services.Options.Sharding.IsEnabled)
-            return ShardCommands.Fail(reply, "ERR RedisRaft sharding not enabled");
+        if (!options.Sharding.IsEnabled)
+            return reply.Fail("ERR RedisRaft sharding not enabled");
 
-        if (!ShardCommands.IsLeader(client, reply))
-            return true;
+        if (!ShardCommands.IsLeader(consensus, reply))
+            return LocalResult.Replied;
 
         if (args.Is(1, "tell"u8))
-            return PeerCommands.Tell(client, args, reply);
+            return _peers.Tell(client, args, reply);
 
         List<string> words = [];
         for (int i = 0; i < args.Count; i++)
@@ -54,44 +58,42 @@ internal static class ShardGroupCommand
 
         return (words[1].ToUpperInvariant(), words.Count) switch
         {
-            ("GET", _) => services.SlotQueryBarrier.Answer(client, reply, answer => WriteGroup(services, answer)),
-            ("STATE", _) => services.SlotQueryBarrier.Answer(client, reply, answer => WriteState(services, answer)),
+            ("GET", _) => sharding.AnswerWhenCaughtUp(client, reply, answer => WriteGroup(answer)),
+            ("STATE", _) => sharding.AnswerWhenCaughtUp(client, reply, answer => WriteState(answer)),
             ("TIME", _) =>
-                services.SlotQueryBarrier.Answer(client, reply, answer => answer.Integer(services.Host.NextEntryTime)),
+                sharding.AnswerWhenCaughtUp(client, reply, answer => answer.Integer(consensus.NextEntryTime)),
             ("ADD", _) => Add(client, words, reply),
             ("REPLACE", _) => Replace(client, words, revision: null, versionToExceed: 0, reply),
             ("REPLACEIF", _) => ReplaceIf(client, words, reply),
             ("LINK" or "TAKEOVER", 3) when !HostPort.TryParse(words[2], out _, out _) =>
-                ShardCommands.Fail(reply, "ERR invalid address/port specified"),
-            ("LINK", 3) => ShardCommands.Defer(client, LinkAsync(services, words[2])),
-            ("MIGRATE", 3) => SlotMigration.Run(client, words[2], reply),
+                reply.Fail("ERR invalid address/port specified"),
+            ("LINK", 3) => ShardCommands.Defer(client, LinkAsync(words[2])),
+            ("MIGRATE", 3) => _slots.Run(client, words[2], reply),
             ("HOLD", _) => Hold(client, reply),
-            ("COORDINATOR", 2) => CoordinatorCommands.Show(client, reply),
-            ("HANDOVER", 3) =>
-                ShardCommands.Defer(client, CoordinatorCommands.HandOverAsync(services.Sharding, words[2])),
-            ("TAKEOVER", 2) => ShardCommands.Defer(client, CoordinatorCommands.TakeOverAsync(services.Sharding)),
+            ("COORDINATOR", 2) => _coordinator.Show(client, reply),
+            ("HANDOVER", 3) => ShardCommands.Defer(client, _coordinator.HandOverAsync(words[2])),
+            ("TAKEOVER", 2) => ShardCommands.Defer(client, _coordinator.TakeOverAsync()),
             ("TAKEOVER", 3) => ShardCommands.Defer(
-                client, CoordinatorCommands.SupersedeAsync(services.Sharding, services.Host.Self.ClusterId, words[2])),
-            ("RESUME", 2) => services.Context.Version < GroupVersion.OrderedMetadata
-                ? ShardCommands.Fail(reply, "ERR RESUME needs release 0.3.0 on all nodes of the group")
-                : ShardCommands.Propose(client, new ShardWriter(ShardAction.Resume).Flag(true)),
-            ("LINK" or "MIGRATE" or "COORDINATOR" or "HANDOVER" or "TAKEOVER" or "RESUME", _) =>
-                ShardCommands.Fail(reply, WrongArity),
-            ("HEARD", _) => PeerCommands.Heard(client, words, reply),
-            ("KNOWN", _) => PeerCommands.Known(client, reply),
-            ("ITEMS", _) => PeerCommands.Items(client, reply),
-            ("AWAIT", _) => PeerCommands.Await(client, words, reply),
-            _ => ShardCommands.Fail(reply, "RAFT.SHARDGROUP supports GET/ADD/REPLACE/LINK only"),
+                client, _coordinator.SupersedeAsync(consensus.Self.ClusterId, words[2])),
+            ("RESUME", 2) => context.Version < GroupVersion.OrderedMetadata
+                ? reply.Fail("ERR RESUME needs release 0.3.0 on all nodes of the group")
+                : sharding.Propose(client, new ShardWriter(ShardAction.Resume).Flag(true)),
+            ("LINK" or "MIGRATE" or "COORDINATOR" or "HANDOVER" or "TAKEOVER" or "RESUME", _) => reply.Fail(WrongArity),
+            ("HEARD", _) => _peers.Heard(words, reply),
+            ("KNOWN", _) => _peers.Known(client, reply),
+            ("ITEMS", _) => _peers.Items(client, reply),
+            ("AWAIT", _) => _peers.Await(client, words, reply),
+            _ => reply.Fail("RAFT.SHARDGROUP supports GET/ADD/REPLACE/LINK only"),
         };
     }
 
     /// <summary>
     /// GET: this group's id, its slot ranges without their migration session keys, and its members, the leader first.
     /// </summary>
-    private static void WriteGroup(ClientServices services, RespWriter reply)
+    private void WriteGroup(RespWriter reply)
     {
-        GroupView group = services.Host.Group;
-        IReadOnlyList<SlotRange> ranges = ShardView.RangesOf(services.Topology);
+        GroupView group = consensus.Group;
+        IReadOnlyList<SlotRange> ranges = ShardView.RangesOf(hooks.Topology);
         reply.ArrayHeader(3);
         reply.BulkString(group.ClusterId);
         reply.ArrayHeader(ranges.Count);
@@ -116,12 +118,12 @@ internal static class ShardGroupCommand
     /// STATE: the revision of this group's slots, the reply of GET, the highest slot version that the group knows, and
     /// whether the group was restored and has yet to learn its current slots.
     /// </summary>
-    private static void WriteState(ClientServices services, RespWriter reply)
+    private void WriteState(RespWriter reply)
     {
-        ShardState state = services.Sharding.State;
+        ShardState state = sharding.State;
         reply.ArrayHeader(4);
         reply.Integer(state.Revision);
-        WriteGroup(services, reply);
+        WriteGroup(reply);
         reply.Integer(state.Table?.HighestSlotVersion ?? 0);
         reply.Integer(state.IsRestored ? 1 : 0);
     }
@@ -132,16 +134,15 @@ internal static class ShardGroupCommand
     /// While slots are migrating, the token also contains the Raft term and the number of MIGRATE calls that this node
     /// has begun. One node's count is enough, because only the term's leader migrates keys.
     /// </summary>
-    private static bool Hold(ClientConnection client, RespWriter reply)
+    private LocalResult Hold(ClientConnection client, RespWriter reply)
     {
-        ClientServices services = client.Services;
-        (KeyMigration migration, ShardState state) = (services.Sharding.Migration, services.Sharding.State);
-        RaftChange atStart = services.Host.Consensus.State;
+        (KeyMigration migration, ShardState state) = (sharding.Migration, sharding.State);
+        RaftChange atStart = consensus.State;
         migration.Hold();
-        return ShardCommands.Read(client, reply, answer =>
+        return ShardCommands.Read(consensus, client, reply, answer =>
         {
-            string? error = atStart.Role != RaftRole.Leader || services.Host.Consensus.State.Term != atStart.Term
-                ? ShardCommands.NoLeader
+            string? error = atStart.Role != RaftRole.Leader || consensus.State.Term != atStart.Term
+                ? Refusal.NoLeader.Text
                 : state.MigrationRefusal ?? (migration.IsBusy ? KeyMigration.BusyError : null);
             if (error is not null)
             {
@@ -152,15 +153,14 @@ internal static class ShardGroupCommand
             bool isMigrating = ShardView.RangesOf(state.Table).Any(range => range.Role == SlotRole.Migrating);
             answer.ArrayHeader(2);
             answer.BulkString($"{state.Revision}{(isMigrating ? $"/{atStart.Term}/{migration.Started}" : "")}");
-            WriteGroup(services, answer);
+            WriteGroup(answer);
         });
     }
 
-    private static bool Add(ClientConnection client, List<string> words, RespWriter reply) =>
+    private LocalResult Add(ClientConnection client, List<string> words, RespWriter reply) =>
         new ShardGroupParser(words, 2, 0).Read(out string error) is { } group
-            ? ShardCommands.Propose(client,
-                new ShardWriter(ShardAction.Add).Text(client.Services.Host.Self.ClusterId).Group(group))
-            : ShardCommands.Fail(reply, error);
+            ? sharding.Propose(client, new ShardWriter(ShardAction.Add).Text(consensus.Self.ClusterId).Group(group))
+            : reply.Fail(error);
 
     /// <summary>
     /// REPLACEIF revision[/version] …: a compare-and-set form of REPLACE. The revision counts the changes of this
@@ -168,24 +168,24 @@ internal static class ShardGroupCommand
     /// different kind of number: it orders the changes of a slot's owner across all groups. Each changed slot gets a
     /// version that is higher than the given one. Replies with the new revision.
     /// </summary>
-    private static bool ReplaceIf(ClientConnection client, List<string> words, RespWriter reply)
+    private LocalResult ReplaceIf(ClientConnection client, List<string> words, RespWriter reply)
     {
         long versionToExceed = 0;
         string[] numbers = words.Count > 2 ? words[2].Split('/') : [];
         return numbers.Length is 1 or 2 && ShardGroupParser.TryParseDigits(numbers[0], out long revision)
             && (numbers.Length == 1 || ShardGroupParser.TryParseDigits(numbers[1], out versionToExceed))
             ? Replace(client, [.. words[..2], .. words[3..]], revision, versionToExceed, reply)
-            : ShardCommands.Fail(reply, BadCount);
+            : reply.Fail(BadCount);
     }
 
-    private static bool Replace(
+    private LocalResult Replace(
         ClientConnection client, List<string> words, long? revision, long versionToExceed, RespWriter reply)
     {
         if (words.Count < 3)
-            return ShardCommands.Fail(reply, WrongArity);
+            return reply.Fail(WrongArity);
 
         if (!ShardGroupParser.TryParseDigits(words[2], out long count) || count > MaxGroups)
-            return ShardCommands.Fail(reply, BadCount);
+            return reply.Fail(BadCount);
 
         ShardGroupParser parser = new(words, 3, 2);
         List<ShardGroup> groups = [];
@@ -196,10 +196,9 @@ internal static class ShardGroupCommand
         if (error.Length == 0 && (count == 0 || !parser.IsAtEnd))
             error = "ERR invalid shard group message (extra arguments)";
 
-        ShardingService sharding = client.Services.Sharding;
-        string ownId = client.Services.Host.Self.ClusterId;
+        string ownId = consensus.Self.ClusterId;
         return error.Length > 0 || ShardTable.TryCreate(ownId, groups, out error) is null
-            ? ShardCommands.Fail(reply, error)
+            ? reply.Fail(error)
             : revision is { } expected ? ShardCommands.Defer(client, ReplaceIfAsync(expected))
             : ShardCommands.Defer(client, ReplaceAsync());
 
@@ -207,7 +206,7 @@ internal static class ShardGroupCommand
         // REPLACE in any group.
         async Task<string?> ReplaceAsync()
         {
-            GroupDigest[] digests = client.Services.Options.Sharding.IsExternal ? []
+            GroupDigest[] digests = options.Sharding.IsExternal ? []
                 : await sharding.Metadata.FetchDigestsAsync().ConfigureAwait(false);
             return await sharding.Proposals.RunAsync(new ShardWriter(ShardAction.Replace).Text(ownId).Groups(groups)
                 .Number(digests.Max(digest => (long?)digest.Slots.Max()) ?? 0)).ConfigureAwait(false);
@@ -223,13 +222,13 @@ internal static class ShardGroupCommand
         }
     }
 
-    private static async Task<string?> LinkAsync(ClientServices services, string address)
+    private async Task<string?> LinkAsync(string address)
     {
-        string ownId = services.Host.Self.ClusterId;
-        if (await services.Sharding.Finder.LinkAsync(ownId, address).ConfigureAwait(false) is not { } reason)
+        string ownId = consensus.Self.ClusterId;
+        if (await sharding.Finder.LinkAsync(ownId, address).ConfigureAwait(false) is not { } reason)
             return null;
 
-        services.Logger.LogWarning("RAFT.SHARDGROUP LINK {Address}: {Reason}", address, reason);
+        logger.LogWarning("RAFT.SHARDGROUP LINK {Address}: {Reason}", address, reason);
         return $"ERR failed to connect to cluster for link, please check logs: {reason}";
     }
 }

@@ -7,27 +7,32 @@ namespace Redis.Server.Modules.Sharding;
 /// MIGRATE. Replies with the number of keys found. Once no key is left, the command copies the slots' stored RAFT.ONCE
 /// replies to the target group and replies 0.
 /// </summary>
-internal static class SlotMigration
+internal sealed class SlotMigration(ServerOptions options, Databases databases, Consensus consensus,
+    ServerApplyLoop applyLoop, NodeClient nodeClient, ShardingService sharding)
 {
-    public static bool Run(ClientConnection client, string slots, RespWriter reply) =>
-        !SlotRanges.TryParseDashed(slots, out List<SlotRange> ranges)
-            ? ShardCommands.Fail(reply, "ERR couldn't parse slots")
-        : !client.Services.Sharding.Migration.TryBegin() ? ShardCommands.Fail(reply, KeyMigration.BusyError)
-        : ShardCommands.Defer(client, RunAsync(client.Services, ranges));
-
-    private static async Task<Action<RespWriter>> RunAsync(ClientServices services, List<SlotRange> ranges)
+    public LocalResult Run(ClientConnection client, string slots, RespWriter reply)
     {
-        ShardingService sharding = services.Sharding;
+        if (!SlotRanges.TryParseDashed(slots, out List<SlotRange> ranges))
+            return reply.Fail("ERR couldn't parse slots");
+        if (!sharding.Migration.TryBegin())
+            return reply.Fail(KeyMigration.BusyError);
+
+        return ShardCommands.Defer(client, RunAsync(ranges));
+    }
+
+    private async Task<Action<RespWriter>> RunAsync(List<SlotRange> ranges)
+    {
         try
         {
-            (List<KeyBatch> batches, string? failure) = await FindAsync(services, ranges).ConfigureAwait(false);
+            (List<KeyBatch> batches, string? failure) = await FindAsync(ranges).ConfigureAwait(false);
             int count = batches.Sum(batch => batch.Keys.Count);
             failure ??= await sharding.Migration.RunAsync(batches, login: null).ConfigureAwait(false);
             if (failure is null && count == 0 && sharding.State.Table is { } table
                 && NextMigratingSlots(table, ranges) is [var first, ..] slots
                 && table.Owner(first.First, SlotRole.Importing) is { } target)
             {
-                failure = await new TokenMigration(services).RunAsync(target, slots).ConfigureAwait(false);
+                failure = await new TokenMigration(options, databases, applyLoop, nodeClient, sharding).RunAsync(target,
+                    slots).ConfigureAwait(false);
             }
 
             return failure is null ? reply => reply.Integer(count) : reply => reply.Error(failure);
@@ -42,16 +47,15 @@ internal static class SlotMigration
     /// Finds the next keys to move. An empty result ends the migration and must not be stale, so the scan runs after a
     /// read barrier.
     /// </summary>
-    private static async Task<(List<KeyBatch> Batches, string? Failure)> FindAsync(
-        ClientServices services, List<SlotRange> ranges)
+    private async Task<(List<KeyBatch> Batches, string? Failure)> FindAsync(List<SlotRange> ranges)
     {
         while (true)
         {
             Completion<(List<KeyBatch>, string?)?> found = new();
-            if (!services.Host.Consensus.ReadBarrier(isCurrent =>
-                found.SetResult(isCurrent ? Scan() : ([], ShardCommands.NoLeader))))
+            if (!consensus.ReadBarrier(isCurrent =>
+                found.SetResult(isCurrent ? Scan() : ([], Refusal.NoLeader.Text))))
             {
-                return ([], ShardCommands.NoLeader);
+                return ([], Refusal.NoLeader.Text);
             }
 
             if (await found.Task.ConfigureAwait(false) is { } result)
@@ -61,16 +65,16 @@ internal static class SlotMigration
         // Returns null while the slot index is still being built.
         (List<KeyBatch>, string?)? Scan()
         {
-            ShardState state = services.Sharding.State;
+            ShardState state = sharding.State;
             if (state.MigrationRefusal is { } refusal)
                 return ([], refusal);
 
             if (state.Table is not { } table || NextMigratingSlots(table, ranges) is not [_, ..] slots)
                 return ([], ShardState.NotMigratingError);
 
-            SlotScan scan = new(state, services.Databases[0], slots, services.Options.Sharding.ScanSize);
+            SlotScan scan = new(state, databases[0], slots, options.Sharding.ScanSize);
             return scan.Next(0) == 0 || scan.Found.Count > 0
-                ? (services.Sharding.Migration.Batches(scan.Found), null) : null;
+                ? (sharding.Migration.Batches(scan.Found), null) : null;
         }
     }
 

@@ -11,7 +11,8 @@ namespace Redis.Server.Modules.Sharding;
 /// send is idempotent, so nothing is lost or duplicated when either leader changes. The I/O runs on the thread pool;
 /// all state belongs to the apply thread.
 /// </summary>
-internal sealed class GroupMessenger(string group, ClientServices services, MetadataService owner, ILogger logger)
+internal sealed class GroupMessenger(string group, ModuleContext node, ShardProposals proposals, GroupFinder finder,
+    MetadataService owner, ILogger logger)
     : IDisposable
 {
     private const long MaxBatchBytes = 256 * 1024;
@@ -22,7 +23,7 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
     private static readonly byte[] DigestRequest = RespClient.Request("RAFT.SHARDGROUP", "KNOWN");
     private static readonly byte[] ItemsRequest = RespClient.Request("RAFT.SHARDGROUP", "ITEMS");
 
-    private readonly ShardState _state = ShardState.Of(services.Context);
+    private readonly ShardState _state = ShardState.Of(node.Engine);
     private readonly CancellationTokenSource _stop = new();
     private Completion? _idle;
     private string _loggedFailure = "";
@@ -53,9 +54,7 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
     /// </summary>
     public bool IsExempt => Failure.Length > 0 && _state.Table?.Find(group) is not { Ranges.Count: > 0 };
 
-    private TimeSpan Interval => owner.IsUrgent ? UrgentInterval : services.Options.Sharding.UpdateInterval;
-
-    private ShardProposals Proposals => services.Sharding.Proposals;
+    private TimeSpan Interval => owner.IsUrgent ? UrgentInterval : node.Options.Sharding.UpdateInterval;
 
     public void Start() => _ = RunAsync();
 
@@ -78,15 +77,15 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
     private async Task RunAsync()
     {
         await Platform.Yield();
-        IApplyLoop apply = services.Host.ApplyLoop;
+        ServerApplyLoop apply = node.Consensus.ApplyLoop;
         for (int retry = MinRetryMilliseconds; !_stop.IsCancellationRequested;
             retry = Math.Min(2 * retry, MaxRetryMilliseconds))
         {
             try
             {
-                (RespClient client, RespReply deliveredReply) = await services.Sharding.Finder.AskLeaderAsync(
+                (RespClient client, RespReply deliveredReply) = await finder.AskLeaderAsync(
                     _state.Table?.Find(group)?.Nodes.Select(node => node.Address) ?? [],
-                    RespClient.Request("RAFT.SHARDGROUP", "HEARD", services.Host.Self.ClusterId), _stop.Token)
+                    RespClient.Request("RAFT.SHARDGROUP", "HEARD", node.Consensus.Self.ClusterId), _stop.Token)
                     .ConfigureAwait(false);
                 using RespClient connection = client;
                 using CancellationTokenRegistration closing = _stop.Token.Register(client.Dispose);
@@ -126,8 +125,8 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
 
         // If the other group has delivered more messages than this group has published, this group's disks were rolled
         // back. Skip the message numbers that the other group would take for duplicates.
-        return known <= _state.Messages.Latest ? Task.CompletedTask : Proposals.RunAsync(
-            new ShardWriter(ShardAction.Published).Text(services.Host.Self.ClusterId).Number(known).Count(0));
+        return known <= _state.Messages.Latest ? Task.CompletedTask : proposals.RunAsync(
+            new ShardWriter(ShardAction.Published).Text(node.Consensus.Self.ClusterId).Number(known).Count(0));
     }
 
     private void OnFailed(string reason, bool isRepeated)
@@ -138,7 +137,7 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
             _loggedFailure = reason;
             logger.LogWarning("Cannot send messages and metadata to shard group {Group}: {Reason}", group, reason);
             if (IsExempt && Digest?.Position is null && _state.Coordination.IsGossiping
-                && services.Context.Version >= GroupVersion.OrderedMetadata)
+                && node.Engine.Version >= GroupVersion.OrderedMetadata)
             {
                 logger.LogWarning("No coordinator is chosen while shard group {Group} may run an older release, so "
                     + "clocks order changes of users and functions. It has no slots: start it, or remove it with "
@@ -171,7 +170,7 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
         if (_state.Messages.After(ref after, MaxBatchBytes) is not { Count: > 0 } batch)
             return WaitAsync((_idle = new Completion()).Task, untilNextDigest);
 
-        ShardWriter entry = new ShardWriter(ShardAction.Published).Text(services.Host.Self.ClusterId).Number(after);
+        ShardWriter entry = new ShardWriter(ShardAction.Published).Text(node.Consensus.Self.ClusterId).Number(after);
         entry.List(batch, message => entry.Bytes(message.Channel).Bytes(message.Message));
         return SendEntryAsync(client, entry, () => _sentMessages = after + batch.Count);
     }
@@ -202,16 +201,16 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
     /// </summary>
     private async Task AdoptSuccessorAsync(GroupDigest found)
     {
-        string? failure = !services.Options.Sharding.IsExternal && _state.Table is { } table
+        string? failure = !node.Options.Sharding.IsExternal && _state.Table is { } table
             && table.Find(group) is { } old && found.Succeeds(group, table.Successors)
-            ? await services.Sharding.Finder.ReplaceAsync(old, found.Group).ConfigureAwait(false) : null;
+            ? await finder.ReplaceAsync(old, found.Group).ConfigureAwait(false) : null;
         throw new IOException(
             $"its addresses belong to shard group {found.Group}{(failure is null ? "" : $": {failure}")}");
     }
 
     /// <summary>The table is sent before metadata, so that a new coordinator knows which groups have slots.</summary>
     private Task? SendTable(RespClient client, ShardTable table) =>
-        services.Options.Sharding.IsExternal || Digest!.Nodes.Count == 0 || !TableMerge.IsAhead(table, Digest) ? null
+        node.Options.Sharding.IsExternal || Digest!.Nodes.Count == 0 || !TableMerge.IsAhead(table, Digest) ? null
         : SendEntryAsync(client, new ShardWriter(ShardAction.Table).Table(table), () => Digest = Digest.With(table));
 
     /// <summary>Sends changes by the protocol of release 0.2.0, in which the later timestamp wins.</summary>
@@ -270,7 +269,7 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
         List<SharedItem> items = reply.IsError ? throw new IOException(reply.Text)
             : ShardReader.FromBase64(reply.Text, static (ref ShardReader reader) => reader.Items());
         ShardWriter entry = new ShardWriter(ShardAction.Merge).Text(group).Items(items);
-        if (await Proposals.RunAsync(entry, _ => _mergedPosition = theirs).ConfigureAwait(false) is { } failure)
+        if (await proposals.RunAsync(entry, _ => _mergedPosition = theirs).ConfigureAwait(false) is { } failure)
             throw new IOException(failure);
     }
 
@@ -295,9 +294,9 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
     private async Task CallAsync(RespClient client, byte[] request, Func<RespReply, Task> onReply)
     {
         await Platform.Yield();
-        using CancellationTokenSource timeout = Platform.NewTimeout(services.Options.Raft.ProxyResponseTimeout);
+        using CancellationTokenSource timeout = Platform.NewTimeout(node.Options.Raft.ProxyResponseTimeout);
         RespReply reply = await client.CallAsync(request, timeout.Token).ConfigureAwait(false);
-        Task handled = await services.Host.ApplyLoop.RunAsync(() =>
+        Task handled = await node.Consensus.ApplyLoop.RunAsync(() =>
         {
             Task next = onReply(reply);
             owner.Reconcile();

@@ -13,8 +13,10 @@ namespace Redis.Server.Modules.Sharding;
 /// </summary>
 internal sealed class MetadataService : IDisposable
 {
-    private readonly ClientServices _services;
+    private readonly ModuleContext _node;
     private readonly ShardState _state;
+    private readonly ShardProposals _proposals;
+    private readonly GroupFinder _finder;
     private readonly ILogger _logger;
     private readonly List<Waiter> _waiters = [];
     private volatile GroupMessenger[] _messengers = [];
@@ -22,9 +24,10 @@ internal sealed class MetadataService : IDisposable
     private Task _proposal = Task.CompletedTask;
     private (Fence, bool MayBeStale, bool IsCoordinator) _status;
 
-    public MetadataService(ClientServices services, ILogger logger)
+    public MetadataService(ModuleContext node, ShardProposals proposals, GroupFinder finder, ILogger logger)
     {
-        (_services, _state, _logger) = (services, ShardState.Of(services.Context), logger);
+        (_proposals, _finder) = (proposals, finder);
+        (_node, _state, _logger) = (node, ShardState.Of(node.Engine), logger);
         _state.Changed += () => Array.ForEach(_messengers, messenger => messenger.Wake());
     }
 
@@ -36,11 +39,11 @@ internal sealed class MetadataService : IDisposable
     /// <summary>
     /// The timeout for each of two steps: forwarding a change to the coordinator, and spreading it to all groups.
     /// </summary>
-    public TimeSpan Timeout => _services.Options.Raft.ConnectionTimeout + _services.Options.Raft.ResponseTimeout;
+    public TimeSpan Timeout => _node.Options.Raft.ConnectionTimeout + _node.Options.Raft.ResponseTimeout;
 
     private Coordination Coordination => _state.Coordination;
 
-    private bool IsOrderingSupported => _services.Context.Version >= GroupVersion.OrderedMetadata;
+    private bool IsOrderingSupported => _node.Engine.Version >= GroupVersion.OrderedMetadata;
 
     /// <summary>The reply to a change that has been committed here, but not confirmed by the given groups.</summary>
     public static string UnconfirmedChangeError(string groups) =>
@@ -50,7 +53,7 @@ internal sealed class MetadataService : IDisposable
     public void Tick()
     {
         if (_state.Table is not null || _messengers.Length > 0 || _waiters.Count > 0)
-            _services.Host.ApplyLoop.Post(Reconcile);
+            _node.Consensus.ApplyLoop.Post(Reconcile);
     }
 
     /// <summary>
@@ -60,36 +63,36 @@ internal sealed class MetadataService : IDisposable
     public void Reconcile()
     {
         UpdateMessengers();
-        _state.Messages.Trim(_services.Host.ApplyLoop.ClusterTime);
+        _state.Messages.Trim(_node.Consensus.ApplyLoop.ClusterTime);
         _waiters.RemoveAll(waiter => waiter.TryComplete());
         if (_status != (_state.Fence, Coordination.MayBeStale, Coordination.IsCoordinator))
             Array.ForEach(_messengers, messenger => messenger.Refresh());
 
         _status = (_state.Fence, Coordination.MayBeStale, Coordination.IsCoordinator);
         if (_messengers.Length > 0 && _proposal.IsCompleted && NextEntry(_state.Table!) is { } entry)
-            _proposal = _services.Sharding.Proposals.RunAsync(entry, _ => _services.Host.ApplyLoop.Post(Reconcile));
+            _proposal = _proposals.RunAsync(entry, _ => _node.Consensus.ApplyLoop.Post(Reconcile));
     }
 
     /// <inheritdoc cref="IShardRouter.TryHoldReply"/>
-    public bool TryHoldReply(RequestStream stream, RespWriter reply)
+    public bool TryHoldReply(RequestQueue queue, RespWriter reply)
     {
         // To delay a reply, a follower asks its leader to wait for the other groups. A leader of release 0.2.0 cannot
         // do that, so the follower then replies at once.
         if (!_state.Guard.HasChangedMetadata || !_state.HasOthers || reply.Written is [(byte)'-', ..]
-            || !(IsOrderingSupported || _services.Host.Consensus.IsUpToDateLeader))
+            || !(IsOrderingSupported || _node.Consensus.IsUpToDateLeader))
         {
             return false;
         }
 
-        stream.Head!.MarkDeferred();
+        queue.Head!.MarkDeferred();
         _ = ReplyAsync(reply.Written.ToArray(), Coordination.Position);
         return true;
 
         async Task ReplyAsync(byte[] held, MetadataPosition position)
         {
-            string? missing = await (_services.Host.Consensus.IsUpToDateLeader ? WaitForAllAsync(position)
+            string? missing = await (_node.Consensus.IsUpToDateLeader ? WaitForAllAsync(position)
                 : AskLeaderToWaitAsync(position)).ConfigureAwait(false);
-            _services.Host.ApplyLoop.Complete(stream, writer =>
+            _node.Consensus.ApplyLoop.Complete(queue, writer =>
             {
                 if (missing is null)
                     writer.Raw(held);
@@ -105,7 +108,7 @@ internal sealed class MetadataService : IDisposable
         bool neededBranch = Coordination.NeedsBranch;
         return WaitAsync(Timeout, () =>
         {
-            if (!_services.Host.Consensus.IsUpToDateLeader || (Coordination.NeedsBranch && !neededBranch))
+            if (!_node.Consensus.IsUpToDateLeader || (Coordination.NeedsBranch && !neededBranch))
                 return "the others (the leader or the groups have changed)";
 
             // A coordinator may have been chosen only after the change was made. In that case, if this group serves
@@ -121,12 +124,12 @@ internal sealed class MetadataService : IDisposable
     /// <summary>Fetches the digests of all groups that answer within raft.response-timeout. Thread-safe.</summary>
     public async Task<GroupDigest[]> FetchDigestsAsync()
     {
-        IApplyLoop apply = _services.Host.ApplyLoop;
+        ServerApplyLoop apply = _node.Consensus.ApplyLoop;
         Task waiting = await apply.RunAsync(() =>
         {
             UpdateMessengers();
             Array.ForEach(_messengers, messenger => messenger.Refresh());
-            return WaitAsync(_services.Options.Raft.ResponseTimeout,
+            return WaitAsync(_node.Options.Raft.ResponseTimeout,
                 () => Describe(messenger => !messenger.IsFresh && messenger.Failure.Length == 0));
         }).ConfigureAwait(false);
         await waiting.ConfigureAwait(false);
@@ -144,8 +147,8 @@ internal sealed class MetadataService : IDisposable
     private ShardWriter? NextEntry(ShardTable table)
     {
         // Other groups redirect clients to the first node of this list.
-        List<ShardNode> nodes = _services.Host.Group.Nodes;
-        if (_services.Options.Sharding is { IsEnabled: true, IsExternal: false } && nodes.Count > 0
+        List<ShardNode> nodes = _node.Consensus.Group.Nodes;
+        if (_node.Options.Sharding is { IsEnabled: true, IsExternal: false } && nodes.Count > 0
             && table.Find(table.Own.Id) is { } own && (own.Version == EntryId.None || !nodes.SequenceEqual(own.Nodes)))
         {
             return new ShardWriter(ShardAction.Nodes).Text(own.Id).Nodes(nodes).Entry(EntryId.None);
@@ -159,7 +162,7 @@ internal sealed class MetadataService : IDisposable
 
         // With raft.external-sharding, groups do not exchange tables, and this group cannot check that its table is
         // current: the operator must resume a restored group.
-        bool isExternal = _services.Options.Sharding.IsExternal;
+        bool isExternal = _node.Options.Sharding.IsExternal;
         if ((_state.IsRestored && !isExternal && HasCaughtUpWithAllGroups(table))
             || (_state.Fence == Fence.Joining && (isExternal || HasJoined(table))))
         {
@@ -241,7 +244,7 @@ internal sealed class MetadataService : IDisposable
 
     /// <summary>With raft.external-sharding, groups do not exchange tables, so versions are not comparable.</summary>
     private bool HasLaterTable(GroupDigest theirs, ShardTable table) =>
-        !_services.Options.Sharding.IsExternal && TableMerge.IsBehind(table, theirs);
+        !_node.Options.Sharding.IsExternal && TableMerge.IsBehind(table, theirs);
 
     /// <summary>
     /// Lists the groups that have not reached a position and that have slots according to another group's table; null
@@ -280,8 +283,8 @@ internal sealed class MetadataService : IDisposable
         try
         {
             using CancellationTokenSource timeout = Platform.NewTimeout(2 * Timeout);
-            RespReply reply = await _services.Host.NodeClient.CallAsync(
-                _services.Host.Consensus.LeaderAddress ?? throw new IOException("no leader is known"),
+            RespReply reply = await _node.NodeClient.CallAsync(
+                _node.Consensus.LeaderAddress ?? throw new IOException("no leader is known"),
                 ["RAFT.SHARDGROUP", "AWAIT", new ShardWriter().Position(position).ToBase64()], timeout.Token)
                 .ConfigureAwait(false);
             return reply.IsError ? throw new IOException(reply.Text) : reply.Text.Length > 0 ? reply.Text : null;
@@ -300,7 +303,7 @@ internal sealed class MetadataService : IDisposable
     {
         Waiter waiter = new(describePending, Platform.TickCount + (long)timeout.TotalMilliseconds);
         _waiters.Add(waiter);
-        _services.Host.ApplyLoop.Post(Reconcile);
+        _node.Consensus.ApplyLoop.Post(Reconcile);
         Array.ForEach(_messengers, messenger => messenger.Wake());
         return waiter.Result.Task;
     }
@@ -321,14 +324,15 @@ internal sealed class MetadataService : IDisposable
 
     private void UpdateMessengers()
     {
-        string[] groups = !_isStopped && _services.Host.Consensus.IsUpToDateLeader && _state.Table is { } table
+        string[] groups = !_isStopped && _node.Consensus.IsUpToDateLeader && _state.Table is { } table
             ? [.. table.Groups.Select(group => group.Id).Where(id => id != table.Own.Id)] : [];
         GroupMessenger[] before = _messengers;
         if (groups.SequenceEqual(before.Select(peer => peer.Group)))
             return;
 
         _messengers = [.. groups.Select(id =>
-            Array.Find(before, peer => peer.Group == id) ?? new GroupMessenger(id, _services, this, _logger))];
+            Array.Find(before, peer => peer.Group == id)
+                ?? new GroupMessenger(id, _node, _proposals, _finder, this, _logger))];
         foreach (GroupMessenger removed in before.Except(_messengers))
             removed.Dispose();
 

@@ -82,7 +82,7 @@ internal sealed class ImportLink(NodeClient nodeClient, (string User, string Pas
             reason = $"ERR RAFT.IMPORT failed: {reply}";
             if (reply.IsOutcomeUnknown)
                 isInDoubt = true;
-            else if (!reply.IsFromNonLeader && !reply.Text.StartsWith("NOCLUSTER", StringComparison.Ordinal))
+            else if (!reply.IsFromNonLeader && reply.Refusal != Refusal.NoCluster)
                 return new ImportOutcome(false, isInDoubt, reason);
 
             Dispose();

@@ -24,7 +24,7 @@ internal readonly record struct KeyBatch(List<byte[]> Keys, bool IsLarge);
 /// </para>
 /// </remarks>
 internal sealed class KeyMigration(
-    IApplyLoop applyLoop, NodeClient nodeClient, ShardProposals proposals, ShardState state, Keyspace keyspace,
+    ServerApplyLoop applyLoop, NodeClient nodeClient, ShardProposals proposals, ShardState state, Keyspace keyspace,
     GroupClocks clocks, ServerOptions options, ILogger logger)
 {
     public const string BusyError = "ERR RedisRaft only supports one concurrent migration currently";

@@ -5,17 +5,18 @@ namespace Redis.Server.Modules.Sharding;
 /// after the last key has moved, when the source stores no new replies for these slots. The source keeps its copies,
 /// because clients may still retry there.
 /// </summary>
-internal sealed class TokenMigration(ClientServices services)
+internal sealed class TokenMigration(ServerOptions options, Databases databases, ServerApplyLoop applyLoop,
+    NodeClient nodeClient, ShardingService sharding)
 {
     private const int MaxBatchBytes = 256 * 1024;
 
     /// <summary>Returns null once the target has stored the replies, or an error reply.</summary>
     public async Task<string?> RunAsync(ShardGroup target, IReadOnlyList<SlotRange> slots)
     {
-        using ImportLink link = new(services.Host.NodeClient, login: null, services.Options.Raft.ConnectionTimeout);
+        using ImportLink link = new(nodeClient, login: null, options.Raft.ConnectionTimeout);
         using MemoryStream batch = new();
         Queue<ReadOnlyMemory<byte>> blocks =
-            await services.Host.ApplyLoop.RunAsync(() => services.Databases.StoredReplies.Blocks())
+            await applyLoop.RunAsync(() => databases.StoredReplies.Blocks())
                 .ConfigureAwait(false);
         while (blocks.TryDequeue(out ReadOnlyMemory<byte> block))
         {
@@ -50,8 +51,7 @@ internal sealed class TokenMigration(ClientServices services)
         if (await link.ConnectAsync(target).ConfigureAwait(false) is { } reason)
             return $"ERR failed to connect to cluster for migrate: {reason}";
 
-        (TimeShift shift, string? failure) =
-            await services.Sharding.Clocks.CompareAsync(link, target).ConfigureAwait(false);
+        (TimeShift shift, string? failure) = await sharding.Clocks.CompareAsync(link, target).ConfigureAwait(false);
         if (failure is not null)
             return failure;
 
@@ -62,7 +62,7 @@ internal sealed class TokenMigration(ClientServices services)
         request.BulkString(batch.GetBuffer().AsSpan(0, (int)batch.Length));
         batch.SetLength(0);
         ImportOutcome outcome =
-            await link.SendAsync(target, request.WrittenMemory, services.Options.Raft.ResponseTimeout)
+            await link.SendAsync(target, request.WrittenMemory, options.Raft.ResponseTimeout)
             .ConfigureAwait(false);
         return outcome.IsImported ? null : outcome.Reason;
     }

@@ -9,7 +9,7 @@ namespace Redis.Server.Modules.Sharding;
 /// Relays clients' requests to the leaders of other groups, over one connection for each group. Thread-safe.
 /// </summary>
 internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identity, ServerOptions options,
-    ShardState shards, IApplyLoop applyLoop, ProxyCounters counters, ILogger logger) : IDisposable
+    ShardState shards, ServerApplyLoop applyLoop, ProxyCounters counters, ILogger logger) : IDisposable
 {
     // Reading from clients pauses while the bytes waiting to be sent to a group exceed this limit.
     private const int MaxWaitingBytes = 32 * 1024 * 1024;
@@ -42,12 +42,12 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
     /// Submits a client's staged requests, which are those that have been parsed but not yet submitted. Reads and
     /// writes are relayed over the link. This node answers the other requests itself.
     /// </summary>
-    public void Submit(RequestStream stream, ProxyLink link)
+    public void Submit(RequestQueue queue, ProxyLink link)
     {
         bool hasLocalRequests = false;
-        for (long number = stream.LastPublished + 1; number <= stream.LastStaged; number++)
+        for (long number = queue.LastPublished + 1; number <= queue.LastStaged; number++)
         {
-            ClientRequest request = stream[number];
+            ClientRequest request = queue[number];
             if (request.Kind is RequestKind.Read or RequestKind.Write)
             {
                 request.MarkRelayed();
@@ -61,22 +61,22 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
 
         lock (_lock)
         {
-            for (long number = stream.LastPublished + 1; number <= stream.LastStaged; number++)
+            for (long number = queue.LastPublished + 1; number <= queue.LastStaged; number++)
             {
-                ClientRequest request = stream[number];
+                ClientRequest request = queue[number];
                 if (request.State == RequestState.Relayed)
-                    _candidates.Add(ProxyCandidate.Create(stream, request));
+                    _candidates.Add(ProxyCandidate.Create(queue, request));
 
-                stream.Publish(request);
+                queue.Publish(request);
             }
 
-            link.Send(stream, CollectionsMarshal.AsSpan(_candidates));
+            link.Send(queue, CollectionsMarshal.AsSpan(_candidates));
             _candidates.Clear();
         }
 
         link.Flush();
         if (hasLocalRequests)
-            applyLoop.Add(Work.Advance(stream));
+            applyLoop.Add(Work.Advance(queue));
 
         applyLoop.Signal();
     }
@@ -96,11 +96,11 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
     /// <summary>
     /// Tells the other groups about a disconnect or CLIENT UNBLOCK. Returns true if the client is blocked in any group.
     /// </summary>
-    public bool Notify(RequestStream stream, ProxyNote note)
+    public bool Notify(RequestQueue queue, ProxyNote note)
     {
         bool isWaiting = false;
         foreach (ProxyLink link in _links)
-            isWaiting |= link.Notify(stream, note);
+            isWaiting |= link.Notify(queue, note);
 
         return isWaiting;
     }
@@ -124,17 +124,18 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
     /// <summary>
     /// Routes later requests to another node if a refusal shows that the link's node is not the leader.
     /// </summary>
-    public void OnReply(ProxyLink link, ReadOnlySpan<byte> refusal)
+    public void OnReply(ProxyLink link, Refusal? refusal)
     {
         // Keep the link after TRYAGAIN: a leader that is transferring leadership is the first to know its successor.
-        if (!SlotRefusal.IsRetryable(refusal) || refusal.StartsWith("-TRYAGAIN"u8))
-            return;
-
-        string? address = SlotRefusal.AddressIn(refusal);
-        if (address is null)
+        if (refusal?.Has(RefusalTraits.NodeUnavailable) == true)
+        {
             Skip(link);
-        else if (shards.Table?.GroupAt(link.Address) is { } group && shards.Table.GroupAt(address) == group)
+        }
+        else if (refusal?.Address is { } address
+            && shards.Table?.GroupAt(link.Address) is { } group && shards.Table.GroupAt(address) == group)
+        {
             _ = LinkTo(group, address);
+        }
     }
 
     public void OnEnded(ProxyLink link)

@@ -7,6 +7,7 @@ namespace Redis.Server.Modules.Sharding;
 internal sealed class ProxiedClient : IRequester
 {
     private readonly long _session;
+    private readonly ModuleContext _node;
 
     // The last probe: the waiter that it was sent for, when it times out, and whether it was answered.
     private (EntryPosition Waiter, long Deadline, bool IsAnswered) _probe;
@@ -14,19 +15,17 @@ internal sealed class ProxiedClient : IRequester
     /// <param name="session">The session id.</param>
     /// <param name="node">The address of the client's node.</param>
     /// <param name="output">The connection to the client's node.</param>
-    /// <param name="services">This node's services.</param>
+    /// <param name="node">This node's services.</param>
     /// <param name="retries">Whether the client's node retries refused requests.</param>
-    public ProxiedClient(long session, string node, SendQueue output, ClientServices services, bool retries)
+    public ProxiedClient(long session, string address, SendQueue output, ModuleContext node, bool retries)
     {
         _session = session;
-        Services = services;
-        Address = node;
-        Requests = new RequestStream(this, output) { StopsAtRefusal = retries };
+        _node = node;
+        Address = address;
+        Requests = new RequestQueue(this, output) { StopsAtRefusal = retries };
     }
 
-    public ClientServices Services { get; }
-
-    public RequestStream Requests { get; }
+    public RequestQueue Requests { get; }
 
     /// <summary>The address of the client's node.</summary>
     public string Address { get; }
@@ -52,7 +51,7 @@ internal sealed class ProxiedClient : IRequester
 
         if (_probe.Waiter != waiter)
         {
-            long timeout = (long)Services.Options.Raft.ElectionTimeout.TotalMilliseconds;
+            long timeout = (long)_node.Options.Raft.ElectionTimeout.TotalMilliseconds;
             _probe = (waiter, Platform.TickCount + timeout, false);
             ProxyCodec.WriteProbe(Requests.Output, _session);
             Requests.Output.Flush();
@@ -66,11 +65,11 @@ internal sealed class ProxiedClient : IRequester
     public void OnProbeAnswered()
     {
         _probe.IsAnswered = true;
-        Services.Host.ApplyLoop.Blocked.Reconciler?.ClaimSoon();
+        _node.Consensus.ApplyLoop.Blocked.Reconciler.ClaimSoon();
     }
 
     public bool MayReceive(long bytes) =>
-        Requests.Output.QueuedBytes + bytes <= Services.Options.OutputBufferLimits.Normal.EffectiveHardLimit;
+        Requests.Output.QueuedBytes + bytes <= _node.Options.OutputBufferLimits.Normal.EffectiveHardLimit;
 
     /// <summary>Replies with an error instead of disconnecting, because other clients share the connection.</summary>
     public void CutOff(bool lacksMemory)
@@ -81,7 +80,7 @@ internal sealed class ProxiedClient : IRequester
         Respond(reply);
     }
 
-    public bool ExecuteLocal(ClientRequest request, RespWriter reply) =>
+    public LocalResult ExecuteLocal(ClientRequest request, RespWriter reply) =>
         throw new UnreachableException("Local commands run on the client's own node.");
 
     /// <summary>
@@ -116,6 +115,6 @@ internal sealed class ProxiedClient : IRequester
     }
 
     /// <summary>Logs the denial here, because the client's node only sees an error reply.</summary>
-    public void OnDenied(AclReason reason, AclContext context, string what) => Services.AclLog.Add(
+    public void OnDenied(AclReason reason, AclContext context, string what) => _node.Users.Log.Add(
         new AclLogEntry(reason, context, what, UserName, $"addr={Address} name={Name} user={UserName}"));
 }

@@ -9,8 +9,8 @@ namespace Redis.Server.Modules.Sharding;
 /// </summary>
 /// <param name="transport">The connection.</param>
 /// <param name="from">The other node's id; <see cref="PeerHandshake.OtherGroup"/> if it is in another group.</param>
-/// <param name="services">This node's services.</param>
-internal sealed class ProxyInlet(Transport transport, int from, ClientServices services) : IPeerReceiver
+/// <param name="node">This node's services.</param>
+internal sealed class ProxyInlet(Transport transport, int from, ModuleContext node) : IPeerReceiver
 {
     /// <summary>The reply to WAIT and WAITAOF, which only a follower of release 0.2.0 relays.</summary>
     public static readonly byte[] WaitUnsupportedReply =
@@ -18,11 +18,11 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
 
     private readonly CrossGroupRequests? _crossGroup =
         from == PeerHandshake.OtherGroup
-            ? new CrossGroupRequests(services.Commands, () => services.IsOutOfMemory) : null;
+            ? new CrossGroupRequests(node.Commands, () => node.Capacity.IsOutOfMemory) : null;
     private readonly SendQueue _output = new(transport, _ => transport.Close());
     private readonly Dictionary<long, ProxiedClient> _clients = [];
     private readonly Dictionary<long, RemoteLogin> _unverifiedLogins = [];
-    private readonly UserHeaders _userHeaders = new(services);
+    private readonly UserHeaders _userHeaders = new(node.Consensus, node.Consensus.ApplyLoop, node.Status, node.Users);
     private readonly List<ProxiedRequest> _requests = [];
 
     public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch)
@@ -49,7 +49,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
     /// <summary>Backpressure: stops reading while too many replies are unsent or too many writes are pending.</summary>
     public ValueTask ReadyAsync() =>
         new(_output.QueuedBytes > Responder.MaxUnsentBytes
-            ? _output.WaitUntilEmptyAsync() : services.Host.Consensus.Backpressure.WaitForCapacityAsync());
+            ? _output.WaitUntilEmptyAsync() : node.Consensus.Backpressure.WaitForCapacityAsync());
 
     public void Disconnected(int from)
     {
@@ -65,15 +65,14 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
         (long session, int version, string user) = ProxyCodec.ReadRequests(frame, _requests);
         if (!_clients.TryGetValue(session, out ProxiedClient? client))
         {
-            client = new ProxiedClient(
-                session, $"{transport.Remote}", _output, services, retries: _crossGroup is not null);
+            client = new ProxiedClient(session, $"{transport.Remote}", _output, node, retries: _crossGroup is not null);
             _clients.Add(session, client);
-            services.Drain.AddRelayed(client.Requests);
+            node.Clients.AddRelayed(client.Requests);
         }
 
         client.Requests.IsSubmitting = true;
-        if (services.Drain.IsActive && client.Requests.StopsAtRefusal)
-            client.Requests.Refusal ??= Admission.NoLeader; // the sender tries another node
+        if (node.Clients.IsDraining && client.Requests.StopsAtRefusal)
+            client.Requests.Refusal ??= Refusal.NoLeader; // the sender tries another node
 
         client.Identify(user, version);
         client.Requests.UserHeader = _userHeaders.ForForwardedRequest(user);
@@ -86,7 +85,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
                 client.Requests.Stage(RequestKind.Reply, null, refusal);
         }
 
-        services.Host.Consensus.Submit(client.Requests);
+        node.Consensus.Submit(client.Requests);
         client.Requests.IsSubmitting = false;
     }
 
@@ -103,7 +102,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
         if (!_unverifiedLogins.TryGetValue(session, out RemoteLogin? login))
             return null;
 
-        string? refusal = login.Validate(services.Users, isSameCluster: _crossGroup is null);
+        string? refusal = login.Validate(node.Users, isSameCluster: _crossGroup is null);
         if (refusal is null)
         {
             _unverifiedLogins.Remove(session);
@@ -113,24 +112,24 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
         return AclText.Bytes($"-{refusal}\r\n");
     }
 
-    private void Stage(RequestStream stream, ProxiedRequest request)
+    private void Stage(RequestQueue queue, ProxiedRequest request)
     {
         if ((request.Traits & ProxyTraits.AsksLeader) != 0)
         {
-            stream.Stage(RequestKind.Reply, null, WaitUnsupportedReply);
+            queue.Stage(RequestKind.Reply, null, WaitUnsupportedReply);
             return;
         }
 
         WatchSet? execWatches = null;
         if ((request.Traits & ProxyTraits.BeginsWatch) != 0)
         {
-            Unwatch(stream);
-            stream.Watches = new WatchSet();
+            Unwatch(queue);
+            queue.Watches = new WatchSet();
         }
         else if ((request.Traits & ProxyTraits.EndsWatch) != 0)
         {
-            execWatches = stream.Watches;
-            stream.Watches = null;
+            execWatches = queue.Watches;
+            queue.Watches = null;
         }
 
         RequestKind kind = (request.Traits & ProxyTraits.Writes) != 0 ? RequestKind.Write : RequestKind.Read;
@@ -138,7 +137,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
         if (_crossGroup?.TryAdmit(ref payload) == false)
             (kind, payload) = (RequestKind.Reply, Gate.OutOfMemory);
 
-        ClientRequest staged = stream.Stage(kind, null, payload);
+        ClientRequest staged = queue.Stage(kind, null, payload);
         staged.Watches = execWatches;
         staged.MayBlock = (request.Traits & ProxyTraits.MayBlock) != 0;
     }
@@ -156,31 +155,31 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
                 End(client.Requests);
                 break;
             case ProxyNote.Waiting:
-                services.Host.ApplyLoop.Post(client.OnProbeAnswered);
+                node.Consensus.ApplyLoop.Post(client.OnProbeAnswered);
                 break;
             case ProxyNote.TimeOut or ProxyNote.Unblock:
                 UnblockReason reason = note == ProxyNote.TimeOut ? UnblockReason.TimedOut : UnblockReason.Error;
-                services.Host.ApplyLoop.Post(() => services.Host.ApplyLoop.Unblock(client.Requests, reason));
+                node.Consensus.ApplyLoop.Post(() => node.Consensus.ApplyLoop.Unblock(client.Requests, reason));
                 break;
             default:
                 throw new FormatException($"A note of kind {(byte)note} on a proxy connection.");
         }
     }
 
-    private void End(RequestStream stream)
+    private void End(RequestQueue queue)
     {
-        stream.HasInputEnded = true;
-        services.Drain.RemoveRelayed(stream);
-        Unwatch(stream);
-        services.Host.ApplyLoop.Post(() => services.Host.ApplyLoop.Unblock(stream, UnblockReason.Disconnected));
+        queue.HasInputEnded = true;
+        node.Clients.RemoveRelayed(queue);
+        Unwatch(queue);
+        node.Consensus.ApplyLoop.Post(() => node.Consensus.ApplyLoop.Unblock(queue, UnblockReason.Disconnected));
     }
 
-    private void Unwatch(RequestStream stream)
+    private void Unwatch(RequestQueue queue)
     {
-        if (stream.Watches is { } watches)
+        if (queue.Watches is { } watches)
         {
-            stream.Watches = null;
-            services.Host.ApplyLoop.Post(() => services.Host.ApplyLoop.Unwatch(watches));
+            queue.Watches = null;
+            node.Consensus.ApplyLoop.Post(() => node.Consensus.ApplyLoop.Unwatch(watches));
         }
     }
 }

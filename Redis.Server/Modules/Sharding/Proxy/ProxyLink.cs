@@ -11,25 +11,25 @@ namespace Redis.Server.Modules.Sharding;
 /// </summary>
 internal sealed class ProxyLink : IPeerReceiver
 {
-    private static readonly byte[] NotProxied = "-NOTLEADER Failed to proxy command\r\n"u8.ToArray();
+    private static readonly byte[] NotProxied = Refusal.NotRelayed.Reply;
     private static readonly byte[] NoReply = [(byte)'-', .. Errors.NoReplyFromLeader, .. "\r\n"u8];
 
     // A random start keeps a restarted process from reusing session ids that a leader still has.
     private static long _lastSession = BitConverter.ToInt64(RandomNumberGenerator.GetBytes(sizeof(long)));
 
     private readonly Lock _lock = new();
-    private readonly IApplyLoop _applyLoop;
+    private readonly ServerApplyLoop _applyLoop;
     private readonly ProxyCounters _counters;
     private readonly GroupProxy _owner;
     private readonly PendingConnection _transport;
     private readonly SendQueue _output;
     private readonly List<ProxiedRequest> _sending = [];
-    private readonly Dictionary<RequestStream, ProxySession> _byClient = [];
+    private readonly Dictionary<RequestQueue, ProxySession> _byClient = [];
     private readonly Dictionary<long, ProxySession> _byId = [];
     private bool _isBroken;
     private long _closeAt = long.MaxValue;
 
-    public ProxyLink(string address, Task<Transport> dialing, IApplyLoop applyLoop, ProxyCounters counters,
+    public ProxyLink(string address, Task<Transport> dialing, ServerApplyLoop applyLoop, ProxyCounters counters,
         GroupProxy owner, ILogger logger)
     {
         Address = address;
@@ -52,8 +52,8 @@ internal sealed class ProxyLink : IPeerReceiver
 
     public void Flush() => _output.Flush();
 
-    /// <summary>Queues requests until <see cref="Flush"/>. They must already be in the client's stream.</summary>
-    public void Send(RequestStream stream, ReadOnlySpan<ProxyCandidate> candidates)
+    /// <summary>Queues requests until <see cref="Flush"/>. They must already be in the client's queue.</summary>
+    public void Send(RequestQueue queue, ReadOnlySpan<ProxyCandidate> candidates)
     {
         lock (_lock)
         {
@@ -63,13 +63,13 @@ internal sealed class ProxyLink : IPeerReceiver
                 foreach (ref readonly ProxyCandidate candidate in candidates)
                 {
                     _counters.OnSendFailed();
-                    _applyLoop.Add(Work.Resolve(stream, candidate.StreamNumber, NotProxied));
+                    _applyLoop.Add(Work.Resolve(queue, candidate.QueueNumber, NotProxied));
                 }
 
                 return;
             }
 
-            ProxySession session = SessionOf(stream);
+            ProxySession session = SessionOf(queue);
             _sending.Clear();
             foreach (ref readonly ProxyCandidate candidate in candidates)
             {
@@ -78,22 +78,22 @@ internal sealed class ProxyLink : IPeerReceiver
                 if (candidate.Watched is { } watched && (watched != session.EndWatch() || watched.HasUnconfirmedWatch))
                 {
                     _counters.OnReplied();
-                    _applyLoop.Add(Work.Resolve(stream, candidate.StreamNumber, stream.NullReply));
+                    _applyLoop.Add(Work.Resolve(queue, candidate.QueueNumber, queue.NullReply));
                     continue;
                 }
 
                 ProxyTraits traits = candidate.Traits | (candidate.MayWait ? ProxyTraits.MayBlock : ProxyTraits.None) |
                     (candidate.Watching is { } watching ? session.Watch(watching) : ProxyTraits.None);
-                session.AddCall(candidate.StreamNumber, candidate.MayWait);
+                session.AddCall(candidate.QueueNumber, candidate.MayWait);
                 _sending.Add(new ProxiedRequest(traits, candidate.Bytes));
             }
 
             if (_sending.Count > 0)
             {
-                if (stream.Client.Login is { } login && session.HasNewLogin(login))
+                if (queue.Client.Login is { } login && session.HasNewLogin(login))
                     ProxyCodec.WriteLogin(_output, session.Id, login.Describe());
 
-                ProxyCodec.WriteRequests(_output, session.Id, stream.ProtocolVersion, stream.Client.UserName, _sending);
+                ProxyCodec.WriteRequests(_output, session.Id, queue.ProtocolVersion, queue.Client.UserName, _sending);
             }
         }
     }
@@ -102,19 +102,19 @@ internal sealed class ProxyLink : IPeerReceiver
     /// Tells the other group that a client has disconnected, or that CLIENT UNBLOCK was called for it. Returns whether
     /// the client's oldest request on this link is a blocking command.
     /// </summary>
-    public bool Notify(RequestStream stream, ProxyNote note)
+    public bool Notify(RequestQueue queue, ProxyNote note)
     {
         bool isWaiting;
         lock (_lock)
         {
-            if (!_byClient.TryGetValue(stream, out ProxySession? session))
+            if (!_byClient.TryGetValue(queue, out ProxySession? session))
                 return false;
 
             isWaiting = session.Calls.TryPeek(out ProxiedCall call) && call.MayWait;
             ProxyCodec.WriteNote(_output, session.Id, note);
             if (note == ProxyNote.End)
             {
-                _byClient.Remove(stream); // outstanding replies are found by session id
+                _byClient.Remove(queue); // outstanding replies are found by session id
                 ForgetIfDone(session);
             }
         }
@@ -179,7 +179,8 @@ internal sealed class ProxyLink : IPeerReceiver
             throw new FormatException($"A frame of kind {(byte)kind} from the leader on a proxy connection.");
 
         (long id, long number, ReadOnlyMemory<byte> reply) = ProxyCodec.ReadReply(frame);
-        _owner.OnReply(this, reply.Span);
+        Refusal? refusal = Refusal.Parse(reply.Span);
+        _owner.OnReply(this, refusal);
         lock (_lock)
         {
             if (!_byId.TryGetValue(id, out ProxySession? session))
@@ -195,8 +196,8 @@ internal sealed class ProxyLink : IPeerReceiver
             session.Calls.Dequeue();
             _counters.OnReplied();
             _applyLoop.Add(
-                Work.Resolve(session.Stream, call.StreamNumber, scratch.MayKeepFrame ? reply : reply.ToArray()));
-            session.IsRefused |= SlotRefusal.AppliesToWholeNode(reply.Span);
+                Work.Resolve(session.Queue, call.QueueNumber, scratch.MayKeepFrame ? reply : reply.ToArray()));
+            session.IsRefused |= refusal?.Has(RefusalTraits.WholeNode) == true;
             ForgetIfDone(session);
         }
 
@@ -216,19 +217,19 @@ internal sealed class ProxyLink : IPeerReceiver
     {
         lock (_lock)
         {
-            if (_byId.TryGetValue(id, out ProxySession? session) && !session.Stream.IsGone)
+            if (_byId.TryGetValue(id, out ProxySession? session) && !session.Queue.IsGone)
                 ProxyCodec.WriteNote(_output, id, ProxyNote.Waiting);
         }
 
         _output.Flush();
     }
 
-    private ProxySession SessionOf(RequestStream stream)
+    private ProxySession SessionOf(RequestQueue queue)
     {
-        if (!_byClient.TryGetValue(stream, out ProxySession? session))
+        if (!_byClient.TryGetValue(queue, out ProxySession? session))
         {
-            session = new ProxySession(Interlocked.Increment(ref _lastSession), stream);
-            _byClient.Add(stream, session);
+            session = new ProxySession(Interlocked.Increment(ref _lastSession), queue);
+            _byClient.Add(queue, session);
             _byId.Add(session.Id, session);
         }
 
@@ -246,7 +247,7 @@ internal sealed class ProxyLink : IPeerReceiver
             foreach (ProxySession session in _byId.Values)
             {
                 if (isInDoubt && session.Calls.Count > 0)
-                    _applyLoop.Add(Work.Run(session.Stream.Client.OnGroupUnreachable));
+                    _applyLoop.Add(Work.Run(session.Queue.Client.OnGroupUnreachable));
 
                 FailAll(session, reply);
             }
@@ -265,7 +266,7 @@ internal sealed class ProxyLink : IPeerReceiver
             else
                 _counters.OnReplyLost();
 
-            _applyLoop.Add(Work.Resolve(session.Stream, call.StreamNumber, reply));
+            _applyLoop.Add(Work.Resolve(session.Queue, call.QueueNumber, reply));
         }
     }
 
@@ -277,7 +278,7 @@ internal sealed class ProxyLink : IPeerReceiver
 
         if (session.IsRefused)
             EndSession(session);
-        else if (!_byClient.ContainsKey(session.Stream))
+        else if (!_byClient.ContainsKey(session.Queue))
             _byId.Remove(session.Id);
     }
 
@@ -285,7 +286,7 @@ internal sealed class ProxyLink : IPeerReceiver
     {
         ProxyCodec.WriteNote(_output, session.Id, ProxyNote.End); // flushed with the next request
         _byId.Remove(session.Id);
-        if (_byClient.TryGetValue(session.Stream, out ProxySession? current) && current == session)
-            _byClient.Remove(session.Stream);
+        if (_byClient.TryGetValue(session.Queue, out ProxySession? current) && current == session)
+            _byClient.Remove(session.Queue);
     }
 }

@@ -5,15 +5,15 @@ namespace Redis.Server.Modules.Sharding;
 /// <summary>A request that is about to be relayed.</summary>
 /// <param name="Traits">How the leader must treat it.</param>
 /// <param name="Bytes">A command's frame, or a transaction's payload.</param>
-/// <param name="StreamNumber">Its sequence number among all requests of its client.</param>
+/// <param name="QueueNumber">Its sequence number among all requests of its client.</param>
 /// <param name="MayWait">Whether it may block, so that its reply has no timeout.</param>
 /// <param name="Watching">For WATCH, the set of watched keys to which the command adds.</param>
 /// <param name="Watched">For EXEC, the set of watched keys on which the transaction depends.</param>
 internal readonly record struct ProxyCandidate(
-    ProxyTraits Traits, ReadOnlyMemory<byte> Bytes, long StreamNumber, bool MayWait, WatchSet? Watching,
+    ProxyTraits Traits, ReadOnlyMemory<byte> Bytes, long QueueNumber, bool MayWait, WatchSet? Watching,
     WatchSet? Watched)
 {
-    public static ProxyCandidate Create(RequestStream stream, ClientRequest request)
+    public static ProxyCandidate Create(RequestQueue queue, ClientRequest request)
     {
         ProxyTraits traits = request.Kind == RequestKind.Write ? ProxyTraits.Writes : ProxyTraits.None;
         return new ProxyCandidate(
@@ -21,7 +21,7 @@ internal readonly record struct ProxyCandidate(
             Envelope.AsMemory(Envelope.WithoutLogHeaders(request.Payload.Span), request.Payload),
             request.Number,
             request.MayBlock,
-            request.Command?.Has(CommandTraits.Watches) == true ? stream.Watches : null,
+            request.Command?.Has(CommandTraits.Watches) == true ? queue.Watches : null,
             request.Watches);
     }
 }
@@ -30,13 +30,13 @@ internal readonly record struct ProxyCandidate(
 /// A relayed request in flight. It has one sequence number in the session, and another among all requests of its
 /// client. <c>SentAt</c> is a tick count, and <c>MayWait</c> marks a blocking command.
 /// </summary>
-internal readonly record struct ProxiedCall(long SessionNumber, long StreamNumber, long SentAt, bool MayWait);
+internal readonly record struct ProxiedCall(long SessionNumber, long QueueNumber, long SentAt, bool MayWait);
 
 /// <summary>
 /// One client's requests on one link. A session ends with its link and its id is never reused, so a late reply cannot
 /// reach the wrong request.
 /// </summary>
-internal sealed class ProxySession(long id, RequestStream stream)
+internal sealed class ProxySession(long id, RequestQueue queue)
 {
     private long _sent;
     private (ClientLogin? Login, AclRights? Rights) _sentLogin;
@@ -44,7 +44,7 @@ internal sealed class ProxySession(long id, RequestStream stream)
 
     public long Id => id;
 
-    public RequestStream Stream => stream;
+    public RequestQueue Queue => queue;
 
     /// <summary>The requests in flight, in order.</summary>
     public Queue<ProxiedCall> Calls { get; } = [];

@@ -1,4 +1,3 @@
-using System.Text;
 using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
@@ -9,7 +8,7 @@ namespace Redis.Server.Modules.Sharding;
 /// whose log orders them). A request is retried only when all earlier requests are answered. Apply thread only.
 /// </summary>
 internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandTable table, RaftSection options,
-    IApplyLoop applyLoop, Func<string?> ownLeader)
+    ServerApplyLoop applyLoop, Func<string?> ownLeader)
 {
     // Up to this many consecutive redirects are followed without a delay. A longer chain means that the groups' slot
     // tables disagree, so further retries back off.
@@ -17,22 +16,20 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
     private const int MinDelayMilliseconds = 20;
     private const int MaxDelayMilliseconds = 200;
 
-    private static readonly byte[] NoCoordinator = Encoding.ASCII.GetBytes($"-{SlotGuard.ForCoordinator}\r\n");
-
     private readonly PayloadCommands _commands = new(table);
 
     /// <inheritdoc cref="IShardRouter.TryRedirect"/>
-    public bool TryFollow(RequestStream stream, ReadOnlySpan<byte> refusal, ReadOnlyMemory<byte> payload)
+    public bool TryFollow(RequestQueue queue, ReadOnlySpan<byte> reply, ReadOnlyMemory<byte> payload)
     {
-        if (stream.Client.IsProxied || stream.DropsReplies || !SlotRefusal.IsRetryable(refusal)
-            || stream.Head is not { } head)
+        if (queue.Client.IsProxied || queue.DropsReplies || Refusal.Parse(reply) is not { } refusal
+            || !refusal.Has(RefusalTraits.Retryable) || queue.Head is not { } head)
         {
             return false;
         }
 
-        RoutingState routing = stream.Routing;
+        RoutingState routing = queue.Routing;
         RedirectState? earlier = routing.Redirect?.Number == head.Number ? routing.Redirect : null;
-        bool isForCoordinator = earlier?.IsForCoordinator ?? refusal.SequenceEqual(NoCoordinator);
+        bool isForCoordinator = earlier?.IsForCoordinator ?? refusal == Refusal.NoCoordinator;
 
         // A transaction and all its watched keys must be in one group. So an EXEC with watched keys is not forwarded to
         // the coordinator, and only a transaction's first WATCH is redirected.
@@ -43,31 +40,31 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
             ? options.ConnectionTimeout + options.ResponseTimeout : options.ProxyResponseTimeout;
         RedirectState state = routing.Redirect = earlier
             ?? new RedirectState(head.Number, Platform.TickCount + (long)timeout.TotalMilliseconds, isForCoordinator);
-        string? address = SlotRefusal.AddressIn(refusal);
+        string? address = refusal.Address;
         state.Hops = address is null ? 0 : state.Hops + 1;
         bool isImmediate = state.Hops is > 0 and <= ImmediateHops || (isForCoordinator && earlier is null);
         // After the deadline the client gets the refusal, or NoCoordinator if the request was for the coordinator.
         bool hasExpired = !isImmediate && Platform.TickCount >= state.Deadline;
-        if (hasExpired && (!isForCoordinator || refusal.SequenceEqual(NoCoordinator)))
+        if (hasExpired && (!isForCoordinator || refusal == Refusal.NoCoordinator))
             return false;
 
-        bool isAsk = SlotRefusal.IsAsk(refusal);
+        bool isAsk = refusal.Is(Refusal.Ask);
         ReadOnlySpan<byte> plain = Envelope.WithoutLogHeaders(payload.Span);
         AskingPayload.Take(ref plain);
         head.MarkRelayed(isAsk ? AskingPayload.Wrap(plain) : plain.ToArray());
         if (hasExpired)
         {
-            Refuse(stream, NoCoordinator); // clearer than the last attempt's error
+            Refuse(queue, Refusal.NoCoordinator.Reply); // clearer than the last attempt's error
         }
         else if (isImmediate)
         {
-            Send(stream, state, address);
+            Send(queue, state, address);
         }
         else
         {
             state.Delay = Math.Clamp(2 * state.Delay, MinDelayMilliseconds, MaxDelayMilliseconds);
             Platform.Delay(TimeSpan.FromMilliseconds(state.Delay)).ConfigureAwait(false).GetAwaiter()
-                .OnCompleted(() => applyLoop.Post(() => Send(stream, state, isAsk ? address : null)));
+                .OnCompleted(() => applyLoop.Post(() => Send(queue, state, isAsk ? address : null)));
         }
 
         return true;
@@ -78,9 +75,9 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
     /// <summary>
     /// Resends the client's oldest request to an address. If the address is null, this node's slot table decides.
     /// </summary>
-    private void Send(RequestStream stream, RedirectState state, string? address)
+    private void Send(RequestQueue queue, RedirectState state, string? address)
     {
-        if (stream.Head is not { State: RequestState.Relayed } head || head.Number != state.Number)
+        if (queue.Head is not { State: RequestState.Relayed } head || head.Number != state.Number)
             return;
 
         ShardTable? groups = shards.Table;
@@ -92,30 +89,30 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         if (group is null || proxy.LinkTo(group, address ?? (group == groups!.Own ? ownLeader() : null))
             is not { } link)
         {
-            Refuse(stream, Admission.NoLeader);
+            Refuse(queue, Refusal.NoLeader.Reply);
             return;
         }
 
         bool isWatch = IsWatch(head);
         if (isWatch)
         {
-            stream.Routing.WatchedAt = link;
-            stream.Watches = new WatchSet(); // the first attempt has marked the old set dirty
-            stream.Watches.OnWatchSent();
+            queue.Routing.WatchedAt = link;
+            queue.Watches = new WatchSet(); // the first attempt has marked the old set dirty
+            queue.Watches.OnWatchSent();
         }
 
         ProxyTraits traits = (isWatch ? ProxyTraits.None : ProxyTraits.Writes)
             | (head.Watches is null ? ProxyTraits.None : ProxyTraits.EndsWatch);
-        link.Send(stream, [new ProxyCandidate(traits, head.Payload, head.Number, head.MayBlock,
-            isWatch ? stream.Watches : null, head.Watches)]);
+        link.Send(queue, [new ProxyCandidate(traits, head.Payload, head.Number, head.MayBlock,
+            isWatch ? queue.Watches : null, head.Watches)]);
         link.Flush();
-        if (stream.HasInputEnded)
-            link.Notify(stream, ProxyNote.End); // the disconnection was reported before this session existed
+        if (queue.HasInputEnded)
+            link.Notify(queue, ProxyNote.End); // the disconnection was reported before this session existed
     }
 
-    private void Refuse(RequestStream stream, byte[] reply)
+    private void Refuse(RequestQueue queue, byte[] reply)
     {
-        applyLoop.Add(Work.Resolve(stream, stream.LastAnswered + 1, reply));
+        applyLoop.Add(Work.Resolve(queue, queue.LastAnswered + 1, reply));
         applyLoop.Signal();
     }
 }

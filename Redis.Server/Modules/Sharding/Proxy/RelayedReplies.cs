@@ -11,22 +11,22 @@ internal sealed class RelayedReplies(CommandContext context, Invalidations inval
     private readonly PayloadCommands _commands = new(context.Table);
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
 
-    public void Write(RequestStream stream, ClientRequest request, RespWriter reply)
+    public void Write(RequestQueue queue, ClientRequest request, RespWriter reply)
     {
         ReadOnlySpan<byte> remote = request.Reply.Span;
         if (request.Command?.Has(CommandTraits.Watches) == true && remote is [(byte)'+', ..])
-            stream.Watches?.OnWatchConfirmed();
+            queue.Watches?.OnWatchConfirmed();
 
         // The other group ends a blocking command with a null reply when the client has disconnected.
-        if (stream.HasInputEnded && request.MayBlock && remote.SequenceEqual(stream.NullReply))
-            stream.HasLeftWhileBlocked = true;
+        if (queue.HasInputEnded && request.MayBlock && remote.SequenceEqual(queue.NullReply))
+            queue.HasLeftWhileBlocked = true;
 
-        if (request.Command is null && stream.LocalCommands is { } local)
-            WriteTransaction(stream, local.Commands, remote, reply);
+        if (request.Command is null && queue.LocalCommands is { } local)
+            WriteTransaction(queue, local.Commands, remote, reply);
         else
             reply.Raw(remote);
 
-        if (stream.Tracking is { } session)
+        if (queue.Tracking is { } session)
             InvalidateReads(session, request.Payload.Span);
     }
 
@@ -36,7 +36,7 @@ internal sealed class RelayedReplies(CommandContext context, Invalidations inval
     /// already run in the other group, and is repeated here only if it succeeded there.
     /// </summary>
     private void WriteTransaction(
-        RequestStream stream, IReadOnlyList<QueuedLocalCommand> locals, ReadOnlySpan<byte> remote, RespWriter reply)
+        RequestQueue queue, IReadOnlyList<QueuedLocalCommand> locals, ReadOnlySpan<byte> remote, RespWriter reply)
     {
         if (ReplyLength.ParseArrayHeader(remote) is not (int headerLength, int items))
         {
@@ -55,7 +55,7 @@ internal sealed class RelayedReplies(CommandContext context, Invalidations inval
             if (isLocal && (queued.Command.Handler is null || remote[0] == '+'))
             {
                 _parser.Parse(queued.Frame, out _);
-                stream.Client.ExecuteInTransaction(queued.Command, _parser.Args(queued.Frame), reply);
+                queue.Client.ExecuteInTransaction(queued.Command, _parser.Args(queued.Frame), reply);
             }
             else
             {

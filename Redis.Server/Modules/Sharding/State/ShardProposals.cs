@@ -1,11 +1,10 @@
-using System.Text;
 using Raft.Core;
 using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>Proposes the module's entries on the leader. Thread-safe.</summary>
-internal sealed class ShardProposals(IConsensus consensus, NodeIdentity self, ShardState state)
+internal sealed class ShardProposals(Consensus consensus, NodeIdentity self, ShardState state)
 {
     /// <summary>Returns null once the entry is applied, or an error reply.</summary>
     /// <param name="entry">The entry.</param>
@@ -27,11 +26,11 @@ internal sealed class ShardProposals(IConsensus consensus, NodeIdentity self, Sh
         // Admission.Refusal returns a RESP error, so strip its leading "-" and its CRLF.
         return result == ProposeResult.Accepted
             ? await done.Task.ConfigureAwait(false)
-            : Encoding.ASCII.GetString(Admission.Refusal(result))[1..^2];
+            : result.ToRefusal().Text;
 
         void OnOutcome(ProposalFate fate)
         {
-            string? refusal = fate != ProposalFate.Committed ? "TIMEOUT not committed yet" : state.Refusal.Length > 0
+            string? refusal = fate != ProposalFate.Committed ? Refusal.InDoubt.Text : state.Refusal.Length > 0
                 ? state.Refusal : null;
             if (refusal is null)
                 applied?.Invoke(id);

@@ -12,18 +12,9 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 {
     public const string CrossSlot = "CROSSSLOT Keys in request don't hash to the same slot";
 
-    /// <summary>
-    /// The error for a change of users, functions or scripts in a group that is not the coordinator. The coordinator is
-    /// the group that orders such changes. <see cref="Redirections"/> forwards a refused request to the coordinator, so
-    /// a client sees this error only if forwarding fails.
-    /// </summary>
-    public const string ForCoordinator =
-        "CLUSTERDOWN The coordinator of the shard groups cannot be reached: see RAFT.SHARDGROUP COORDINATOR";
-
     private const string MixedTransaction = "EXECABORT Transaction discarded because of: users and functions are "
         + "changed in the coordinator's shard group, so they need a transaction of their own";
 
-    private const string TryAgain = "TRYAGAIN";
     private const int NoSlot = -1;
 
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
@@ -118,7 +109,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         CommandArgs args = _parser.Args(client.Frame);
         Reset(isAsking: true); // a command that was admitted to an importing slot keeps waiting
         Inspect(context.Table.Lookup(args)!, args);
-        return Refusal();
+        return FindRefusal();
     }
 
     /// <summary>Checks a command that a script calls, whose keys may be undeclared and in another group.</summary>
@@ -154,7 +145,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     }
 
     private static string Redirection(ShardTable table, int slot) => table.Serving(slot) is { Address: { } address }
-        ? $"MOVED {slot} {HostPort.WithoutBrackets(address)}" : "CLUSTERDOWN Hash slot is not served";
+        ? Refusal.Moved.To(slot, HostPort.WithoutBrackets(address)).Text : Refusal.SlotNotServed.Text;
 
     private void Reset(bool isAsking)
     {
@@ -197,7 +188,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     private bool IsAdmitted()
     {
         context.Keyspace.Slots?.Step();
-        if (Refusal() is not { } refusal)
+        if (FindRefusal() is not { } refusal)
         {
             HasChangedMetadata = (_kinds & CommandKinds.Metadata) != 0 && state.Coordination.AcceptsChanges;
             return true;
@@ -208,7 +199,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         return false;
     }
 
-    private string? Refusal()
+    private string? FindRefusal()
     {
         if (_isCrossSlot)
             return CrossSlot;
@@ -224,7 +215,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         if ((_kinds & CommandKinds.Metadata) != 0 && !state.Coordination.AcceptsChanges)
         {
             if ((_kinds & ~CommandKinds.Metadata) == 0)
-                return ForCoordinator;
+                return Refusal.NoCoordinator.Text; // the client's node then relays the request
 
             if (_kinds.HasFlag(CommandKinds.UserOrFunction))
                 return MixedTransaction;
@@ -233,12 +224,13 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         if (_slot == NoSlot)
         {
             // A write without keys, such as FLUSHALL, would miss the keys that are being sent to another group.
-            return _writes && state.Moving.Locked > 0 ? TryAgain : null;
+            return _writes && state.Moving.Locked > 0 ? Refusal.KeysMigrating.Text : null;
         }
 
         return Table.PlaceOf(_slot) switch
         {
-            not SlotPlace.Elsewhere when state.Fence == Fence.Joining && (_isAsking || Table.Serves(_slot)) => TryAgain,
+            not SlotPlace.Elsewhere when state.Fence == Fence.Joining && (_isAsking || Table.Serves(_slot)) =>
+                Refusal.KeysMigrating.Text,
             SlotPlace.Here => null,
             SlotPlace.Importing when _isAsking => null,
             SlotPlace.Migrating when state.Fence == Fence.MigratingSlots => ShardState.UnfinishedMoveError,
@@ -250,11 +242,11 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     private string? RefusalForMigratingSlot()
     {
         if (_writesLockedKey || (_hasPresentKey && _hasAbsentKey))
-            return TryAgain;
+            return Refusal.KeysMigrating.Text;
 
         return !_hasAbsentKey ? null
             : Table.Owner(_slot, SlotRole.Importing) is { Address: { } address }
-                ? $"ASK {_slot} {HostPort.WithoutBrackets(address)}"
+                ? Refusal.Ask.To(_slot, HostPort.WithoutBrackets(address)).Text
             : "ERR no importing shard group to ask";
     }
 

@@ -1,6 +1,6 @@
 using Raft.Storage;
 
-namespace Redis.Server;
+namespace Redis.Server.Frontend;
 
 /// <summary>
 /// The WATCH state that a follower forwards with a transaction. Before appending the transaction, the leader checks

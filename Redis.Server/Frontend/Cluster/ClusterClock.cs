@@ -1,4 +1,4 @@
-namespace Redis.Server;
+namespace Redis.Server.Frontend;
 
 /// <summary>The clock from which a leader takes the timestamps of entries.</summary>
 /// <remarks>

@@ -1,17 +1,17 @@
 using Raft.Core;
 using Raft.Storage;
 
-namespace Redis.Server;
+namespace Redis.Server.Frontend;
 
 /// <summary>
 /// Checks a write just before the leader appends it, if a follower forwarded the write or it waited in the leader's
-/// queue. Such a write gets the same checks as any other: disk space and memory (<see cref="WriteAdmission"/>), and
+/// queue. Such a write gets the same checks as any other: disk space and memory (<see cref="NodeCapacity"/>), and
 /// WATCH. Normally a transaction's log entry includes its watched keys. While the group has members of an old release,
 /// the entry omits these keys ("uncarried watches"), and the leader checks them instead
 /// (<see cref="LegacyWatchCheck"/>).
 /// </summary>
 internal sealed class ForwardingRules(
-    LegacyWatchCheck watchCheck, WriteAdmission writeAdmission, WriteBackpressure backpressure)
+    LegacyWatchCheck watchCheck, NodeCapacity capacity, WriteBackpressure backpressure)
     : IProposalAdmission<Proposer>
 {
     /// <summary>
@@ -38,7 +38,7 @@ internal sealed class ForwardingRules(
         backpressure.OnProposed(payload.Length);
         return condition is WatchCondition watched && !watchCheck.AreUnchanged(watched, server, log)
             ? ProposalRefusal.Aborted
-            : writeAdmission.Check(payload);
+            : capacity.Check(payload);
     }
 
     /// <summary>On the leader: checks the watched keys of a queued transaction from one of its own clients.</summary>

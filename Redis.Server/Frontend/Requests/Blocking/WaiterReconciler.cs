@@ -1,7 +1,7 @@
 using Raft.Core;
 using Raft.Storage;
 
-namespace Redis.Server;
+namespace Redis.Server.Frontend;
 
 /// <summary>
 /// Removes waiters whose clients are gone. A waiter is a blocked command, such as BLPOP, in the replicated state. A
@@ -18,7 +18,7 @@ namespace Redis.Server;
 /// <para>A node also claims or releases each <see cref="Reservation"/> of its clients, until it is gone.</para>
 /// </remarks>
 internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus consensus, NodeIdentity self,
-    CommandContext context, RaftSection options, TimeProvider time) : IWaiterReconciler
+    CommandContext context, RaftSection options)
 {
     // The time between two checks, in milliseconds.
     private const int Interval = 500;
@@ -26,9 +26,9 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
     private readonly HashSet<EntryPosition> _beingRemoved = [];
     private readonly HashSet<EntryPosition> _beingClaimed = [];
     // Measures how long the leader has been unreachable.
-    private readonly StallTimer _noLeaderTimer = new(time);
+    private readonly StallTimer _noLeaderTimer = new(Platform.Time);
     // Measures how long the first overdue waiter has stayed blocked past its timeout.
-    private readonly StallTimer _overdueTimer = new(time);
+    private readonly StallTimer _overdueTimer = new(Platform.Time);
     // When each waiter of this node's clients times out, by the monotonic clock.
     private Dictionary<EntryPosition, long> _dueAt = [];
     private bool _isConfirming;
@@ -37,6 +37,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
     private int _isPosted;
     private long _nextCheck;
 
+    /// <summary>Whether a claim has been proposed, and its outcome is not known yet.</summary>
     public bool IsClaiming => _beingClaimed.Count > 0;
 
     private BlockedClients Blocked => context.Databases.Blocked;
@@ -49,7 +50,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
         // The first argument is 1 while there is something to time (no leader is reachable), and otherwise 0.
         bool isCutOff =
             _noLeaderTimer.HasExpired(consensus.Replica.ReachesLeader ? 0 : 1, options.ProxyResponseTimeout);
-        long now = time.Milliseconds();
+        long now = Platform.Time.Milliseconds();
         if ((now < _nextCheck && !isCutOff) || applyLoop.WaiterCount == 0)
             return;
 
@@ -62,12 +63,17 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
         });
     }
 
+    /// <summary>
+    /// Schedules a comparison of waiters and clients right after the queued work, instead of at the next periodic
+    /// check.
+    /// </summary>
     public void ReconcileSoon()
     {
         if (Interlocked.Exchange(ref _isPosted, 1) == 0)
             applyLoop.Post(Reconcile);
     }
 
+    /// <summary>Schedules the claim or release of this node's reservations right after the queued work.</summary>
     public void ClaimSoon()
     {
         if (_isClaimPosted)
@@ -77,12 +83,15 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
         applyLoop.Post(Claim);
     }
 
+    /// <summary>Called when a command has blocked and no client of this node waits for it.</summary>
+    /// <param name="session">Identifies the run of the node process that proposed the command.</param>
     public void OnWaiterWithoutClient(long session)
     {
         if (ProposalHeader.NodeOf(session) == self.NodeId)
             ReconcileSoon();
     }
 
+    /// <summary>Proposes a waiter's removal, unless such a proposal is already in flight.</summary>
     public void Remove(EntryPosition waiter, UnblockReason reason)
     {
         if (!_beingRemoved.Add(waiter))
@@ -185,7 +194,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
     private void AbandonStalledWaits(bool isCutOff)
     {
         // Timeouts are measured by the monotonic clock, since this node's wall clock may differ from the leader's.
-        long now = time.Milliseconds();
+        long now = Platform.Time.Milliseconds();
         Dictionary<EntryPosition, long> dueAt = [];
         foreach ((EntryPosition id, _) in Requests.Clients)
         {

@@ -1,7 +1,7 @@
 using Raft.Core;
 using Raft.Storage;
 
-namespace Redis.Server;
+namespace Redis.Server.Frontend;
 
 /// <summary>
 /// Decides whether a transaction with WATCH must abort, in a Raft group that still has members of release 0.2.0. Those

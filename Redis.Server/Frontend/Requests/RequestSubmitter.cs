@@ -2,35 +2,35 @@ using System.Runtime.InteropServices;
 using Raft.Core;
 using Raft.Storage;
 
-namespace Redis.Server;
+namespace Redis.Server.Frontend;
 
 /// <summary>
 /// Submits a connection's batch of parsed ("staged") requests to Raft, taking the consensus lock (the lock that guards
 /// the Raft server) only once. Each write becomes a proposal, which a leader appends and a follower forwards. All reads
-/// share one read index. A <see cref="RequestStream"/> is the connection's queue of requests; to "publish" a request is
-/// to hand it to the apply thread. Called on network threads.
+/// share one read index. To "publish" a request is to hand it to the apply thread. Called on network threads.
 /// </summary>
-internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerApplyLoop applyLoop, ElectionPause pause,
-    ProxyCounters counters, Admission admission, SlotRedirection redirection, LegacyWatchCheck watchCheck,
-    WriteAdmission writeAdmission, WriteBackpressure backpressure, IConsensusHost host, RaftSection options,
-    RaftTracing tracing)
+internal sealed class RequestSubmitter(Consensus consensus, RaftReplica<Proposer> replica, ServerApplyLoop applyLoop,
+    ElectionPause pause, ProxyCounters counters, NodeStatus nodeStatus, LegacyWatchCheck watchCheck,
+    NodeCapacity capacity, ModuleHooks hooks, CommandTable table, RaftSection options, RaftTracing tracing)
 {
     // A payload of this size or more is copied before the consensus lock is taken, because the copy is slow.
     private const int LargePayload = 1024 * 1024;
 
     private static readonly int ProposalIdSize = ProposalIdPayload.Header.Size;
 
+    private readonly PayloadCommands _commands = new(table);
+
     /// <summary>The index of the log's last entry when this node started.</summary>
     public long RecoveredIndex { get; set; }
 
-    /// <inheritdoc cref="IConsensus.Submit"/>
-    public void Submit(RequestStream stream)
+    /// <inheritdoc cref="Consensus.Submit"/>
+    public void Submit(RequestQueue queue)
     {
         bool hasRead = false;
         bool hasWrite = false;
-        for (long number = stream.LastPublished + 1; number <= stream.LastStaged; number++)
+        for (long number = queue.LastPublished + 1; number <= queue.LastStaged; number++)
         {
-            ClientRequest request = stream[number];
+            ClientRequest request = queue[number];
             hasRead |= request.Kind == RequestKind.Read;
             if (request.Kind == RequestKind.Write)
             {
@@ -41,9 +41,9 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
 
         BatchContent content = (hasRead ? BatchContent.Reads : BatchContent.None)
             | (hasWrite ? BatchContent.Proposals : BatchContent.None);
-        replica.Submit(content, (Submitter: this, Stream: stream, HasRead: hasRead, HasWrite: hasWrite),
+        replica.Submit(content, (Submitter: this, Queue: queue, HasRead: hasRead, HasWrite: hasWrite),
             static (server, batch) =>
-                batch.Submitter.SubmitLocked(batch.Stream, server, batch.HasRead, batch.HasWrite));
+                batch.Submitter.SubmitLocked(batch.Queue, server, batch.HasRead, batch.HasWrite));
     }
 
     /// <summary>
@@ -63,7 +63,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
     /// <summary>Does the slow parts outside the lock: encodes watched keys, and copies a large payload.</summary>
     private void PrepareWrite(ClientRequest write)
     {
-        if (write.Watches is { Count: > 0 } watches && host.AppliedGroupVersion >= GroupVersion.ReplicatedWatches)
+        if (write.Watches is { Count: > 0 } watches && consensus.AppliedGroupVersion >= GroupVersion.ReplicatedWatches)
         {
             // The header states that the watched keys were unchanged up to this applied index. Read the index first,
             // and let Propose check the keys afterwards, so that the check covers every change up to that index.
@@ -80,93 +80,96 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
         }
     }
 
-    private void SubmitLocked(RequestStream stream, RaftServer? server, bool hasRead, bool hasWrite)
+    private void SubmitLocked(RequestQueue queue, RaftServer? server, bool hasRead, bool hasWrite)
     {
-        Plan plan = hasRead || hasWrite ? PlanFor(stream, server) : default;
-        tracing.Write(
-            RaftTrace.Generic, $"{stream.StagedCount} requests of {stream.Address}, reads {hasRead}, writes {hasWrite}, refused {plan.WriteRefusal is not null}");
+        Plan plan = hasRead || hasWrite ? PlanFor(queue, server) : default;
+        tracing.Write(RaftTrace.Generic,
+            $"{queue.StagedCount} requests of {queue.Address}, reads {hasRead}, writes {hasWrite}, refused {plan.WriteRefusal is not null}");
 
         // The read index is requested before the batch's writes are proposed. Raft confirms a read before it applies
         // any entry proposed later, so a read never sees a write that follows it in the batch.
-        bool needsReadIndex = hasRead && plan.ReadRefusal is null && !MayReadStale(stream, server!);
+        bool needsReadIndex = hasRead && plan.ReadRefusal is null && !MayReadStale(queue, server!);
 
-        // A leader without peers confirms the read at once, possibly before stream.Publish below has handed the
+        // A leader without peers confirms the read at once, possibly before queue.Publish below has handed the
         // requests to the apply thread. The apply thread must then be told again to process this connection's requests.
-        bool needsAdvance =
-            needsReadIndex && replica.RequestRead(new Proposer(stream, stream.LastStaged, IsRead: true));
-        for (long number = stream.LastPublished + 1; number <= stream.LastStaged; number++)
+        bool needsAdvance = needsReadIndex && replica.RequestRead(new Proposer(queue, queue.LastStaged, IsRead: true));
+        for (long number = queue.LastPublished + 1; number <= queue.LastStaged; number++)
         {
-            ClientRequest request = stream[number];
-            byte[]? refusal = stream.Refusal
+            ClientRequest request = queue[number];
+            Refusal? refusal = queue.Refusal
                 ?? (request.Kind == RequestKind.Read ? plan.ReadRefusal : plan.WriteRefusal);
             if (request.Kind is RequestKind.Local or RequestKind.Reply)
                 request.Accept();
             else if (refusal is not null)
-                Refuse(stream, request, redirection.CompleteRedirection(refusal, request));
+                Refuse(queue, request, queue.Refusal ?? WithSlot(refusal, request));
             else if (request.Kind == RequestKind.Write)
-                Propose(stream, request, server!, plan.Forwards);
+                Propose(queue, request, server!, plan.Forwards);
             else if (needsReadIndex)
                 request.MarkConfirming();
             else
                 AcceptStaleRead(request, server!);
 
             needsAdvance |= request.State is RequestState.Ready or RequestState.Resolved;
-            stream.Publish(request);
+            queue.Publish(request);
         }
 
         if (needsAdvance)
-            applyLoop.Add(Work.Advance(stream));
+            applyLoop.Add(Work.Advance(queue));
     }
 
     /// <summary>
     /// Decides from this node's state whether a batch's reads and writes are served here, forwarded or refused.
     /// </summary>
-    private Plan PlanFor(RequestStream stream, RaftServer? server)
+    private Plan PlanFor(RequestQueue queue, RaftServer? server)
     {
-        bool leads = server is { Role: RaftRole.Leader } && admission.State == NodeState.Up;
-        bool forwards = !leads && server is not null && MayForward(stream, server);
-        byte[]? refusal = leads || forwards ? null
-            : admission.State == NodeState.Up && IsCatchingUp(stream, server) ? Admission.LoadingData
-            : admission.Refusal(server);
-        if (forwards)
-            counters.OnSubmittedToLeader(stream.StagedCount);
+        bool isUp = nodeStatus.State == NodeState.Up;
+        if (isUp && server is { Role: RaftRole.Leader })
+            return new Plan(queue.LoginRefusal, queue.LoginRefusal, Forwards: false);
 
-        if (refusal is null)
-            return new Plan(stream.LoginRefusal, stream.LoginRefusal, forwards);
+        if (server is not null && MayForward(queue, server))
+        {
+            counters.OnSubmittedToLeader(queue.StagedCount);
+            return new Plan(queue.LoginRefusal, queue.LoginRefusal, Forwards: true);
+        }
+
+        // The node may have finished loading since the first check.
+        Refusal? refusal = isUp && IsCatchingUp(queue, server)
+            ? Refusal.Loading : nodeStatus.RefusalUnlessLeader(server) ?? queue.LoginRefusal;
 
         // The writes are refused. Reads are served only if the client has sent READONLY and this follower is up. They
         // also need a known leader, unless stale reads are allowed.
-        byte[]? readRefusal = !stream.AllowsFollowerReads || admission.State != NodeState.Up || server is null ? refusal
-            : server.Leader == 0 && !MayReadStale(stream, server) ? Admission.NoLeader
-            : stream.LoginRefusal;
-        return new Plan(refusal, readRefusal, Forwards: false);
+        if (!queue.AllowsFollowerReads || !isUp || server is null)
+            return new Plan(refusal, refusal, Forwards: false);
+
+        bool mayRead = server.Leader != 0 || MayReadStale(queue, server);
+        return new Plan(refusal, mayRead ? queue.LoginRefusal : Refusal.NoLeader, Forwards: false);
     }
 
-    private bool MayForward(RequestStream stream, RaftServer server)
+    private bool MayForward(RequestQueue queue, RaftServer server)
     {
         // A request may have been admitted just before this node began to load a snapshot. It is still forwarded, like
         // the client's earlier requests, instead of being refused with LOADING.
-        bool isUp = admission.State == NodeState.Up || (admission.HasStarted && pause.IsActive);
+        bool isUp = nodeStatus.State == NodeState.Up || (nodeStatus.HasStarted && pause.IsActive);
         return isUp && (server.Leader != 0 || replica.ExpectsLeader)
-            && (host.ForwardsRequests || (host.SupportsProposalIds && OnlyPublishes(stream)));
+            && (consensus.ForwardsRequests || (consensus.SupportsProposalIds && OnlyPublishes(queue)));
     }
 
     /// <summary>
     /// Whether the requests are held up only because this node is still catching up after its start. If it had caught
     /// up, it would forward them or let them wait for a leader.
     /// </summary>
-    private bool IsCatchingUp(RequestStream stream, RaftServer? server) => pause.IsCatchingUp
-        && (pause.IsActive || (server is { Leader: not 0 } && (options.FollowerProxy || OnlyPublishes(stream))));
+    private bool IsCatchingUp(RequestQueue queue, RaftServer? server) => pause.IsCatchingUp
+        && (pause.IsActive || (server is { Leader: not 0 } && (options.FollowerProxy || OnlyPublishes(queue))));
 
     /// <summary>
     /// Whether the batch's reads and writes are all PUBLISH commands. These are forwarded even if raft.follower-proxy
     /// is off, because some clients send PUBLISH to the node on which they subscribe.
     /// </summary>
-    private static bool OnlyPublishes(RequestStream stream)
+    private static bool OnlyPublishes(RequestQueue queue)
     {
-        for (long number = stream.LastPublished + 1; number <= stream.LastStaged; number++)
+        for (long number = queue.LastPublished + 1; number <= queue.LastStaged; number++)
         {
-            if (stream[number] is { Kind: RequestKind.Read or RequestKind.Write } request
+            if (queue[number] is { Kind: RequestKind.Read or RequestKind.Write } request
                 && request.Command?.Has(CommandTraits.AcceptedByFollowers) != true)
             {
                 return false;
@@ -177,9 +180,9 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
     }
 
     /// <summary>Whether the operator has waived linearizability for this read.</summary>
-    private bool MayReadStale(RequestStream stream, RaftServer server) =>
+    private bool MayReadStale(RequestQueue queue, RaftServer server) =>
         (server.Role == RaftRole.Leader ? options.QuorumReads == QuorumReads.No
-            : stream.AllowsFollowerReads && options.FollowerReads == FollowerReads.Stale)
+            : queue.AllowsFollowerReads && options.FollowerReads == FollowerReads.Stale)
         && HasAppliedRecoveredLog(server);
 
     private static void AcceptStaleRead(ClientRequest read, RaftServer server)
@@ -192,67 +195,93 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
     /// Appends, forwards or refuses a write. Raft reports the outcome only after the current step, and by then the
     /// request has been handed to the apply thread.
     /// </summary>
-    private void Propose(RequestStream stream, ClientRequest write, RaftServer server, bool forwards)
+    private void Propose(RequestQueue queue, ClientRequest write, RaftServer server, bool forwards)
     {
         // A new leader's writes must not overtake the writes that it forwarded to the previous leader.
         forwards |= replica.IsForwarding;
 
-        // A null reply aborts an EXEC whose watched keys have changed. While some members run an older release, the
-        // entry does not carry the watched keys. The leader must then check those keys before it appends the entry.
-        byte[]? refusal = write.Watches is { AbortsExec: true } ? stream.NullReply
-            : backpressure.IsOverdue ? Admission.Refusal(ProposeResult.Overloaded)
-            : forwards ? null // ForwardingRules makes the following checks when the leader appends it
-            : write is { Watches: { } watches, CarriesWatches: false }
-                && !watchCheck.AreUnchanged(watches, server, replica.Files!.Log!) ? stream.NullReply
-            : writeAdmission.RefusalOf(write);
-        if (refusal is not null)
+        if (ReplyInsteadOfEntry(queue, write, server, forwards) is { } refusal)
         {
             write.Resolve(refusal);
             return;
         }
 
-        ProposeResult result = forwards ? ProposeResult.NotLeader : Append(stream, write);
+        ProposeResult result = forwards ? ProposeResult.NotLeader : Append(queue, write);
         if (result != ProposeResult.Accepted)
         {
-            if (!forwards && (result == ProposeResult.TooLarge || !host.ForwardsRequests))
+            if (!forwards && (result == ProposeResult.TooLarge || !consensus.ForwardsRequests))
             {
-                Refuse(stream, write, Admission.Refusal(result));
+                Refuse(queue, write, result.ToRefusal());
                 return;
             }
 
             // Queue the write for forwarding. A follower always does this. A leader does it too, while it transfers
             // leadership or is overloaded.
-            backpressure.OnProposed(write.Length);
-            replica.Forward(Pack(write, hasProposalId: true), new Proposer(stream, write.Number));
+            consensus.Backpressure.OnProposed(write.Length);
+            replica.Forward(Pack(write, hasProposalId: true), new Proposer(queue, write.Number));
         }
 
         write.MarkProposed();
     }
 
-    private ProposeResult Append(RequestStream stream, ClientRequest write)
+    /// <summary>The reply to a write that must not enter the log; otherwise null.</summary>
+    private byte[]? ReplyInsteadOfEntry(RequestQueue queue, ClientRequest write, RaftServer server, bool forwards)
+    {
+        if (write.Watches is { AbortsExec: true })
+            return queue.NullReply;
+        if (consensus.Backpressure.IsOverdue)
+            return Refusal.Overloaded.Reply;
+        if (forwards)
+            return null; // ForwardingRules makes the following checks when the leader appends it
+
+        // While some members run an older release, the entry does not carry the watched keys.
+        bool mayHaveChanged = write is { Watches: { } watches, CarriesWatches: false }
+            && !watchCheck.AreUnchanged(watches, server, replica.Files!.Log!);
+        return mayHaveChanged ? queue.NullReply : capacity.RefusalOf(write);
+    }
+
+    private ProposeResult Append(RequestQueue queue, ClientRequest write)
     {
         // A proposal id names the proposing node. A blocking command carries one, so that every node knows where the
         // blocked client is connected.
-        ReadOnlyMemory<byte> payload = Pack(write, hasProposalId: write.MayBlock && host.SupportsProposalIds);
-        ProposeResult result = replica.Append(payload, new Proposer(stream, write.Number), out EntryId entry);
+        ReadOnlyMemory<byte> payload = Pack(write, hasProposalId: write.MayBlock && consensus.SupportsProposalIds);
+        ProposeResult result = replica.Append(payload, new Proposer(queue, write.Number), out EntryId entry);
         if (result == ProposeResult.Accepted)
         {
-            backpressure.OnProposed(payload.Length);
+            consensus.Backpressure.OnProposed(payload.Length);
 
             // Remember the entry, so that the command can be unblocked. A request that another node relayed has no
             // parsed Command. Whether it blocks is therefore unknown, so its entry is remembered too.
-            if (write.MayBlock || (write.Command is null && stream.Client.IsProxied))
-                stream.SetEntry(write.Number, entry.Position);
+            if (write.MayBlock || (write.Command is null && queue.Client.IsProxied))
+                queue.SetEntry(write.Number, entry.Position);
         }
 
         return result;
     }
 
-    private static void Refuse(RequestStream stream, ClientRequest request, byte[] refusal)
+    private static void Refuse(RequestQueue queue, ClientRequest request, Refusal refusal)
     {
-        request.Resolve(refusal);
-        if (stream.StopsAtRefusal && SlotRefusal.AppliesToWholeNode(refusal))
-            stream.Refusal = refusal;
+        request.Resolve(refusal.Reply);
+        if (queue.StopsAtRefusal && refusal.Has(RefusalTraits.WholeNode))
+            queue.Refusal = refusal;
+    }
+
+    /// <summary>
+    /// Gives a follower's redirection the hash slot of the request's first key, so that the client corrects the right
+    /// entry of its slot map. If another shard group serves that slot, it also replaces the address.
+    /// </summary>
+    private Refusal WithSlot(Refusal refusal, ClientRequest request)
+    {
+        if (refusal.Address is not { } leader || _commands.FirstSlot(request.Payload.Span) is not { } slot)
+            return refusal;
+
+        // A request that followed ASKING was meant for this group, so it gets an ASK to this group's leader.
+        ITopology? groups = hooks.Topology;
+        if (groups is not null && new Envelope(request.Payload.Span).IsAsking)
+            return Refusal.Ask.To(slot, leader);
+
+        return Refusal.Moved.To(slot, groups?.Serves(slot) == false && groups.Serving(slot)?.Address is { } other
+            ? HostPort.WithoutBrackets(other) : leader);
     }
 
     /// <summary>
@@ -283,5 +312,5 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
     /// <param name="WriteRefusal">The error reply to the writes; null if they are proposed.</param>
     /// <param name="ReadRefusal">The error reply to the reads; null if they run here.</param>
     /// <param name="Forwards">Whether the requests are forwarded, because this node is not the leader.</param>
-    private readonly record struct Plan(byte[]? WriteRefusal, byte[]? ReadRefusal, bool Forwards);
+    private readonly record struct Plan(Refusal? WriteRefusal, Refusal? ReadRefusal, bool Forwards);
 }

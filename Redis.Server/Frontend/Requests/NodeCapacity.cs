@@ -1,27 +1,50 @@
 using Raft.Storage;
 using Redis.Server.Engine.Scripting;
 
-namespace Redis.Server;
+namespace Redis.Server.Frontend;
 
 /// <summary>
 /// The leader's check of disk space and memory, right before a write enters the log. It applies to all writes, whether
 /// they come from the leader's own clients or were forwarded, queued or proposed again. The limit on entry size is
-/// checked by Raft, not here. Called under the consensus lock.
+/// checked by Raft, not here. Called under the consensus lock, unless stated otherwise.
 /// </summary>
-internal sealed class WriteAdmission(CommandTable table, IConsensusHost host)
+internal sealed class NodeCapacity(ServerOptions options, CommandContext context, Func<RaftReplica> replica)
 {
     /// <summary>Redis uses this error code when it cannot save.</summary>
     private static readonly byte[] DiskIsFull =
         "-MISCONF The cluster's disks are nearly full: commands that may add data are refused until there is room. Reading and deleting go on\r\n"u8.ToArray();
 
-    private readonly PayloadCommands _commands = new(table);
+    private readonly PayloadCommands _commands = new(context.Table);
+
+    /// <summary>
+    /// The bytes that count towards maxmemory: keys, values, their tables, scripts and functions. Thread-safe.
+    /// </summary>
+    public long UsedMemory => context.Databases.UsedMemory + Scripts.Of(context).Bytes;
+
+    /// <summary>Whether <see cref="UsedMemory"/> exceeds maxmemory. Thread-safe.</summary>
+    public bool IsOutOfMemory => options.Data.MaxMemory is > 0 and long limit && UsedMemory > limit;
+
+    /// <summary>The limits for a script that starts now.</summary>
+    public ScriptLimits ScriptLimits =>
+        new(options.Data.ScriptMaxInstructions, options.Data.ScriptMaxMemory, IsOutOfMemory);
+
+    /// <summary>
+    /// Whether data from a Redis, a backup or another group fits beside the present data and a copy that is being
+    /// loaded. The limit is that of the heap, by default this node's. Thread-safe.
+    /// </summary>
+    public bool HasMemoryFor(long bytes, IncomingCopy? copy = null, long? limit = null) =>
+        copy is not { IsTooLarge: true }
+        && bytes <= (limit ?? HeapBudget.DataCapacity(HeapBudget.Memory)) - UsedMemory - (copy?.UsedMemory ?? 0);
+
+    /// <summary>Whether the members' disks have space for such data. Thread-safe.</summary>
+    public bool HasDiskSpaceFor(int bytes) => replica().Read(_ => replica().Disk.HasSpaceForData(bytes), true);
 
     /// <summary>The error reply to a write that <see cref="Check"/> has refused.</summary>
     /// <param name="command">The refused command; null for a transaction.</param>
     /// <param name="reason">The result of the check.</param>
     public byte[] ReplyTo(Command? command, ProposalRefusal reason)
     {
-        byte[] error = reason == ProposalRefusal.DiskIsFull ? DiskIsFull : host.MemoryRefusal;
+        byte[] error = reason == ProposalRefusal.DiskIsFull ? DiskIsFull : OutOfMemoryReply.Build(context.Databases);
         return command is null ? [.. "-EXECABORT Transaction discarded because of: "u8, .. error.AsSpan(1)] : error;
     }
 
@@ -31,15 +54,15 @@ internal sealed class WriteAdmission(CommandTable table, IConsensusHost host)
 
     /// <summary>Why a payload may not enter the log, or <see cref="ProposalRefusal.None"/>.</summary>
     public ProposalRefusal Check(ReadOnlySpan<byte> payload) => !FitsOnDisk(payload) ? ProposalRefusal.DiskIsFull
-        : host.IsOutOfMemory && NeedsMemory(payload) ? ProposalRefusal.OutOfMemory
+        : IsOutOfMemory && NeedsMemory(payload) ? ProposalRefusal.OutOfMemory
         : ProposalRefusal.None;
 
     /// <summary>
     /// When the disk is nearly full, the remaining space is reserved for writes that add no data, such as DEL.
     /// </summary>
     private bool FitsOnDisk(ReadOnlySpan<byte> payload) =>
-        host.Disk.HasSpaceForData(payload.Length)
-        || (host.Disk.HasSpaceForChanges(payload.Length) && !MayAddData(payload));
+        replica().Disk.HasSpaceForData(payload.Length)
+        || (replica().Disk.HasSpaceForChanges(payload.Length) && !MayAddData(payload));
 
     /// <summary>
     /// Whether the write must be refused above maxmemory. Scripts and requests with an idempotency token (RAFT.ONCE)

@@ -1,6 +1,6 @@
 using Raft.Storage;
 
-namespace Redis.Server;
+namespace Redis.Server.Frontend;
 
 /// <summary>
 /// The part of a snapshot that keeps a resent proposal from being applied twice. It holds the latest applied proposal

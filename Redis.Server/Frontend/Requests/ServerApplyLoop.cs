@@ -2,16 +2,7 @@ using Raft.Core;
 using Raft.Storage;
 using Redis.Server.Engine.Scripting;
 
-namespace Redis.Server;
-
-/// <summary>What the apply loop reports to its node, on the apply thread.</summary>
-internal interface IApplyLoopHost : IRequestHost
-{
-    /// <summary>Called after a batch of work in which entries were applied.</summary>
-    void OnApplied();
-
-    void OnConfigurationApplied(ClusterConfiguration configuration);
-}
+namespace Redis.Server.Frontend;
 
 /// <summary>
 /// The server's apply loop. It executes committed entries, and passes the outcomes of proposals and reads to
@@ -19,31 +10,38 @@ internal interface IApplyLoopHost : IRequestHost
 /// network thread or on a dedicated thread; whichever runs the loop is called the apply thread. Nothing else touches
 /// the keyspace or writes replies.
 /// </summary>
-internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
+internal sealed class ServerApplyLoop : ApplyLoop<Work>
 {
-    private readonly IApplyLoopHost _host;
+    private readonly Consensus _consensus;
+    private readonly ModuleHooks _hooks;
     private readonly CommandRunner _runner;
     private readonly CommandContext _context;
     private readonly CommandMeter _meter;
     private readonly Responder _responder;
     private long _nextDue = long.MaxValue;
 
-    public ServerApplyLoop(CommandRunner runner, CommandMeter meter, UserDirectory users, IApplyLoopHost host)
+    public ServerApplyLoop(Consensus consensus, CommandRunner runner, CommandMeter meter, UserDirectory users,
+        ModuleHooks hooks, ServerOptions options)
         : base("application", ApplyThreading.Inline)
     {
-        _host = host;
+        (_consensus, _hooks) = (consensus, hooks);
         _runner = runner;
         _context = runner.Context;
         _meter = meter;
-        _responder = new Responder(this, runner, meter, host);
-        Blocked = new BlockedRequests(this, _context, _responder, users, host);
-        ScriptAnswers = new ScriptAnswers(Scripts.Of(_context).Monitor, host);
-        Scripts.Of(_context).Monitor.Host = new ScriptHost(this, runner, _responder, ScriptAnswers, meter, host);
+        _responder = new Responder(this, runner, meter, consensus, hooks);
+        Blocked = new BlockedRequests(this, _context, _responder, users, consensus, hooks, options.Raft);
+        ScriptAnswers = new ScriptAnswers(Scripts.Of(_context).Monitor, consensus);
+        Scripts.Of(_context).Monitor.Host =
+            new ScriptHost(this, runner, _responder, ScriptAnswers, meter, consensus, options.Data);
         Observers.CallMeter = meter;
     }
 
     public LocalObservers Observers => _runner.Observers;
 
+    /// <summary>Raised on the apply thread.</summary>
+    public event Action<ClusterConfiguration>? ConfigurationApplied;
+
+    /// <summary>The blocked commands of this node's clients. Apply thread only.</summary>
     public BlockedRequests Blocked { get; }
 
     /// <summary>
@@ -59,8 +57,10 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
     /// <summary>The number of this node's clients that are in a blocking command.</summary>
     public int BlockedClients => Blocked.Count;
 
+    /// <summary>The claims and reports of subscribers since a snapshot last began. Apply thread only.</summary>
     public long BookkeepingEntries => _runner.BookkeepingEntries;
 
+    /// <summary>Whether a snapshot is replacing the state. Reads must not run meanwhile. Apply thread only.</summary>
     public bool IsStateIncomplete => IsInstallingSnapshot || IsDiverged || ScriptAnswers.IsStale;
 
     /// <summary>
@@ -77,6 +77,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
     /// </summary>
     public int BlockedMoveCount => _context.Databases.Blocked.BlockedMoveCount;
 
+    /// <summary>Queues work, which runs after the next <see cref="ApplyLoop.Signal"/>.</summary>
     public void Add(in Work work)
     {
         if (work.Kind == WorkKind.Apply)
@@ -90,10 +91,13 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
 
     public override void Enqueue(Action action) => Enqueue(Work.Run(action));
 
-    public void Complete(RequestStream stream, Action<RespWriter> write) =>
-        Post(() => _responder.Complete(stream, write));
+    /// <summary>
+    /// Finishes a request whose handler deferred its reply: runs <paramref name="write"/> on the apply thread.
+    /// </summary>
+    public void Complete(RequestQueue queue, Action<RespWriter> write) => Post(() => _responder.Complete(queue, write));
 
-    public void CompleteNow(RequestStream stream, Action<RespWriter> write) => _responder.Complete(stream, write);
+    /// <summary>Like <see cref="Complete"/>, but at once. Apply thread only, and never within a command.</summary>
+    public void CompleteNow(RequestQueue queue, Action<RespWriter> write) => _responder.Complete(queue, write);
 
     /// <summary>
     /// Runs an action once the replies of the current work item have been sent. The action is posted twice, so that it
@@ -112,15 +116,22 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
             Post(_context.Databases.Defragment);
     }
 
+    /// <summary>Runs a data command on this node only, bypassing the log. Apply thread only.</summary>
     public void RunLocally(Command command, CommandArgs args, int database) =>
         _runner.RunLocally(command, args, database, LastApplied.Position, ClusterTime);
 
+    /// <summary>Stops watching a client's keys. Apply thread only.</summary>
     public void Unwatch(WatchSet watches) => _context.Databases.Unwatch(watches);
 
-    public void Push(RequestStream stream, ReadOnlySpan<byte> message, bool isAhead) =>
-        _responder.Push(stream, message, isAhead);
+    /// <summary>
+    /// Sends a push message to a client. If a request of that client is running, the message follows its reply, or
+    /// precedes it if <paramref name="isAhead"/> is set. Apply thread only.
+    /// </summary>
+    public void Push(RequestQueue queue, ReadOnlySpan<byte> message, bool isAhead) =>
+        _responder.Push(queue, message, isAhead);
 
-    public bool Unblock(RequestStream stream, UnblockReason reason) => Blocked.Unblock(stream, reason);
+    /// <summary>Ends a client's blocking command; false if it has none. Apply thread only.</summary>
+    public bool Unblock(RequestQueue queue, UnblockReason reason) => Blocked.Unblock(queue, reason);
 
     /// <summary>Called on the apply thread when a snapshot of the present state begins.</summary>
     public void OnSnapshotCaptured() => _runner.BookkeepingEntries = 0;
@@ -170,7 +181,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
         {
             if (work.Kind == WorkKind.Apply && work.Entry.Type == EntryType.Application)
                 _runner.Prefetcher.Note(work.Entry.Payload.Span, work.Entry.Id.Position);
-            else if (work.Kind == WorkKind.ConfirmReads && work.Stream!.Head is { State: RequestState.Confirming } read)
+            else if (work.Kind == WorkKind.ConfirmReads && work.Queue!.Head is { State: RequestState.Confirming } read)
                 _runner.Prefetcher.Note(read.Payload.Span, default);
         }
 
@@ -185,21 +196,21 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
             case WorkKind.Apply when !TryApply(work, isInline):
                 return WorkResult.NeedsDedicatedThread;
             case WorkKind.ConfirmReads:
-                work.Stream!.ConfirmedThrough = work.Number;
+                work.Queue!.ConfirmedThrough = work.Number;
                 break;
             case WorkKind.FailWrite:
-                work.Stream!.FailInDoubtWrite(work.Number);
+                work.Queue!.FailInDoubtWrite(work.Number);
                 break;
             case WorkKind.FailReads:
-                work.Stream!.FailUnconfirmedReads(work.Number);
+                work.Queue!.FailUnconfirmedReads(work.Number);
                 break;
             case WorkKind.Resolve:
-                work.Stream!.Resolve(work.Number, work.Entry.Payload);
+                work.Queue!.Resolve(work.Number, work.Entry.Payload);
                 break;
         }
 
-        if (work.Stream is { } stream)
-            _responder.Advance(stream, isInline);
+        if (work.Queue is { } queue)
+            _responder.Advance(queue, isInline);
 
         if (work.Action is { } action)
         {
@@ -216,7 +227,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
         if (hasApplied)
         {
             Volatile.Write(ref _nextDue, _runner.NextDueTime);
-            _host.OnApplied();
+            _consensus.OnApplied();
         }
     }
 
@@ -241,11 +252,11 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
             _meter.Pause();
         }
 
-        // The stream is set if a client of this node sent the write. AdvanceTo answers that client's earlier requests.
+        // The queue is set if a client of this node sent the write. AdvanceTo answers that client's earlier requests.
         LogEntry entry = work.Entry;
-        RequestStream? stream = work.Stream;
-        ClientRequest? request = stream is null ? null : _responder.AdvanceTo(stream, work.Number, entry.Time);
-        _responder.BeginReply(stream);
+        RequestQueue? queue = work.Queue;
+        ClientRequest? request = queue is null ? null : _responder.AdvanceTo(queue, work.Number, entry.Time);
+        _responder.BeginReply(queue);
         _context.State.Waiting.SessionId = work.Proposal.Session;
         AppliedProposalsPart.Of(_context).Add(work.Proposal.Session, work.Proposal.Sequence);
         if (entry.Type != EntryType.Application)
@@ -259,7 +270,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
             if (!prepared.IsQuick && isInline)
                 return false;
 
-            _runner.Apply(prepared, entry, stream);
+            _runner.Apply(prepared, entry, queue);
             if (!ScriptAnswers.OnApplied(entry))
             {
                 Skip(work); // the entry was a script that was abandoned halfway
@@ -272,9 +283,9 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
         // If a client of this node waits for this entry, reply to it. Otherwise, if the command has blocked, its client
         // may be gone. Tell the reconciler, which removes blocked commands that have lost their clients.
         if (request is not null)
-            Answer(stream!, request, entry);
+            Answer(queue!, request, entry);
         else if (_context.State.Waiting.IsWaiting)
-            Blocked.Reconciler?.OnWaiterWithoutClient(work.Proposal.Session);
+            Blocked.Reconciler.OnWaiterWithoutClient(work.Proposal.Session);
 
         PayloadBlock.Release(entry.Payload);
         return true;
@@ -288,7 +299,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
         {
             ClusterConfiguration members = ClusterConfiguration.Decode(entry.Payload.Span);
             _context.Observe(members);
-            _host.OnConfigurationApplied(members);
+            ConfigurationApplied?.Invoke(members);
         }
     }
 
@@ -296,7 +307,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
     /// Sends the reply to the write that was just applied, unless the write is proposed again, blocks or is redirected,
     /// or its reply must be delayed.
     /// </summary>
-    private void Answer(RequestStream stream, ClientRequest write, in LogEntry entry)
+    private void Answer(RequestQueue queue, ClientRequest write, in LogEntry entry)
     {
         if (_runner.IsUndecided)
         {
@@ -307,8 +318,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
             write.Assert(write.CarriesWatches, "only a transaction with watched keys is undecided");
             if (!write.Watches!.AbortsExec)
             {
-                stream.ForgetEntry(write.Number);
-                _host.Consensus.ProposeAgain(stream, WatchedPayload.NextAttempt(entry.Payload.Span, entry.Index));
+                queue.ForgetEntry(write.Number);
+                _consensus.ProposeAgain(queue, WatchedPayload.NextAttempt(entry.Payload.Span, entry.Index));
                 return;
             }
 
@@ -316,11 +327,11 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
         }
         else if (_context.State.Waiting.IsWaiting)
         {
-            Blocked.Add(entry.Id.Position, stream, write, entry.Payload);
+            Blocked.Add(entry.Id.Position, queue, write, entry.Payload);
             return;
         }
-        else if (_context.State.Slots is not null && (_responder.TryRedirect(stream, entry.Payload)
-            || _host.Router?.TryHoldReply(stream, _context.Reply) == true))
+        else if (_context.State.Slots is not null && (_responder.TryRedirect(queue, entry.Payload)
+            || _hooks.Router?.TryHoldReply(queue, _context.Reply) == true))
         {
             // With sharding: the request belongs to another group, or the reply waits until all groups have the change.
             return;
@@ -328,14 +339,14 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
 
         // A write that gives the default user a password is answered after a short delay, so that all nodes require the
         // password from connections that are opened after the reply.
-        if (!_responder.TryDelayNewPassword(stream, write, entry.Time))
-            _responder.EndReply(stream, write);
+        if (!_responder.TryDelayNewPassword(queue, write, entry.Time))
+            _responder.EndReply(queue, write);
     }
 
     /// <summary>Skips an entry, because a snapshot that includes the entry is about to replace the state.</summary>
     private static void Skip(in Work work)
     {
         PayloadBlock.Release(work.Entry.Payload);
-        work.Stream?.FailInDoubtWrite(work.Number);
+        work.Queue?.FailInDoubtWrite(work.Number);
     }
 }

@@ -1,0 +1,37 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>Logs connections in. Thread-safe.</summary>
+internal sealed class Authenticator(Consensus consensus, NodeStatus nodeStatus, UserDirectory users,
+    NodeLogin nodeLogin, AccessComparison access, PeerRefusalLog refusals)
+{
+    public PeerRefusalLog Refusals => refusals;
+
+    /// <inheritdoc cref="AccessComparison.RefusalOf"/>
+    public Refusal? RefusalOf(ClientSession session) =>
+        session.PeerUser is null ? access.RefusalOf(session.Login) : null;
+
+    /// <summary>Authenticates a new or reset connection if, as far as this node knows, no password is needed.</summary>
+    public void Admit(ClientSession session)
+    {
+        session.IsAuthenticated = users.AllowsAnonymous;
+
+        // Record the time of this login by the leader's clock. This node may lag behind the leader. If it later learns
+        // that a password was already required at that time, it logs the connection out.
+        session.AdmittedAt = session.IsAuthenticated && users.AreReplicated(nodeStatus) ? consensus.ReadTime() : 0;
+    }
+
+    /// <summary>Logs the client in. Returns false, and does nothing, if the credentials are wrong.</summary>
+    public bool TryLogIn(ClientConnection client, ReadOnlySpan<byte> user, ReadOnlySpan<byte> password)
+    {
+        // Other nodes log in with raft.cluster-user, which is checked separately from the ACL users.
+        AclUser? node = nodeLogin.Find(user, password);
+        if ((users.Authenticate(user, password) ?? node) is not { } account)
+            return false;
+
+        client.Session.IsAuthenticated = true;
+        client.Session.AdmittedAt = 0; // non-zero only for a client that was let in without a password
+        client.Session.Login = new ClientLogin(account, AclPassword.Hash(password), users.Table);
+        client.Session.PeerUser = node;
+        return true;
+    }
+}

@@ -1,0 +1,92 @@
+using Raft.Core;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>Applies changes of users, options and leaders to the connected clients.</summary>
+internal sealed class ClientEvents(ServerOptions options, Databases databases, Channels channels,
+    Invalidations invalidations, Consensus consensus, ServerApplyLoop applyLoop, UserDirectory users,
+    ClientRegistry clients, ReportedRole role)
+{
+    // As of the previous Raft state change: whether this node was the leader, and whether it knew of any leader.
+    private bool _wasLeader;
+    private bool _knewLeader;
+
+    public void Subscribe()
+    {
+        users.Deleted += user => applyLoop.Post(() => DisconnectClientsOf(user));
+        users.Changed += (user, _) => applyLoop.Post(() => DisconnectSubscribersOf(user));
+        invalidations.FindClient = id => clients.Find(id)?.ApplySide;
+        invalidations.EnforceLimit(options.TrackingTableMaxKeys);
+        options.Table.Changed += _ => applyLoop.Post(() => invalidations.EnforceLimit(options.TrackingTableMaxKeys));
+        NotifyAsConfigured();
+        consensus.StateChanged += change => OnLeaderChanged(change);
+    }
+
+    /// <summary>
+    /// Called when an ACL user has changed. Disconnects the user's clients that are subscribed to a channel that is no
+    /// longer permitted, because the ACL is not checked for each message. A lagging node may also have admitted a
+    /// subscriber or monitor without a password although the cluster already required one. Such a client is
+    /// disconnected too.
+    /// </summary>
+    private void DisconnectSubscribersOf(AclUser user)
+    {
+        foreach (ClientConnection client in clients.All.Where(
+            client => client.Session.User == user && client.ApplySide.ReceivesPushes))
+        {
+            bool hasForbiddenChannel = Enum.GetValues<SubscriptionKind>().Any(kind =>
+                client.ApplySide.Subscriptions.NamesOf(kind)
+                    .Any(name => !user.Rights.AllowsChannel(name, isPattern: kind == SubscriptionKind.Pattern)));
+            if (hasForbiddenChannel || users.Replicated.LocksOut(client.Session.AdmittedAt))
+                client.Kill();
+        }
+    }
+
+    /// <summary>
+    /// Disconnects the clients of a deleted user. Each client first gets its pending reply, because one of them may be
+    /// waiting for the reply to its own ACL DELUSER.
+    /// </summary>
+    private void DisconnectClientsOf(AclUser user)
+    {
+        foreach (ClientConnection client in clients.All.Where(client => client.Session.User == user))
+            client.OnUserDeleted();
+    }
+
+    /// <summary>
+    /// Keeps keyspace notifications in line with notify-keyspace-events. Their observer is registered only while the
+    /// option is set, so that they cost nothing otherwise.
+    /// </summary>
+    private void NotifyAsConfigured()
+    {
+        KeyspaceNotifications notifications = new(channels, () => options.Data.NotifyKeyspaceEvents);
+        options.Table.Changed += _ => Apply();
+        Apply();
+
+        void Apply()
+        {
+            bool wanted = (options.Data.NotifyKeyspaceEvents & KeyspaceEventClasses.Channels) != 0;
+            if (wanted && channels.Notifications is null)
+                databases.AddObserver(notifications);
+            else if (!wanted && channels.Notifications is not null)
+                databases.RemoveObserver(notifications);
+
+            channels.Notifications = wanted ? notifications : null;
+        }
+    }
+
+    /// <summary>
+    /// When this node gains or loses leadership, disconnects the clients to which it has reported its old role (master
+    /// or replica). When it loses track of the leader, it may miss writes, so it invalidates all client-side caches.
+    /// This method runs under the consensus lock, so both actions are queued before any entry of the next leader.
+    /// </summary>
+    private void OnLeaderChanged(in RaftChange change)
+    {
+        bool leads = change.Role == RaftRole.Leader;
+        if (leads != _wasLeader)
+            applyLoop.Add(Work.Run(role.DisconnectMisinformed));
+
+        if (_knewLeader && change.Leader == 0)
+            applyLoop.Add(Work.Run(invalidations.InvalidateAll));
+
+        (_wasLeader, _knewLeader) = (leads, change.Leader != 0);
+    }
+}

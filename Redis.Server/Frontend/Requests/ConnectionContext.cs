@@ -1,0 +1,12 @@
+using Microsoft.Extensions.Logging;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// The parts of a node that a connection needs to check and submit its requests. Only the classes that make up a
+/// connection get it; commands and modules cannot reach it.
+/// </summary>
+internal sealed record ConnectionContext(
+    ServerOptions Options, CommandTable Commands, LocalHandlers Handlers, CommandContext Engine, Consensus Consensus,
+    NodeStatus Status, NodeCapacity Capacity, UserDirectory Users, UserEntries UserEntries, Authenticator Logins,
+    PeerAcceptor Peers, ClientRegistry Clients, CommandMeter Meter, ModuleHooks Hooks, ILogger Logger);
