@@ -11,6 +11,13 @@ internal static class Program
 {
     private const string InlineSockets = "DOTNET_SYSTEM_NET_SOCKETS_INLINE_COMPLETIONS";
 
+    /// <summary>The built-in subcommands, followed by those of the modules.</summary>
+    private static List<Subcommand> Subcommands =>
+    [
+        LocalCluster.Subcommand, ClusterStatus.Subcommand, Recovery.Subcommand, LogCommand.Subcommand,
+        .. ModuleList.All.OfType<ISubcommandSource>().SelectMany(module => module.Subcommands),
+    ];
+
     public static async Task<int> Main(string[] args)
     {
         // Complete the runtime's socket operations inline on its event threads instead of on the thread pool. The
@@ -32,7 +39,7 @@ internal static class Program
 
     /// <summary>The context in which subcommands run.</summary>
     internal static ToolContext Tools(TextReader input, TextWriter output) =>
-        new(ModuleList.All, static options => new IsolatedNode(options), input, output);
+        new(ModuleList.All, Subcommands, static options => new IsolatedNode(options), input, output);
 
     private static void SetUnlessGiven(string variable, string value)
     {
@@ -48,8 +55,7 @@ internal static class Program
                 Console.WriteLine($"Redis on Raft server v={ServerVersion.Text} sha={ServerVersion.GitSha1} redis={RedisVersion.Text} runtime={Environment.Version}");
                 return ExitCode.Success;
             case ["--help" or "-h", ..]:
-                OptionHelp.Write(ModuleList.All,
-                    ToolContext.SubcommandsOf(ModuleList.All).Select(one => (one.Name, one.Summary)), Console.Out);
+                OptionHelp.Write(ModuleList.All, Subcommands.Select(one => (one.Name, one.Summary)), Console.Out);
                 return ExitCode.Success;
             case ["--check-config", .. string[] rest]:
                 ConfigurationErrors errors = new();
@@ -60,7 +66,7 @@ internal static class Program
                 Console.WriteLine("The configuration is valid.");
                 return ExitCode.Success;
             case [var name, .. string[] rest] when !name.StartsWith('-')
-                && ToolContext.SubcommandsOf(ModuleList.All).Exists(subcommand => subcommand.Name == name):
+                && Subcommands.Exists(subcommand => subcommand.Name == name):
                 return Tools(Console.In, Console.Out).Run(name, rest);
             default:
                 return await RunNodeAsync(args, StandardInput).ConfigureAwait(false);

@@ -79,7 +79,7 @@ internal static partial class LuaLibrary
         {
             try
             {
-                if (DateTime.UtcNow - folder.LastWriteTimeUtc > TimeSpan.FromHours(1))
+                if (Platform.UtcNow.UtcDateTime - folder.LastWriteTimeUtc > TimeSpan.FromHours(1))
                 {
                     File.Delete(Path.Combine(folder.FullName, WindowsFileName));
                     folder.Delete();

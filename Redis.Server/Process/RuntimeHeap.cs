@@ -5,7 +5,7 @@ namespace Redis.Server;
 /// <summary>Implements <see cref="IManagedHeap"/> with the .NET garbage collector of this process.</summary>
 internal sealed class RuntimeHeap : IManagedHeap
 {
-    public TimeSpan Clock => Stopwatch.GetElapsedTime(0);
+    public TimeSpan Clock => Platform.ElapsedSince(0);
 
     public TimeSpan ProcessorTime => Environment.CpuUsage.TotalTime;
 

@@ -1,6 +1,3 @@
-using System.Diagnostics;
-using Raft.Storage;
-
 namespace Redis.Server.Tools;
 
 /// <summary>A shard group (one Raft cluster that serves some hash slots) as CLUSTER NODES shows it.</summary>
@@ -50,7 +47,6 @@ internal static class ClusterMap
 {
     private static readonly TimeSpan LeaderTimeout = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(100);
 
     /// <summary>Returns all groups, ordered by id. A group without slots is omitted if it does not reply.</summary>
     /// <param name="access">The credentials for all nodes.</param>
@@ -75,7 +71,7 @@ internal static class ClusterMap
             IReadOnlyList<MappedGroup> all;
             try
             {
-                all = AskLeader(access, group, hasNoSlots ? ReplyTimeout : LeaderTimeout);
+                all = AskLeader(access, group.Addresses, hasNoSlots ? ReplyTimeout : LeaderTimeout);
             }
             catch (IOException) when (hasNoSlots)
             {
@@ -94,57 +90,31 @@ internal static class ClusterMap
     /// <summary>Queries the leader of the one group that these nodes belong to.</summary>
     /// <exception cref="IOException">The group has no leader, or its nodes do not reply.</exception>
     public static MappedGroup AskGroup(NodeAccess access, IReadOnlyList<string> addresses) =>
-        AskLeader(access, new MappedGroup("", [.. addresses.Select(address => ("", address))], []), LeaderTimeout)[0];
+        AskLeader(access, addresses, LeaderTimeout)[0];
 
     /// <summary>Returns the leader's view of all groups, its own first.</summary>
-    private static IReadOnlyList<MappedGroup> AskLeader(NodeAccess access, MappedGroup known, TimeSpan timeout)
+    private static IReadOnlyList<MappedGroup> AskLeader(NodeAccess access, IReadOnlyList<string> addresses,
+        TimeSpan timeout)
     {
-        long start = Stopwatch.GetTimestamp();
-        IReadOnlyList<string> candidates = known.Addresses;
-        string failure = "";
-        HashSet<string> denied = [];
-        while (Stopwatch.GetElapsedTime(start) < timeout)
+        using LeaderLink link = new(access, addresses) { ReplyTimeout = ReplyTimeout, RetryTimeout = timeout };
+        return link.Find<IReadOnlyList<MappedGroup>>(minAttempts: addresses.Count, client =>
         {
-            foreach (string address in candidates)
+            RespReply reply = client.Call("CLUSTER", "NODES");
+            if (reply is { IsError: true, Text: ReportedRole.NoClusterSupport })
             {
-                (string host, int port) = HostPort.Parse(address);
-                try
-                {
-                    using RespClient client = access.Connect(host, port, ReplyTimeout);
-                    RespReply reply = client.Call("CLUSTER", "NODES");
-                    if (reply is { IsError: true, Text: ReportedRole.NoClusterSupport })
-                    {
-                        // Unlike CLIENT SETNAME, HELLO needs no permission.
-                        client.Call("HELLO", "2", "SETNAME", ReportedRole.ToolName);
-                        reply = client.Call("CLUSTER", "NODES");
-                    }
-
-                    if (reply.IsError)
-                        throw new NodeRefusalException(address, reply.Text);
-
-                    IReadOnlyList<MappedGroup> all = MappedGroup.Parse(reply.Text, out bool isFromLeader);
-                    if (isFromLeader)
-                        return all;
-
-                    failure = $"{address} knows no leader of its group";
-                    if (all.Count > 0) // a node that has just joined knows no members yet
-                        candidates = all[0].Addresses; // try the other nodes too: this one may be partitioned
-                }
-                catch (IOException exception)
-                {
-                    failure = exception is NodeRefusalException ? exception.Message : $"{address}: {exception.Message}";
-                    // Retrying is pointless once every node has denied access.
-                    if (exception is NodeRefusalException { IsDenial: true } && denied.Add(address)
-                        && denied.IsSupersetOf(candidates))
-                    {
-                        throw;
-                    }
-                }
+                // Unlike CLIENT SETNAME, HELLO needs no permission.
+                client.Call("HELLO", "2", "SETNAME", ReportedRole.ToolName);
+                reply = client.Call("CLUSTER", "NODES");
             }
 
-            Thread.Sleep(RetryInterval);
-        }
+            if (reply.IsError)
+                throw new NodeRefusalException(link.Address, reply.Text);
 
-        throw new IOException(failure);
+            // Try the other nodes too: this one may be partitioned. One that has just joined knows no members yet.
+            IReadOnlyList<MappedGroup> all = MappedGroup.Parse(reply.Text, out bool isFromLeader);
+            link.Addresses = all.Count > 0 ? all[0].Addresses : link.Addresses;
+            return (isFromLeader ? all : null, $"{link.Address} knows no leader of its group",
+                all.Count > 0 ? link.Addresses[0] : null);
+        });
     }
 }

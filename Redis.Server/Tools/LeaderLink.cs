@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Raft.Storage;
 
 namespace Redis.Server.Tools;
@@ -8,11 +7,12 @@ namespace Redis.Server.Tools;
 /// <param name="addresses">The addresses of one or more of the group's nodes.</param>
 internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addresses) : IDisposable
 {
-    private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(15);
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(100);
 
     private RespClient? _connection;
     private int _next;
+
+    public TimeSpan ReplyTimeout { get; init; } = TimeSpan.FromSeconds(15);
 
     /// <summary>How long a call keeps looking for a leader.</summary>
     public TimeSpan RetryTimeout { get; set; } = TimeSpan.FromSeconds(60);
@@ -31,32 +31,40 @@ internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addres
     /// lost connection.
     /// </summary>
     /// <exception cref="IOException">No leader has replied in time; the message has the last failure.</exception>
-    public RespReply Call(ReadOnlyMemory<byte> request)
+    public RespReply Call(ReadOnlyMemory<byte> request) => Find<RespReply>(minAttempts: 1, connection =>
     {
-        long start = Stopwatch.GetTimestamp();
+        RespReply reply = connection.Call(request);
+        return reply.IsFromNonLeader || reply.IsOutcomeUnknown
+            ? (null, $"{Address} answers: {reply.Text}", reply.MovedTo) : (reply, "", null);
+    });
+
+    /// <summary>Asks one node after another until one gives a result. A node that fails may name the leader.</summary>
+    /// <exception cref="IOException">The time and the attempts are used up.</exception>
+    public T Find<T>(int minAttempts, Func<RespClient, (T? Result, string Failure, string? Leader)> ask)
+        where T : class
+    {
+        long start = Platform.Timestamp;
         HashSet<string> denied = [];
-        while (true)
+        for (int attempt = 1; ; attempt++)
         {
             string failure;
             try
             {
-                _connection ??= Connect();
-                RespReply reply = _connection.Call(request);
-                if (!reply.IsFromNonLeader && !reply.IsOutcomeUnknown)
-                    return reply;
+                (T? result, failure, string? leader) = ask(_connection ??= Connect());
+                if (result is not null)
+                    return result;
 
-                failure = $"{Address} answers: {reply.Text}";
-                if (reply.MovedTo is { } leader && leader != Address)
+                if (leader is not null && leader != Address)
                 {
                     SwitchTo(leader);
                     // Follow a redirect at once during the first half of RetryTimeout. After that, go through the
                     // timeout check and the pause below, so that a redirect loop ends.
-                    if (Stopwatch.GetElapsedTime(start) < RetryTimeout / 2)
+                    if (Platform.ElapsedSince(start) < RetryTimeout / 2)
                         continue;
                 }
                 else
                 {
-                    SwitchTo(Addresses[_next++ % Addresses.Count]); // this node may be cut off from the leader
+                    SwitchToNext(); // this node may be cut off from the leader
                 }
             }
             catch (IOException exception)
@@ -68,14 +76,14 @@ internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addres
                     throw;
                 }
 
-                failure = $"{Address}: {exception.Message}";
-                SwitchTo(Addresses[_next++ % Addresses.Count]);
+                failure = exception is NodeRefusalException ? exception.Message : $"{Address}: {exception.Message}";
+                SwitchToNext();
             }
 
-            if (Stopwatch.GetElapsedTime(start) > RetryTimeout)
+            if (Platform.ElapsedSince(start) > RetryTimeout && attempt >= minAttempts)
                 throw new IOException(failure);
 
-            Thread.Sleep(RetryInterval);
+            Platform.Sleep(RetryInterval);
         }
     }
 
@@ -85,6 +93,12 @@ internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addres
     {
         (string host, int port) = HostPort.Parse(Address);
         return access.Connect(host, port, ReplyTimeout);
+    }
+
+    private void SwitchToNext()
+    {
+        _next += Addresses[_next % Addresses.Count] == Address ? 1 : 0;
+        SwitchTo(Addresses[_next++ % Addresses.Count]);
     }
 
     private void SwitchTo(string next)

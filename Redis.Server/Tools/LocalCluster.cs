@@ -139,7 +139,7 @@ internal sealed class LocalCluster : IDisposable
 
     private void Report(string what)
     {
-        _output.WriteLine($"{DateTime.Now.ToString("HH:mm:ss", CultureInfo.InvariantCulture)} {what}");
+        _output.WriteLine($"{Platform.UtcNow.LocalDateTime.ToString("HH:mm:ss", CultureInfo.InvariantCulture)} {what}");
         _output.Flush();
     }
 }

@@ -1,5 +1,3 @@
-using System.Diagnostics;
-
 namespace Redis.Server.Tools;
 
 /// <summary>
@@ -91,12 +89,12 @@ internal sealed class NodeGroup(LocalClusterPlan plan, TextWriter progress, Canc
 
     private void WaitFor(string what, Func<bool> condition)
     {
-        long start = Stopwatch.GetTimestamp();
+        long start = Platform.Timestamp;
         while (!condition())
         {
             if (_nodes.Find(n => n.HasExited) is { } ended)
                 throw new IOException($"node {ended.Number} ended with exit code {ended.ExitCode}:{Environment.NewLine}{ended.ExitReason()}");
-            if (Stopwatch.GetElapsedTime(start) > StartTimeout)
+            if (Platform.ElapsedSince(start) > StartTimeout)
                 throw new IOException($"waited {StartTimeout.TotalSeconds} s for {what}");
             stop.WaitHandle.WaitOne(TimeSpan.FromMilliseconds(50));
             stop.ThrowIfCancellationRequested();

@@ -35,7 +35,7 @@ internal sealed class LatencyCommands(ServerOptions options, CommandTable comman
         if (meter.Latency.Find(name) is { } series)
         {
             reply.VerbatimString("txt"u8,
-                Encoding.ASCII.GetBytes(LatencyGraph.Draw(name, series, DateTimeOffset.UtcNow.ToUnixTimeSeconds())));
+                Encoding.ASCII.GetBytes(LatencyGraph.Draw(name, series, Platform.UtcNow.ToUnixTimeSeconds())));
         }
         else
         {

@@ -116,7 +116,7 @@ internal sealed class WaitCommands(Consensus consensus, ServerApplyLoop applyLoo
             return false;
         }
 
-        long now = Platform.UtcNow.ToUnixTimeMilliseconds();
+        long now = Platform.UnixMilliseconds;
         if (!WaitArguments.TryParse(args, now, reply, out WaitArguments arguments))
             return false;
 

@@ -120,7 +120,7 @@ internal sealed class ServerInfo
             ("process_supervised", "no"),
             ("run_id", _runId),
             ("tcp_port", port),
-            ("server_time_usec", (DateTimeOffset.UtcNow - DateTimeOffset.UnixEpoch).Ticks /
+            ("server_time_usec", (Platform.UtcNow - DateTimeOffset.UnixEpoch).Ticks /
                 TimeSpan.TicksPerMicrosecond),
             ("uptime_in_seconds", uptime),
             ("uptime_in_days", uptime / 86400),

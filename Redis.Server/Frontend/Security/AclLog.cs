@@ -12,9 +12,9 @@ internal sealed record AclLogEntry(AclReason Reason, AclContext Context, string 
     public long Count { get; set; } = 1;
 
     /// <summary>When the denial first occurred, in Unix milliseconds.</summary>
-    public long CreatedAt { get; set; } = Platform.UtcNow.ToUnixTimeMilliseconds();
+    public long CreatedAt { get; set; } = Platform.UnixMilliseconds;
 
-    public long UpdatedAt { get; } = Platform.UtcNow.ToUnixTimeMilliseconds();
+    public long UpdatedAt { get; } = Platform.UnixMilliseconds;
 
     /// <summary>The monotonic timestamp of the latest occurrence.</summary>
     public long Timestamp { get; set; } = Platform.Timestamp;

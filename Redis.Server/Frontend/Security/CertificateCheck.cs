@@ -40,7 +40,8 @@ internal static class CertificateCheck
     public static string FormatTime(DateTime time) =>
         time.ToUniversalTime().ToString("yyyy-MM-dd HH:mm 'UTC'", CultureInfo.InvariantCulture);
 
-    private static string DescribeValidityError(X509Certificate2 certificate) => certificate.NotAfter < DateTime.Now
+    private static string DescribeValidityError(X509Certificate2 certificate) =>
+        certificate.NotAfter < Platform.UtcNow.LocalDateTime
         ? $"the certificate '{certificate.Subject}' expired on {FormatTime(certificate.NotAfter)}"
         : $"the certificate '{certificate.Subject}' is valid only from {FormatTime(certificate.NotBefore)} on: is a clock wrong?";
 }

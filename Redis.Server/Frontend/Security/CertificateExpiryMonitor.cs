@@ -18,7 +18,7 @@ internal sealed class CertificateExpiryMonitor(Func<IReadOnlyList<CertificateExp
     private ITimer? _timer;
 
     public void Start() =>
-        _timer = Platform.Time.CreateTimer(_ => Check(DateTime.UtcNow), null, TimeSpan.Zero, Interval);
+        _timer = Platform.Time.CreateTimer(_ => Check(Platform.UtcNow.UtcDateTime), null, TimeSpan.Zero, Interval);
 
     public void Dispose() => _timer?.Dispose();
 

@@ -12,7 +12,7 @@ internal sealed class HotKeyTracker
     private readonly HotKeyOptions _options;
     private readonly TopKeys? _topByTime;
     private readonly TopKeys? _topByBytes;
-    private readonly long _startedAt = Platform.UtcNow.ToUnixTimeMilliseconds();
+    private readonly long _startedAt = Platform.UnixMilliseconds;
     private readonly long _startTimestamp = Platform.Timestamp;
     private readonly Environment.ProcessCpuUsage _cpuAtStart = Environment.CpuUsage;
     private Environment.ProcessCpuUsage _cpuAtStop;

@@ -47,7 +47,7 @@ internal static class LatencyDoctor
         (long Time, long Milliseconds)[] samples = [.. series.Samples];
         long average = samples.Sum(sample => sample.Milliseconds) / samples.Length;
         long deviation = samples.Sum(sample => Math.Abs(sample.Milliseconds - average)) / samples.Length;
-        double period = Math.Max(1, DateTimeOffset.UtcNow.ToUnixTimeSeconds() - samples[0].Time) /
+        double period = Math.Max(1, Platform.UtcNow.ToUnixTimeSeconds() - samples[0].Time) /
             (double)samples.Length;
         text.Append(CultureInfo.InvariantCulture,
             $"{number}. {name}: {samples.Length} latency spikes (average {average}ms, mean deviation {deviation}ms, period {period:0.00} sec). Worst all time event {series.Worst}ms.\n");

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Raft.Storage;
 
 namespace Redis.Server.Frontend;
@@ -6,7 +5,7 @@ namespace Redis.Server.Frontend;
 /// <summary>Samples the node's counters, for the rates and peaks in INFO.</summary>
 internal sealed class ServerSampler
 {
-    private long _sampledAt = Stopwatch.GetTimestamp();
+    private long _sampledAt = Platform.Timestamp;
 
     /// <summary>Raised after each sample, on the sampling thread.</summary>
     public event Action? Sampled;
@@ -35,8 +34,8 @@ internal sealed class ServerSampler
     /// <summary>Takes a sample. Called about ten times a second, never concurrently.</summary>
     public void Sample(Traffic traffic, long commands, long used)
     {
-        TimeSpan elapsed = Stopwatch.GetElapsedTime(_sampledAt);
-        _sampledAt = Stopwatch.GetTimestamp();
+        TimeSpan elapsed = Platform.ElapsedSince(_sampledAt);
+        _sampledAt = Platform.Timestamp;
         Commands.Sample(commands, elapsed);
         BytesIn.Sample(traffic.BytesIn, elapsed);
         BytesOut.Sample(traffic.BytesOut, elapsed);

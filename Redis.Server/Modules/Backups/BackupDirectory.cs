@@ -97,7 +97,7 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
         foreach (string name in List().Where(BackupName.IsUnfinished))
         {
             FileInfo file = new(Path.Combine(directory, name));
-            if (DateTime.UtcNow - file.LastWriteTimeUtc > AbandonedAfter)
+            if (Platform.UtcNow.UtcDateTime - file.LastWriteTimeUtc > AbandonedAfter)
                 Delete(name);
         }
     }

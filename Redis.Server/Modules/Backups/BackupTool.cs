@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Raft.Core;
 using Redis.Server.Tools;
 
@@ -27,12 +26,12 @@ internal static class BackupTool
         Lazy<NodeAccess> access = syntax.Connection();
         syntax.HandleStoreCommand("backup", (context, stop) =>
         {
-            long start = Stopwatch.GetTimestamp();
+            long start = Platform.Timestamp;
             BackupRun run = new(access.Value, [.. nodes.Value.SelectMany(addresses => addresses)],
                 BackupStores.Open(to.Value!, timeout.Value, stop), context.Report, stop);
             (string name, BackupContents contents) = run.Run((int)(keep.Value ?? 0));
             RestoreRun.Describe(contents, context.Report);
-            context.Report($"written and checked in {Stopwatch.GetElapsedTime(start).TotalSeconds:0.0} s: {name}");
+            context.Report($"written and checked in {Platform.ElapsedSince(start).TotalSeconds:0.0} s: {name}");
         });
     }
 
@@ -78,7 +77,7 @@ internal static class BackupTool
             context.Report($"{"group",-8} {"index",12}  {"time",-24}  commands");
             List<LogRange> files = [.. history.Ranges.Where(range =>
                 BackupName.Matches(range.Group, cluster.Value ?? "") && range.To >= first && range.From <= last)];
-            long reportedAt = Stopwatch.GetTimestamp();
+            long reportedAt = Platform.Timestamp;
             foreach ((string group, LogEntry entry) in
                 NewestFirst(files, id => history.ReadBackward(id, first, last, problems)))
             {
@@ -89,12 +88,12 @@ internal static class BackupTool
                 if (entries.Matches == limit.Value)
                     break;
 
-                if (Stopwatch.GetElapsedTime(reportedAt) > ProgressInterval)
+                if (Platform.ElapsedSince(reportedAt) > ProgressInterval)
                 {
                     // On standard error, so that a pipe gets only entries.
                     Console.Error.WriteLine($"searched back to {LogPoint.Format(entry.Time)}, "
                         + $"{files.Count(file => file.To >= entry.Time)} of {files.Count} files");
-                    reportedAt = Stopwatch.GetTimestamp();
+                    reportedAt = Platform.Timestamp;
                 }
             }
 

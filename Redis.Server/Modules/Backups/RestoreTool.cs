@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Redis.Server.Tools;
 
 namespace Redis.Server.Modules.Backups;
@@ -45,7 +44,7 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
         if (_groups.Value.Count == 0 && !_dryRun.Value)
             throw syntax.Invalid("name the nodes to restore into, or add --dry-run");
 
-        long start = Stopwatch.GetTimestamp();
+        long start = Platform.Timestamp;
         long startedAt = Platform.UnixMilliseconds;
         RestoreRequest request = new(_groups.Value, _access.Value, _replace.Value);
         RestorePreflight preflight = new(request, context.Report);
@@ -66,7 +65,7 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
             throw new IOException($"{exception.Message}. The backup before it is {before}: see --name", exception);
         }
 
-        context.Report(!_dryRun.Value ? $"restored in {Stopwatch.GetElapsedTime(start).TotalSeconds:0.0} s"
+        context.Report(!_dryRun.Value ? $"restored in {Platform.ElapsedSince(start).TotalSeconds:0.0} s"
             : $"{(replay is null ? $"{name} is whole" : "this moment can be restored")}; nothing was restored");
         if (replay is null)
             ReportNewerLog(store, name, startedAt, _dryRun.Value ? [] : preflight.GroupIds, context.Report);

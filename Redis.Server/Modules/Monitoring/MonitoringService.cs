@@ -44,7 +44,7 @@ internal sealed class MonitoringService : IModuleService
 
     private void OnSampled()
     {
-        _history.Sample(Environment.TickCount64, _node.Clients.Traffic.Requests);
+        _history.Sample(Platform.TickCount, _node.Clients.Traffic.Requests);
         _node.Meter.ReplyLatency.RequestSample();
     }
 

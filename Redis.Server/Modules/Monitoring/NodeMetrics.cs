@@ -29,7 +29,7 @@ internal static class NodeMetrics
     {
         FileInfo file = new(node.Options.ResolvePath(node.Options.DbFileName));
         return file.Exists && node.Consensus.Replica.Snapshots.Latest.Size > 0
-            ? (DateTime.UtcNow - file.LastWriteTimeUtc).TotalSeconds
+            ? (Platform.UtcNow.UtcDateTime - file.LastWriteTimeUtc).TotalSeconds
             : (Platform.UnixMilliseconds - node.Status.StartedAt) / 1000.0;
     }
 
@@ -151,7 +151,8 @@ internal static class NodeMetrics
             () => node.Status.AccessWarning.Length > 0 ? 1 : 0);
         metrics.Meter.CreateObservableGauge("tls.certificate.left.seconds",
             () => node.Tls.CertificateExpiries.Select(
-                expiry => Labeled((expiry.ExpiresAt - DateTime.UtcNow).TotalSeconds, "option", expiry.Option)),
+                expiry => Labeled((expiry.ExpiresAt - Platform.UtcNow.UtcDateTime).TotalSeconds, "option",
+                    expiry.Option)),
             "s", "Seconds until a certificate of this node, or one in its chain, expires");
         metrics.Counter("redis.keys.expired", "Keys removed by expiry", () => node.Engine.Databases.ExpiredKeys);
     }

@@ -7,30 +7,20 @@ namespace Redis.Server.Tools;
 /// subcommand by name.
 /// </summary>
 /// <param name="Modules">The modules of this build.</param>
+/// <param name="Subcommands">The subcommands of this build.</param>
 /// <param name="CreateIsolatedNode">Creates a server node that has no network connections.</param>
 /// <param name="Input">Standard input.</param>
 /// <param name="Output">Standard output.</param>
-internal sealed record ToolContext(IReadOnlyList<ServerModule> Modules,
+internal sealed record ToolContext(IReadOnlyList<ServerModule> Modules, List<Subcommand> Subcommands,
     Func<ServerOptions, IIsolatedNode> CreateIsolatedNode, TextReader Input, TextWriter Output)
 {
     /// <summary>Stops a subcommand that runs in <see cref="RunUntilSignal"/>, as a signal does.</summary>
     public CancellationToken Stop { get; init; }
 
-    /// <summary>The built-in subcommands, followed by those of the modules.</summary>
-    public static List<Subcommand> SubcommandsOf(IReadOnlyList<ServerModule> modules)
-    {
-        List<Subcommand> all =
-            [LocalCluster.Subcommand, ClusterStatus.Subcommand, Recovery.Subcommand, LogCommand.Subcommand];
-        foreach (ServerModule module in modules)
-            all.AddRange((module as ISubcommandSource)?.Subcommands ?? []);
-
-        return all;
-    }
-
     /// <summary>Runs the subcommand with this name and returns its exit code.</summary>
     /// <exception cref="ConfigurationException">There is no such subcommand, or an argument is invalid.</exception>
     public int Run(string name, IReadOnlyList<string> arguments) => SubcommandSyntax.Run(
-        SubcommandsOf(Modules).Find(subcommand => subcommand.Name == name)
+        Subcommands.Find(subcommand => subcommand.Name == name)
             ?? throw new ConfigurationException("the command line", 0, name, "this build has no such subcommand"),
         arguments, this);
 

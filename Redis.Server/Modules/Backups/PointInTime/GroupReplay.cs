@@ -60,16 +60,16 @@ internal sealed class GroupReplay(
         List<string> problems = [];
         using IEnumerator<LogEntry> entries = history.Read(group, start.Index, start, problems).GetEnumerator();
         LogPoint last = start;
-        long reportedAt = Stopwatch.GetTimestamp();
+        long reportedAt = Platform.Timestamp;
         bool hasMore;
         while ((hasMore = entries.MoveNext()) && target.Includes(entries.Current.Index, entries.Current.Time))
         {
             node.Append(entries.Current);
             last = LogPoint.Of(entries.Current);
-            if (last.Index % 1024 == 0 && Stopwatch.GetElapsedTime(reportedAt) > ReportInterval)
+            if (last.Index % 1024 == 0 && Platform.ElapsedSince(reportedAt) > ReportInterval)
             {
                 context.Report($"  {group}: at {last}");
-                reportedAt = Stopwatch.GetTimestamp();
+                reportedAt = Platform.Timestamp;
             }
         }
 

@@ -51,7 +51,7 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
     {
         // With a node's directory as the source, the target may lie in the future.
         DateTimeOffset time = DateTimeOffset.FromUnixTimeMilliseconds(
-            Math.Min(groups.Max(group => group.Time), DateTimeOffset.UtcNow.ToUnixTimeMilliseconds()));
+            Math.Min(groups.Max(group => group.Time), Platform.UnixMilliseconds));
         SlotPlan plan = ClusterReplay.PlanOf(groups);
         BackupContents contents = new(time, [.. groups.Select((group, number) => new BackedUpGroup(
             group.GroupId, SlotText.Format(plan.SlotsOf(number)), new FileInfo(group.Path).Length)

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Raft.Core;
 using Raft.Storage;
 using Redis.Server.Tools;
@@ -113,12 +112,12 @@ internal sealed class ReplayNode : IDisposable
     /// </summary>
     private void WaitForApply(long index)
     {
-        (long applied, long progressAt) = (_node.AppliedIndex, Stopwatch.GetTimestamp());
-        while (applied < index && Stopwatch.GetElapsedTime(progressAt) < MaxStall)
+        (long applied, long progressAt) = (_node.AppliedIndex, Platform.Timestamp);
+        while (applied < index && Platform.ElapsedSince(progressAt) < MaxStall)
         {
             Thread.Sleep(1);
             if (_node.AppliedIndex > applied)
-                (applied, progressAt) = (_node.AppliedIndex, Stopwatch.GetTimestamp());
+                (applied, progressAt) = (_node.AppliedIndex, Platform.Timestamp);
         }
     }
 }

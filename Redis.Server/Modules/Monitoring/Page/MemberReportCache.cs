@@ -34,10 +34,10 @@ internal sealed class MemberReportCache(ModuleContext node, Func<IReadOnlyList<S
     {
         lock (_lock)
         {
-            bool isFresh = Environment.TickCount64 - _collectedAt < MaxAge.TotalMilliseconds;
+            bool isFresh = Platform.TickCount - _collectedAt < MaxAge.TotalMilliseconds;
             if (_collection is null || (_collection.IsCompleted && !isFresh))
             {
-                _collectedAt = Environment.TickCount64;
+                _collectedAt = Platform.TickCount;
                 _collection = CollectAsync();
             }
 
@@ -60,10 +60,10 @@ internal sealed class MemberReportCache(ModuleContext node, Func<IReadOnlyList<S
 
     private async Task<MemberReport> MemberReportAsync(Raft.Core.Member member)
     {
-        long started = Environment.TickCount64;
+        long started = Platform.TickCount;
         (NodeReport? report, string trouble) = member.Id == Self.NodeId
             ? await LocalReportAsync().ConfigureAwait(false) : await RemoteReportAsync(member).ConfigureAwait(false);
-        long now = Environment.TickCount64;
+        long now = Platform.TickCount;
         lock (_lock)
         {
             if (report is not null)

@@ -187,7 +187,7 @@ internal sealed record NodeReport
             HasArchiveGap = metrics.Read("raft.archive.recent.gap") > 0,
             IsRestoring = metrics.Read("raft.restore.unfinished") > 0,
             Certificates = [.. node.Tls.CertificateExpiries.Select(expiry =>
-                new CertificateReport(expiry.Option, (expiry.ExpiresAt - DateTime.UtcNow).TotalSeconds))],
+                new CertificateReport(expiry.Option, (expiry.ExpiresAt - Platform.UtcNow.UtcDateTime).TotalSeconds))],
             PagePort = node.Options.Monitoring.MetricsPort,
             Now = new Activity(node.Meter.Sampler.Requests.PerSecond, p50, p99),
             History = history.Latest,
