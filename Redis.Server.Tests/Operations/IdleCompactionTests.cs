@@ -20,6 +20,23 @@ internal sealed class IdleCompactionTests
     [TearDown]
     public void End() => _compaction.Dispose();
 
+    [TestCase(10 << 20, GarbageLimit.MinGrowthBytes)]
+    [TestCase(1000 << 20, 100 << 20)]
+    public void ABusyNode_CollectsWhenItsGarbageReachesTheLimit(long data, long allowed)
+    {
+        Heap heap = new() { UsedBytes = data };
+        using GarbageLimit limit = new(heap);
+        for (long written = 0; written < 10 * allowed; written += 1 << 20)
+        {
+            heap.UsedBytes += 1 << 20;
+            heap.Garbage += 1 << 20;
+            limit.Check();
+            Assert.That(heap.Garbage, Is.LessThanOrEqualTo(allowed + (1 << 20)));
+        }
+
+        Assert.That(heap.Collections, Is.EqualTo(9));
+    }
+
     [Test]
     public void Nothing_is_compacted_if_nothing_was_allocated()
     {

@@ -64,6 +64,10 @@ internal sealed class NodeProcess(
             sink.DetachFromLauncher();
             using IdleCompaction compaction = new(new RuntimeHeap(), () => options.Raft.ElectionTimeout / 4);
             compaction.Start();
+            // Full collections run in the background, unless memory is short.
+            System.Runtime.GCSettings.LatencyMode = System.Runtime.GCLatencyMode.SustainedLowLatency;
+            using GarbageLimit garbage = new(new RuntimeHeap());
+            garbage.Start();
             Task end = Task.WhenAny(node.Ended, _stopRequested.Task);
             if (await Task.WhenAny(node.Loaded, end).ConfigureAwait(false) == node.Loaded)
                 ServiceNotification.Ready();

@@ -9,6 +9,11 @@ namespace Redis.Server;
 /// </summary>
 internal sealed class SnapshotSink : ISnapshotSink
 {
+    // Keys that are saved before a write ignore IsFull. Beyond this excess, each chunk waits a little for the writer,
+    // which slows the writes instead of queueing a copy of the data. The wait is short, because the disk may hang.
+    private const int MaxExcessBytes = 8 << 20;
+    private const int MaxWaitMilliseconds = 5;
+
     private readonly long _capacity;
     private readonly Queue<(byte[] Bytes, int Length)> _queue = new();
     private readonly object _gate = new();
@@ -44,6 +49,9 @@ internal sealed class SnapshotSink : ISnapshotSink
 
     public void Add(byte[] chunk, int length)
     {
+        for (int i = 0; i < MaxWaitMilliseconds && Volatile.Read(ref _queued) - MaxExcessBytes > _capacity; i++)
+            Platform.Sleep(1);
+
         lock (_gate)
         {
             if (!_isAborted)

@@ -1,0 +1,56 @@
+namespace Redis.Server;
+
+/// <summary>
+/// Starts a background collection whenever the heap has grown by a tenth. By itself, the runtime lets old garbage grow
+/// about as large as the data. A collection is cheap, because most data is in blocks that hold no references.
+/// </summary>
+internal sealed class GarbageLimit(IManagedHeap heap) : IDisposable
+{
+    /// <summary>Less growth than this may be only young garbage, which the runtime collects soon.</summary>
+    public const long MinGrowthBytes = 24 << 20;
+
+    private const long IdleBytes = 256 << 10;
+    private static readonly TimeSpan BusyInterval = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan IdleInterval = TimeSpan.FromMilliseconds(500);
+
+    // The smallest size of the heap since the last collection began.
+    private long _floor = heap.UsedBytes;
+    private long _lastUsed;
+    private Timer? _timer;
+
+    /// <summary>Starts the periodic checks.</summary>
+    public void Start()
+    {
+        _timer = new Timer(_ => OnTimer());
+        _timer.Change(IdleInterval, Timeout.InfiniteTimeSpan);
+    }
+
+    public void Dispose() => _timer?.Dispose();
+
+    /// <summary>Starts a collection if one is due, and returns the time until the next check.</summary>
+    public TimeSpan Check()
+    {
+        long used = heap.UsedBytes;
+        bool isIdle = Math.Abs(used - _lastUsed) < IdleBytes;
+        (_lastUsed, _floor) = (used, Math.Min(_floor, used));
+        if (used - _floor > Math.Max(MinGrowthBytes, _floor / 10))
+        {
+            _floor = used;
+            heap.StartBackgroundCollection();
+        }
+
+        return isIdle ? IdleInterval : BusyInterval;
+    }
+
+    private void OnTimer()
+    {
+        try
+        {
+            _timer!.Change(Check(), Timeout.InfiniteTimeSpan);
+        }
+        catch (ObjectDisposedException)
+        {
+            // The node is stopping.
+        }
+    }
+}
