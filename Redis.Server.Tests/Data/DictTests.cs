@@ -68,31 +68,6 @@ internal sealed class DictTests
         await asking;
     }
 
-    /// <summary>A frozen copy is unaffected by changes to the table, and freezing does not affect the table.</summary>
-    [FsCheck.NUnit.Property(MaxTest = 100)]
-    public bool A_frozen_copy_stays_as_it_was(ushort count, short[] operations)
-    {
-        Dict<int> dict = new();
-        Dict<int> same = new();
-        for (int i = 0; i < count % 5000; i++)
-            dict.GetOrAdd(Key("key", i), out _) = same.GetOrAdd(Key("key", i), out _) = i;
-        string before = Content(dict);
-        Dict<int> frozen = dict.Freeze();
-        foreach (short operation in operations)
-        {
-            byte[] key = Key("key", Math.Abs(operation * 7) % 6000);
-            foreach (Dict<int> one in new[] { dict, same })
-            {
-                if (operation % 3 == 0)
-                    one.Remove(key);
-                else
-                    one.GetOrAdd(key, out _) = operation;
-            }
-        }
-
-        return Content(frozen) == before && Content(dict) == Content(same);
-    }
-
     /// <summary>
     /// SCAN's guarantee: an entry that is present for the whole scan is returned, whatever else is added or removed.
     /// </summary>
@@ -197,9 +172,4 @@ internal sealed class DictTests
     }
 
     private static byte[] Key(string prefix, int i) => Encoding.ASCII.GetBytes($"{prefix}{i}");
-
-    private static string Content(Dict<int> dict) =>
-        string.Join(' ',
-            Enumerable.Range(0, dict.Count)
-                .Select(i => $"{Encoding.ASCII.GetString(dict.KeyAt(i))}={dict.ValueAt(i)}"));
 }

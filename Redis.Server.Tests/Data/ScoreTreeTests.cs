@@ -9,10 +9,11 @@ internal sealed class ScoreTreeTests
     [FsCheck.NUnit.Property(MaxTest = 60, EndSize = 60)]
     public void Behaves_as_a_sorted_list((byte Kind, ushort Start, ushort Length)[] script)
     {
-        ScoreTree tree = new();
+        ElementBlocks members = new();
+        ScoreTree tree = new(members);
         SortedSet<(double Score, int Member)> model = [];
         foreach ((byte kind, ushort start, ushort length) in script)
-            Change(tree, model, kind % 8, start, length % 700);
+            Change(tree, members, model, kind % 8, start, length % 700);
         Verify(tree, [.. model]);
     }
 
@@ -20,10 +21,11 @@ internal sealed class ScoreTreeTests
     [TestCase(false)]
     public void A_large_set_stays_consistent_in_either_order(bool isForward)
     {
-        ScoreTree tree = new();
+        ElementBlocks members = new();
+        ScoreTree tree = new(members);
         const int Size = 100_000;
         for (int n = 0; n < Size; n++)
-            tree.Add(isForward ? n : -n, Member(n));
+            tree.Add(isForward ? n : -n, members.Add(Member(n)));
         Assert.That(tree.Seek(12_345).Score, Is.EqualTo(isForward ? 12_345 : 12_345 - Size + 1));
         Assert.That(tree.RankOf(isForward ? 99_000 : -1000, Member(isForward ? 99_000 : 1000)),
             Is.EqualTo(isForward ? 99_000 : Size - 1001));
@@ -34,8 +36,8 @@ internal sealed class ScoreTreeTests
         Assert.That(tree.Count, Is.Zero);
     }
 
-    private static void Change(ScoreTree tree, SortedSet<(double Score, int Member)> model, int kind, int start,
-        int length)
+    private static void Change(ScoreTree tree, ElementBlocks members, SortedSet<(double Score, int Member)> model,
+        int kind, int start, int length)
     {
         if (kind == 7 && model.Count > 0)
         {
@@ -54,7 +56,7 @@ internal sealed class ScoreTreeTests
             if (kind == 6)
                 Assert.That(tree.Remove(score, Member(entry.Item2)), Is.EqualTo(model.Remove(entry)));
             else if (model.Add(entry))
-                tree.Add(score, Member(entry.Item2));
+                tree.Add(score, members.Add(Member(entry.Item2)));
         }
     }
 
@@ -85,7 +87,7 @@ internal sealed class ScoreTreeTests
 
     private static void Expect(ScoreTreeCursor at, (double Score, int Member) entry)
     {
-        if (at.Score != entry.Score || !at.Member.AsSpan().SequenceEqual(Member(entry.Member)))
+        if (at.Score != entry.Score || !at.Member.SequenceEqual(Member(entry.Member)))
             Assert.Fail($"Expected {entry}, found {at.Score}.");
     }
 

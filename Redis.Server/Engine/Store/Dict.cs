@@ -52,23 +52,7 @@ internal sealed class Dict<TValue> : HashTable<KeyedValue<TValue>>
     public byte[] KeyArrayAt(int index) => At(index).Item.Key;
 
     /// <summary>The value of entry <paramref name="index"/>.</summary>
-    public ref TValue ValueAt(int index)
-    {
-        if (IsShared) // a view from Freeze shares the entries, so copy before the caller can write
-            EnsureUnshared(index);
-        return ref At(index).Item.Value;
-    }
-
-    /// <summary>
-    /// Returns a copy-on-write view of the current entries, readable by index only (see
-    /// <see cref="HashTable{TItem}.ShareWith"/>).
-    /// </summary>
-    public Dict<TValue> Freeze()
-    {
-        Dict<TValue> copy = new();
-        ShareWith(copy);
-        return copy;
-    }
+    public ref TValue ValueAt(int index) => ref At(index).Item.Value;
 
     /// <summary>Removes the key; false when it is absent.</summary>
     public bool Remove(ReadOnlySpan<byte> key)

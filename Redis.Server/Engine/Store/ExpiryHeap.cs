@@ -1,3 +1,5 @@
+using System.Runtime.InteropServices;
+
 namespace Redis.Server.Engine;
 
 /// <summary>
@@ -9,8 +11,14 @@ internal sealed class ExpiryHeap
 {
     private const int Arity = 4;
 
+    // The items are stored in chunks, so that growing never copies more than one. Only the first chunk starts small.
+    private const int ChunkBits = 13;
+    private const int ChunkSize = 1 << ChunkBits;
+    private const int MaxTtlSamples = 16 * 1024;
+
     private readonly KeyTable _keys;
-    private Item[] _items = [];
+    private readonly List<Item[]> _chunks = [[]];
+    private int _capacity;
 
     private struct Item
     {
@@ -24,25 +32,26 @@ internal sealed class ExpiryHeap
     public int Count { get; private set; }
 
     /// <summary>Bytes of the heap.</summary>
-    public long TableBytes => _items.Length * 16L;
+    public long TableBytes => _capacity * 16L;
 
     /// <summary>When the soonest key expires; long.MaxValue when none does.</summary>
-    public long EarliestTime => Count == 0 ? long.MaxValue : _items[0].At;
+    public long EarliestTime => Count == 0 ? long.MaxValue : ItemAt(0).At;
 
     /// <summary>The index of the key that expires first.</summary>
-    public int EarliestKeyIndex => _items[0].Entry;
+    public int EarliestKeyIndex => ItemAt(0).Entry;
 
     /// <summary>The mean remaining time to live at <paramref name="now"/> (INFO's avg_ttl).</summary>
     public double AverageTtl(long now)
     {
         double sum = 0;
-        for (int i = 0; i < Count; i++)
-            sum += Math.Max(0, _items[i].At - now);
-        return Count == 0 ? 0 : sum / Count;
+        int samples = Math.Min(Count, MaxTtlSamples);
+        for (long i = 0; i < samples; i++)
+            sum += Math.Max(0, ItemAt((int)(i * Count / samples)).At - now);
+        return samples == 0 ? 0 : sum / samples;
     }
 
     /// <summary>Returns the expiry time for a non-zero <see cref="KeyEntry.ExpirySlot"/>.</summary>
-    public long TimeOf(int slot) => _items[slot - 1].At;
+    public long TimeOf(int slot) => ItemAt(slot - 1).At;
 
     /// <summary>Sets or changes the expiry of the key at index <paramref name="entry"/>.</summary>
     public void Set(int entry, long at)
@@ -50,8 +59,8 @@ internal sealed class ExpiryHeap
         int slot = _keys.EntryAt(entry).ExpirySlot - 1;
         if (slot < 0)
         {
-            if (Count == _items.Length)
-                Array.Resize(ref _items, Math.Max(16, Count + Count / 2));
+            if (Count == _capacity)
+                Resize(_capacity + Math.Clamp(_capacity, 16, ChunkSize));
             slot = Count++;
         }
 
@@ -68,9 +77,9 @@ internal sealed class ExpiryHeap
         key.ExpirySlot = 0;
         Count--;
         if (slot != Count)
-            Sift(slot, _items[Count]);
-        if (Count < _items.Length / 4)
-            Array.Resize(ref _items, _items.Length / 2);
+            Sift(slot, ItemAt(Count));
+        if (_capacity > 16 && Count < Math.Max(_capacity / 4, _capacity - (2 * ChunkSize)))
+            Resize(_capacity - Math.Min(_capacity / 2, ChunkSize));
         return true;
     }
 
@@ -78,30 +87,37 @@ internal sealed class ExpiryHeap
     /// Updates a heap item after its key moved to index <paramref name="entry"/> of the key table.
     /// <paramref name="slot"/> is the key's <c>ExpirySlot</c>.
     /// </summary>
-    public void UpdateKeyIndex(int slot, int entry) => _items[slot - 1].Entry = entry;
+    public void UpdateKeyIndex(int slot, int entry) => ItemAt(slot - 1).Entry = entry;
 
-    /// <summary>Empties the heap. The key table must be cleared with it.</summary>
-    public void Clear()
+    private ref Item ItemAt(int slot) => ref _chunks[slot >> ChunkBits][slot & (ChunkSize - 1)];
+
+    /// <summary>Resizes the only chunk, or adds or removes one.</summary>
+    private void Resize(int capacity)
     {
-        Count = 0;
-        _items = [];
+        if (Math.Max(capacity, _capacity) <= ChunkSize)
+            Array.Resize(ref CollectionsMarshal.AsSpan(_chunks)[0], capacity);
+        else if (capacity > _capacity)
+            _chunks.Add(new Item[ChunkSize]);
+        else
+            _chunks.RemoveAt(_chunks.Count - 1);
+        _capacity = capacity;
     }
 
     /// <summary>Places an item at a zero-based heap position, and moves it up or down to restore the order.</summary>
     private void Sift(int slot, Item item)
     {
         int start = slot;
-        while (slot > 0 && ExpiresBefore(item, _items[(slot - 1) / Arity]))
+        while (slot > 0 && ExpiresBefore(item, ItemAt((slot - 1) / Arity)))
         {
-            Place(slot, _items[(slot - 1) / Arity]);
+            Place(slot, ItemAt((slot - 1) / Arity));
             slot = (slot - 1) / Arity;
         }
 
         if (slot == start)
         {
-            while (TrySmallestChild(slot, out int child) && ExpiresBefore(_items[child], item))
+            while (TrySmallestChild(slot, out int child) && ExpiresBefore(ItemAt(child), item))
             {
-                Place(slot, _items[child]);
+                Place(slot, ItemAt(child));
                 slot = child;
             }
         }
@@ -117,7 +133,7 @@ internal sealed class ExpiryHeap
         int end = Math.Min(child + Arity, Count);
         for (int other = child + 1; other < end; other++)
         {
-            if (ExpiresBefore(_items[other], _items[child]))
+            if (ExpiresBefore(ItemAt(other), ItemAt(child)))
                 child = other;
         }
 
@@ -126,7 +142,7 @@ internal sealed class ExpiryHeap
 
     private void Place(int slot, Item item)
     {
-        _items[slot] = item;
+        ItemAt(slot) = item;
         _keys.EntryAt(item.Entry).ExpirySlot = slot + 1;
     }
 

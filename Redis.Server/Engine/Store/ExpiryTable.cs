@@ -1,5 +1,3 @@
-using System.Runtime.CompilerServices;
-
 namespace Redis.Server.Engine;
 
 /// <summary>
@@ -8,19 +6,32 @@ namespace Redis.Server.Engine;
 /// </summary>
 internal sealed class ExpiryTable
 {
-    private readonly Dict<long> _times = new();
-    private readonly ScoreTree _order = new();
+    private readonly ElementTable<long> _times;
+    private readonly ScoreTree _order;
+    private Action<long, long>? _relocate;
+
+    // The soonest expiry of a frozen view, whose tree is empty.
+    private long? _frozenEarliest;
+
+    public ExpiryTable()
+        : this(new ElementTable<long>())
+    {
+    }
+
+    private ExpiryTable(ElementTable<long> times) => (_times, _order) = (times, new ScoreTree(times.Blocks));
 
     public int Count => _times.Count;
 
     /// <summary>The soonest expiry; long.MaxValue when there is none.</summary>
-    public long Earliest => Count == 0 ? long.MaxValue : (long)_order.Seek(0).Score;
+    public long Earliest => Count == 0 ? long.MaxValue : _frozenEarliest ?? (long)_order.Seek(0).Score;
 
     /// <summary>The name that expires soonest.</summary>
-    public byte[] EarliestName => _order.Seek(0).Member;
+    public ReadOnlySpan<byte> EarliestName => _order.Seek(0).Member;
 
     /// <summary>An estimate, which assumes 40 bytes for each name.</summary>
-    public long MemoryBytes => _times.TableBytes + _order.MemoryBytes + Count * 40L;
+    public long MemoryBytes => _times.NominalBytes + _order.MemoryBytes + Count * 40L;
+
+    public long HeapBytes => _times.HeapBytes + _order.HeapBytes;
 
     /// <summary>Returns the name at an index. The order is arbitrary.</summary>
     public ReadOnlySpan<byte> NameAt(int index) => _times.KeyAt(index);
@@ -31,8 +42,8 @@ internal sealed class ExpiryTable
     /// <summary>When the name expires, or -1.</summary>
     public long TimeOf(ReadOnlySpan<byte> name)
     {
-        ref long found = ref _times.Find(name);
-        return Unsafe.IsNullRef(ref found) ? -1 : found;
+        int index = _times.IndexOf(name);
+        return index < 0 ? -1 : _times.ValueAt(index);
     }
 
     /// <summary>
@@ -48,14 +59,14 @@ internal sealed class ExpiryTable
     public void Set(ReadOnlySpan<byte> name, long time)
     {
         int index = _times.GetOrAddIndex(name, out bool existed);
-        ref long current = ref _times.ValueAt(index);
+        long current = _times.ValueAt(index);
         if (existed && current == time)
             return;
         if (existed)
             _order.Remove(current, name);
-        current = time;
+        _times.SetValue(index, time);
         // The tree's scores are doubles. Unix times in milliseconds are far below 2^53, so they convert exactly.
-        _order.Add(time, _times.KeyArrayAt(index));
+        _order.Add(time, _times.AddressAt(index));
     }
 
     public bool Remove(ReadOnlySpan<byte> name)
@@ -65,11 +76,18 @@ internal sealed class ExpiryTable
             return false;
         _order.Remove(_times.ValueAt(index), name);
         _times.RemoveAt(index);
+        _times.Compact(_relocate ??= (time, address) => _order.Relocate(time, address));
         return true;
     }
 
     /// <summary>Counts the names that have expired at <paramref name="now"/>.</summary>
     public int CountExpired(long now) => _order.CountBelow(new ScoreBound(now, isAfter: false));
+
+    /// <summary>Returns a view of the present times, readable by name and by index, but not in time order.</summary>
+    public ExpiryTable Freeze() => new(_times.Freeze(isSearchable: true)) { _frozenEarliest = Earliest };
+
+    /// <summary>Tells a frozen view that it will not be read again.</summary>
+    public void MarkRead() => _times.MarkRead(Count);
 
     public ExpiryTable Clone()
     {

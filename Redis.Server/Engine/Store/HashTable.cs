@@ -1,5 +1,6 @@
 using System.Numerics;
 using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
 
 namespace Redis.Server.Engine;
 
@@ -19,15 +20,7 @@ internal abstract class HashTable<TItem>
 {
     private const int ChunkBits = 10;
     private const int ChunkSize = 1 << ChunkBits;
-    private const int MinBuckets = 4;
-
-    // The number of buckets that each change migrates during a rehash.
-    private const int GrowingStep = 4;
-    private const int ShrinkingStep = 16;
-
-    // The size of this object, plus the headers of the chunk array and the bucket array.
-    private const int OverheadBytes = 72 + 2 * ArrayHeader;
-    private const int ArrayHeader = 24;
+    private const int MinBuckets = TableShape.MinBuckets;
 
     private Entry[][] _chunks = []; // trailing elements may be null (spare capacity)
     private int _chunkCount;
@@ -41,11 +34,7 @@ internal abstract class HashTable<TItem>
     // During a rehash, the number of old buckets whose entries have moved to the new array.
     private int _migratedBuckets;
 
-    // Marks the chunks that are shared with a frozen copy: a read-only view for a snapshot (see ShareWith). Such a
-    // chunk is cloned before one of its items changes. Entry.Next may change without cloning, because the frozen copy
-    // never reads it.
-    private bool[]? _isShared;
-
+    [StructLayout(LayoutKind.Sequential, Pack = 2)]
     protected struct Entry
     {
         public TItem Item;
@@ -56,33 +45,19 @@ internal abstract class HashTable<TItem>
     }
 
     /// <summary>Number of entries.</summary>
-    public int Count { get; private set; }
+    public int Count { get; protected set; }
 
     /// <summary>
     /// The table's own bytes, excluding keys and values. Readable from any thread, but approximate while the table
     /// grows.
     /// </summary>
-    public long TableBytes
-    {
-        get
-        {
-            Entry[][] chunks = _chunks;
-            int count = Math.Min(_chunkCount, chunks.Length); // the two reads may race with a resize
-            // Only the first chunk starts small.
-            long entries = count == 1 ? chunks[0]?.Length ?? 0 : (long)count * ChunkSize;
-            return OverheadBytes + entries * Unsafe.SizeOf<Entry>() + (8L * chunks.Length) + ((long)count * ArrayHeader)
-                + 4L * (_buckets.Length + (_newBuckets?.Length ?? 0));
-        }
-    }
+    public long TableBytes => TableBytesFor(Unsafe.SizeOf<Entry>());
 
     /// <summary>The average table overhead per entry: the entry itself and one to two buckets.</summary>
     public static int BytesPerEntry => Unsafe.SizeOf<Entry>() + 6;
 
     /// <summary>Whether an incremental rehash is in progress.</summary>
     public bool IsRehashing => _newBuckets != null;
-
-    /// <summary>Whether a frozen copy may still read the values, which then must not be modified in place.</summary>
-    public bool IsShared => _isShared != null;
 
     /// <summary>
     /// Looks up several hashes with interleaved chain walks and prefetching, so that their cache misses overlap.
@@ -122,12 +97,6 @@ internal abstract class HashTable<TItem>
     /// <summary>Removes the entry at <paramref name="index"/> and moves the last entry into its place.</summary>
     public virtual void RemoveAt(int index)
     {
-        if (_isShared != null)
-        {
-            EnsureUnshared(index);
-            EnsureUnshared(Count - 1);
-        }
-
         ref Entry entry = ref At(index);
         FindLinkTo(entry.Hash, index) = entry.Next;
         int last = Count - 1;
@@ -161,14 +130,29 @@ internal abstract class HashTable<TItem>
         _newBuckets = null;
         for (int i = 0; i < count; i++)
             At(indexes[i]) = old[i >> ChunkBits][i & (ChunkSize - 1)];
-        // Rebuild the bucket chains as if the entries had been added in their new order.
-        for (int i = 0; i < count; i++)
+        LinkAll();
+    }
+
+    /// <summary>Gives a table of at most 128 entries the array sizes that it would have after other changes.</summary>
+    public void Reshape(TableShape shape)
+    {
+        if (shape.Capacity > 0)
         {
-            ref Entry entry = ref At(i);
-            ref int bucket = ref Bucket(entry.Hash);
-            entry.Next = bucket;
-            bucket = i + 1;
+            EnsureCapacity(0);
+            Array.Resize(ref _chunks[0], shape.Capacity);
         }
+
+        // Keep the chains if possible, because ScanBuckets shows their order.
+        if (shape.Buckets == _buckets.Length && shape.NewBuckets == (_newBuckets?.Length ?? 0)
+            && (_newBuckets == null || shape.Migrated == _migratedBuckets))
+        {
+            return;
+        }
+
+        _buckets = new int[shape.Buckets];
+        _newBuckets = shape.NewBuckets == 0 ? null : new int[shape.NewBuckets];
+        _migratedBuckets = shape.Migrated;
+        LinkAll();
     }
 
     /// <summary>Presizes the buckets of an empty table, to avoid rehashing while it is filled.</summary>
@@ -185,7 +169,6 @@ internal abstract class HashTable<TItem>
         _chunkCount = 0;
         _buckets = new int[MinBuckets];
         _newBuckets = null;
-        _isShared = null;
         _migratedBuckets = 0;
         Count = 0;
     }
@@ -256,8 +239,6 @@ internal abstract class HashTable<TItem>
         RehashStep();
         int index = Count;
         EnsureCapacity(index);
-        if (_isShared != null)
-            EnsureUnshared(index);
         ref Entry entry = ref At(index);
         entry.Item = item;
         entry.Hash = hash;
@@ -268,27 +249,27 @@ internal abstract class HashTable<TItem>
         return index;
     }
 
-    /// <summary>
-    /// Gives an empty table a copy-on-write view of the current entries, readable by index. It copies only one
-    /// reference per 1024 entries.
-    /// </summary>
-    protected void ShareWith(HashTable<TItem> copy)
+    /// <summary>Returns <see cref="TableBytes"/> for entries of a given size.</summary>
+    protected long TableBytesFor(int entryBytes)
     {
-        _isShared = new bool[_chunkCount];
-        Array.Fill(_isShared, true);
-        copy._chunks = (Entry[][])_chunks.Clone();
-        copy._chunkCount = _chunkCount;
-        copy.Count = Count;
+        Entry[][] chunks = _chunks;
+        int count = Math.Min(_chunkCount, chunks.Length); // the two reads may race with a resize
+        // Only the first chunk starts small.
+        long entries = count == 1 ? chunks[0]?.Length ?? 0 : (long)count * ChunkSize;
+        return TableShape.OverheadBytes + (entries * entryBytes) + (8L * chunks.Length)
+            + ((long)count * TableShape.ArrayHeader) + 4L * (_buckets.Length + (_newBuckets?.Length ?? 0));
     }
 
-    /// <summary>Copies the chunk that contains an index if it is shared with a frozen copy.</summary>
-    protected void EnsureUnshared(int index)
+    /// <summary>Fills empty buckets as if the entries had been added in their present order.</summary>
+    private void LinkAll()
     {
-        int chunk = index >> ChunkBits;
-        if (chunk >= _isShared!.Length || !_isShared[chunk])
-            return;
-        _chunks[chunk] = (Entry[])_chunks[chunk].Clone();
-        _isShared[chunk] = false;
+        for (int i = 0; i < Count; i++)
+        {
+            ref Entry entry = ref At(i);
+            ref int bucket = ref Bucket(entry.Hash);
+            entry.Next = bucket;
+            bucket = i + 1;
+        }
     }
 
     private void Collect(int[] buckets, ulong bucket, List<int> found)
@@ -357,7 +338,7 @@ internal abstract class HashTable<TItem>
             return;
         // Shrinking takes larger steps, because the buckets are mostly empty. Also, only adds and removals advance a
         // rehash, and a table that has just been emptied may see few of them.
-        int step = _newBuckets.Length > _buckets.Length ? GrowingStep : ShrinkingStep;
+        int step = _newBuckets.Length > _buckets.Length ? TableShape.GrowingStep : TableShape.ShrinkingStep;
         int end = Math.Min(_migratedBuckets + step, _buckets.Length);
         while (_migratedBuckets < end)
         {

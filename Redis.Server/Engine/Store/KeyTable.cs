@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
 
 namespace Redis.Server.Engine;
 
@@ -8,10 +9,17 @@ namespace Redis.Server.Engine;
 /// stored out of line: in a slot of a separate array, as an <see cref="OutOfLineValue"/>. A small collection is also
 /// out of line while a log entry modifies it, and is packed again when that entry has been applied.
 /// </summary>
+/// <remarks>
+/// MEMORY USAGE counts a record of a long kind as an out-of-line value, which it is in releases up to 0.3.0. The size
+/// of such a value is updated when the log entry ends, so the record has a slot while an entry changes its size.
+/// </remarks>
 internal sealed class KeyTable : HashTable<KeyEntry>
 {
     // Bytes of records moved per log entry during defragmentation.
     private const int DefragmentStepBytes = 512;
+
+    // The size of an out-of-line slot in MEMORY USAGE.
+    private const int NominalSlotBytes = 40;
 
     private readonly RecordArena _records;
     private readonly OutOfLineValues _outOfLine = new();
@@ -61,7 +69,8 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         if (existed)
             return index;
         KeyEntry entry = default;
-        if (!TryAddRecord(ref entry, key, RecordKind.None, 0, Math.Min(valueSizeHint, RecordHeader.MaxBytes)))
+        int reserved = valueSizeHint <= RecordHeader.MaxBytes ? valueSizeHint : 0;
+        if (!TryAddRecord(ref entry, key, RecordKind.None, 0, reserved))
             entry.OutOfLineIndex = AddOutOfLine(default, RecordArena.NullAddress, key.ToArray(), Count);
         return Add(entry, hash);
     }
@@ -75,9 +84,9 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         Span<byte> scratch = stackalloc byte[PackedValue.MaxIntegerBytes];
         PackedValue packed = value.Pack(scratch);
         KeyEntry entry = default;
-        if (packed.FitsRecord && TryAddRecord(ref entry, key, packed.Kind, packed.Tag, packed.Bytes.Length))
+        if (packed.FitsRecord && TryAddRecord(ref entry, key, packed.Kind, packed.Tag, packed.Length))
         {
-            packed.Bytes.CopyTo(_records.ValueAt(entry.Record));
+            packed.CopyTo(_records.ValueAt(entry.Record));
         }
         else
         {
@@ -109,7 +118,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         RedisValue value = ValueIn(entry.Record);
         // A collection may outgrow its record, so it stays out of line until the log entry ends.
         if (value.Object is not null)
-            SetOutOfLine(ref entry, index, value);
+            SetOutOfLine(ref entry, index, value, NominalBytesOf(entry.Record, value));
         return value;
     }
 
@@ -129,15 +138,19 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         ref KeyEntry entry = ref EntryAt(index);
         Span<byte> scratch = stackalloc byte[PackedValue.MaxIntegerBytes];
         // A value that the caller may still modify in place is not packed until the log entry ends.
-        if (!value.IsMutable && value.Pack(scratch) is { FitsRecord: true } packed && TrySetRecord(ref entry, packed))
-            return;
-        if (!entry.IsOutOfLine)
+        if (!value.IsMutable && value.Pack(scratch) is { FitsRecord: true, IsLong: false } packed
+            && TrySetRecord(ref entry, packed))
         {
-            SetOutOfLine(ref entry, index, value.IsInRecord ? value.Clone() : value);
             return;
         }
 
-        _outOfLine[entry.OutOfLineIndex].Value = value.IsInRecord ? value.Clone() : value;
+        if (!entry.IsOutOfLine)
+        {
+            SetOutOfLine(ref entry, index, value.IsInShortRecord ? value.Clone() : value, NominalBytesOf(in entry));
+            return;
+        }
+
+        _outOfLine[entry.OutOfLineIndex].Value = value.IsInShortRecord ? value.Clone() : value;
         MarkModified(entry.OutOfLineIndex);
     }
 
@@ -147,8 +160,21 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         ref KeyEntry entry = ref EntryAt(index);
         if (packed.FitsRecord && TrySetRecord(ref entry, packed))
             return;
-        if (entry.IsOutOfLine && _outOfLine[entry.OutOfLineIndex].Value.CanHold(packed))
-            _outOfLine[entry.OutOfLineIndex].Value = _outOfLine[entry.OutOfLineIndex].Value.Overwrite(packed);
+        RedisValue old = ValueAt(index);
+        if (old.CanHold(packed))
+        {
+            RedisValue value = old.Overwrite(packed);
+            if (entry.IsOutOfLine)
+                _outOfLine[entry.OutOfLineIndex].Value = value;
+            else
+                value.Pack([]).CopyTo(_records.ValueAt(entry.Record));
+            return;
+        }
+
+        long nominalBytes = NominalBytesOf(in entry);
+        PackedValue text = PackedValue.FromLongText(packed.Bytes, packed.Length);
+        if (!packed.FitsRecord && text.FitsRecord && TrySetRecord(ref entry, text))
+            SetOutOfLine(ref entry, index, ValueIn(entry.Record), nominalBytes);
         else
             SetValue(index, RedisValue.FromPacked(packed));
     }
@@ -223,13 +249,13 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         }
     }
 
-    /// <summary>Returns the memory used by the key at an index, including its value and table entry.</summary>
+    /// <summary>Returns the nominal size of the key at an index, including its value and table entry.</summary>
     public long BytesOf(int index)
     {
         ref KeyEntry entry = ref EntryAt(index);
         return BytesPerEntry +
-            (entry.IsOutOfLine
-                ? _outOfLine[entry.OutOfLineIndex].Bytes
+            (entry.IsOutOfLine || _records.HeaderAt(entry.Record).IsLong
+                ? NominalBytesOf(in entry)
                 : _records.HeaderAt(entry.Record).Units * RecordArena.Unit);
     }
 
@@ -286,9 +312,27 @@ internal sealed class KeyTable : HashTable<KeyEntry>
             RecordKind.Integer =>
                 RedisValue.FromInteger(PackedValue.ReadInteger(block.AsSpan(start, header.ValueLength))),
             RecordKind.None => default,
+            RecordKind.LongText or RecordKind.FlatHash => OpenLong(block, header, start),
             _ => new RedisValue(PackedValue.Open(header.Kind, header.Tag, block, start, header.ValueCapacity)),
         };
     }
+
+    private static RedisValue OpenLong(byte[] block, RecordHeader header, int start)
+    {
+        const int skip = RecordHeader.PrefixSize;
+        long prefix = MemoryMarshal.Read<long>(block.AsSpan(start));
+        return header.Kind == RecordKind.LongText
+            ? RedisValue.InLongRecord(block, start + skip, (int)prefix, header.ValueLength - skip)
+            : new(HashValue.FromFlat(new ListPack(block, start + skip, header.ValueCapacity - skip), prefix));
+    }
+
+    /// <summary>The nominal size of a key that is out of line or in a long record; otherwise 0.</summary>
+    private long NominalBytesOf(in KeyEntry entry) => entry.IsOutOfLine
+        ? _outOfLine[entry.OutOfLineIndex].NominalBytes : NominalBytesOf(entry.Record, ValueIn(entry.Record));
+
+    private long NominalBytesOf(uint record, in RedisValue value) =>
+        _records.HeaderAt(record) is { IsLong: true } header
+            ? NominalSlotBytes + HeapSize.Array(header.NameLength) + value.MemoryBytes : 0;
 
     private bool TryAddRecord(ref KeyEntry entry, ReadOnlySpan<byte> name, RecordKind kind, byte tag, int valueLength)
     {
@@ -311,14 +355,12 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         if (former != RecordArena.NullAddress)
         {
             RecordHeader header = _records.HeaderAt(former);
-            RecordHeader wanted = new(packed.Kind, packed.Tag, header.NameLength, packed.Bytes.Length);
+            RecordHeader wanted = new(packed.Kind, packed.Tag, header.NameLength, packed.Length);
             if (wanted.Units == header.Units) // the same allocated size, so overwrite the record in place
             {
                 if (wanted.Bits != header.Bits)
                     _records.SetHeader(former, wanted);
-                Span<byte> value = _records.ValueAt(former);
-                if (!Unsafe.AreSame(in value.GetPinnableReference(), in packed.Bytes.GetPinnableReference()))
-                    packed.Bytes.CopyTo(value);
+                packed.CopyTo(_records.ValueAt(former));
                 if (entry.IsOutOfLine)
                 {
                     _outOfLine[entry.OutOfLineIndex].Record = RecordArena.NullAddress;
@@ -331,9 +373,9 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         }
 
         KeyEntry changed = entry;
-        if (!TryAddRecord(ref changed, NameOf(in entry), packed.Kind, packed.Tag, packed.Bytes.Length))
+        if (!TryAddRecord(ref changed, NameOf(in entry), packed.Kind, packed.Tag, packed.Length))
             return false;
-        packed.Bytes.CopyTo(_records.ValueAt(changed.Record));
+        packed.CopyTo(_records.ValueAt(changed.Record));
         if (entry.IsOutOfLine)
             RemoveOutOfLine(entry.OutOfLineIndex);
         else
@@ -349,9 +391,10 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         return slot;
     }
 
-    private void SetOutOfLine(ref KeyEntry entry, int index, in RedisValue value)
+    private void SetOutOfLine(ref KeyEntry entry, int index, in RedisValue value, long nominalBytes)
     {
         entry.OutOfLineIndex = AddOutOfLine(value, entry.Record, null, index);
+        _outOfLine[entry.OutOfLineIndex].NominalBytes = nominalBytes;
         MarkModified(entry.OutOfLineIndex);
     }
 
@@ -381,7 +424,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         Span<byte> scratch = stackalloc byte[PackedValue.MaxIntegerBytes];
         if (item.Value.Pack(scratch) is { FitsRecord: true } packed && TrySetRecord(ref EntryAt(item.KeyIndex), packed))
             return;
-        item.Value.Object?.DetachFromRecord();
+        item.Value = item.Value.DetachFromRecord();
         if (item.Name is null)
         {
             item.Name = _records.NameAt(item.Record).ToArray();
@@ -394,8 +437,9 @@ internal sealed class KeyTable : HashTable<KeyEntry>
 
     private void UpdateMemory(ref OutOfLineValue outOfLine)
     {
-        long bytes =
-            Unsafe.SizeOf<OutOfLineValue>() + HeapSize.Array(outOfLine.Name!.Length) + outOfLine.Value.MemoryBytes;
+        long name = HeapSize.Array(outOfLine.Name!.Length), nominal = outOfLine.Value.MemoryBytes;
+        long bytes = Unsafe.SizeOf<OutOfLineValue>() + name + (outOfLine.Value.Object?.HeapBytes ?? nominal);
+        outOfLine.NominalBytes = NominalSlotBytes + name + nominal;
         _outOfLineBytes += bytes - outOfLine.Bytes;
         outOfLine.Bytes = bytes;
     }

@@ -50,7 +50,7 @@ internal sealed class Keyspace
     public double AverageTtl(long now) => _expiries.AverageTtl(now);
 
     /// <summary>Estimated bytes of all keys, values and tables.</summary>
-    public long UsedMemory => _keys.DataBytes + _keys.TableBytes + _expiries.TableBytes + _fieldExpiries.MemoryBytes +
+    public long UsedMemory => _keys.DataBytes + _keys.TableBytes + _expiries.TableBytes + _fieldExpiries.HeapBytes +
         (Slots?.MemoryBytes ?? 0);
 
     /// <summary>The index of keys by hash slot; null unless <see cref="IndexSlots"/> has enabled it.</summary>
@@ -193,6 +193,15 @@ internal sealed class Keyspace
         PackedValue packed = PackedValue.FromString(value, stackalloc byte[PackedValue.MaxIntegerBytes]);
         int index = PrepareOverwrite(key, RedisType.String, keepExpiry, out _, packed.Bytes.Length);
         _keys.SetString(index, packed);
+    }
+
+    /// <summary>Sets a key to a string that expires at a time in Unix milliseconds, with one lookup.</summary>
+    public void SetExpiringString(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, long at)
+    {
+        PackedValue packed = PackedValue.FromString(value, stackalloc byte[PackedValue.MaxIntegerBytes]);
+        int index = PrepareOverwrite(key, RedisType.String, keepExpiry: true, out _, packed.Bytes.Length);
+        _keys.SetString(index, packed);
+        _expiries.Set(index, at);
     }
 
     /// <summary>
@@ -644,7 +653,7 @@ internal sealed class Keyspace
     }
 
     /// <summary>Removes at most <paramref name="budget"/> expired fields of a hash, and returns their number.</summary>
-    private int ExpireFields(byte[] key, int budget)
+    private int ExpireFields(ReadOnlySpan<byte> key, int budget)
     {
         int index = _keys.IndexOf(key);
         if (index < 0 || _keys.OutOfLineValueAt(index).Object is not HashValue { Expiry: not null })

@@ -22,6 +22,9 @@ internal struct OutOfLineValue
 
     /// <summary>The bytes currently charged to the memory total for this value.</summary>
     public long Bytes;
+
+    /// <summary>The size for MEMORY USAGE, as of the end of the last log entry.</summary>
+    public long NominalBytes;
 }
 
 /// <summary>A slab of <see cref="OutOfLineValue"/> slots. Slots never move, and free ones are reused.</summary>

@@ -1,3 +1,6 @@
+using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
+
 namespace Redis.Server.Engine;
 
 /// <summary>
@@ -15,8 +18,32 @@ internal readonly ref struct PackedValue(RecordKind kind, ReadOnlySpan<byte> byt
     /// <summary>Extra encoding information, whose meaning depends on the kind.</summary>
     public byte Tag { get; } = tag;
 
+    /// <summary>Takes the place of the tag for a long kind, and is stored before the bytes.</summary>
+    public long Prefix { get; init; }
+
+    public bool IsLong => Kind >= RecordKind.LongText;
+
+    /// <summary>The bytes that the value takes in a record.</summary>
+    public int Length => Bytes.Length + (IsLong ? RecordHeader.PrefixSize : 0);
+
     /// <summary>Whether the value can be packed and is short enough for a record.</summary>
-    public bool FitsRecord => Kind != RecordKind.None && Bytes.Length <= RecordHeader.MaxBytes;
+    public bool FitsRecord =>
+        Kind != RecordKind.None && Bytes.Length <= (IsLong ? RecordHeader.MaxLongBytes : RecordHeader.MaxBytes);
+
+    /// <summary>Packs a string that is too long for <see cref="RecordKind.Text"/>, with its spare capacity.</summary>
+    public static PackedValue FromLongText(ReadOnlySpan<byte> buffer, int length) =>
+        new(RecordKind.LongText, buffer) { Prefix = length };
+
+    /// <summary>Writes the value into a record, in which its bytes may already lie.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public void CopyTo(Span<byte> value)
+    {
+        Span<byte> target = value[^Bytes.Length..];
+        if (Bytes != target)
+            Bytes.CopyTo(target);
+        if (IsLong)
+            MemoryMarshal.Write(value, Prefix);
+    }
 
     /// <summary>Packs a string, as an integer if it is the canonical form of one (Redis's tryObjectEncoding).</summary>
     /// <param name="value">The string's bytes.</param>

@@ -254,7 +254,8 @@ internal sealed class RecordArena
     /// </summary>
     private bool TryOpenBlock(int units, ref uint address)
     {
-        bool isFull = _blockCount == _maxBlocks && _unusedBlockIndexes.Count == 0;
+        // The last blocks are reserved for an evacuation, which could not start without them.
+        bool isFull = _blockCount - _unusedBlockIndexes.Count >= _maxBlocks - (IsEvacuating ? 0 : _maxBlocks / 64);
         if ((isFull || _freeUnits > _units / 8) && TrySplit(units, out address))
             return false;
         if (isFull)

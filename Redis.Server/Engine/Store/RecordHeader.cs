@@ -16,6 +16,12 @@ internal enum RecordKind
     Set,
     List,
 
+    /// <summary>A string's buffer, with the string's length as the prefix. This kind and the next are "long".</summary>
+    LongText,
+
+    /// <summary>A hash table that is stored as a listpack (see <see cref="HashValue"/>).</summary>
+    FlatHash,
+
     /// <summary>Free space rather than a record.</summary>
     Free = 15,
 }
@@ -28,16 +34,22 @@ internal readonly struct RecordHeader
 {
     public const int Size = 4;
 
-    /// <summary>
-    /// The maximum length of a name or a value (10 bits). Longer ones are stored as heap objects, whose overhead is
-    /// negligible at that size.
-    /// </summary>
+    /// <summary>The maximum length of a name, and of a value that is not of a long kind (10 bits).</summary>
     public const int MaxBytes = 1023;
 
-    public const int MaxUnits = (Size + MaxBytes + MaxBytes + RecordArena.Unit - 1) / RecordArena.Unit;
+    /// <summary>
+    /// The maximum length of a value of a long kind. Longer ones would waste much of a block's end, and are few enough
+    /// to be heap objects.
+    /// </summary>
+    public const int MaxLongBytes = 8192;
+
+    /// <summary>The size of <see cref="PackedValue.Prefix"/>, which counts towards the value's length.</summary>
+    public const int PrefixSize = sizeof(long);
+
+    public const int MaxUnits = (Size + MaxBytes + PrefixSize + MaxLongBytes + RecordArena.Unit - 1) / RecordArena.Unit;
 
     // Bits 0-3: kind; 4-11: tag; 12-21: value length; 22-31: name length. A free range has only the kind, and stores
-    // its size in units in bits 4-31.
+    // its size in units in bits 4-31. A long kind has no tag, and stores the value length in bits 4-21.
     private const int TagShift = 4;
     private const int ValueShift = 12;
     private const int NameShift = 22;
@@ -45,7 +57,8 @@ internal readonly struct RecordHeader
     public RecordHeader(uint bits) => Bits = bits;
 
     public RecordHeader(RecordKind kind, byte tag, int nameLength, int valueLength) =>
-        Bits = (uint)kind | (uint)tag << TagShift | (uint)valueLength << ValueShift | (uint)nameLength << NameShift;
+        Bits = (uint)kind | (uint)tag << TagShift | (uint)nameLength << NameShift
+            | (uint)valueLength << (kind >= RecordKind.LongText ? TagShift : ValueShift);
 
     public uint Bits { get; }
 
@@ -56,7 +69,9 @@ internal readonly struct RecordHeader
 
     public int NameLength => (int)(Bits >> NameShift);
 
-    public int ValueLength => (int)(Bits >> ValueShift) & MaxBytes;
+    public int ValueLength => (int)(Bits & ((1 << NameShift) - 1)) >> (IsLong ? TagShift : ValueShift);
+
+    public bool IsLong => Kind >= RecordKind.LongText;
 
     /// <summary>The size of the record, or of the free range, in arena units.</summary>
     public int Units => Kind == RecordKind.Free ? (int)(Bits >> TagShift) : UnitsOf(NameLength, ValueLength);

@@ -25,10 +25,13 @@ internal abstract class RedisObject
     public virtual int FreeEffort => Encoding is "listpack" or "listpackex" or "intset" ? 1 : Count;
 
     /// <summary>
-    /// The estimated heap size of this value. Implementations maintain it incrementally, because it must be cheap to
-    /// read.
+    /// The nominal size of this value, which MEMORY USAGE reports. Scripts in the logs of release 0.2.0 compute it on
+    /// each node, so it must not change with the way in which a value is stored. It must be cheap to read.
     /// </summary>
     public abstract long MemoryBytes { get; }
+
+    /// <summary>The estimated heap size of this value, for used_memory. It must be cheap to read.</summary>
+    public virtual long HeapBytes => MemoryBytes;
 
     /// <summary>
     /// The earliest expiry of a part of the value, such as a hash field; long.MaxValue if there is none.
@@ -57,7 +60,7 @@ internal abstract class RedisObject
 
     /// <summary>
     /// Returns a copy-on-write copy for a snapshot. It is fast for any size, because large parts are shared until this
-    /// value modifies them.
+    /// value modifies them. The copy can be written or hashed once, on the thread that modifies this value.
     /// </summary>
     public abstract RedisObject Freeze();
 

@@ -11,10 +11,11 @@ namespace Redis.Server.Engine;
 internal readonly struct RedisValue
 {
     // For an integer, _bits is the value. For a string, bits 0-31 hold the length, bit 32 marks Redis's raw encoding,
-    // and the higher bits hold the offset in the array. The offset is positive if the string lies in a record, and 0 if
-    // the string has its own buffer.
+    // and bits 33-50 hold the offset in the array. The offset is positive if the string lies in a record, and 0 if
+    // the string has its own buffer. The higher bits hold the spare capacity of a long string in a record.
     private const long RawFlag = 1L << 32;
     private const int OffsetShift = 33;
+    private const int SpareShift = 51;
 
     // The counterpart of RawFlag in a record.
     private const byte RawTag = 1;
@@ -73,6 +74,10 @@ internal readonly struct RedisValue
     public static RedisValue InRecord(byte[] block, int start, int length, byte tag) =>
         new(block, (long)start << OffsetShift | (uint)length | (tag == RawTag ? RawFlag : 0));
 
+    /// <summary>Creates a view of a string in a record of kind <see cref="RecordKind.LongText"/>.</summary>
+    public static RedisValue InLongRecord(byte[] block, int start, int length, int capacity) =>
+        new(block, (long)(capacity - length) << SpareShift | (long)start << OffsetShift | (uint)length);
+
     /// <summary>Creates a string from a copy of its packed form.</summary>
     public static RedisValue FromPacked(PackedValue packed) =>
         packed.Kind == RecordKind.Integer
@@ -83,20 +88,23 @@ internal readonly struct RedisValue
     public PackedValue Pack(Span<byte> scratch) => _data switch
     {
         null => default,
+        byte[] when Length > RecordHeader.MaxBytes && !IsMutable => PackedValue.FromLongText(Buffer, Length),
         byte[] => new PackedValue(RecordKind.Text, Bytes, (_bits & RawFlag) != 0 ? RawTag : (byte)0),
         RedisObject value => value.Pack(),
         _ => PackedValue.FromInteger(_bits, scratch),
     };
 
-    /// <summary>Whether this is a string that lies in a record.</summary>
-    public bool IsInRecord => _data is byte[] && Offset > 0;
+    /// <summary>Whether this is a string that lies in a record of kind <see cref="RecordKind.Text"/>.</summary>
+    public bool IsInShortRecord => _data is byte[] && Offset > 0 && Length <= RecordHeader.MaxBytes;
+
+    private bool IsInLongRecord => _data is byte[] && Offset > 0 && Length > RecordHeader.MaxBytes;
 
     /// <summary>
     /// Whether the value can be modified through this reference: a collection, or a raw string with its own buffer.
     /// </summary>
     public bool IsMutable => _data is RedisObject || (_data is byte[] && (_bits & RawFlag) != 0 && Offset == 0);
 
-    private int Offset => (int)(_bits >>> OffsetShift);
+    private int Offset => (int)(_bits >>> OffsetShift) & ((1 << (SpareShift - OffsetShift)) - 1);
 
     /// <summary>Whether there is no value.</summary>
     public bool IsNone => _data == null;
@@ -158,7 +166,8 @@ internal readonly struct RedisValue
     /// The string's buffer, including spare capacity; empty for an integer. To modify it, use
     /// <see cref="Keyspace.BufferForWrite"/>.
     /// </summary>
-    public Span<byte> Buffer => _data is not byte[] bytes ? default : Offset > 0 ? bytes.AsSpan(Offset, Length) : bytes;
+    public Span<byte> Buffer => _data is not byte[] bytes ? default
+        : Offset > 0 ? bytes.AsSpan(Offset, Length + (int)(_bits >>> SpareShift)) : bytes;
 
     /// <summary>Returns a copy-on-write view of a long string for a snapshot; null for any other value.</summary>
     public FrozenString? FreezeString() =>
@@ -178,14 +187,25 @@ internal readonly struct RedisValue
     /// quarter of the buffer unused. Long buffers are never reused, because a snapshot may share them.
     /// </summary>
     public bool CanHold(PackedValue other) =>
-        other.Kind == RecordKind.Text && _data is byte[] { Length: <= FrozenString.MinLength } bytes && Offset == 0
-        && other.Bytes.Length is var length && length <= bytes.Length && bytes.Length <= length + (length / 4) + 8;
+        other.Kind == RecordKind.Text && _data is byte[] && other.Bytes.Length is var length
+        && (Offset == 0 || (IsInLongRecord && length > RecordHeader.MaxBytes))
+        && Buffer.Length is <= FrozenString.MinLength and int capacity
+        && length <= capacity && capacity <= length + (length / 4) + 8;
 
     /// <summary>Overwrites the buffer with a string for which <see cref="CanHold"/> is true.</summary>
     public RedisValue Overwrite(PackedValue other)
     {
         other.Bytes.CopyTo(Buffer);
-        return new RedisValue(_data, (uint)other.Bytes.Length);
+        return Offset == 0
+            ? new RedisValue(_data, (uint)other.Bytes.Length)
+            : InLongRecord((byte[])_data!, Offset, other.Bytes.Length, Buffer.Length);
+    }
+
+    /// <summary>Returns a collection or a long string in memory of its own, with the same capacity.</summary>
+    public RedisValue DetachFromRecord()
+    {
+        Object?.DetachFromRecord();
+        return IsInLongRecord ? new RedisValue(Buffer.ToArray(), (uint)Length) : this;
     }
 
     /// <summary>
@@ -194,6 +214,8 @@ internal readonly struct RedisValue
     /// </summary>
     public RedisValue Resize(int length)
     {
+        if (IsInLongRecord)
+            return DetachFromRecord().Resize(length);
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         ReadOnlySpan<byte> old = AsSpan(scratch);
         if (_data is byte[] bytes && length <= Buffer.Length)
@@ -221,11 +243,11 @@ internal readonly struct RedisValue
         _ => this,
     };
 
-    /// <summary>Estimated bytes on the heap, or in the record.</summary>
+    /// <summary>The nominal size (see <see cref="RedisObject.MemoryBytes"/>).</summary>
     public long MemoryBytes => _data switch
     {
-        byte[] when Offset > 0 => Length,
-        byte[] bytes => HeapSize.Array(bytes.Length),
+        byte[] when IsInShortRecord => Length,
+        byte[] => HeapSize.Array(Buffer.Length),
         RedisObject value => value.MemoryBytes,
         _ => 0,
     };

@@ -23,6 +23,11 @@ internal sealed class SnapshotView : IDisposable
     // A collection of more bytes than this is frozen and written piece by piece.
     private const int LargeValueBytes = 64 * 1024;
 
+    // Once this many bytes of keys wait for the end of a large value, each further byte advances that value by
+    // EarlyPace bytes. The buffer thus stays a fraction of the value, however fast clients write.
+    private const int UnpacedEarlyBytes = 1024 * 1024;
+    private const int EarlyPace = 16;
+
     private readonly Databases _databases;
     private readonly List<SnapshotSection> _sections = [];
     private readonly ISnapshotSink _sink;
@@ -196,7 +201,10 @@ internal sealed class SnapshotView : IDisposable
         RdbOutput output = IsWritingLargeValue ? _earlyOutput : _output;
         SelectDatabase(section, output);
         section.RecordOutOfOrder(index, output);
+        long start = output.Count;
         WriteKey(section, index, _earlyWriter, output);
+        if (_earlyOutput.Written.Length > UnpacedEarlyBytes && !_sink.IsFull)
+            ContinueLarge(_output.Count + ((output.Count - start) * EarlyPace));
     }
 
     /// <summary>Selects a database in the file, unless it is already selected.</summary>

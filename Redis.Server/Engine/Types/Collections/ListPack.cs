@@ -225,6 +225,15 @@ internal struct ListPack
         return Storage[position] == ListPackCodec.End ? None : position;
     }
 
+    /// <summary>Moves the elements from position <paramref name="tail"/> on to an earlier position.</summary>
+    public readonly void MoveTail(int tail, int position)
+    {
+        // Three reversals rotate the bytes in place.
+        Storage[position..tail].Reverse();
+        Storage[tail..(Size - 1)].Reverse();
+        Storage[position..(Size - 1)].Reverse();
+    }
+
     /// <summary>Adds all elements of <paramref name="other"/> at the end.</summary>
     public void AppendAll(in ListPack other)
     {

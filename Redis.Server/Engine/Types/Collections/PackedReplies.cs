@@ -11,4 +11,15 @@ internal static class PackedReplies
         else
             reply.BulkString(element.Text);
     }
+
+    /// <summary>Writes all elements of a listpack as bulk strings, in one pass.</summary>
+    public static void BulkStrings(this RespWriter reply, in ListPack pack)
+    {
+        for (ReadOnlySpan<byte> rest = pack.Bytes[ListPack.HeaderSize..^1]; !rest.IsEmpty;)
+        {
+            reply.BulkString(ListPackCodec.Read(rest));
+            int size = ListPackCodec.SizeAt(rest);
+            rest = rest[(size + ListPackCodec.BackLengthSize(size))..];
+        }
+    }
 }

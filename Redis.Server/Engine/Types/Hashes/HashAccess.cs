@@ -31,6 +31,9 @@ internal static class HashAccess
         ReadOnlySpan<byte> key = args[1];
         if (!context.TryWrite(key, out hash))
             return false;
+        // HSCAN of release 0.1.0 shows the order within buckets, which only a real table keeps through removals.
+        if (context.Version == GroupVersion.Oldest)
+            hash?.Unflatten();
         // Older nodes remove all expired fields at once. Replicas must agree, so do the same until all are upgraded.
         int budget = context.Version >= GroupVersion.BoundedFieldExpiry ? ExpiriesPerWrite : int.MaxValue;
         if (hash?.Expiry == null || hash.RemoveExpired(context.ExpiryCutoff, budget, context.Keyspace, key) == 0)

@@ -88,13 +88,7 @@ internal static class HashCommands
         if (!HashAccess.TryRead(context, args[1], out HashValue? hash))
             return;
         context.Reply.MapHeader(hash?.CountAt(context.ExpiryCutoff) ?? 0);
-        if (hash == null)
-            return;
-        for (HashCursor cursor = hash.EnumerateFields(context.ExpiryCutoff); cursor.MoveNext();)
-        {
-            context.Reply.BulkString(cursor.Field);
-            context.Reply.BulkString(cursor.Value);
-        }
+        hash?.WriteFields(context.Reply, context.ExpiryCutoff);
     }
 
     private static void HKeys(CommandContext context, CommandArgs args)

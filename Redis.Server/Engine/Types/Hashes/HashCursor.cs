@@ -21,7 +21,7 @@ internal readonly ref struct HashField
 internal ref struct HashCursor
 {
     private readonly ListPack _pack;
-    private readonly Dict<byte[]>? _table;
+    private readonly ElementTable<byte>? _table;
     private readonly ExpiryTable? _expiry;
     private readonly long _now;
 
@@ -37,7 +37,7 @@ internal ref struct HashCursor
         _now = now;
     }
 
-    public HashCursor(Dict<byte[]> table, ExpiryTable? expiry, long now)
+    public HashCursor(ElementTable<byte> table, ExpiryTable? expiry, long now)
     {
         _table = table;
         _expiry = expiry;
@@ -45,10 +45,10 @@ internal ref struct HashCursor
     }
 
     public readonly PackedElement Field =>
-        _table == null ? _pack[_current] : PackedElement.FromBytes(_table.KeyArrayAt(_current));
+        _table == null ? _pack[_current] : PackedElement.FromBytes(_table.KeyAt(_current));
 
     public readonly PackedElement Value =>
-        _table == null ? _pack[_pack.Next(_current)] : PackedElement.FromBytes(_table.ValueAt(_current));
+        _table == null ? _pack[_pack.Next(_current)] : PackedElement.FromBytes(_table.TextAt(_current));
 
     public bool MoveNext()
     {

@@ -28,7 +28,7 @@ internal sealed class HashSerializer : ValueSerializer<HashValue>
         }
 
         output.Length((ulong)value.Count);
-        return WriteFields(value, times, output);
+        return value.TryWriteFlat(output) ? null : WriteFields(value, times, output);
     }
 
     /// <summary>
@@ -46,6 +46,7 @@ internal sealed class HashSerializer : ValueSerializer<HashValue>
             HashField field = hash.FieldAt(next);
             output.BulkString(field.Name);
             output.BulkString(field.Value);
+            hash.MarkRead(next + 1);
         }, output);
     }
 
@@ -75,6 +76,7 @@ internal sealed class HashSerializer : ValueSerializer<HashValue>
         for (int next = 0; next < hash.Count; next++)
         {
             WriteField(hash.FieldAt(next), times, output);
+            hash.MarkRead(next + 1);
             yield return true;
         }
     }

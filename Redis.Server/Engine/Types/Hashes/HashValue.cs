@@ -6,14 +6,24 @@ namespace Redis.Server.Engine;
 /// A hash: a listpack of alternating fields and values while it is small, and permanently a hash table after that. An
 /// expired field appears absent until a write or active expiry removes it.
 /// </summary>
+/// <remarks>
+/// A hash table with few fields is stored "flat": as a listpack of strings in the table's order, which fits in the
+/// key's record. Commands cannot tell it from a real table.
+/// </remarks>
 internal sealed class HashValue : RedisObject
 {
+    private const int MaxFlatFields = 64;
+    private const int ObjectBytes = 56;
+
     private ListPack _pack;
-    private Dict<byte[]>? _table;
+    private ElementTable<byte>? _table;
     private ExpiryTable? _expiry;
 
-    // The heap size of the fields and values in _table.
+    // The nominal size of the fields and values of a table, flat or not.
     private long _elementBytes;
+
+    // The table that a flat hash stands for; otherwise the default.
+    private TableShape _shape;
 
     public HashValue()
         : this(ListPack.Create())
@@ -26,22 +36,34 @@ internal sealed class HashValue : RedisObject
 
     public override ValueSerializer Serializer => HashSerializer.Instance;
 
-    public override string Encoding => _table != null ? "hashtable" : _expiry == null ? "listpack" : "listpackex";
+    public override string Encoding => !IsListPack ? "hashtable" : _expiry == null ? "listpack" : "listpackex";
 
     public override int Count => _table?.Count ?? _pack.Count / 2;
 
-    // 56 is the heap size of this object itself.
-    public override long MemoryBytes => 56 + (_expiry?.MemoryBytes ?? 0)
-        + (_table == null ? HeapSize.Array(_pack.Capacity) : _table.TableBytes + _elementBytes);
+    public override long MemoryBytes => ObjectBytes + (_expiry?.MemoryBytes ?? 0)
+        + (IsListPack ? HeapSize.Array(_pack.Capacity) : (_table?.NominalBytes ?? _shape.NominalBytes) + _elementBytes);
+
+    public override long HeapBytes =>
+        ObjectBytes + (_expiry?.HeapBytes ?? 0) + (_table?.HeapBytes ?? HeapSize.Array(_pack.Capacity));
 
     /// <summary>The expiry times of the fields; null if no field expires.</summary>
     public ExpiryTable? Expiry => _expiry;
 
     /// <summary>The listpack of a small hash, for RDB; null once it is a table.</summary>
-    public ListPack? Packed => _table == null ? _pack : null;
+    public ListPack? Packed => IsListPack ? _pack : null;
+
+    private bool IsFlat => _shape.Buckets != 0;
+
+    private long FlatPrefix => _elementBytes << 32 | Unsafe.BitCast<TableShape, uint>(_shape);
+
+    private bool IsListPack => _table == null && !IsFlat;
 
     /// <summary>Creates a hash from a validated listpack.</summary>
     public static HashValue FromPack(ListPack pack) => new(pack);
+
+    /// <summary>Opens a flat hash from the bytes and the prefix that <see cref="Pack"/> returned.</summary>
+    public static HashValue FromFlat(ListPack pack, long prefix) =>
+        new(pack) { _shape = Unsafe.BitCast<uint, TableShape>((uint)prefix), _elementBytes = prefix >> 32 };
 
     /// <summary>Counts the fields that have not expired at <paramref name="now"/>.</summary>
     public int CountAt(long now) => _expiry == null ? Count : Count - _expiry.CountExpired(now);
@@ -58,10 +80,10 @@ internal sealed class HashValue : RedisObject
             return false;
         if (_table != null)
         {
-            ref byte[] found = ref _table.Find(field);
-            if (Unsafe.IsNullRef(ref found))
+            int index = _table.IndexOf(field);
+            if (index < 0)
                 return false;
-            value = PackedElement.FromBytes(found);
+            value = PackedElement.FromBytes(_table.TextAt(index));
             return true;
         }
         int position = Find(field);
@@ -81,13 +103,13 @@ internal sealed class HashValue : RedisObject
     {
         if (!keepExpiry)
             ClearExpiry(field);
-        if (_table == null
+        if (IsListPack
             && (field.Length > options.HashMaxListpackValue || value.Length > options.HashMaxListpackValue))
         {
             ConvertToTable();
         }
 
-        if (_table != null)
+        if (!IsListPack)
             return SetInTable(field, value);
         int position = Find(field);
         if (position != ListPack.None)
@@ -114,15 +136,17 @@ internal sealed class HashValue : RedisObject
     /// </summary>
     public void PrepareForInsert(int longest, int size, DataOptions options)
     {
-        if (_table == null && longest > options.HashMaxListpackValue)
-            ConvertToTable();
-        else if (_table == null && _pack.IsEmpty)
+        if (IsListPack && longest > options.HashMaxListpackValue)
+            ConvertToTable(size);
+        else if (IsListPack && _pack.IsEmpty)
             _pack.Reserve(size);
     }
 
     public bool Remove(ReadOnlySpan<byte> field)
     {
         ClearExpiry(field);
+        if (IsFlat)
+            return RemoveFlat(field);
         if (_table == null)
         {
             int position = Find(field);
@@ -132,13 +156,18 @@ internal sealed class HashValue : RedisObject
         int index = _table.IndexOf(field);
         if (index < 0)
             return false;
-        _elementBytes -= HeapSize.Array(_table.KeyAt(index).Length) + HeapSize.Array(_table.ValueAt(index).Length);
+        _elementBytes -= HeapSize.Array(_table.KeyAt(index).Length) + HeapSize.Array(_table.TextAt(index).Length);
         _table.RemoveAt(index);
+        _table.Compact();
         return true;
     }
 
     /// <summary>Sets the expiry of an existing field.</summary>
-    public void SetExpiry(ReadOnlySpan<byte> field, long time) => (_expiry ??= new ExpiryTable()).Set(field, time);
+    public void SetExpiry(ReadOnlySpan<byte> field, long time)
+    {
+        Unflatten(); // a record has no room for expiry times
+        (_expiry ??= new ExpiryTable()).Set(field, time);
+    }
 
     /// <summary>Removes the field's expiry; false if it had none.</summary>
     public bool ClearExpiry(ReadOnlySpan<byte> field)
@@ -178,46 +207,94 @@ internal sealed class HashValue : RedisObject
     {
         if (_table != null)
         {
-            return new HashField(PackedElement.FromBytes(_table.KeyArrayAt(index)),
-                PackedElement.FromBytes(_table.ValueAt(index)));
+            return new HashField(PackedElement.FromBytes(_table.KeyAt(index)),
+                PackedElement.FromBytes(_table.TextAt(index)));
         }
 
         int position = _pack.Seek(index * 2);
         return new HashField(_pack[position], _pack[_pack.Next(position)]);
     }
 
-    /// <summary>One step of HSCAN over the table of a large hash.</summary>
-    public ulong Scan(ulong cursor, List<int> found) => _table!.Scan(cursor, found);
+    /// <summary>Returns the table of a hash that has that encoding. For a flat hash, it builds a copy.</summary>
+    public ElementTable<byte> ToTable()
+    {
+        if (_table != null)
+            return _table;
+        ElementTable<byte> table = new();
+        for (HashCursor cursor = new(_pack, null, 0); cursor.MoveNext();)
+            table.GetOrAddIndex(cursor.Field.Text, out _, cursor.Value.Text);
+        table.Reshape(_shape);
+        return table;
+    }
 
-    /// <summary>
-    /// Like <see cref="Scan"/>, but with cursors that are compatible with release 0.1.0 of this server.
-    /// </summary>
-    public ulong ScanBuckets(ulong cursor, List<int> found) => _table!.ScanBuckets(cursor, found);
+    /// <summary>Gives a flat hash a real table.</summary>
+    public void Unflatten()
+    {
+        if (IsFlat)
+            (_table, _pack, _shape) = (ToTable(), default, default);
+    }
+
+    /// <inheritdoc cref="ElementTable{TValue}.MarkRead"/>
+    public void MarkRead(int count)
+    {
+        _table?.MarkRead(count);
+        if (count == Count)
+            _expiry?.MarkRead();
+    }
+
+    /// <summary>Replies with the unexpired fields and their values, without a header.</summary>
+    public void WriteFields(RespWriter reply, long now)
+    {
+        if (_table == null && _expiry == null)
+        {
+            reply.BulkStrings(_pack);
+            return;
+        }
+
+        for (HashCursor cursor = EnumerateFields(now); cursor.MoveNext();)
+        {
+            reply.BulkString(cursor.Field);
+            reply.BulkString(cursor.Value);
+        }
+    }
+
+    /// <summary>Writes the fields and values of a flat hash. Returns false for any other hash.</summary>
+    public bool TryWriteFlat(RdbOutput output)
+    {
+        if (!IsFlat)
+            return false;
+        for (int position = _pack.First; position != ListPack.None; position = _pack.Next(position))
+            output.Element(_pack[position]);
+        return true;
+    }
 
     /// <summary>Whether the field has expired at <paramref name="now"/>.</summary>
     public bool IsExpired(ReadOnlySpan<byte> field, long now) => _expiry != null && _expiry.IsExpired(field, now);
 
     public override RedisObject Clone()
     {
-        if (_table == null)
+        if (IsListPack)
             return new HashValue(_pack.Clone()) { _expiry = _expiry?.Clone() };
-        HashValue clone = new(default(ListPack)) { _table = new Dict<byte[]>(), _expiry = _expiry?.Clone() };
-        for (int index = 0; index < _table.Count; index++)
-            clone.SetInTable(_table.KeyAt(index), _table.ValueAt(index));
+        HashValue clone = new() { _expiry = _expiry?.Clone() };
+        clone.ConvertToTable();
+        for (HashCursor cursor = EnumerateFields(long.MinValue); cursor.MoveNext();)
+            clone.SetInTable(cursor.Field.Text, cursor.Value.Text);
         return clone;
     }
 
     /// <summary>Returns a copy-on-write copy for a snapshot.</summary>
     public override RedisObject Freeze() =>
         _table == null
-            ? Clone() : new HashValue(default(ListPack)) { _table = _table.Freeze(), _expiry = _expiry?.Clone() };
+            ? Clone() : new HashValue(default(ListPack)) { _table = _table.Freeze(), _expiry = _expiry?.Freeze() };
 
     /// <summary>
     /// Returns the bytes with which a small hash is stored inline in its key's record, without a heap object. Returns
-    /// the default value for a hash table, or if a field has an expiry.
+    /// the default value for a real hash table, or if a field has an expiry.
     /// </summary>
     public override PackedValue Pack() =>
-        _table == null && _expiry == null ? new PackedValue(RecordKind.Hash, _pack.Bytes) : default;
+        _table != null || _expiry != null ? default
+        : IsFlat ? new PackedValue(RecordKind.FlatHash, _pack.Bytes) { Prefix = FlatPrefix }
+        : new PackedValue(RecordKind.Hash, _pack.Bytes);
 
     /// <summary>Copies the listpack out of the key's record, which it has outgrown.</summary>
     public override void DetachFromRecord() => _pack.Detach();
@@ -237,7 +314,10 @@ internal sealed class HashValue : RedisObject
             AddTo(ref digest.Value); // a listpack has no access by index
 
         for (int index = 0; index < _table?.Count; index++)
+        {
             yield return AddField(ref digest.Value, FieldAt(index));
+            MarkRead(index + 1);
+        }
     }
 
     /// <summary>Hashes a field's name, expiry and value. Returns the length of the name and value.</summary>
@@ -253,29 +333,81 @@ internal sealed class HashValue : RedisObject
         return name.Length + length;
     }
 
-    private int Find(ReadOnlySpan<byte> field) => _pack.Find(PackedElement.FromText(field), _pack.First, skip: 1);
+    private int Find(ReadOnlySpan<byte> field) =>
+        _pack.Find(IsFlat ? PackedElement.FromBytes(field) : PackedElement.FromText(field), _pack.First, skip: 1);
 
     private bool SetInTable(ReadOnlySpan<byte> field, ReadOnlySpan<byte> value)
     {
-        ref byte[] stored = ref _table!.GetOrAdd(field, out bool existed);
+        if ((long)field.Length + value.Length > RecordHeader.MaxLongBytes)
+            Unflatten();
+        if (_table == null)
+            return SetFlat(field, value);
+        int index = _table.GetOrAddIndex(field, out bool existed, value);
         _elementBytes += HeapSize.Array(value.Length) +
-            (existed ? -HeapSize.Array(stored.Length) : HeapSize.Array(field.Length));
+            (existed ? -HeapSize.Array(_table.TextAt(index).Length) : HeapSize.Array(field.Length));
+        if (existed)
+        {
+            _table.SetText(index, value);
+            _table.Compact();
+        }
 
-        // Overwrite in place, unless a snapshot's copy may still read the old value.
-        if (existed && stored.Length == value.Length && !_table.IsShared)
-            value.CopyTo(stored);
-        else
-            stored = value.ToArray();
         return !existed;
     }
 
-    private void ConvertToTable()
+    private bool SetFlat(ReadOnlySpan<byte> field, ReadOnlySpan<byte> value)
     {
+        int position = Find(field);
+        if (position == ListPack.None)
+        {
+            _elementBytes += HeapSize.Array(field.Length) + HeapSize.Array(value.Length);
+            AppendFlat(field);
+            AppendFlat(value);
+            _shape = _shape.AfterAdd(Count);
+        }
+        else
+        {
+            int stored = _pack.Next(position);
+            _elementBytes += HeapSize.Array(value.Length) - HeapSize.Array(_pack[stored].Text.Length);
+            _pack.Replace(stored, PackedElement.FromBytes(value));
+        }
+
+        if (Count > MaxFlatFields || _pack.Size > RecordHeader.MaxLongBytes)
+            Unflatten();
+        return position == ListPack.None;
+    }
+
+    /// <summary>Unlike <see cref="ListPack.Append"/>, this keeps the capacity that was reserved.</summary>
+    private void AppendFlat(ReadOnlySpan<byte> text)
+    {
+        int size = ListPackCodec.SizeOfBytes(text.Length);
+        ListPackCodec.Write(_pack.Extend(1, size + ListPackCodec.BackLengthSize(size), 0), text, size);
+    }
+
+    private bool RemoveFlat(ReadOnlySpan<byte> field)
+    {
+        int position = Find(field);
+        if (position == ListPack.None)
+            return false;
+        _elementBytes -= HeapSize.Array(field.Length) + HeapSize.Array(_pack[_pack.Next(position)].Text.Length);
+        // As in a table, the last field fills the gap.
+        if (_pack.RemoveRange(position, 2) != ListPack.None)
+            _pack.MoveTail(_pack.Previous(_pack.Last), position);
+        _shape = _shape.AfterRemove(Count);
+        return true;
+    }
+
+    /// <summary>Changes the encoding, and reserves space for fields that are about to be set.</summary>
+    private void ConvertToTable(int addedBytes = 0)
+    {
+        const int spareBytes = 32; // integers become strings
         Span<byte> field = stackalloc byte[Numbers.MaxIntegerLength];
         Span<byte> value = stackalloc byte[Numbers.MaxIntegerLength];
-        _table = new Dict<byte[]>();
-        for (HashCursor cursor = new(_pack, null, 0); cursor.MoveNext();)
+        HashCursor cursor = new(_pack, null, 0);
+        long size = (long)_pack.Size + addedBytes + spareBytes;
+        (_pack, _shape) = (ListPack.Create((int)Math.Min(size, RecordHeader.MaxLongBytes)), TableShape.Empty);
+        if (_expiry != null)
+            Unflatten();
+        while (cursor.MoveNext())
             SetInTable(cursor.Field.AsText(field), cursor.Value.AsText(value));
-        _pack = default;
     }
 }

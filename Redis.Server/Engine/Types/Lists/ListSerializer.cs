@@ -49,9 +49,9 @@ internal sealed class ListSerializer : ValueSerializer<QuickList>
         // A plain node holds one large element, which is written without a listpack around it.
         output.Length((ulong)(node.IsPlain ? RdbFormat.QuickListPlain : RdbFormat.QuickListPacked));
         if (node.IsPlain)
-            output.Element(node.Pack[node.Pack.First]);
+            output.Element(node.Elements[node.Elements.First]);
         else
-            output.String(node.Pack.Bytes);
+            output.String(node.Elements.Bytes);
     }
 
     private static IEnumerable<bool> WriteList(byte[] key, QuickList list, RespWriter output)

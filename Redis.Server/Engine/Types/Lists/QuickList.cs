@@ -63,7 +63,7 @@ internal sealed class QuickList : RedisObject
     {
         QuickList clone = new(_fill);
         for (QuickListNode? node = _head; node != null; node = node.Next)
-            clone.AppendPack(node.Pack.Clone(), node.IsPlain);
+            clone.AppendPack(node.Elements.Clone(), node.IsPlain);
         return clone;
     }
 
@@ -164,13 +164,13 @@ internal sealed class QuickList : RedisObject
         {
             for (node = _head!; index >= node.Count; node = node.Next!)
                 index -= node.Count;
-            return new QuickListCursor(node, (int)index, node.Pack.Seek((int)index));
+            return new QuickListCursor(node, (int)index, node.Elements.Seek((int)index));
         }
         long fromEnd = Count - 1 - index;
         for (node = _tail!; fromEnd >= node.Count; node = node.Previous!)
             fromEnd -= node.Count;
         int within = node.Count - 1 - (int)fromEnd;
-        return new QuickListCursor(node, within, node.Pack.Seek(within));
+        return new QuickListCursor(node, within, node.Elements.Seek(within));
     }
 
     /// <summary>Inserts next to <paramref name="at"/>, which is invalid afterwards.</summary>

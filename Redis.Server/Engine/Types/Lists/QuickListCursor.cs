@@ -25,23 +25,23 @@ internal readonly struct QuickListCursor
     /// <summary>The element's byte offset in the node's listpack.</summary>
     public int Position { get; }
 
-    public PackedElement Element => _node!.Pack[Position];
+    public PackedElement Element => _node!.Elements[Position];
 
     public QuickListCursor Next()
     {
-        int position = _node!.Pack.Next(Position);
+        int position = _node!.Elements.Next(Position);
         if (position != ListPack.None)
             return new QuickListCursor(_node, Index + 1, position);
         QuickListNode? next = _node.Next;
-        return next == null ? default : new QuickListCursor(next, 0, next.Pack.First);
+        return next == null ? default : new QuickListCursor(next, 0, next.Elements.First);
     }
 
     public QuickListCursor Previous()
     {
-        int position = _node!.Pack.Previous(Position);
+        int position = _node!.Elements.Previous(Position);
         if (position != ListPack.None)
             return new QuickListCursor(_node, Index - 1, position);
         QuickListNode? previous = _node.Previous;
-        return previous == null ? default : new QuickListCursor(previous, previous.Count - 1, previous.Pack.Last);
+        return previous == null ? default : new QuickListCursor(previous, previous.Count - 1, previous.Elements.Last);
     }
 }

@@ -52,6 +52,9 @@ internal sealed class QuickListNode
         }
     }
 
+    /// <summary>The node's elements, for reading. They are not copied.</summary>
+    public ref readonly ListPack Elements => ref _pack;
+
     public int Count { get; set; }
 
     /// <summary>The listpack's capacity when it was last added to the list's memory usage.</summary>

@@ -36,7 +36,11 @@ internal sealed class SetSerializer : ValueSerializer<SetValue>
     {
         // Use a copy-on-write copy, because the set may change between the steps of the enumeration.
         SetValue set = (SetValue)value.Freeze();
-        return ValueCommands.WriteMembers(key, "SADD", set.Count, 1, next => output.BulkString(set[next]), output);
+        return ValueCommands.WriteMembers(key, "SADD", set.Count, 1, next =>
+        {
+            output.BulkString(set[next]);
+            set.MarkRead(next + 1);
+        }, output);
     }
 
     protected override void Digest(SetValue value, RedisDigest digest)
@@ -53,6 +57,7 @@ internal sealed class SetSerializer : ValueSerializer<SetValue>
         for (int next = 0; next < set.Count; next++)
         {
             output.Element(set[next]);
+            set.MarkRead(next + 1);
             yield return true;
         }
     }

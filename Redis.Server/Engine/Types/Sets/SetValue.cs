@@ -16,9 +16,9 @@ internal sealed class SetValue : RedisObject
     private bool _isPacked;
     private IntSet _integers;
     private MemberPack _members;
-    private Dict<ValueTuple>? _table;
+    private ElementTable<byte>? _table;
 
-    // The heap bytes of the members in _table.
+    // The nominal size of the members in _table.
     private long _memberBytes;
 
     /// <summary>An empty set with the encoding that its first members need (Redis's setTypeCreate).</summary>
@@ -31,7 +31,7 @@ internal sealed class SetValue : RedisObject
         : CreateTable();
 
     /// <summary>An empty table.</summary>
-    public static SetValue CreateTable() => new() { _table = new Dict<ValueTuple>() };
+    public static SetValue CreateTable() => new() { _table = new ElementTable<byte>() };
 
     /// <summary>An empty set of integers.</summary>
     public static SetValue CreateIntegers() => new() { _integers = IntSet.Create() };
@@ -53,7 +53,9 @@ internal sealed class SetValue : RedisObject
     /// <summary>An estimate, in which 96 bytes stand for this object itself.</summary>
     public override long MemoryBytes => 96 + (_table == null
         ? HeapSize.Array(_isPacked ? _members.Pack.Capacity : _integers.Capacity)
-        : _table.TableBytes + _memberBytes);
+        : _table.NominalBytes + _memberBytes);
+
+    public override long HeapBytes => _table == null ? MemoryBytes : 96 + _table.HeapBytes;
 
     /// <summary>The intset, for writing RDB; null for any other encoding.</summary>
     public IntSet? Integers => HasIntegers ? _integers : null;
@@ -65,7 +67,7 @@ internal sealed class SetValue : RedisObject
 
     /// <summary>The member at an index. Indexes change when a member is added or removed.</summary>
     public PackedElement this[int index] =>
-        _table != null ? PackedElement.FromBytes(_table.KeyArrayAt(index))
+        _table != null ? PackedElement.FromBytes(_table.KeyAt(index))
         : _isPacked ? _members[index]
         : new PackedElement(_integers[index]);
 
@@ -199,7 +201,7 @@ internal sealed class SetValue : RedisObject
     {
         if (_table == null)
             return _isPacked ? FromMembers(_members.Pack.Clone()) : FromIntegers(_integers.Clone());
-        SetValue clone = new() { _table = new Dict<ValueTuple>() };
+        SetValue clone = new() { _table = new ElementTable<byte>() };
         for (int index = 0; index < _table.Count; index++)
             clone._table.GetOrAddIndex(_table.KeyAt(index), out _);
         clone._memberBytes = _memberBytes;
@@ -208,6 +210,9 @@ internal sealed class SetValue : RedisObject
 
     /// <summary>Returns a copy for a snapshot. A hash table is shared copy-on-write.</summary>
     public override RedisObject Freeze() => _table == null ? Clone() : new SetValue { _table = _table.Freeze() };
+
+    /// <inheritdoc cref="ElementTable{TValue}.MarkRead"/>
+    public void MarkRead(int count) => _table?.MarkRead(count);
 
     /// <summary>
     /// Returns the bytes to store inline in the key's record (the slice of a shared array that holds a key and its
@@ -233,7 +238,10 @@ internal sealed class SetValue : RedisObject
     public override IEnumerable<int> AddToDigestInSteps(StrongBox<Digest> digest)
     {
         for (int index = 0; index < Count; index++)
+        {
             yield return AddMember(ref digest.Value, index);
+            MarkRead(index + 1);
+        }
     }
 
     /// <summary>Adds one member to the digest, and returns the number of bytes hashed.</summary>
@@ -279,6 +287,7 @@ internal sealed class SetValue : RedisObject
     {
         _memberBytes -= HeapSize.Array(_table!.KeyAt(index).Length);
         _table.RemoveAt(index);
+        _table.Compact();
     }
 
     /// <summary>Converts an intset to a listpack or hash table before the first non-integer is added.</summary>
@@ -303,7 +312,7 @@ internal sealed class SetValue : RedisObject
 
     private void ConvertToTable()
     {
-        Dict<ValueTuple> table = new();
+        ElementTable<byte> table = new();
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         for (int index = 0; index < Count; index++)
         {

@@ -48,6 +48,8 @@ internal readonly ref struct LexBound : IScoreBound
         return order < 0 || (_isAfterMember && order == 0);
     }
 
+    public bool NeedsMember(double score) => _infinity == 0;
+
     /// <summary>Whether this start bound is after <paramref name="end"/>, so that the range is empty.</summary>
     public bool IsAfter(LexBound end)
     {

@@ -1,3 +1,5 @@
+using System.Runtime.InteropServices;
+
 namespace Redis.Server.Engine;
 
 /// <summary>One member of a sorted set with its score.</summary>
@@ -13,11 +15,18 @@ internal readonly record struct ScoreEntry(double Score, byte[] Member)
     }
 }
 
+/// <summary>A score, and the address of its member in the set's <see cref="ElementBlocks"/>.</summary>
+[StructLayout(LayoutKind.Sequential, Pack = 2)]
+internal readonly record struct ScoredAddress(double Score, ElementAddress Address);
+
 /// <summary>A position between two entries of a sorted set, used as the target of a search.</summary>
 internal interface IScoreBound
 {
     /// <summary>Whether the given entry sorts before this boundary.</summary>
     bool IsAbove(double score, scoped ReadOnlySpan<byte> member);
+
+    /// <summary>Whether the member matters at this score. Fetching one is usually a cache miss.</summary>
+    bool NeedsMember(double score);
 }
 
 /// <summary>The boundary just before an entry.</summary>
@@ -34,4 +43,6 @@ internal readonly ref struct EntryBound : IScoreBound
 
     public bool IsAbove(double score, scoped ReadOnlySpan<byte> member) =>
         ScoreEntry.Compare(score, member, _score, _member) < 0;
+
+    public bool NeedsMember(double score) => score == _score;
 }

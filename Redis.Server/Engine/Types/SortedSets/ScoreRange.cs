@@ -27,4 +27,6 @@ internal readonly struct ScoreBound : IScoreBound
     /// <summary>Whether an entry with this score sorts before the boundary.</summary>
     public bool IsAbove(double score, scoped ReadOnlySpan<byte> member) =>
         score < _score || (_isAfterScore && score == _score);
+
+    public bool NeedsMember(double score) => false;
 }

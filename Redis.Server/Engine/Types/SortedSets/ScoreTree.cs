@@ -5,9 +5,10 @@ namespace Redis.Server.Engine;
 /// rank, the entry at a rank, or the start of a score or member range is O(log n). It uses less memory than a skip list
 /// and needs no random numbers.
 /// </summary>
-internal sealed class ScoreTree
+/// <param name="members">Holds the members' bytes, to which the leaves refer by address.</param>
+internal sealed class ScoreTree(ElementBlocks members)
 {
-    private ScoreTreeNode _root = new ScoreTreeLeaf();
+    private ScoreTreeNode _root = new ScoreTreeLeaf(members);
 
     public int Count { get; private set; }
 
@@ -16,15 +17,22 @@ internal sealed class ScoreTree
     /// </summary>
     public long MemoryBytes => 160 + Count * 24L;
 
+    /// <summary>Like <see cref="MemoryBytes"/>, but with a whole first leaf.</summary>
+    public long HeapBytes => 1000 + Count * 24L;
+
     /// <summary>Adds an entry, which must not exist yet.</summary>
-    public void Add(double score, byte[] member)
+    public void Add(double score, long address)
     {
-        ScoreEntry entry = new(score, member);
-        ScoreTreeNode? right = _root.Insert(entry); // non-null if the root was split
+        EntryBound position = new(score, members.KeyAt(address));
+        ScoreTreeNode? right = _root.Insert(new(score, address), position); // non-null if the root was split
         if (right != null)
             _root = new ScoreTreeBranch(_root, right);
         Count++;
     }
+
+    /// <summary>Points an entry to a new copy of its member. The former copy must still be readable.</summary>
+    public void Relocate(double score, long address) =>
+        Seek(CountBelow(new EntryBound(score, members.KeyAt(address)))).Entry = new ScoredAddress(score, address);
 
     /// <summary>Removes an entry. Returns false if it does not exist.</summary>
     public bool Remove(double score, ReadOnlySpan<byte> member)
@@ -56,7 +64,7 @@ internal sealed class ScoreTree
         if (rank == Count)
             return -1;
         ScoreTreeCursor cursor = Seek(rank);
-        return cursor.Score == score && cursor.Member.AsSpan().SequenceEqual(member) ? rank : -1;
+        return cursor.Score == score && cursor.Member.SequenceEqual(member) ? rank : -1;
     }
 
     /// <summary>How many entries lie below <paramref name="bound"/>.</summary>

@@ -42,10 +42,10 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
     public ScoreTreeNode ChildAt(ref int rank) => _children[IndexOf(ref rank)];
 
     /// <summary>Adds an entry. Returns the new right sibling if this node had to be split, otherwise null.</summary>
-    public override ScoreTreeNode? Insert(in ScoreEntry entry)
+    public override ScoreTreeNode? Insert(ScoredAddress entry, in EntryBound position)
     {
-        int index = IndexBelow(new EntryBound(entry.Score, entry.Member));
-        ScoreTreeNode? split = _children[index].Insert(entry);
+        int index = IndexBelow(position);
+        ScoreTreeNode? split = _children[index].Insert(entry, position);
         _size++;
         if (split == null)
         {
@@ -150,7 +150,7 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
         {
             int middle = (low + high + 1) >> 1;
             ref readonly ScoreEntry entry = ref _lowerBounds[middle];
-            if (bound.IsAbove(entry.Score, entry.Member))
+            if (bound.IsAbove(entry.Score, bound.NeedsMember(entry.Score) ? entry.Member : null))
                 low = middle;
             else
                 high = middle - 1;

@@ -14,7 +14,9 @@ internal struct ScoreTreeCursor
 
     public readonly double Score => _leaf![_index].Score;
 
-    public readonly byte[] Member => _leaf![_index].Member;
+    public readonly ReadOnlySpan<byte> Member => _leaf!.MemberAt(_index);
+
+    public readonly ref ScoredAddress Entry => ref _leaf![_index];
 
     public void MoveNext()
     {

@@ -4,11 +4,11 @@ namespace Redis.Server.Engine;
 /// A leaf of a <see cref="ScoreTree"/>, the B+ tree that orders a large sorted set. It holds sorted entries, and is
 /// linked to the neighbouring leaves.
 /// </summary>
-internal sealed class ScoreTreeLeaf : ScoreTreeNode
+internal sealed class ScoreTreeLeaf(ElementBlocks members) : ScoreTreeNode
 {
     private const int MaxEntries = 64;
 
-    private readonly ScoreEntry[] _entries = new ScoreEntry[MaxEntries];
+    private readonly ScoredAddress[] _entries = new ScoredAddress[MaxEntries];
 
     public ScoreTreeLeaf? Previous { get; private set; }
 
@@ -18,26 +18,28 @@ internal sealed class ScoreTreeLeaf : ScoreTreeNode
 
     public override ScoreEntry Lowest
     {
-        get => _entries[0];
+        get => new(_entries[0].Score, MemberAt(0).ToArray()); // a copy, because a separator outlives its member
         set { } // only inner nodes store a separate lower bound
     }
 
     protected override int Capacity => MaxEntries;
 
-    public ref readonly ScoreEntry this[int index] => ref _entries[index];
+    public ref ScoredAddress this[int index] => ref _entries[index];
+
+    public ReadOnlySpan<byte> MemberAt(int index) => members.KeyAt(_entries[index].Address);
 
     /// <summary>
     /// Inserts an entry. Returns the new right sibling if the leaf had to be split, and otherwise null.
     /// </summary>
-    public override ScoreTreeNode? Insert(in ScoreEntry entry)
+    public override ScoreTreeNode? Insert(ScoredAddress entry, in EntryBound position)
     {
-        int at = CountBelow(new EntryBound(entry.Score, entry.Member));
+        int at = CountBelow(position);
         if (Count < MaxEntries)
         {
             InsertAt(_entries, Count++, at, entry);
             return null;
         }
-        ScoreTreeLeaf right = new() { Previous = this, Next = Next };
+        ScoreTreeLeaf right = new(members) { Previous = this, Next = Next };
         if (Next != null)
             Next.Previous = right;
         // "kept" is the number of entries that stay in this leaf, normally half. But sets are often filled in order,
@@ -71,8 +73,8 @@ internal sealed class ScoreTreeLeaf : ScoreTreeNode
         while (low < high)
         {
             int middle = (low + high) >> 1;
-            ref readonly ScoreEntry entry = ref _entries[middle];
-            if (bound.IsAbove(entry.Score, entry.Member))
+            double score = _entries[middle].Score;
+            if (bound.IsAbove(score, bound.NeedsMember(score) ? MemberAt(middle) : default))
                 low = middle + 1;
             else
                 high = middle;

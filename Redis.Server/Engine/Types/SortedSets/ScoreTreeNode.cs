@@ -24,7 +24,7 @@ internal abstract class ScoreTreeNode
     protected abstract int Capacity { get; }
 
     /// <summary>Adds an entry. Returns the new right sibling if the node was split.</summary>
-    public abstract ScoreTreeNode? Insert(in ScoreEntry entry);
+    public abstract ScoreTreeNode? Insert(ScoredAddress entry, in EntryBound position);
 
     /// <summary>
     /// Removes up to <paramref name="count"/> entries, starting at <paramref name="rank"/> and stopping at the end of

@@ -233,7 +233,7 @@ internal static class SortedSetCommands
             reply.BulkDouble(score);
     }
 
-    private static void ScanTable(CommandContext context, Dict<double> members, ScanOptions options)
+    private static void ScanTable(CommandContext context, ElementTable<double> members, ScanOptions options)
     {
         // A reply in Redis 7.0's format uses the same cursor values as release 0.1.0 of this server. ScanBuckets
         // produces those values.

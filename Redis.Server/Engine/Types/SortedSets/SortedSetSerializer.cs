@@ -34,6 +34,7 @@ internal sealed class SortedSetSerializer : ValueSerializer<SortedSetValue>
         {
             output.BulkDouble(members.ValueAt(next));
             output.BulkString(members.KeyAt(next));
+            members.MarkRead(next + 1);
         }, output);
 
     protected override void Digest(SortedSetValue value, RedisDigest digest)
@@ -55,12 +56,13 @@ internal sealed class SortedSetSerializer : ValueSerializer<SortedSetValue>
         }
     }
 
-    private static IEnumerable<bool> WriteMembers(Dict<double> members, RdbOutput output)
+    private static IEnumerable<bool> WriteMembers(ElementTable<double> members, RdbOutput output)
     {
         for (int next = 0; next < members.Count; next++)
         {
             output.String(members.KeyAt(next));
             output.Double(members.ValueAt(next));
+            members.MarkRead(next + 1);
             yield return true;
         }
     }

@@ -1,33 +1,40 @@
-using System.Runtime.CompilerServices;
-
 namespace Redis.Server.Engine;
 
 /// <summary>
 /// The encoding of a large sorted set: a hash table from member to score, and a tree that orders the members by score.
-/// The table and the tree share each member's byte array.
+/// The table and the tree share each member's bytes.
 /// </summary>
 internal sealed class SortedSetTable
 {
-    private readonly Dict<double> _scores;
-    private readonly ScoreTree _order = new();
+    private readonly ElementTable<double> _scores;
+    private readonly ScoreTree _order;
+    private readonly Action<double, long> _relocate;
     private long _memberBytes;
 
     public SortedSetTable()
-        : this(new Dict<double>())
+        : this(new ElementTable<double>())
     {
     }
 
-    private SortedSetTable(Dict<double> scores) => _scores = scores;
+    private SortedSetTable(ElementTable<double> scores)
+    {
+        _scores = scores;
+        _order = new ScoreTree(scores.Blocks);
+        _relocate = _order.Relocate;
+    }
 
     public int Count => _scores.Count;
 
-    /// <summary>The estimated memory use, including 40 bytes for this object.</summary>
-    public long MemoryBytes => 40 + _scores.TableBytes + _order.MemoryBytes + _memberBytes;
+    /// <summary>The nominal size, including 40 bytes for this object.</summary>
+    public long MemoryBytes => 40 + _scores.NominalBytes + _order.MemoryBytes + _memberBytes;
+
+    /// <summary>The heap size, including 112 bytes for this object and its delegate.</summary>
+    public long HeapBytes => 112 + _scores.HeapBytes + _order.HeapBytes;
 
     public ScoreTree Order => _order;
 
     /// <summary>The members and their scores, in the hash table's order rather than by score.</summary>
-    public Dict<double> Members => _scores;
+    public ElementTable<double> Members => _scores;
 
     /// <summary>The length of the longest member, computed in O(n).</summary>
     public int LongestMember
@@ -49,18 +56,16 @@ internal sealed class SortedSetTable
 
     public bool TryGetScore(ReadOnlySpan<byte> member, out double score)
     {
-        ref double found = ref _scores.Find(member);
-        bool exists = !Unsafe.IsNullRef(ref found);
-        score = exists ? found : 0;
-        return exists;
+        int index = _scores.IndexOf(member);
+        score = index < 0 ? 0 : _scores.ValueAt(index);
+        return index >= 0;
     }
 
     /// <summary>Adds a member or updates its score. Returns whether it is new.</summary>
     public bool Set(ReadOnlySpan<byte> member, double score)
     {
         int index = _scores.GetOrAddIndex(member, out bool existed);
-        byte[] key = _scores.KeyArrayAt(index);
-        ref double current = ref _scores.ValueAt(index);
+        double current = _scores.ValueAt(index);
         if (existed)
         {
             if (current.Equals(score))
@@ -69,10 +74,10 @@ internal sealed class SortedSetTable
         }
         else
         {
-            _memberBytes += HeapSize.Array(key.Length);
+            _memberBytes += HeapSize.Array(member.Length);
         }
-        current = score;
-        _order.Add(score, key);
+        _scores.SetValue(index, score);
+        _order.Add(score, _scores.AddressAt(index));
         return !existed;
     }
 
@@ -83,6 +88,7 @@ internal sealed class SortedSetTable
             return false;
         _order.Remove(_scores.ValueAt(index), member);
         RemoveFromTable(index);
+        _scores.Compact(_relocate);
         return true;
     }
 
@@ -95,6 +101,7 @@ internal sealed class SortedSetTable
             cursor.MoveNext();
         }
         _order.RemoveRange(range.First, range.Count);
+        _scores.Compact(_relocate);
     }
 
     private void RemoveFromTable(int index)

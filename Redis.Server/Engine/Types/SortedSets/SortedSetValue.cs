@@ -26,6 +26,8 @@ internal sealed class SortedSetValue : RedisObject
     // 40 bytes are the estimate for this object itself.
     public override long MemoryBytes => 40 + (_table?.MemoryBytes ?? HeapSize.Array(_pack.Pack.Capacity));
 
+    public override long HeapBytes => _table == null ? MemoryBytes : 40 + _table.HeapBytes;
+
     /// <summary>The listpack of a small set, for RDB; null once it is a table.</summary>
     public ListPack? Packed => _table == null ? _pack.Pack : null;
 
@@ -154,7 +156,7 @@ internal sealed class SortedSetValue : RedisObject
             return FromPack(_pack.Pack.Clone());
         // Preserve the table's index order, because random members are chosen by index.
         SortedSetValue clone = new(new SortedSetTable());
-        Dict<double> members = _table.Members;
+        ElementTable<double> members = _table.Members;
         for (int index = 0; index < members.Count; index++)
             clone._table!.Set(members.KeyAt(index), members.ValueAt(index));
         return clone;
@@ -195,6 +197,7 @@ internal sealed class SortedSetValue : RedisObject
         {
             yield return AddMember(
                 ref digest.Value, PackedElement.FromBytes(_table.Members.KeyAt(index)), _table.Members.ValueAt(index));
+            _table.Members.MarkRead(index + 1);
         }
     }
 

@@ -61,6 +61,13 @@ internal static class StringCommands
             return;
         }
 
+        // With no other option, the old value does not matter.
+        if (args.Count == 5 && options.Expiry.IsSpecified)
+        {
+            SetWithExpiry(context, key, args[2], "set", options.Expiry);
+            return;
+        }
+
         long expiresAt = 0;
         if (options.Expiry.IsSpecified && !options.Expiry.TryGetTime(context, "set", out expiresAt))
             return;
@@ -99,10 +106,10 @@ internal static class StringCommands
     }
 
     public static void SetEx(CommandContext context, CommandArgs args) =>
-        SetWithExpiry(context, args, "setex", new ExpiryArgument { Text = args[2], IsSeconds = true });
+        SetWithExpiry(context, args[1], args[3], "setex", new ExpiryArgument { Text = args[2], IsSeconds = true });
 
     public static void PSetEx(CommandContext context, CommandArgs args) =>
-        SetWithExpiry(context, args, "psetex", new ExpiryArgument { Text = args[2] });
+        SetWithExpiry(context, args[1], args[3], "psetex", new ExpiryArgument { Text = args[2] });
 
     public static void GetEx(CommandContext context, CommandArgs args)
     {
@@ -232,12 +239,14 @@ internal static class StringCommands
         context.Keyspace.SignalModified(key, EventClass.String, "set"u8);
     }
 
-    private static void SetWithExpiry(CommandContext context, CommandArgs args, string command, ExpiryArgument expiry)
+    private static void SetWithExpiry(CommandContext context, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value,
+        string command, ExpiryArgument expiry)
     {
         if (!expiry.TryGetTime(context, command, out long expiresAt))
             return;
-        SetAndNotify(context, args[1], args[3]);
-        Expire(context, args[1], expiresAt);
+        context.Keyspace.SetExpiringString(key, value, expiresAt);
+        context.Keyspace.SignalModified(key, EventClass.String, "set"u8);
+        context.Keyspace.Notify(EventClass.Generic, "expire"u8, key);
         context.Reply.Ok();
     }
 

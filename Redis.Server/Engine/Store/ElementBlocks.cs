@@ -1,0 +1,211 @@
+using System.Buffers.Binary;
+using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
+
+namespace Redis.Server.Engine;
+
+/// <summary>An address in <see cref="ElementBlocks"/>, stored in six bytes. No element begins beyond 64 KB.</summary>
+[StructLayout(LayoutKind.Sequential, Pack = 2)]
+internal readonly struct ElementAddress(long address)
+{
+    private readonly int _block = (int)(address >> 32);
+    private readonly ushort _offset = checked((ushort)(address & uint.MaxValue));
+
+    public static implicit operator ElementAddress(long address) => new(address);
+
+    public static implicit operator long(ElementAddress address) => ((long)address._block << 32) + address._offset;
+}
+
+/// <summary>
+/// The bytes of one collection's elements, in blocks, so that the garbage collector sees no object per element. An
+/// element is a key and a text (a hash field's value), each preceded by its length. Its address is its block's index in
+/// the upper 32 bits, and its offset in the lower ones.
+/// </summary>
+/// <remarks>
+/// Elements are only appended, and a freed range is never reused. A span, or a copy from <see cref="Freeze"/>, thus
+/// stays readable. The owner reclaims memory by moving the live elements out of a block.
+/// </remarks>
+internal sealed class ElementBlocks
+{
+    private const int MinBlockBytes = 128;
+    private const int MaxBlockBytes = 32 * 1024;
+
+    // A longer element gets a block of its own.
+    private const int MaxSharedBytes = MaxBlockBytes / 8;
+
+    // A length below this takes one byte. Any other is this byte, followed by 32 bits.
+    private const byte LongLength = byte.MaxValue;
+    private const int None = -1;
+
+    private Block[] _blocks = [];
+    private int _count;
+    private int _current = None;
+    private int _lastEvacuated;
+    private long _arrayBytes;
+
+    // The heads of two lists: the blocks that wait for ReleaseEmptied, and the indexes that have no block.
+    private int _emptied = None;
+    private int _unused = None;
+
+    private struct Block
+    {
+        public byte[]? Bytes;
+        public int Length;
+        public int FreedBytes;
+        public int Next;
+    }
+
+    /// <summary>The bytes of the elements that are in use.</summary>
+    public long LiveBytes { get; private set; }
+
+    /// <summary>The bytes of freed elements whose blocks are not yet released.</summary>
+    public long FreedBytes { get; private set; }
+
+    /// <summary>The heap size, of which this object and the header of its array take 96 bytes.</summary>
+    public long HeapBytes => 96 + ((long)_blocks.Length * Unsafe.SizeOf<Block>()) + _arrayBytes;
+
+    public ReadOnlySpan<byte> KeyAt(long address)
+    {
+        int offset = (int)address;
+        return Read(_blocks[address >> 32].Bytes!, ref offset);
+    }
+
+    public Span<byte> TextAt(long address)
+    {
+        byte[] bytes = _blocks[address >> 32].Bytes!;
+        int offset = (int)address;
+        Read(bytes, ref offset);
+        return Read(bytes, ref offset);
+    }
+
+    /// <summary>The bytes that an element takes in its block.</summary>
+    public int SizeAt(long address) => SizeOf(KeyAt(address)) + SizeOf(TextAt(address));
+
+    /// <summary>Appends an element and returns its address.</summary>
+    public long Add(ReadOnlySpan<byte> key, ReadOnlySpan<byte> text = default)
+    {
+        int size = checked(SizeOf(key) + SizeOf(text));
+        int index = size > MaxSharedBytes ? AddBlock(size) : SharedBlockFor(size);
+        ref Block block = ref _blocks[index];
+        long address = ((long)index << 32) + block.Length;
+        Append(ref block, key);
+        Append(ref block, text);
+        LiveBytes += size;
+        return address;
+    }
+
+    /// <summary>Frees an element. Its address stays valid until <see cref="ReleaseEmptied"/>.</summary>
+    public void Free(long address)
+    {
+        int index = (int)(address >> 32), size = SizeAt(address);
+        _blocks[index].FreedBytes += size;
+        FreedBytes += size;
+        LiveBytes -= size;
+        if (index != _current)
+            ListIfEmptied(index);
+    }
+
+    /// <summary>Releases the blocks whose elements have all been freed.</summary>
+    public void ReleaseEmptied()
+    {
+        while (_emptied != None)
+        {
+            int index = _emptied;
+            ref Block block = ref _blocks[index];
+            _emptied = block.Next;
+            FreedBytes -= block.FreedBytes;
+            _arrayBytes -= HeapSize.Array(block.Bytes!.Length);
+            block = new Block { Next = _unused };
+            _unused = index;
+        }
+    }
+
+    /// <summary>
+    /// Chooses a block with at least the average share of freed bytes, and returns the addresses at which its elements
+    /// begin and end. Nothing more is added to that block. <see cref="FreedBytes"/> must be positive.
+    /// </summary>
+    public (long Start, long End) BeginEvacuation()
+    {
+        Block block;
+        do
+        {
+            _lastEvacuated = (_lastEvacuated + 1) % _count;
+            block = _blocks[_lastEvacuated];
+        }
+        while (block.FreedBytes == 0 || block.FreedBytes * (LiveBytes + FreedBytes) < block.Length * FreedBytes);
+        if (_lastEvacuated == _current)
+            CloseCurrent();
+        long start = (long)_lastEvacuated << 32;
+        return (start, start + block.Length);
+    }
+
+    /// <summary>Returns a copy for reading, which shares the blocks and keeps all present addresses valid.</summary>
+    public ElementBlocks Freeze() => new() { _blocks = _blocks[.._count] };
+
+    private static int SizeOf(ReadOnlySpan<byte> part) =>
+        part.Length + (part.Length < LongLength ? 1 : 1 + sizeof(int));
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static Span<byte> Read(byte[] bytes, scoped ref int offset)
+    {
+        int length = bytes[offset++];
+        if (length == LongLength)
+        {
+            length = BinaryPrimitives.ReadInt32LittleEndian(bytes.AsSpan(offset));
+            offset += sizeof(int);
+        }
+
+        offset += length;
+        return bytes.AsSpan(offset - length, length);
+    }
+
+    private static void Append(ref Block block, ReadOnlySpan<byte> part)
+    {
+        Span<byte> target = block.Bytes.AsSpan(block.Length, SizeOf(part));
+        target[0] = (byte)Math.Min(part.Length, LongLength);
+        if (part.Length >= LongLength)
+            BinaryPrimitives.WriteInt32LittleEndian(target[1..], part.Length);
+        part.CopyTo(target[^part.Length..]);
+        block.Length += target.Length;
+    }
+
+    private int SharedBlockFor(int size)
+    {
+        if (_current != None && _blocks[_current].Length + size <= _blocks[_current].Bytes!.Length)
+            return _current;
+        // Blocks grow with the collection, but a few long elements must not give the short ones a large block.
+        long limit = _current == None ? 0 : Math.Min(LiveBytes / 3, 2L * _blocks[_current].Bytes!.Length);
+        int capacity = (int)Math.Clamp(limit, MinBlockBytes, MaxBlockBytes);
+        CloseCurrent();
+        // Elements often have equal sizes, and then fill the block exactly.
+        return _current = AddBlock((capacity + size - 1) / size * size);
+    }
+
+    private void CloseCurrent()
+    {
+        if (_current != None)
+            ListIfEmptied(_current);
+        _current = None;
+    }
+
+    private void ListIfEmptied(int index)
+    {
+        ref Block block = ref _blocks[index];
+        if (block.FreedBytes == block.Length)
+            (block.Next, _emptied) = (_emptied, index);
+    }
+
+    private int AddBlock(int capacity)
+    {
+        int index = _unused;
+        if (index != None)
+            _unused = _blocks[index].Next;
+        else
+            index = _count++;
+        if (index == _blocks.Length)
+            Array.Resize(ref _blocks, index + (index / 2) + 2);
+        _blocks[index] = new Block { Bytes = GC.AllocateUninitializedArray<byte>(capacity) };
+        _arrayBytes += HeapSize.Array(capacity);
+        return index;
+    }
+}

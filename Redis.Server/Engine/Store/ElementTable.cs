@@ -1,0 +1,222 @@
+using System.Runtime.InteropServices;
+
+namespace Redis.Server.Engine;
+
+/// <summary>An entry of an <see cref="ElementTable{TValue}"/>. It holds no reference.</summary>
+[StructLayout(LayoutKind.Sequential, Pack = 2)]
+internal struct Element<TValue>
+    where TValue : unmanaged
+{
+    /// <summary>Where the key and the text are in the table's <see cref="ElementBlocks"/>.</summary>
+    public ElementAddress Address;
+    public TValue Value;
+}
+
+/// <summary>
+/// The hash table of a large hash, set or sorted set. Each key has a text and a fixed-size value, of which a type uses
+/// at most one. Unlike <see cref="Dict{TValue}"/>, it has no heap object per entry.
+/// </summary>
+internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
+    where TValue : unmanaged
+{
+    // Moving an element costs about as much as this many bytes are worth, so short elements are moved less eagerly.
+    private const int MoveCostBytes = 48;
+    private const int MinCompactedBytes = 256;
+
+    // Set if this table is a frozen view of another.
+    private readonly FrozenEntries? _frozen;
+
+    // The views that still read this table. The references are weak, because an aborted snapshot just drops its views.
+    private List<WeakReference<FrozenEntries>>? _views;
+
+    public ElementTable() => Blocks = new ElementBlocks();
+
+    private ElementTable(ElementTable<TValue> source, FrozenEntries frozen) =>
+        (Blocks, Count, _frozen) = (source.Blocks.Freeze(), source.Count, frozen);
+
+    public ElementBlocks Blocks { get; }
+
+    /// <summary>The heap size of the table and its elements.</summary>
+    public long HeapBytes => TableBytes + Blocks.HeapBytes;
+
+    /// <summary>The table's part of <see cref="RedisObject.MemoryBytes"/>, without the elements.</summary>
+    public long NominalBytes => TableBytesFor(TableShape.NominalEntryBytes);
+
+    /// <summary>Returns the key's index, or -1. Indexes change when an entry is removed.</summary>
+    public int IndexOf(ReadOnlySpan<byte> key) => _frozen?.IndexOf(key) ?? IndexOf(key, HashOf(key));
+
+    public bool Contains(ReadOnlySpan<byte> key) => IndexOf(key) >= 0;
+
+    /// <summary>Returns the key's index. An absent key is added with <paramref name="text"/>.</summary>
+    public int GetOrAddIndex(ReadOnlySpan<byte> key, out bool existed, ReadOnlySpan<byte> text = default)
+    {
+        uint hash = HashOf(key);
+        int index = IndexOf(key, hash);
+        existed = index >= 0;
+        return existed ? index : Add(new Element<TValue> { Address = Blocks.Add(key, text) }, hash);
+    }
+
+    public long AddressAt(int index) => ElementAt(index).Address;
+
+    public ReadOnlySpan<byte> KeyAt(int index) => Blocks.KeyAt(AddressAt(index));
+
+    public ReadOnlySpan<byte> TextAt(int index) => Blocks.TextAt(AddressAt(index));
+
+    public TValue ValueAt(int index) => ElementAt(index).Value;
+
+    public void SetValue(int index, TValue value) => ElementForWrite(index).Value = value;
+
+    /// <summary>Replaces an entry's text, which may change its address.</summary>
+    public void SetText(int index, ReadOnlySpan<byte> text)
+    {
+        ref Element<TValue> element = ref ElementForWrite(index);
+        Span<byte> stored = Blocks.TextAt(element.Address);
+        if (stored.Length == text.Length && _views == null)
+            text.CopyTo(stored);
+        else
+            Move(ref element, text);
+    }
+
+    public override void RemoveAt(int index)
+    {
+        Blocks.Free(ElementForWrite(index).Address);
+        SaveForViews(Count - 1);
+        base.RemoveAt(index);
+    }
+
+    /// <summary>
+    /// Reclaims the memory of removed and replaced elements. Call it after each such change: its work is then
+    /// proportional to that change, plus one block.
+    /// </summary>
+    /// <param name="onMoved">Receives the value and the new address of each element that has moved.</param>
+    public void Compact(Action<TValue, long>? onMoved = null)
+    {
+        Blocks.ReleaseEmptied();
+        while (Blocks.FreedBytes > MinCompactedBytes + ((Blocks.LiveBytes + ((long)Count * MoveCostBytes)) / 3))
+        {
+            for ((long at, long end) = Blocks.BeginEvacuation(); at < end; at += Blocks.SizeAt(at))
+            {
+                int index = IndexOf(Blocks.KeyAt(at));
+                if (index < 0 || AddressAt(index) != at)
+                    continue;
+                ref Element<TValue> element = ref ElementForWrite(index);
+                Move(ref element, Blocks.TextAt(at));
+                onMoved?.Invoke(element.Value, element.Address);
+            }
+
+            Blocks.ReleaseEmptied();
+        }
+    }
+
+    /// <summary>
+    /// Returns a read-only view of the present entries. It reads this table, so it belongs to the same thread, and it
+    /// copies only the entries that change before they are read (see <see cref="MarkRead"/>).
+    /// </summary>
+    /// <param name="isSearchable">Whether the view can find keys. Otherwise it is readable by index only.</param>
+    public ElementTable<TValue> Freeze(bool isSearchable = false)
+    {
+        FrozenEntries frozen = new(this, isSearchable);
+        (_views ??= []).RemoveAll(static view => !view.TryGetTarget(out FrozenEntries? other) || other.IsFinished);
+        _views.Add(new WeakReference<FrozenEntries>(frozen));
+        return new ElementTable<TValue>(this, frozen);
+    }
+
+    /// <summary>
+    /// Tells a frozen view that its first <paramref name="count"/> entries will not be read again. Any other table
+    /// ignores this.
+    /// </summary>
+    public void MarkRead(int count) => _frozen?.MarkRead(count);
+
+    private Element<TValue> ElementAt(int index) => _frozen == null ? At(index).Item : _frozen[index];
+
+    private ref Element<TValue> ElementForWrite(int index)
+    {
+        SaveForViews(index);
+        return ref At(index).Item;
+    }
+
+    private void SaveForViews(int index)
+    {
+        if (_views == null)
+            return;
+        for (int i = _views.Count - 1; i >= 0; i--)
+        {
+            if (_views[i].TryGetTarget(out FrozenEntries? view) && !view.IsFinished)
+                view.Save(index);
+            else
+                _views.RemoveAt(i);
+        }
+
+        if (_views.Count == 0)
+            _views = null;
+    }
+
+    private void Move(ref Element<TValue> element, ReadOnlySpan<byte> text)
+    {
+        long former = element.Address;
+        element.Address = Blocks.Add(Blocks.KeyAt(former), text);
+        Blocks.Free(former);
+    }
+
+    private int IndexOf(ReadOnlySpan<byte> key, uint hash)
+    {
+        int link = Bucket(hash);
+        while (link != 0)
+        {
+            ref Entry entry = ref At(link - 1);
+            if (entry.Hash == hash && key.SequenceEqual(Blocks.KeyAt(entry.Item.Address)))
+                return link - 1;
+            link = entry.Next;
+        }
+
+        return -1;
+    }
+
+    /// <summary>The entries that a table had at one time: the saved ones, and otherwise the table's own.</summary>
+    private sealed class FrozenEntries(ElementTable<TValue> table, bool isSearchable)
+    {
+        // Saved entries are grouped by index, so that no large array grows, and groups are dropped as they are read.
+        private const int GroupBits = 10;
+
+        private readonly int _count = table.Count;
+        private readonly Dictionary<int, Element<TValue>>?[] _saved =
+            new Dictionary<int, Element<TValue>>?[(table.Count >> GroupBits) + 1];
+        private readonly Dict<int>? _savedIndexes = isSearchable ? new Dict<int>() : null;
+        private int _read;
+
+        public bool IsFinished => _read == _count;
+
+        public Element<TValue> this[int index]
+        {
+            get
+            {
+                ArgumentOutOfRangeException.ThrowIfLessThan(index, _read);
+                return _saved[index >> GroupBits] is { } group && group.TryGetValue(index, out Element<TValue> saved)
+                    ? saved : table.At(index).Item;
+            }
+        }
+
+        public int IndexOf(ReadOnlySpan<byte> key)
+        {
+            if (_savedIndexes!.IndexOf(key) is >= 0 and int saved)
+                return _savedIndexes.ValueAt(saved);
+            int index = table.IndexOf(key);
+            return index < 0 || index >= _count || _saved[index >> GroupBits]?.ContainsKey(index) == true ? -1 : index;
+        }
+
+        public void Save(int index)
+        {
+            if (index < _read || index >= _count)
+                return;
+            if ((_saved[index >> GroupBits] ??= []).TryAdd(index, table.At(index).Item) && _savedIndexes != null)
+                _savedIndexes.GetOrAdd(table.KeyAt(index), out _) = index;
+        }
+
+        public void MarkRead(int count)
+        {
+            for (int group = _read >> GroupBits; group < count >> GroupBits; group++)
+                _saved[group] = null;
+            _read = count;
+        }
+    }
+}

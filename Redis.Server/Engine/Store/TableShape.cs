@@ -1,0 +1,55 @@
+using System.Numerics;
+
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// The array sizes that a <see cref="HashTable{TItem}"/> of at most 128 entries has after a series of changes. MEMORY
+/// USAGE depends on them, so a hash that is stored without its table keeps these four bytes instead.
+/// </summary>
+/// <param name="Capacity">The length of the array of entries.</param>
+/// <param name="Buckets">The number of buckets.</param>
+/// <param name="NewBuckets">The number of new buckets during a rehash; otherwise 0.</param>
+/// <param name="Migrated">The number of migrated buckets during a rehash; otherwise 0.</param>
+internal readonly record struct TableShape(byte Capacity, byte Buckets, byte NewBuckets, byte Migrated)
+{
+    /// <summary>The size of a collection's table entry in <see cref="RedisObject.MemoryBytes"/>.</summary>
+    public const int NominalEntryBytes = 24;
+
+    public const int MinBuckets = 4;
+
+    // The number of buckets that each change migrates during a rehash.
+    public const int GrowingStep = 4;
+    public const int ShrinkingStep = 16;
+
+    // The size of a table object, plus the headers of the chunk array and the bucket array.
+    public const int OverheadBytes = 72 + 2 * ArrayHeader;
+    public const int ArrayHeader = 24;
+
+    public static TableShape Empty => new(0, MinBuckets, 0, 0);
+
+    /// <inheritdoc cref="ElementTable{TValue}.NominalBytes"/>
+    public long NominalBytes => OverheadBytes + (4 * (Buckets + NewBuckets))
+        + (Capacity == 0 ? 0 : 8 + ArrayHeader + (Capacity * NominalEntryBytes));
+
+    /// <summary>The shape after an addition that has made <paramref name="count"/> entries.</summary>
+    public TableShape AfterAdd(int count) => (this with
+    {
+        Capacity = Math.Max(Capacity, SizeFor(count)),
+        NewBuckets = NewBuckets == 0 && count > Buckets ? (byte)(Buckets * 2) : NewBuckets,
+    }).AfterRehashStep();
+
+    /// <summary>The shape after a removal that has left <paramref name="count"/> entries.</summary>
+    public TableShape AfterRemove(int count) =>
+        (NewBuckets == 0 && count < Buckets / 8 ? this with { NewBuckets = SizeFor(count) } : this).AfterRehashStep();
+
+    private static byte SizeFor(int count) =>
+        checked((byte)BitOperations.RoundUpToPowerOf2((uint)Math.Max(count, MinBuckets)));
+
+    private TableShape AfterRehashStep()
+    {
+        if (NewBuckets == 0)
+            return this;
+        int migrated = Migrated + (NewBuckets > Buckets ? GrowingStep : ShrinkingStep);
+        return migrated < Buckets ? this with { Migrated = (byte)migrated } : new(Capacity, NewBuckets, 0, 0);
+    }
+}
