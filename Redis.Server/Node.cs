@@ -23,6 +23,7 @@ internal sealed class Node : INode
     private readonly Completion _ended = new();
     // Whether the requested shutdown stops the node without first transferring its leadership.
     private volatile bool _skipsTransfer;
+
     public Node(ServerOptions options, ILoggerFactory loggers, LogSink? sink)
     {
         _options = options;
@@ -55,7 +56,9 @@ internal sealed class Node : INode
 
     /// <summary>All commands that clients can call: replicated, node-local, and those of the modules.</summary>
     public static IEnumerable<Command> Commands =>
-        [.. ReplicatedCommands.Rows, .. NodeFrontend.LocalRows,.. ModuleList.All.SelectMany(module => module.Commands)];
+    [
+        .. ReplicatedCommands.Rows, .. NodeFrontend.LocalRows, .. ModuleList.All.SelectMany(module => module.Commands),
+    ];
 
     public RaftHost Host => _host;
 

@@ -37,8 +37,8 @@ internal sealed class RespWriter : IDisposable
 
     /// <summary>
     /// Whether replies have the format of Redis 7.0, as in release 0.1.0 of this server. A script can store a reply, so
-    /// all replicas must use the same format or they would diverge. Scripts therefore use the old format while the Raft
-    /// group has members of that release.
+    /// all replicas must use the same format or they would diverge. Scripts therefore use the old format when they
+    /// replay entries of that release.
     /// </summary>
     public bool UsesRedis70Format { get; set; }
 

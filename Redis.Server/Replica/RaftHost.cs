@@ -62,10 +62,8 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         Membership = new ClusterMembership(Replica, Mesh, new MembershipHost(this, options),
             new RespMembershipProtocol(NodeClient, Self.ForPeers), MembershipHost.OptionsFrom(options.Raft), _logger);
         LogEvents logEvents = new(Consensus, ApplyLoop, Meter, Fail, options, _logger);
-        ClusterBootstrap bootstrap = new(
-            Consensus, ApplyLoop, _upgrade, SharedOptions, () =>
-                Hooks.Router?.OnBootstrappedAsync() ?? Task.CompletedTask,
-            Snapshots, options);
+        ClusterBootstrap bootstrap = new(Consensus, ApplyLoop, _upgrade, SharedOptions,
+            () => Hooks.Router?.OnBootstrappedAsync() ?? Task.CompletedTask, Snapshots, options);
         Startup = new NodeStartup(
             Consensus, Status, Self, loader, bootstrap, Membership, logEvents, _coreOptions, Fail, options, _logger);
         ApplyLoop.ApplyDelay = options.Raft.Failures.LogDelayApply;

@@ -23,9 +23,8 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
             SlotOwnershipCommand("slots", self => self.Topology(self.Slots)),
             SlotOwnershipCommand("shards", self => self.Topology(self.Shards)),
             SlotOwnershipCommand("nodes", self => self.Topology(self.Nodes)),
-            new Local(
-                "replicas", 3, Flags | CommandFlags.Admin, AclCategories.None, self =>
-                    self.RequireMembership(self.Replicas)),
+            new Local("replicas", 3, Flags | CommandFlags.Admin, AclCategories.None,
+                self => self.RequireMembership(self.Replicas)),
             new Local("slaves", 3, Flags | CommandFlags.Admin, AclCategories.None,
                 self => self.RequireMembership(self.Replicas)),
             SlotOwnershipCommand("info", self => self.Info),

@@ -5,7 +5,7 @@ internal sealed class ImportCommand(Consensus consensus, NodeCapacity capacity, 
 {
     public static Command Row { get; } = new LocalCommand<ImportCommand>(
         "raft.import", -5, CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti, AclCategories.None,
-            self => self.Run);
+        self => self.Run);
 
     private LocalResult Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {

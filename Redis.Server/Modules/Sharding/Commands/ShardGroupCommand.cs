@@ -58,8 +58,8 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
 
         return (words[1].ToUpperInvariant(), words.Count) switch
         {
-            ("GET", _) => sharding.AnswerWhenCaughtUp(client, reply, answer => WriteGroup(answer)),
-            ("STATE", _) => sharding.AnswerWhenCaughtUp(client, reply, answer => WriteState(answer)),
+            ("GET", _) => sharding.AnswerWhenCaughtUp(client, reply, WriteGroup),
+            ("STATE", _) => sharding.AnswerWhenCaughtUp(client, reply, WriteState),
             ("TIME", _) =>
                 sharding.AnswerWhenCaughtUp(client, reply, answer => answer.Integer(consensus.NextEntryTime)),
             ("ADD", _) => Add(client, words, reply),
