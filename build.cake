@@ -476,7 +476,7 @@ Task("Arm64")
             ["REDIS_RAFT_ARM64_SERVER"] = directory.CombineWithFilePath("redis-raft-server").FullPath,
             ["REDIS_RAFT_QEMU"] = qemu.Contains('/') ? MakeAbsolute(File(qemu)).FullPath : qemu,
             ["QEMU_LD_PREFIX"] = MakeAbsolute(Directory(Argument("sysroot", "/"))).FullPath,
-            ["TEST_PATIENCE"] = "300",
+            ["TEST_TIMEOUT"] = "300",
         },
     });
 });

@@ -8,7 +8,7 @@ namespace Embedding;
 public sealed class CounterProcesses(string program, string[] arguments, string[] addresses, string directory)
     : IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(60);
 
     private readonly Process?[] _nodes = new Process?[addresses.Length];
 
@@ -87,7 +87,7 @@ public sealed class CounterProcesses(string program, string[] arguments, string[
     private string? Answer(int node)
     {
         Task<string?> answer = _nodes[node]!.StandardOutput.ReadLineAsync();
-        return answer.Wait(Patience) ? answer.Result : throw new InvalidOperationException($"Node {node} says nothing.");
+        return answer.Wait(MaxWait) ? answer.Result : throw new InvalidOperationException($"Node {node} says nothing.");
     }
 
     /// <summary>Kills a node if it runs.</summary>
@@ -108,7 +108,7 @@ public sealed class CounterProcesses(string program, string[] arguments, string[
         foreach (Process? process in _nodes)
             process!.StandardInput.Close();
 
-        if (!_nodes.All(process => process!.WaitForExit(Patience) && process.ExitCode == 0))
+        if (!_nodes.All(process => process!.WaitForExit(MaxWait) && process.ExitCode == 0))
             throw new InvalidOperationException("A node did not end as it should.");
     }
 }

@@ -17,9 +17,9 @@ internal static class ChildProcess
     /// <param name="program">What to start.</param>
     /// <param name="arguments">The program's arguments.</param>
     /// <param name="folder">The working directory.</param>
-    /// <param name="patience">The limit on processor time.</param>
+    /// <param name="maxWait">The limit on processor time.</param>
     public static (int Code, string Output) Run(
-        string program, IEnumerable<string> arguments, string folder, TimeSpan? patience = null)
+        string program, IEnumerable<string> arguments, string folder, TimeSpan? maxWait = null)
     {
         using Process process = Process.Start(
             new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true, WorkingDirectory = folder })!;
@@ -27,7 +27,7 @@ internal static class ChildProcess
         Stopwatch watch = Stopwatch.StartNew();
         while (!process.WaitForExit(TimeSpan.FromSeconds(1)))
         {
-            if (ProcessorTimeOf(process) > (patience ?? ProcessorTimeLimit) || watch.Elapsed > LongestWait)
+            if (ProcessorTimeOf(process) > (maxWait ?? ProcessorTimeLimit) || watch.Elapsed > LongestWait)
             {
                 process.Kill(entireProcessTree: true);
                 process.WaitForExit(); // its files are replaced next

@@ -7,7 +7,7 @@ namespace Raft.Core.Tests.Storage;
 [TestFixture]
 internal sealed class RealDiskTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(20);
 
     private static readonly RaftLogOptions Options = new()
     {
@@ -32,7 +32,7 @@ internal sealed class RealDiskTests
             }
 
             while (log.Durable.Index < 5000)
-                Assert.That(synced.WaitOne(Patience), Is.True, "the last entry was not synced");
+                Assert.That(synced.WaitOne(MaxWait), Is.True, "the last entry was not synced");
         }
 
         using (DataDirectory directory = DataDirectory.Open(temporary.Path, new PosixDisk()))
@@ -74,13 +74,13 @@ internal sealed class RealDiskTests
             }
 
             while (log.Durable.Index < index)
-                Assert.That(synced.WaitOne(Patience), Is.True, $"entry {index} was never synced");
+                Assert.That(synced.WaitOne(MaxWait), Is.True, $"entry {index} was never synced");
         }
 
         Assert.That(log.Statistics.FsyncCount, Is.Positive);
         Assert.That(log.Statistics.FsyncMaxMicroseconds,
             Is.GreaterThanOrEqualTo(log.Statistics.FsyncAverageMicroseconds));
-        Assert.That(log.Statistics.Running, Is.EqualTo(TimeSpan.Zero).Or.LessThan(Patience));
+        Assert.That(log.Statistics.Running, Is.EqualTo(TimeSpan.Zero).Or.LessThan(MaxWait));
     }
 
     [Test]

@@ -46,14 +46,14 @@ internal static class DotNetApplications
         application.Owns(redis);
         application.Start(async id =>
         {
-            RedisDistributedReaderWriterLock door = new($"lock:{id}", redis.GetDatabase());
-            await using (await door.AcquireReadLockAsync())
+            RedisDistributedReaderWriterLock rwLock = new($"lock:{id}", redis.GetDatabase());
+            await using (await rwLock.AcquireReadLockAsync())
             {
-                if (await door.TryAcquireWriteLockAsync() is not null)
+                if (await rwLock.TryAcquireWriteLockAsync() is not null)
                     throw new InvalidDataException("A writer came in beside a reader.");
             }
 
-            await using (await door.AcquireWriteLockAsync())
+            await using (await rwLock.AcquireWriteLockAsync())
                 application.Done(id);
         });
         return application;

@@ -7,7 +7,7 @@ internal sealed class Administrator(ChaosGroups groups, Random random, Journal j
 {
     private const int Names = 3;
 
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(2);
 
     public async Task RunAsync(CancellationToken end)
     {
@@ -16,7 +16,7 @@ internal sealed class Administrator(ChaosGroups groups, Random random, Journal j
             string[] order = NextOrder();
             if (await groups.Groups[random.Next(groups.Groups.Count)].FindLeaderAsync() is { } leader)
             {
-                string answer = await leader.TryAskAsync(Patience, order);
+                string answer = await leader.TryAskAsync(MaxWait, order);
                 journal.Note($"node {leader.Number}: {string.Join(' ', order).ReplaceLineEndings(" ")} -> {answer}");
             }
 

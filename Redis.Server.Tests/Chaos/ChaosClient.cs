@@ -13,7 +13,7 @@ namespace Redis.Server.Tests.Chaos;
 internal sealed class ChaosClient(ChaosGroups groups, Random random, int number, Action<int, string> refused)
     : IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(2);
 
     private TestClient? _connection;
     private int _requestsLeft;
@@ -40,7 +40,7 @@ internal sealed class ChaosClient(ChaosGroups groups, Random random, int number,
             return Answer.NotSent;
         try
         {
-            Answer answer = Answer.Of(await _connection!.PipelineAsync(requests).WaitAsync(Patience));
+            Answer answer = Answer.Of(await _connection!.PipelineAsync(requests).WaitAsync(MaxWait));
             bool isSentOn = answer.Fate == RequestOutcome.Failed && !_isWatching
                 && answer.Last.AsString.StartsWith("ASK ", StringComparison.Ordinal)
                 && (requests.Length == 1 || requests[0].Name == "multi");
@@ -80,10 +80,10 @@ internal sealed class ChaosClient(ChaosGroups groups, Random random, int number,
         _nextPort = 0;
         try
         {
-            _connection = await TestClient.ConnectAsync(_port).WaitAsync(Patience);
+            _connection = await TestClient.ConnectAsync(_port).WaitAsync(MaxWait);
             _requestsLeft = random.Next(10, 200);
             IsReadOnly = random.Next(4) == 0;
-            if (!IsReadOnly || await _connection.AskAsync("READONLY").WaitAsync(Patience) == "+OK")
+            if (!IsReadOnly || await _connection.AskAsync("READONLY").WaitAsync(MaxWait) == "+OK")
                 return true;
             Disconnect();
             return false;
@@ -109,8 +109,8 @@ internal sealed class ChaosClient(ChaosGroups groups, Random random, int number,
     /// <summary>ASK redirects only this request to the group that imports the slot.</summary>
     private static async Task<Answer> AskThereAsync(int port, Request[] requests)
     {
-        using TestClient there = await TestClient.ConnectAsync(port).WaitAsync(Patience);
-        Reply[] replies = await there.PipelineAsync([new Request("ASKING"), .. requests]).WaitAsync(Patience);
+        using TestClient there = await TestClient.ConnectAsync(port).WaitAsync(MaxWait);
+        Reply[] replies = await there.PipelineAsync([new Request("ASKING"), .. requests]).WaitAsync(MaxWait);
         return Answer.Of(replies[1..]);
     }
 

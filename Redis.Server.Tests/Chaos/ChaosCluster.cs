@@ -11,7 +11,7 @@ namespace Redis.Server.Tests.Chaos;
 /// </summary>
 internal sealed class ChaosCluster : IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(5);
 
     // Extra options for every node. CHAOS_OPTIONS="--raft.quorum-reads no" shows that stale reads are detected.
     private static readonly string[] MoreOptions =
@@ -113,7 +113,7 @@ internal sealed class ChaosCluster : IDisposable
             if (await node.TryInfoAsync() is { State: "up" })
                 return true;
             string[] members = [.. Members.Select(member => member.Proxy.Address)];
-            return await node.TryAskAsync(Patience, ["RAFT.CLUSTER", "JOIN", .. members]) == "+OK";
+            return await node.TryAskAsync(MaxWait, ["RAFT.CLUSTER", "JOIN", .. members]) == "+OK";
         });
         // An operator must wait too: while a new member catches up, losing an old one may cost the majority.
         await Eventually.TrueAsync($"node {node.Number} to vote",
@@ -146,7 +146,7 @@ internal sealed class ChaosCluster : IDisposable
     {
         if (await FindLeaderAsync() is not { } leader)
             return false;
-        string answer = await leader.TryAskAsync(Patience, "RAFT.NODE", "REMOVE", $"{id}");
+        string answer = await leader.TryAskAsync(MaxWait, "RAFT.NODE", "REMOVE", $"{id}");
         return answer is "+OK" or "-ERR node id does not exist";
     });
 
@@ -161,7 +161,7 @@ internal sealed class ChaosCluster : IDisposable
 
     /// <summary>The leader, once it responds.</summary>
     public Task<ChaosNode> LeaderAsync() => Eventually.GetAsync("a leader", async () =>
-        await FindLeaderAsync() is { } leader && await leader.TryAskAsync(Patience, "DBSIZE") is [':', ..]
+        await FindLeaderAsync() is { } leader && await leader.TryAskAsync(MaxWait, "DBSIZE") is [':', ..]
             ? leader : null);
 
     /// <summary>Whether a member is healthy: it is running and can reach a majority that is also running.</summary>

@@ -10,7 +10,7 @@ internal sealed class ChaosGroups(params IReadOnlyList<ChaosCluster> groups) : I
     // The second group's node numbers start at 101.
     private const int NumbersOfAGroup = 100;
 
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(5);
 
     public IReadOnlyList<ChaosCluster> Groups => groups;
 
@@ -42,7 +42,7 @@ internal sealed class ChaosGroups(params IReadOnlyList<ChaosCluster> groups) : I
     public async Task<int[]> OwnersAsync()
     {
         string agreed = await AgreedAsync(async leader =>
-            await leader.TryAskAsync(Patience, "CLUSTER", "NODES") is ['$', .. string nodes]
+            await leader.TryAskAsync(MaxWait, "CLUSTER", "NODES") is ['$', .. string nodes]
             && MappedGroup.Parse(nodes, out _) is var map && map.Count == groups.Count && !map.Any(one => one.IsMoving)
                 ? string.Join('|', groups.Select(group => string.Join(' ', map
                     .Where(one => one.Addresses.Contains(group.Members[0].Proxy.Address)).SelectMany(one => one.Slots))))

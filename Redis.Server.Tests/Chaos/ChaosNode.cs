@@ -11,7 +11,7 @@ internal sealed class ChaosNode : IDisposable
 {
     private const int DiskMegabytes = 200;
 
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(2);
 
     private readonly SmallDisk? _disk;
     private volatile bool _isPaused;
@@ -110,7 +110,7 @@ internal sealed class ChaosNode : IDisposable
     {
         try
         {
-            return IsUp ? await Server.InfoAsync().WaitAsync(Patience) : null;
+            return IsUp ? await Server.InfoAsync().WaitAsync(MaxWait) : null;
         }
         catch (Exception exception) when (exception is SocketException or IOException or TimeoutException
             or InvalidOperationException)
@@ -120,11 +120,11 @@ internal sealed class ChaosNode : IDisposable
     }
 
     /// <summary>Sends a command, bypassing the proxy. Returns an error text if there is no reply.</summary>
-    public async Task<string> TryAskAsync(TimeSpan patience, params string[] words)
+    public async Task<string> TryAskAsync(TimeSpan maxWait, params string[] words)
     {
         try
         {
-            return IsUp ? await Server.AskAsync(words).WaitAsync(patience) : "-down";
+            return IsUp ? await Server.AskAsync(words).WaitAsync(maxWait) : "-down";
         }
         catch (Exception exception) when (exception is SocketException or IOException or TimeoutException
             or InvalidOperationException)

@@ -14,7 +14,7 @@ namespace Redis.Server.Tests.Chaos;
 [Category("Long")]
 internal sealed class ScenarioTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(5);
 
     private ChaosCluster? _cluster;
     private Tally _tally = null!;
@@ -56,10 +56,10 @@ internal sealed class ScenarioTests
         site.Network.Split([old.Number], OthersThan(old));
         ChaosNode other = Cluster.Members.First(node => node != old);
         // at once: the old leader still believes that it leads
-        Assert.That(await other.TryAskAsync(Patience, "RAFT.TIMEOUT_NOW"), Is.EqualTo("+OK"));
+        Assert.That(await other.TryAskAsync(MaxWait, "RAFT.TIMEOUT_NOW"), Is.EqualTo("+OK"));
         ChaosNode successor = await SuccessorAsync(old);
-        Assert.That(await successor.TryAskAsync(Patience, "SET", "probe", "after"), Is.EqualTo("+OK"));
-        Assert.That(await old.TryAskAsync(Patience, "GET", "probe"), Is.Not.EqualTo("$before"),
+        Assert.That(await successor.TryAskAsync(MaxWait, "SET", "probe", "after"), Is.EqualTo("+OK"));
+        Assert.That(await old.TryAskAsync(MaxWait, "GET", "probe"), Is.Not.EqualTo("$before"),
             "the old leader must not answer from what it has");
         await ProgressAsync(50);
         site.Network.Heal();
@@ -74,7 +74,7 @@ internal sealed class ScenarioTests
         Assert.That(await client.AskAsync("GET", "probe"), Is.EqualTo("$before"));
         old.Pause();
         ChaosNode successor = await SuccessorAsync(old);
-        Assert.That(await successor.TryAskAsync(Patience, "SET", "probe", "after"), Is.EqualTo("+OK"));
+        Assert.That(await successor.TryAskAsync(MaxWait, "SET", "probe", "after"), Is.EqualTo("+OK"));
         // sent after that was acknowledged, and received before any other message when the node resumes
         await client.SendAsync("GET probe\r\n");
         old.Resume();
@@ -88,7 +88,7 @@ internal sealed class ScenarioTests
     {
         ChaosNode old = await Cluster.LeaderAsync();
         // otherwise it would propose the transaction again for a client that is still waiting
-        Assert.That(await old.TryAskAsync(Patience, "CONFIG", "SET", "raft.follower-proxy", "no"), Is.EqualTo("+OK"));
+        Assert.That(await old.TryAskAsync(MaxWait, "CONFIG", "SET", "raft.follower-proxy", "no"), Is.EqualTo("+OK"));
         using TestClient lost = await old.Server.ConnectAsync();
         site.Network.Split([old.Number], OthersThan(old));
         // in the log of a leader that has no followers any more
@@ -110,7 +110,7 @@ internal sealed class ScenarioTests
         Assert.That(await (await Cluster.LeaderAsync()).Server.AskAsync("LRANGE", "aborted", "0", "-1"),
             Is.EqualTo("[$done]"));
         Assert.That(await (await Cluster.LeaderAsync()).Server.AskAsync("DEL", "aborted"), Is.EqualTo(":1"));
-        Assert.That(await old.TryAskAsync(Patience, "CONFIG", "SET", "raft.follower-proxy", "yes"), Is.EqualTo("+OK"));
+        Assert.That(await old.TryAskAsync(MaxWait, "CONFIG", "SET", "raft.follower-proxy", "yes"), Is.EqualTo("+OK"));
     });
 
     [Test]
@@ -121,7 +121,7 @@ internal sealed class ScenarioTests
         RaftInfo? victim = await Cluster.Members.First(node => node.Number == others[0]).TryInfoAsync();
         site.Network.Split([old.Number], others);
         // so that it would be half of the configuration that it knows
-        Task<string> removal = old.TryAskAsync(Patience, "RAFT.NODE", "REMOVE", $"{victim!.NodeId}");
+        Task<string> removal = old.TryAskAsync(MaxWait, "RAFT.NODE", "REMOVE", $"{victim!.NodeId}");
         await SuccessorAsync(old);
         ChaosNode added = await JoinAsync();
         await ProgressAsync(100);
@@ -152,7 +152,7 @@ internal sealed class ScenarioTests
     public Task TotalDataLoss_OnFailover() => PlayAsync(async site =>
     {
         await ProgressAsync(100);
-        await Task.WhenAll(Cluster.Members.Select(node => node.TryAskAsync(Patience, "BGSAVE")));
+        await Task.WhenAll(Cluster.Members.Select(node => node.TryAskAsync(MaxWait, "BGSAVE")));
         ChaosNode leader = await Cluster.LeaderAsync();
         leader.Kill();
         await SuccessorAsync(leader);
@@ -169,7 +169,7 @@ internal sealed class ScenarioTests
         foreach (ChaosNode node in Cluster.Members)
         {
             await ProgressAsync(50);
-            await node.TryAskAsync(Patience, "BGSAVE");
+            await node.TryAskAsync(MaxWait, "BGSAVE");
             await Task.Delay(site.Random.Next(30));
             node.Kill(); // while it writes the snapshot, or just after
             await node.StartAsync();
@@ -183,7 +183,7 @@ internal sealed class ScenarioTests
     {
         ChaosNode added = Cluster.NewNode();
         await added.StartAsync();
-        Task<string> joining = added.TryAskAsync(Patience,
+        Task<string> joining = added.TryAskAsync(MaxWait,
             ["RAFT.CLUSTER", "JOIN", .. Cluster.Members.Select(member => member.Proxy.Address)]);
         await Task.Delay(site.Random.Next(40)); // anywhere in the middle
         added.Kill();
@@ -298,7 +298,7 @@ internal sealed class ScenarioTests
     private async Task<ChaosNode> WriteAtLeaderAsync(string value)
     {
         ChaosNode leader = await Cluster.LeaderAsync();
-        Assert.That(await leader.TryAskAsync(Patience, "SET", "probe", value), Is.EqualTo("+OK"));
+        Assert.That(await leader.TryAskAsync(MaxWait, "SET", "probe", value), Is.EqualTo("+OK"));
         return leader;
     }
 
@@ -306,7 +306,7 @@ internal sealed class ScenarioTests
     private Task<ChaosNode> SuccessorAsync(ChaosNode old) =>
         Eventually.GetAsync($"a successor of node {old.Number}", async () =>
         await Cluster.FindLeaderAsync() is { } leader && leader != old
-            && await leader.TryAskAsync(Patience, "EXISTS", "any") is [':', ..] ? leader : null);
+            && await leader.TryAskAsync(MaxWait, "EXISTS", "any") is [':', ..] ? leader : null);
 
     private async Task<ChaosNode> JoinAsync()
     {

@@ -17,7 +17,7 @@ internal sealed class ClusterModeWriters
 
     private static readonly TimeSpan Limit = TimeSpan.FromMinutes(4);
 
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan MaxWait = TimeSpan.FromMinutes(1);
 
     private readonly List<(string Library, Task<int> Writes)> _running = [];
 
@@ -102,7 +102,7 @@ internal sealed class ClusterModeWriters
                 {
                     return await client.CallAsync(command, [key, .. arguments]);
                 }
-                catch (RedisException) when (Stopwatch.GetElapsedTime(start) < Patience)
+                catch (RedisException) when (Stopwatch.GetElapsedTime(start) < MaxWait)
                 {
                     // The library's default timeout is too short for a busy machine.
                 }

@@ -9,11 +9,11 @@ internal static class Eventually
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(15);
 
     /// <summary>
-    /// Generous, because the machine may be busy; only a failing test waits this long. TEST_PATIENCE overrides it, in
+    /// Generous, because the machine may be busy; only a failing test waits this long. TEST_TIMEOUT overrides it, in
     /// seconds, for long runs on a shared machine.
     /// </summary>
     public static TimeSpan Limit { get; } = TimeSpan.FromSeconds(
-        int.Parse(Environment.GetEnvironmentVariable("TEST_PATIENCE") ?? "30", CultureInfo.InvariantCulture));
+        int.Parse(Environment.GetEnvironmentVariable("TEST_TIMEOUT") ?? "30", CultureInfo.InvariantCulture));
 
     /// <summary>Polls until the result is not null.</summary>
     public static async Task<T> GetAsync<T>(string what, Func<Task<T?>> ask)

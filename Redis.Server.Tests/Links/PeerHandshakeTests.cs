@@ -59,10 +59,10 @@ internal sealed class PeerHandshakeTests
         }
     }
 
-    private static Task<int> DialAsync(Transport transport, TimeSpan? patience = null)
+    private static Task<int> DialAsync(Transport transport, TimeSpan? maxWait = null)
     {
         PeerIdentity identity = new(new string('c', 32), 2, "127.0.0.1:1", Login: null,
-            patience ?? TimeSpan.FromSeconds(20), GroupVersion.Oldest);
+            maxWait ?? TimeSpan.FromSeconds(20), GroupVersion.Oldest);
         return PeerHandshake.DialAsync(transport, identity, 1, PeerPurpose.Raft);
     }
 

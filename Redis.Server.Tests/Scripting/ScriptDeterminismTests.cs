@@ -41,16 +41,16 @@ internal sealed class ScriptDeterminismTests
     [Category("Long")]
     public void Orders_and_names_of_objects_are_the_same(string script)
     {
-        using LocalExecutor fresh = new(), worn = new();
-        Wear(worn, scripts: 150);
-        worn.Now = fresh.Now;
+        using LocalExecutor fresh = new(), used = new();
+        RunOtherScripts(used, scripts: 150);
+        used.Now = fresh.Now;
         for (int i = 0; i < 3; i++)
         {
             Assert.That(fresh.Run("EVAL", script, "1", "k", "a").ToString(),
-                Is.EqualTo(worn.Run("EVAL", script, "1", "k", "a").ToString()));
+                Is.EqualTo(used.Run("EVAL", script, "1", "k", "a").ToString()));
             Assert.That(fresh.Run("LRANGE", "order", "0", "-1").ToString(),
-                Is.EqualTo(worn.Run("LRANGE", "order", "0", "-1").ToString()));
-            Wear(worn, scripts: i * 50);
+                Is.EqualTo(used.Run("LRANGE", "order", "0", "-1").ToString()));
+            RunOtherScripts(used, scripts: i * 50);
         }
     }
 
@@ -58,18 +58,18 @@ internal sealed class ScriptDeterminismTests
     public void A_generated_workload_leaves_the_same_data()
     {
         using LocalExecutor fresh = new() { Now = 1, ScriptInstructions = ScriptWorkload.Instructions },
-            worn = new() { Now = 1, ScriptInstructions = ScriptWorkload.Instructions };
-        worn.Writer.IsMuted = true;
+            used = new() { Now = 1, ScriptInstructions = ScriptWorkload.Instructions };
+        used.Writer.IsMuted = true;
         foreach (Request request in ScriptWorkload.Sample(400, 20_260_104)
             .Where(request => request.ToString() is not ("MULTI" or "EXEC")))
         {
             fresh.Run(request);
-            worn.RunRaw(request);
-            if (worn.LastEntry.Index % 100 == 0)
-                Wear(worn, scripts: 3);
+            used.RunRaw(request);
+            if (used.LastEntry.Index % 100 == 0)
+                RunOtherScripts(used, scripts: 3);
         }
 
-        Assert.That(Digest.Of(worn.Keyspace), Is.EqualTo(Digest.Of(fresh.Keyspace)));
+        Assert.That(Digest.Of(used.Keyspace), Is.EqualTo(Digest.Of(fresh.Keyspace)));
     }
 
     /// <summary>The leader decides. A follower checks at the same points and stops where the leader did.</summary>
@@ -79,7 +79,7 @@ internal sealed class ScriptDeterminismTests
     {
         using LocalExecutor leader = new() { ScriptMemory = 4 << 20 },
             follower = new() { ScriptMemory = 4 << 20, Now = 0 };
-        Wear(follower, scripts: 40);
+        RunOtherScripts(follower, scripts: 40);
         (leader.Now, follower.Now) = (1, 1);
         Queue<ScriptVerdict> verdicts = new();
         leader.Scripts.Monitor.Host = new Decider(() =>
@@ -98,7 +98,7 @@ internal sealed class ScriptDeterminismTests
             Assert.That(follower.Run("GET", "n").AsString, Is.EqualTo(leader.Run("GET", "n").AsString));
             Assert.That(leader.Run("EVAL", "return 1", "0").AsString, Is.EqualTo("1"));
             Assert.That(follower.Run("EVAL", "return 1", "0").AsString, Is.EqualTo("1"));
-            Wear(follower, scripts: 20);
+            RunOtherScripts(follower, scripts: 20);
         }
     }
 
@@ -106,7 +106,7 @@ internal sealed class ScriptDeterminismTests
     /// Runs scripts and reads that leave garbage, compiled scripts and grown stacks, but no data. Later entries get the
     /// same seeds as without them.
     /// </summary>
-    private static void Wear(LocalExecutor executor, int scripts)
+    private static void RunOtherScripts(LocalExecutor executor, int scripts)
     {
         Raft.Core.EntryId last = executor.LastEntry;
         for (int i = 0; i < scripts; i++)

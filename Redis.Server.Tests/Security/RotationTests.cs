@@ -9,7 +9,7 @@ namespace Redis.Server.Tests.Security;
 [Category("Long")]
 internal sealed class RotationTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(15);
+    private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(15);
 
     private readonly TestAuthority _old = new("old");
     private readonly TestAuthority _new = new("new");
@@ -24,12 +24,12 @@ internal sealed class RotationTests
     [Test]
     public async Task Everything_IsRotatedUnderWrites_AndNoRetryingClientFails()
     {
-        ClientProfile door = new(_old, _old.Issue("client"), "first");
+        ClientProfile profile = new(_old, _old.Issue("client"), "first");
         using TestCluster cluster = new([
             .. _old.ServerOptions("node"), "--tls-cluster", "yes", "--requirepass", "first",
             "--user", "nodes", "on", ">first", "-@all", "+raft.peer", "+raft.node", "+raft.nodeshutdown",
             "--raft.cluster-user", "nodes", "--raft.cluster-password", "first"])
-        { Door = door };
+        { Profile = profile };
         try
         {
             await cluster.AddAsync(3);
@@ -40,9 +40,9 @@ internal sealed class RotationTests
             await using RetryingWriters clients = new(three, 4);
             await clients.ProgressAsync();
 
-            door = await RenewPasswordsAsync(cluster, door);
+            profile = await RenewPasswordsAsync(cluster, profile);
             await clients.ProgressAsync();
-            door = await RenewAuthorityAsync(cluster, door);
+            profile = await RenewAuthorityAsync(cluster, profile);
             await clients.ProgressAsync();
 
             foreach (TestNode node in three)
@@ -54,16 +54,16 @@ internal sealed class RotationTests
                 await cluster.SettledAsync();
             }
 
-            TestNode fourth = (await cluster.AddAsync(1, door, renewed))[0];
+            TestNode fourth = (await cluster.AddAsync(1, profile, renewed))[0];
             await OkAsync(fourth, "RAFT.CLUSTER", "JOIN", three[0].Address);
             await cluster.SettledAsync();
             await clients.ProgressAsync();
             await clients.StopAsync();
-            Assert.That(clients.Longest, Is.LessThan(Patience));
+            Assert.That(clients.Longest, Is.LessThan(MaxWait));
 
             await cluster.SettledAsync();
             await OkAsync(fourth, "RAFT.DEBUG", "COMPACT");
-            await RestoreAsync(cluster, Path.Combine(fourth.Directory, "dump.rdb"), door, renewed, clients.Written);
+            await RestoreAsync(cluster, Path.Combine(fourth.Directory, "dump.rdb"), profile, renewed, clients.Written);
         }
         finally
         {
@@ -72,12 +72,12 @@ internal sealed class RotationTests
     }
 
     /// <summary>Each new password is added, then put in use, and then the old one is removed.</summary>
-    private static async Task<ClientProfile> RenewPasswordsAsync(TestCluster cluster, ClientProfile door)
+    private static async Task<ClientProfile> RenewPasswordsAsync(TestCluster cluster, ClientProfile profile)
     {
         await OkAsync(await cluster.LeaderAsync(), "ACL", "SETUSER", "default", ">second");
         await OkAsync(await cluster.LeaderAsync(), "ACL", "SETUSER", "nodes", ">second");
         await cluster.SettledAsync();
-        ClientProfile renewed = Enter(cluster, door with { Login = ["second"] });
+        ClientProfile renewed = Enter(cluster, profile with { Login = ["second"] });
         foreach (TestNode node in cluster.Nodes)
             await OkAsync(node, "CONFIG", "SET", "raft.cluster-password", "second");
         await OkAsync(await cluster.LeaderAsync(), "ACL", "SETUSER", "default", "<first");
@@ -86,27 +86,27 @@ internal sealed class RotationTests
     }
 
     /// <summary>Trust both authorities, switch all certificates to the new one, then trust only the new one.</summary>
-    private async Task<ClientProfile> RenewAuthorityAsync(TestCluster cluster, ClientProfile door)
+    private async Task<ClientProfile> RenewAuthorityAsync(TestCluster cluster, ClientProfile profile)
     {
         string both = Path.Combine(cluster.Nodes[0].Directory, "both.crt");
         await File.WriteAllTextAsync(both,
             await File.ReadAllTextAsync(_old.CaFile) + await File.ReadAllTextAsync(_new.CaFile));
         foreach (TestNode node in cluster.Nodes)
             await OkAsync(node, "CONFIG", "SET", "tls-ca-cert-file", both);
-        Enter(cluster, door with { NextAuthority = _new });
+        Enter(cluster, profile with { NextAuthority = _new });
         (string cert, string key) = _new.IssueFiles("renewed");
         foreach (TestNode node in cluster.Nodes)
             await OkAsync(node, "CONFIG", "SET", "tls-cert-file", cert, "tls-key-file", key);
-        ClientProfile renewed = Enter(cluster, new ClientProfile(_new, _new.Issue("client"), door.Login));
+        ClientProfile renewed = Enter(cluster, new ClientProfile(_new, _new.Issue("client"), profile.Login));
         foreach (TestNode node in cluster.Nodes)
             await OkAsync(node, "CONFIG", "SET", "tls-ca-cert-file", _new.CaFile);
         return renewed;
     }
 
-    private static async Task RestoreAsync(TestCluster cluster, string backup, ClientProfile door, string[] options,
+    private static async Task RestoreAsync(TestCluster cluster, string backup, ClientProfile profile, string[] options,
         IEnumerable<(string Key, string Value)> written)
     {
-        IReadOnlyList<TestNode> two = await cluster.AddAsync(2, door, options);
+        IReadOnlyList<TestNode> two = await cluster.AddAsync(2, profile, options);
         await two[0].TerminateAsync();
         File.Copy(backup, Path.Combine(two[0].Directory, "dump.rdb"));
         two[0].Start();
@@ -120,11 +120,11 @@ internal sealed class RotationTests
         }
     }
 
-    private static ClientProfile Enter(TestCluster cluster, ClientProfile door)
+    private static ClientProfile Enter(TestCluster cluster, ClientProfile profile)
     {
         foreach (TestNode node in cluster.Nodes)
-            node.Profile = door;
-        return door;
+            node.Profile = profile;
+        return profile;
     }
 
     private static async Task OkAsync(TestNode node, params string[] words) =>

@@ -32,7 +32,7 @@ internal sealed class SecureClusterTests
     public async Task StartAsync()
     {
         _admin = new ClientProfile(_authority, _authority.Issue("admin"), "admin's secret");
-        _cluster = new TestCluster(Options) { Door = _admin };
+        _cluster = new TestCluster(Options) { Profile = _admin };
         await _cluster.AddAsync(3);
         await _cluster.FormAsync();
     }
@@ -186,9 +186,10 @@ internal sealed class SecureClusterTests
         TestNode unknown = await _cluster.AddAsync("--raft.join-timeout", "1500", "--raft.cluster-password", "wrong");
         Assert.That(await unknown.AskAsync("RAFT.CLUSTER", "JOIN", leader),
             Does.StartWith("-ERR failed to connect to cluster for join").And.Contain("WRONGPASS"));
-        ClientProfile itsDoor = new(_foreign, _foreign.Issue("client"), "admin's secret");
+        ClientProfile itsProfile = new(_foreign, _foreign.Issue("client"), "admin's secret");
         TestNode foreign =
-            (await _cluster.AddAsync(1, itsDoor, ["--raft.join-timeout", "1500", .. _foreign.ServerOptions("node")]))[0];
+            (await _cluster.AddAsync(1, itsProfile, ["--raft.join-timeout", "1500",
+                .. _foreign.ServerOptions("node")]))[0];
         Assert.That(await foreign.AskAsync("RAFT.CLUSTER", "JOIN", leader),
             Does.StartWith("-ERR failed to connect to cluster for join").And.Contain("TLS handshake"));
     }

@@ -209,21 +209,21 @@ internal sealed class TlsTests
         await process.WaitForExitAsync();
     }
 
-    private async Task ServedAsync(ClientProfile door)
+    private async Task ServedAsync(ClientProfile profile)
     {
-        using TestClient client = await TestClient.ConnectAsync(_tlsPort, door);
+        using TestClient client = await TestClient.ConnectAsync(_tlsPort, profile);
         Assert.That(await client.AskAsync("PING"), Is.EqualTo("+PONG"));
     }
 
     /// <summary>
     /// The rejection comes during the handshake or, in TLS 1.3, just after the client considers it complete.
     /// </summary>
-    private async Task RefusedAsync(ClientProfile door)
+    private async Task RefusedAsync(ClientProfile profile)
     {
         Exception? refusal = null;
         try
         {
-            using TestClient client = await TestClient.ConnectAsync(_tlsPort, door);
+            using TestClient client = await TestClient.ConnectAsync(_tlsPort, profile);
             await client.AskAsync("PING");
         }
         catch (Exception exception) when (exception is IOException or AuthenticationException)

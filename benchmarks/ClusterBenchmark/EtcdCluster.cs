@@ -10,7 +10,7 @@ internal sealed class EtcdCluster : IDisposable
 
     private const int Members = 3;
 
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(20);
 
     private readonly Process[] _processes;
     private readonly int _firstPort;
@@ -33,9 +33,9 @@ internal sealed class EtcdCluster : IDisposable
     /// <exception cref="IOException">There is no leader.</exception>
     public int FindLeader()
     {
-        using HttpClient client = new(new SocketsHttpHandler { UseProxy = false }) { Timeout = Patience };
+        using HttpClient client = new(new SocketsHttpHandler { UseProxy = false }) { Timeout = MaxWait };
         long start = Stopwatch.GetTimestamp();
-        for (int i = 0; Stopwatch.GetElapsedTime(start) < Patience; i = (i + 1) % Members)
+        for (int i = 0; Stopwatch.GetElapsedTime(start) < MaxWait; i = (i + 1) % Members)
         {
             try
             {

@@ -13,7 +13,7 @@ internal sealed class LoneDriver
 {
     public const int Long = 100;
 
-    public static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
+    public static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(5);
 
     private readonly ReplicaFiles _files = new("/data", "log", "snapshot", new FaultyDisk());
     private readonly ProposalHeader _names = new([0xFF]);
@@ -80,7 +80,7 @@ internal sealed class LoneDriver
 
     long IReplicaHost.EntryTime => 0;
 
-    TimeSpan IReplicaHost.RequestTimeout => Patience;
+    TimeSpan IReplicaHost.RequestTimeout => MaxWait;
 
     IFrameQueue? IPeerLink.Queue => Connection;
 

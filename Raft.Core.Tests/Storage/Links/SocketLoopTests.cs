@@ -8,7 +8,7 @@ namespace Raft.Core.Tests.Storage.Links;
 [Platform("Linux")]
 internal sealed class SocketLoopTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(10);
 
     private Socket _client = null!;
     private EpollTransport _transport = null!;
@@ -72,8 +72,8 @@ internal sealed class SocketLoopTests
         Assert.That(sent.IsCompleted, Is.False);
         byte[] received = new byte[large.Length];
         await using NetworkStream stream = new(_client);
-        await stream.ReadExactlyAsync(received).AsTask().WaitAsync(Patience);
-        await sent.WaitAsync(Patience);
+        await stream.ReadExactlyAsync(received).AsTask().WaitAsync(MaxWait);
+        await sent.WaitAsync(MaxWait);
         Assert.That(received.AsSpan().SequenceEqual(large));
     }
 
@@ -84,7 +84,7 @@ internal sealed class SocketLoopTests
         Task sending = _transport.SendAsync(new byte[20_000_000]).AsTask();
         _transport.Close();
         Assert.That(async () => await receiving, Throws.InstanceOf<ObjectDisposedException>());
-        Assert.That(async () => await sending.WaitAsync(Patience), Throws.InstanceOf<ObjectDisposedException>());
+        Assert.That(async () => await sending.WaitAsync(MaxWait), Throws.InstanceOf<ObjectDisposedException>());
     }
 
     [Test]
@@ -119,7 +119,7 @@ internal sealed class SocketLoopTests
         Socket[] clients = [.. Enumerable.Range(0, 4).Select(_ => new Socket(SocketType.Stream, ProtocolType.Tcp))];
         Action<Transport>[] begins =
         [
-            _ => allCame.Wait(Patience), // the others are reported in one batch
+            _ => allCame.Wait(MaxWait), // the others are reported in one batch
             _ => clients[3].Send([3]), // after the previous connection, but before the loop starts serving that one
             transport => _ = TakeAsync(transport),
             transport => _ = TakeAsync(transport),
@@ -133,7 +133,7 @@ internal sealed class SocketLoopTests
         }
 
         allCame.Set();
-        await both.Task.WaitAsync(Patience);
+        await both.Task.WaitAsync(MaxWait);
         Assert.That(order, Is.EqualTo(new[] { 2, 3 }));
         foreach (Socket client in clients)
             client.Dispose();
@@ -157,7 +157,7 @@ internal sealed class SocketLoopTests
 
         Task<int> inTurn = PutOffTwiceWhenReceivedAsync(turn);
         _client.Send([1]);
-        Assert.That(await inTurn.WaitAsync(Patience), Is.Zero, "done within the turn");
+        Assert.That(await inTurn.WaitAsync(MaxWait), Is.Zero, "done within the turn");
         Assert.That(() => turn.Ends, Is.EqualTo(1).After(5000, 1));
     }
 
@@ -177,7 +177,7 @@ internal sealed class SocketLoopTests
     private async Task<byte[]> ReceiveAsync(int room)
     {
         byte[] buffer = new byte[room];
-        int received = await _transport.ReceiveAsync(buffer).AsTask().WaitAsync(Patience);
+        int received = await _transport.ReceiveAsync(buffer).AsTask().WaitAsync(MaxWait);
         return buffer[..received];
     }
 

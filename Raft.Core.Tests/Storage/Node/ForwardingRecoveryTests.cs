@@ -24,7 +24,7 @@ internal sealed class ForwardingRecoveryTests
         _node.Follow(2);
         _node.Connection = isConnected ? _node.Connection : null;
         _node.Driver.TryRead("read", needsLeader: true);
-        _node.Pass(LoneDriver.Patience - Margin, () => _node.Follow(2));
+        _node.Pass(LoneDriver.MaxWait - Margin, () => _node.Follow(2));
         Assert.That(_node.Outcomes, Is.Empty);
         Assert.That(_node.Driver.Forwarding.ReachesLeader, Is.EqualTo(isConnected));
 
@@ -45,7 +45,7 @@ internal sealed class ForwardingRecoveryTests
 
         _node.Follow(2);
         _node.Propose("a");
-        _node.Pass(LoneDriver.Patience - Margin, Heartbeat);
+        _node.Pass(LoneDriver.MaxWait - Margin, Heartbeat);
         Assert.That(_node.Outcomes, Is.Empty);
 
         _node.Pass(2 * Margin, Heartbeat);
@@ -59,7 +59,7 @@ internal sealed class ForwardingRecoveryTests
         _node.Commit();
         long held = _node.Last;
         _node.Propose("a");
-        _node.Pass(LoneDriver.Patience + Margin, () => _node.Driver.Steps.Step(
+        _node.Pass(LoneDriver.MaxWait + Margin, () => _node.Driver.Steps.Step(
             server => server.Receive(2, new AppendReply(_node.Term, true, held, default, 0, 2))));
         Assert.That(_node.Driver.State.Role, Is.EqualTo(RaftRole.Leader));
         Assert.That(_node.Outcomes, Is.EqualTo(new[] { "a lost: Unknown" }));
@@ -73,11 +73,11 @@ internal sealed class ForwardingRecoveryTests
         {
             _node.Propose(word);
             _node.Driver.TryRead($"read {word}", needsLeader: true);
-            _node.Pass((LoneDriver.Patience / 2) + Margin, () => _node.Follow(2));
+            _node.Pass((LoneDriver.MaxWait / 2) + Margin, () => _node.Follow(2));
         }
 
         Assert.That(_node.Outcomes, Is.EqualTo(new[] { "a lost: Unknown", "read a lost: Unknown" }));
-        _node.Pass(LoneDriver.Patience / 2, () => _node.Follow(2));
+        _node.Pass(LoneDriver.MaxWait / 2, () => _node.Follow(2));
         Assert.That(_node.Outcomes.Skip(2), Is.EqualTo(new[] { "b lost: Unknown", "read b lost: Unknown" }));
     }
 
@@ -88,7 +88,7 @@ internal sealed class ForwardingRecoveryTests
         _node.Propose("a", "b", "c");
         foreach ((long number, string word) in new[] { (1L, "a"), (2L, "b"), (3L, "c") })
         {
-            _node.Pass(LoneDriver.Patience - Margin, () => _node.Follow(2));
+            _node.Pass(LoneDriver.MaxWait - Margin, () => _node.Follow(2));
             _node.Follow(2, _node.Named(number, word));
         }
 
@@ -100,9 +100,9 @@ internal sealed class ForwardingRecoveryTests
     {
         ManualTime time = new();
         StallTimer timer = new(time);
-        timer.HasExpired(wait: 1, LoneDriver.Patience);
-        time.Advance(10 * LoneDriver.Patience);
-        Assert.That(timer.HasExpired(wait: 1, LoneDriver.Patience), Is.False);
+        timer.HasExpired(wait: 1, LoneDriver.MaxWait);
+        time.Advance(10 * LoneDriver.MaxWait);
+        Assert.That(timer.HasExpired(wait: 1, LoneDriver.MaxWait), Is.False);
     }
 
     [Test]
@@ -115,7 +115,7 @@ internal sealed class ForwardingRecoveryTests
         if (isDeferred)
             _node.Refuse(1, ProposalRefusal.Deferred);
 
-        _node.Pass(LoneDriver.Patience - Margin, () => _node.Follow(2));
+        _node.Pass(LoneDriver.MaxWait - Margin, () => _node.Follow(2));
         Assert.That(TakeSentBytes(), Is.InRange(1, once / 2));
     }
 

@@ -102,7 +102,7 @@ internal sealed class RaftDriverTests
         _node.Propose("a");
         _node.Connection = null;
         _node.Propose("b");
-        _node.Pass(LoneDriver.Patience);
+        _node.Pass(LoneDriver.MaxWait);
         Assert.That(_node.Outcomes, Is.Empty);
 
         _node.Pass(TimeSpan.FromMilliseconds(100));

@@ -5,7 +5,7 @@ namespace Redis.Server.Tests.Chaos.Faults;
 /// <summary>Clock changes and full disks.</summary>
 internal static class MachineFaults
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(5);
     private static readonly int[] Jumps = [-3_600_000, -10_000, -500, 500, 2_000, 10_000];
 
     public static IEnumerable<Fault> Rows =>
@@ -25,7 +25,8 @@ internal static class MachineFaults
     }
 
     public static async Task SetClockAsync(FaultSite site, ChaosNode node, int milliseconds) =>
-        site.Note($"clock of node {node.Number} is {milliseconds} ms ahead: {await node.TryAskAsync(Patience, "CONFIG", "SET", "raft.clock-offset", $"{milliseconds}")}");
+        site.Note($"clock of node {node.Number} is {milliseconds} ms ahead: {await node.TryAskAsync(MaxWait, "CONFIG",
+            "SET", "raft.clock-offset", $"{milliseconds}")}");
 
     /// <summary>
     /// Fills the disk with another file. The node may stop, and is restarted once there is free space.

@@ -3,7 +3,7 @@ namespace Redis.Server.Tests.Chaos.Faults;
 /// <summary>Routine operator actions. They are not failures, but the cluster must survive them too.</summary>
 internal static class OperatorFaults
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(5);
 
     public static IEnumerable<Fault> Rows =>
     [
@@ -19,19 +19,20 @@ internal static class OperatorFaults
     private static async Task SnapshotAsync(FaultSite site)
     {
         site.Note("snapshots on all nodes");
-        await Task.WhenAll(site.Cluster.Members.Select(node => node.TryAskAsync(Patience, "BGSAVE")));
+        await Task.WhenAll(site.Cluster.Members.Select(node => node.TryAskAsync(MaxWait, "BGSAVE")));
     }
 
     private static async Task TransferAsync(FaultSite site)
     {
         if (await site.Cluster.FindLeaderAsync() is { } leader && await site.AnyMember().TryInfoAsync() is { } target)
-            site.Note($"leadership from node {leader.Number} to id {target.NodeId}: {await leader.TryAskAsync(Patience, "RAFT.TRANSFER_LEADER", $"{target.NodeId}")}");
+            site.Note($"leadership from node {leader.Number} to id {target.NodeId}: {await leader.TryAskAsync(MaxWait,
+                "RAFT.TRANSFER_LEADER", $"{target.NodeId}")}");
     }
 
     private static async Task CampaignAsync(FaultSite site)
     {
         ChaosNode node = site.AnyMember();
-        site.Note($"node {node.Number} is told to campaign: {await node.TryAskAsync(Patience, "RAFT.TIMEOUT_NOW")}");
+        site.Note($"node {node.Number} is told to campaign: {await node.TryAskAsync(MaxWait, "RAFT.TIMEOUT_NOW")}");
     }
 
     private static async Task ReplaceAsync(FaultSite site)

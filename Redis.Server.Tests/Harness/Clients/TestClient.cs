@@ -48,18 +48,19 @@ internal sealed class TestClient : IDisposable
 
     /// <summary>Connects, performs the TLS handshake if any, and authenticates.</summary>
     /// <param name="port">The loopback port.</param>
-    /// <param name="door">The TLS settings and credentials.</param>
+    /// <param name="profile">The TLS settings and credentials.</param>
     /// <param name="version">The TLS version; None for the newest.</param>
     /// <exception cref="AuthenticationException">One side does not trust the other.</exception>
-    public static async Task<TestClient> ConnectAsync(int port, ClientProfile door,
+    public static async Task<TestClient> ConnectAsync(int port, ClientProfile profile,
         SslProtocols version = SslProtocols.None)
     {
         TestClient client = await ConnectAsync(port);
         try
         {
-            if (door.Authority is { } authority)
-                await client.ShakeHandsAsync(authority, door.NextAuthority, door.Certificate, version);
-            if (door.Login.Length > 0 && await client.AskAsync(["AUTH", .. door.Login]) is var answer and not "+OK")
+            if (profile.Authority is { } authority)
+                await client.ShakeHandsAsync(authority, profile.NextAuthority, profile.Certificate, version);
+            if (profile.Login.Length > 0 && await client.AskAsync(["AUTH",
+                .. profile.Login]) is var answer and not "+OK")
                 throw new IOException($"The login was answered with {answer}.");
             return client;
         }

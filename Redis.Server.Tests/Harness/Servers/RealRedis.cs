@@ -15,14 +15,14 @@ internal sealed class RealRedis : IDisposable
     private readonly string _directory = System.IO.Directory.CreateTempSubdirectory("redis").FullName;
     private readonly Process _process;
 
-    private readonly ClientProfile _door;
+    private readonly ClientProfile _profile;
 
-    private RealRedis(string executable, int port, ClientProfile door, string[] options)
+    private RealRedis(string executable, int port, ClientProfile profile, string[] options)
     {
-        (Port, _door) = (port, door);
+        (Port, _profile) = (port, profile);
         ProcessStartInfo start = new(
             executable,
-            [.. door.Authority is null ? (string[])["--port"] : ["--port", "0", "--tls-port"], $"{port}", "--bind",
+            [.. profile.Authority is null ? (string[])["--port"] : ["--port", "0", "--tls-port"], $"{port}", "--bind",
                 "127.0.0.1", "--dir", _directory, "--save", "", "--logfile", "redis.log", "--repl-backlog-size",
                 "64mb", "--repl-diskless-sync-delay", "0", .. options])
         {
@@ -46,17 +46,17 @@ internal sealed class RealRedis : IDisposable
     public static Task<RealRedis> StartAsync(params string[] options) => StartAsync(ClientProfile.Plain, options);
 
     /// <summary>Starts a server, with TLS settings and credentials for the test's own connections.</summary>
-    public static Task<RealRedis> StartAsync(ClientProfile door, params string[] options) =>
-        StartAsync(RedisServer, door, options);
+    public static Task<RealRedis> StartAsync(ClientProfile profile, params string[] options) =>
+        StartAsync(RedisServer, profile, options);
 
     /// <summary>Starts a compatible server such as <see cref="Valkey"/>.</summary>
-    public static async Task<RealRedis> StartAsync(string program, ClientProfile door, params string[] options)
+    public static async Task<RealRedis> StartAsync(string program, ClientProfile profile, params string[] options)
     {
         string? executable = InstalledProgram.Find(Environment.GetEnvironmentVariable(program) ?? program);
         if (executable is null)
             Assert.Ignore($"{program} is not installed");
 
-        RealRedis redis = new(executable!, LoopbackPorts.Next(), door, options);
+        RealRedis redis = new(executable!, LoopbackPorts.Next(), profile, options);
         await Eventually.TrueAsync("redis-server", async () =>
         {
             try
@@ -72,8 +72,8 @@ internal sealed class RealRedis : IDisposable
         return redis;
     }
 
-    public Task<TestClient> ConnectAsync() => _door == ClientProfile.Plain ? TestClient.ConnectAsync(Port)
-        : TestClient.ConnectAsync(Port, _door);
+    public Task<TestClient> ConnectAsync() => _profile == ClientProfile.Plain ? TestClient.ConnectAsync(Port)
+        : TestClient.ConnectAsync(Port, _profile);
 
     public async Task<string> AskAsync(params string[] words)
     {

@@ -5,7 +5,7 @@ namespace Redis.Server.Tests.Harness;
 /// <summary>
 /// One cluster for all tests of a fixture. After each test, stopped nodes are restarted and the cluster settles.
 /// </summary>
-internal abstract class SharedCluster(int nodes, ClientProfile door, params string[] options)
+internal abstract class SharedCluster(int nodes, ClientProfile profile, params string[] options)
 {
     protected SharedCluster(int nodes, params string[] options)
         : this(nodes, ClientProfile.Plain, options)
@@ -17,7 +17,7 @@ internal abstract class SharedCluster(int nodes, ClientProfile door, params stri
     protected TestCluster Cluster => _cluster!;
 
     [OneTimeSetUp]
-    public async Task FormAsync() => _cluster = await TestCluster.FormAsync(nodes, door, options);
+    public async Task FormAsync() => _cluster = await TestCluster.FormAsync(nodes, profile, options);
 
     [OneTimeTearDown]
     public void Stop() => _cluster?.Dispose();

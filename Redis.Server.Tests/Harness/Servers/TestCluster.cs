@@ -21,7 +21,7 @@ internal sealed class TestCluster : IDisposable
     public IReadOnlyList<TestNode> Nodes => _nodes;
 
     /// <summary>How this test's clients connect.</summary>
-    public ClientProfile Door { get; init; } = ClientProfile.Plain;
+    public ClientProfile Profile { get; init; } = ClientProfile.Plain;
 
     /// <summary>The executable for added nodes, if not this build (<see cref="TestNode.Program"/>).</summary>
     public string? Program { get; init; }
@@ -36,9 +36,9 @@ internal sealed class TestCluster : IDisposable
         FormAsync(nodes, ClientProfile.Plain, options);
 
     /// <summary>Starts a cluster whose clients use other TLS settings or credentials.</summary>
-    public static async Task<TestCluster> FormAsync(int nodes, ClientProfile door, params string[] options)
+    public static async Task<TestCluster> FormAsync(int nodes, ClientProfile profile, params string[] options)
     {
-        TestCluster cluster = new(options) { Door = door };
+        TestCluster cluster = new(options) { Profile = profile };
         try
         {
             await cluster.AddAsync(nodes);
@@ -57,17 +57,18 @@ internal sealed class TestCluster : IDisposable
     public async Task<TestNode> AddAsync(params string[] options) => (await AddAsync(1, options))[0];
 
     /// <summary>Starts more nodes, which belong to no cluster yet.</summary>
-    public Task<IReadOnlyList<TestNode>> AddAsync(int count, params string[] options) => AddAsync(count, Door, options);
+    public Task<IReadOnlyList<TestNode>> AddAsync(int count, params string[] options) =>
+        AddAsync(count, Profile, options);
 
     /// <summary>Starts more nodes whose clients use other TLS settings or credentials.</summary>
-    public async Task<IReadOnlyList<TestNode>> AddAsync(int count, ClientProfile door, params string[] options)
+    public async Task<IReadOnlyList<TestNode>> AddAsync(int count, ClientProfile profile, params string[] options)
     {
         List<TestNode> added = [];
         for (int i = 0; i < count; i++)
         {
             TestNode node = new(Path.Combine(Root, $"node{_nodes.Count + 1}"), [.. _options, .. options])
             {
-                Profile = door,
+                Profile = profile,
                 Program = Program
             };
             _nodes.Add(node);

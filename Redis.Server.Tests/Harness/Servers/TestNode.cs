@@ -85,8 +85,8 @@ internal sealed class TestNode(string directory, params string[] options) : IDis
 
     public Task<TestClient> ConnectAsync() => ConnectAsync(Profile);
 
-    public Task<TestClient> ConnectAsync(ClientProfile door) =>
-        door == ClientProfile.Plain ? TestClient.ConnectAsync(Port) : TestClient.ConnectAsync(Port, door);
+    public Task<TestClient> ConnectAsync(ClientProfile profile) =>
+        profile == ClientProfile.Plain ? TestClient.ConnectAsync(Port) : TestClient.ConnectAsync(Port, profile);
 
     /// <summary>One command on a connection of its own.</summary>
     public async Task<string> AskAsync(params string[] words)

@@ -66,12 +66,12 @@ internal sealed class BackupProgramTests() : SharedCluster(1)
     [TestCase("head -c 900000 > $file; cat > /dev/null", "the stored backup fails verification")]
     [TestCase("tr a b > $file", "the stored backup fails verification")]
     public async Task A_program_that_fails_leaves_no_backup(string put, string reason,
-        string patience = "30")
+        string maxWait = "30")
     {
         string program = Write("program",
             $"file={_directory}/$2\ncase $1 in\nput) {put} ;;\nget) cat $file ;;\ndelete) rm $file ;;\nesac");
         Assert.That(
-            await Tool.RunAsync(ExitCode.CommandFailed, "backup", One.Address, "--to", program, "--patience", patience),
+            await Tool.RunAsync(ExitCode.CommandFailed, "backup", One.Address, "--to", program, "--patience", maxWait),
             Does.Contain("backup failed: ").And.Contain(reason));
         Assert.That(Kept, Is.Empty);
     }

@@ -30,8 +30,8 @@ internal sealed class InterruptedBackupTests
     public async Task It_begins_again_when_the_node_ends_that_makes_the_file_and_the_leader_changes()
     {
         const int megabytes = 24; // more than sockets hold
-        ClientProfile door = new(_authority, _authority.Issue("admin"), Password);
-        TestCluster cluster = _cluster = await TestCluster.FormAsync(3, door,
+        ClientProfile profile = new(_authority, _authority.Issue("admin"), Password);
+        TestCluster cluster = _cluster = await TestCluster.FormAsync(3, profile,
             [.. _authority.ServerOptions("node"), "--requirepass", Password, "--tls-cluster", "yes"]);
         TestNode leader = await cluster.LeaderAsync();
         byte[] noise = new byte[3 << 18];

@@ -75,7 +75,7 @@ internal sealed partial class AlertTests
         using TestCluster cluster = new(
             [.. authority.ServerOptions("node"),
                 "--metrics-port", $"{port}"])
-        { Door = new ClientProfile(authority, authority.Issue("admin")) };
+        { Profile = new ClientProfile(authority, authority.Issue("admin")) };
         TestNode node = await cluster.AddAsync();
         await cluster.FormAsync();
         await FiresAsync([port], "RedisRaftCertificateExpires");
