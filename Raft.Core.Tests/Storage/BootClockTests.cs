@@ -2,7 +2,7 @@ using System.Globalization;
 using NUnit.Framework;
 using Raft.Storage;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Raft.Core.Tests.Storage;
 
 internal sealed class BootClockTests
 {

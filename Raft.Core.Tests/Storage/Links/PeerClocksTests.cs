@@ -1,8 +1,7 @@
 using NUnit.Framework;
-using Raft.Core;
 using Raft.Storage;
 
-namespace Redis.Server.Tests.Links;
+namespace Raft.Core.Tests.Storage.Links;
 
 /// <summary>Node 1 of five receives its peers' wall clock readings.</summary>
 internal sealed class PeerClocksTests
