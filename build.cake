@@ -136,8 +136,7 @@ Task("KillLoop")
     {
         Configuration = configuration,
         NoBuild = true,
-        Filter = HasArgument("replica") ? "FullyQualifiedName~AReplica_GoesOnWhereItWas&Name~redis-server"
-            : "FullyQualifiedName~KillLoopTests",
+        Filter = HasArgument("replica") ? "Category=ReplicaKillLoop" : "FullyQualifiedName~KillLoopTests",
         Loggers = new[] { "console;verbosity=detailed" },
         EnvironmentVariables = new Dictionary<string, string>
         {

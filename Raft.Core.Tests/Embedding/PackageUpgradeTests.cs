@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using Embedding;
 using NUnit.Framework;
+using Raft.Core.Tests.Packages;
 using Raft.Storage;
 
 namespace Raft.Core.Tests.Embedding;
@@ -155,30 +156,14 @@ public sealed class PackageUpgradeTests(string release, string kind, string refu
         if (File.Exists(program))
             return program;
 
-        if (!Path.Exists(Path.Combine(SourceTree.Root, ".git")))
-            Assert.Ignore("The sources are not a Git repository, so the previous release cannot be built.");
-
-        if ((await RunAsync(SourceTree.Root, "git", "cat-file", "-e", release)).ExitCode != 0)
-            Assert.Ignore($"This clone does not have the commit {release}, so that release cannot be built.");
-
+        await GitHistory.ExtractAsync(release, directory);
         Directory.CreateDirectory(Path.Combine(directory, "counter"));
         if (kind != "bytes")
             await File.WriteAllTextAsync(Path.Combine(directory, "counter", "Program.cs"), TypedProgram);
 
         await File.WriteAllTextAsync(Path.Combine(directory, "counter", "counter.csproj"), Project);
-        string archive = Path.Combine(directory, "sources.tar");
-        string[][] commands =
-        [
-            ["git", "-C", SourceTree.Root, "archive", "--output", archive, release],
-            ["tar", "-xf", archive],
-            ["dotnet", "build", "counter", "-c", "Release", "-o", "built", "-p:RunAnalyzers=false", "-nodeReuse:false"],
-        ];
-        foreach (string[] command in commands)
-        {
-            (int exitCode, string output) = await RunAsync(directory, command);
-            Assert.That(exitCode, Is.Zero, $"{string.Join(' ', command)}:\n{output}");
-        }
-
+        await DotNetCli.RunInSourcesAsync(directory, "dotnet", "build", "counter", "-c", "Release", "-o", "built",
+            "-p:RunAnalyzers=false");
         return program;
     }
 

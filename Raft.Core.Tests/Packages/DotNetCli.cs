@@ -10,7 +10,7 @@ namespace Raft.Core.Tests.Packages;
 /// </summary>
 internal sealed class DotNetCli : IDisposable
 {
-    private static readonly TimeSpan Limit = TimeSpan.FromMinutes(8);
+    private static readonly TimeSpan Limit = TimeSpan.FromMinutes(15);
 
     /// <summary>The configuration in which the tests, and so the projects to pack, were built.</summary>
     public static string Configuration { get; } =

@@ -23,9 +23,7 @@ public sealed class ToolPackageTests
     [Test]
     public async Task The_package_of_a_fresh_clone_installs_and_serves()
     {
-        if (!Path.Exists(SourceTree.PathOf(".git")))
-            Assert.Ignore("The sources are not a Git repository, so they cannot be cloned.");
-
+        await GitHistory.RequireAsync("HEAD");
         using DotNetCli cli = new();
         await cli.RunAsync(".", "git", "clone", "--quiet", new Uri(SourceTree.Root).AbsoluteUri, "clone");
         await DotNetCli.RunInSourcesAsync(cli["clone"], "dotnet", "pack", "Redis.Server", "--output", cli["packages"]);

@@ -22,8 +22,8 @@ internal sealed class FeedingReplicasTests()
     private static bool IsLong => Length > default(TimeSpan);
 
     /// <summary>The KillLoop target of build.cake runs this for any length of time.</summary>
-    [TestCase(RealRedis.RedisServer)]
-    [TestCase(RealRedis.Valkey)]
+    [TestCase(RealRedis.RedisServer, Category = "ReplicaKillLoop")]
+    [TestCase(RealRedis.Valkey, Category = "Nightly")]
     public async Task AReplica_GoesOnWhereItWas_AfterTheLeadersDeathAndAtAnotherNode(string program)
     {
         using RealRedis replica = await RealRedis.StartAsync(program, ClientProfile.Plain);

@@ -1,5 +1,6 @@
 using System.Globalization;
 using NUnit.Framework;
+using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Wire;
 
@@ -33,21 +34,26 @@ internal sealed class ExpiryTests : SingleNode
     }
 
     [Test]
-    [Category("Long")]
-    public async Task TimePasses_WhileNobodyWrites()
+    public void TimePasses_WhileNobodyWrites()
     {
-        using TestClient client = await ConnectAsync();
-        await client.CallAsync("SET", "idle", "v", "PX", "100000");
-        await client.CallAsync("HSET", "hash", "field", "v");
-        await client.CallAsync("HPEXPIRE", "hash", "100000", "FIELDS", "1", "field");
-        await Task.Delay(1100); // nobody else measures the time of this node's clock
-        Assert.That(Number(await client.CallAsync("OBJECT", "IDLETIME", "idle")), Is.InRange(1, 60));
-        Assert.That(Number(await client.CallAsync("PTTL", "idle")), Is.InRange(40_000, 99_000));
-        Assert.That(Number((await client.CallAsync("HPTTL", "hash", "FIELDS", "1", "field")).Elements[0]),
-            Is.InRange(40_000, 99_000));
-        Assert.That((await client.CallAsync("INFO", "keyspace")).AsString, Does.Match(@",avg_ttl=(\d{5}|98\d{3}),"));
-        await client.CallAsync("GET", "idle");
-        Assert.That(Number(await client.CallAsync("OBJECT", "IDLETIME", "idle")), Is.LessThan(2), "it was used now");
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        using SimulatedClient client = cluster.Leader.Connect();
+        client.Pipeline("SET idle v PX 100000", "HSET hash field v", "HPEXPIRE hash 100000 FIELDS 1 field");
+
+        cluster.RunFor(10_100);
+
+        Assert.That(Number(Call("OBJECT IDLETIME idle")), Is.InRange(10, 11));
+        Assert.That(Number(Call("PTTL idle")), Is.InRange(89_000, 90_000));
+        Assert.That(Number(Call("HPTTL hash FIELDS 1 field").Elements[0]), Is.InRange(89_000, 90_000));
+        Assert.That(Call("INFO keyspace").AsString, Does.Match(@",avg_ttl=\d{5},"));
+        Call("GET idle");
+        Assert.That(Number(Call("OBJECT IDLETIME idle")), Is.LessThan(2), "it was used now");
+
+        Reply Call(string line)
+        {
+            client.Send(line);
+            return client.ReadReply();
+        }
     }
 
     [Test]

@@ -71,14 +71,23 @@ public sealed class RaftNodeTests
     public async Task Nothing_is_proposed_before_all_initial_members_have_joined()
     {
         await using TestCluster cluster = new(3);
-        cluster.Options = cluster.Options with { Timeout = TimeSpan.FromSeconds(20) };
+        ManualTime time = new();
+        cluster.Options = cluster.Options with { Timeout = TimeSpan.FromMinutes(5), TimeProvider = time };
         await cluster.StartAsync(0, 1);
         Task<long> proposal = cluster[0].ProposeAsync(TestCounters.Add(1, 1));
-        await Task.Delay(500);
+        DateTimeOffset end = time.GetUtcNow() + (3 * cluster.Options.Raft.ElectionTimeout);
+        await AdvanceUntilAsync(() => time.GetUtcNow() >= end);
         Assert.That(proposal.IsCompleted, Is.False);
         await cluster.StartAsync(2);
+        await AdvanceUntilAsync(() => proposal.IsCompleted);
         Assert.That(await proposal, Is.EqualTo(1));
         Assert.That(cluster[0].Members.Count(member => member.IsVoter), Is.EqualTo(3));
+
+        Task AdvanceUntilAsync(Func<bool> done) => TestCluster.UntilAsync(() =>
+        {
+            time.Advance(TimeSpan.FromMilliseconds(20));
+            return done();
+        });
     }
 
     [Test]

@@ -1,22 +1,33 @@
 using NUnit.Framework;
+using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Cluster;
 
 /// <summary>raft.remove-dead-after.</summary>
 [TestFixture]
-[Category("Long")]
 internal sealed class DeadMemberTests
 {
     [Test]
+    public void ADeadMember_Stays_WhileNobodyReplacesIt()
+    {
+        using SimulatedCluster cluster =
+            SimulatedCluster.Start(new ClusterSettings { Options = "--raft.remove-dead-after 600" });
+        cluster[3].Crash();
+
+        cluster.RunFor(20_000);
+
+        Assert.That(cluster.Leader.Voters, Is.EqualTo(3));
+    }
+
+    [Test]
+    [Category("Long")]
     public async Task ADeadMember_IsRemoved_OnceAReplacementIsAVoter()
     {
         using TestCluster cluster = await TestCluster.FormAsync(3, "--raft.remove-dead-after", "600");
         TestNode dead = await cluster.FollowerAsync();
         long id = (await dead.InfoAsync()).NodeId;
         dead.Process.Kill();
-        await Task.Delay(TimeSpan.FromSeconds(2)); // must not change, however long the wait
         TestNode leader = await cluster.LeaderAsync();
-        Assert.That((await leader.InfoAsync()).Number("raft_num_nodes"), Is.EqualTo(3), "nobody has replaced it");
 
         TestNode fourth = await cluster.AddAsync();
         Assert.That(await fourth.AskAsync("RAFT.CLUSTER", "JOIN", leader.Address), Is.EqualTo("+OK"));
