@@ -13,7 +13,7 @@ namespace Raft.Core.Tests.Embedding;
 [Category("Long")]
 [TestFixture("238df452", "bytes", "Start the newer version")]
 [TestFixture("b567e63b", "typed", "Start the newer release")]
-[TestFixture("b567e63b", "dictionary", "Start the newer release")]
+[TestFixture("b567e63b", "dictionary", "Start the newer release", Category = "Nightly")]
 public sealed class PackageUpgradeTests(string release, string kind, string refusal)
 {
     // The typed state has a cache, and snapshots are frequent, so that each release reads those of the other.

@@ -30,6 +30,7 @@ public sealed class LibraryPackageTests
     public void DeleteFiles() => _cli.Dispose();
 
     [Test]
+    [Category("Nightly")]
     public async Task The_counter_loses_nothing_when_a_node_is_killed()
     {
         string program = await BuildAsync("counter", "console", await ReadExampleAsync("NetworkCounter"));
@@ -39,6 +40,7 @@ public sealed class LibraryPackageTests
     }
 
     [Test]
+    [Category("Nightly")]
     public async Task The_configuration_service_reports_every_change_when_a_node_is_killed()
     {
         string program = await BuildAsync("configuration", "web", await ReadExampleAsync("ConfigurationService"));
@@ -56,6 +58,7 @@ public sealed class LibraryPackageTests
     }
 
     [Test]
+    [Category("Nightly")]
     public async Task The_scheduler_runs_its_jobs_when_the_leader_is_killed()
     {
         string[] command = ["dotnet", await BuildAsync("jobs", "web", await ReadExampleAsync("JobScheduler"))];

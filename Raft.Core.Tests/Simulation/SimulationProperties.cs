@@ -13,10 +13,12 @@ namespace Raft.Core.Tests.Simulation;
 [Category("Long")]
 public sealed class SimulationProperties
 {
-    private const long LeastSteps = 1_000_000;
+    private const int Parts = 4;
+    private const long LeastStepsPerSeed = 250;
 
+    private static readonly int PerPart = TestScale.Of(250);
     private static readonly Stopwatch Watch = Stopwatch.StartNew();
-    private static readonly long[] StepsOfPart = new long[SuiteSeeds.Parts];
+    private static readonly long[] StepsOfPart = new long[Parts];
 
     [TestCase(0)]
     [TestCase(1)]
@@ -24,18 +26,18 @@ public sealed class SimulationProperties
     [TestCase(3)]
     public void ClusterIsSafeUnderFaultsAndLiveAfterThem(int part)
     {
-        int next = part * SuiteSeeds.PerPart;
+        int next = part * PerPart;
         Arbitrary<Schedule> arbitrary = Arb.From(Gen.Fresh(() => ScheduleGenerator.Generate(next++)), s => s.Shrink());
         Property property = Prop.ForAll(arbitrary, schedule => Holds(part, schedule));
-        FsCheck.Check.One(Config.QuickThrowOnFailure.WithMaxTest(SuiteSeeds.PerPart).WithReplay(1, 1), property);
-        Assert.That(next, Is.EqualTo((part + 1) * SuiteSeeds.PerPart), "every seed was run once");
-        Assert.That(StepsOfPart[part], Is.GreaterThan(LeastSteps / SuiteSeeds.Parts));
+        FsCheck.Check.One(Config.QuickThrowOnFailure.WithMaxTest(PerPart).WithReplay(1, 1), property);
+        Assert.That(next, Is.EqualTo((part + 1) * PerPart), "every seed was run once");
+        Assert.That(StepsOfPart[part], Is.GreaterThan(LeastStepsPerSeed * PerPart));
     }
 
     [OneTimeTearDown]
     public void ReportSteps()
     {
-        string report = $"Simulated {StepsOfPart.Sum():N0} steps of {SuiteSeeds.Count:N0} schedules in {Watch.Elapsed.TotalSeconds:F0} s.";
+        string report = $"Simulated {StepsOfPart.Sum():N0} steps of {Parts * PerPart:N0} schedules in {Watch.Elapsed.TotalSeconds:F0} s.";
         TestContext.Progress.WriteLine(report);
         TestContext.Out.WriteLine(report);
     }

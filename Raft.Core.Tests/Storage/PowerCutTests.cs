@@ -90,6 +90,7 @@ internal sealed class PowerCutTests
 
     [Category("Long")]
     [Test]
+    [Category("Nightly")]
     public void Other_kinds_of_crash_lose_nothing_acknowledged(
         [ValueSource(nameof(Workloads))] string workload,
         [Values(CrashKind.Kept, CrashKind.NamesOnly, CrashKind.Killed, CrashKind.DataOnly)] CrashKind kind) =>

@@ -7,6 +7,7 @@ namespace Redis.Server.Tests.Applications;
 /// </summary>
 [TestFixture]
 [Category("Long")]
+[Category("Nightly")]
 internal sealed class FrameworksOfKilledNodeTests() : Failovers(kills: 1)
 {
     protected override IReadOnlyDictionary<string, Starter> Applications { get; } =

@@ -7,6 +7,7 @@ namespace Redis.Server.Tests.Applications;
 /// </summary>
 [TestFixture]
 [Category("Long")]
+[Category("Nightly")]
 internal sealed class FrameworksOfSurvivingNodeTests() : Failovers(kills: 2)
 {
     private static readonly string[] Frameworks = ["Orleans", "Hangfire", "SignalR"];

@@ -7,6 +7,7 @@ namespace Redis.Server.Tests.Applications;
 /// </summary>
 [TestFixture]
 [Category("Long")]
+[Category("Nightly")]
 internal sealed class QueuesOfSurvivingNodesTests() : Failovers(kills: 5)
 {
     protected override bool SparesClientNode => true;

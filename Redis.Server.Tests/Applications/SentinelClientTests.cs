@@ -7,6 +7,7 @@ namespace Redis.Server.Tests.Applications;
 /// Clients that find their master through Sentinels write and subscribe while one leader after the other is killed.
 /// </summary>
 [Category("Long")]
+[Category("Nightly")]
 [TestFixture]
 internal sealed class SentinelClientTests() : Failovers(kills: 3, "--sentinel-port", TestNode.SecondPortPlaceholder)
 {

@@ -6,6 +6,7 @@ namespace Redis.Server.Tests.Chaos;
 /// When a node proposes a client's EXEC again, WATCH still applies and the reply matches the actual outcome.
 /// </summary>
 [Category("Long")]
+[Category("Nightly")]
 internal sealed class RepeatedExecTests
 {
     private static readonly Request[] Transaction = [new("MULTI"), new("SET", "key", "mine"), new("EXEC")];

@@ -114,6 +114,7 @@ internal sealed class ScenarioTests
     });
 
     [Test]
+    [Category("Nightly")]
     public Task LostUpdates_BySplitBrainOnMembershipChange() => PlayAsync(async site =>
     {
         ChaosNode old = await Cluster.LeaderAsync();
@@ -164,6 +165,7 @@ internal sealed class ScenarioTests
     });
 
     [Test]
+    [Category("Nightly")]
     public Task CrashLoops_AfterASnapshot() => PlayAsync(async site =>
     {
         foreach (ChaosNode node in Cluster.Members)
@@ -179,6 +181,7 @@ internal sealed class ScenarioTests
     });
 
     [Test]
+    [Category("Nightly")]
     public Task CrashLoops_AfterAJoin() => PlayAsync(async site =>
     {
         ChaosNode added = Cluster.NewNode();
@@ -201,6 +204,7 @@ internal sealed class ScenarioTests
     });
 
     [Test]
+    [Category("Nightly")]
     public Task Unavailability_AfterARemovedNode() => PlayAsync(async site =>
     {
         await JoinAsync();
@@ -255,6 +259,7 @@ internal sealed class ScenarioTests
         clocksAgree: false);
 
     [Test]
+    [Category("Nightly")]
     public async Task AFullDisk()
     {
         await PlayAsync(async site =>

@@ -8,6 +8,7 @@ namespace Redis.Server.Tests.ClientLibraries;
 /// completed and failed ones retried. Skipped with a message if the program is not installed.
 /// </summary>
 [Category("Long")]
+[Category("Nightly")]
 [TestFixture]
 internal sealed class JobQueueTests() : SharedCluster(3)
 {

@@ -52,6 +52,7 @@ internal sealed class RetryTests() : SharedCluster(3)
         """;
 
     [Test]
+    [Category("Nightly")]
     public async Task RedisPy()
     {
         string python = File.Exists("/usr/bin/python3") ? "/usr/bin/python3" : "python3";
@@ -67,6 +68,7 @@ internal sealed class RetryTests() : SharedCluster(3)
 
     [TestCase("ioredis", "retry.js")]
     [TestCase("redis", "retry-node-redis.js")]
+    [Category("Nightly")]
     public async Task JavaScript(string library, string client)
     {
         if (InstalledProgram.Find("node") is null

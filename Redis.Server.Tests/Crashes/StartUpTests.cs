@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Security.Cryptography;
 using NUnit.Framework;
 using Raft.Storage;
 using Redis.Server.Frontend;
@@ -198,7 +199,7 @@ internal sealed class StartUpTests() : FreshCluster(0)
 
     private static async Task AssertRefusedAsync(TestNode node, int code, string reason)
     {
-        Dictionary<string, byte[]> before = Files(node.Directory);
+        Dictionary<string, string> before = Files(node.Directory);
         node.Start();
         Assert.That(await node.Process.ExitAsync(), Is.EqualTo(code), node.Output);
         Assert.That(node.Output, Does.Contain(reason));
@@ -206,6 +207,7 @@ internal sealed class StartUpTests() : FreshCluster(0)
             Assert.That(Files(node.Directory), Is.EqualTo(before), "nothing was changed");
     }
 
-    private static Dictionary<string, byte[]> Files(string directory) =>
-        Directory.GetFiles(directory).ToDictionary(file => Path.GetFileName(file)!, File.ReadAllBytes);
+    // Hashes, because NUnit takes seconds to compare a log segment byte by byte.
+    private static Dictionary<string, string> Files(string directory) => Directory.GetFiles(directory).ToDictionary(
+        file => Path.GetFileName(file)!, file => Convert.ToHexString(SHA256.HashData(File.ReadAllBytes(file))));
 }

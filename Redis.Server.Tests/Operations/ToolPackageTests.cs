@@ -21,6 +21,7 @@ public sealed class ToolPackageTests
 
     /// <summary>As docs/quick-start.md makes it.</summary>
     [Test]
+    [Category("Nightly")]
     public async Task The_package_of_a_fresh_clone_installs_and_serves()
     {
         await GitHistory.RequireAsync("HEAD");

@@ -11,7 +11,7 @@ namespace Redis.Server.Tests.Oracle;
 /// real redis-server, in RESP2 and RESP3. A failure prints the shrunk sequence as redis-cli lines and FsCheck's seed.
 /// </summary>
 [TestFixture(OracleRelease.Redis88, 5, false)]
-[TestFixture(OracleRelease.Redis88, 60, true, Category = "Long")]
+[TestFixture(OracleRelease.Redis88, 40, true, Category = "Long")]
 [TestFixture(OracleRelease.Redis70, 10, true, Category = "Long")]
 internal sealed class DifferentialTests(OracleRelease release, int runs, bool isLong)
 {

@@ -9,6 +9,7 @@ namespace Redis.Server.Tests.Releases;
 /// end they choose a coordinator.
 /// </summary>
 [Category("Long")]
+[Category("Nightly")]
 internal sealed class GroupUpgradeTests
 {
     private TestGroups _groups = null!;

@@ -5,7 +5,7 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Releases;
 
 /// <summary>A clean stop loses no job even while older members keep the group from using reservations.</summary>
-[TestFixture("238df452")]
+[TestFixture("238df452", Category = "Nightly")]
 [TestFixture("b567e63b")]
 [Category("Long")]
 internal sealed class MixedClusterStopTests(string release) : RollingUpgrade(release)

@@ -5,6 +5,7 @@ namespace Redis.Server.Tests.Releases;
 
 /// <summary>Release 0.1.0 does not form a cluster with this build, but its nodes can be upgraded together.</summary>
 [Category("Long")]
+[Category("Nightly")]
 [TestFixture]
 internal sealed class UpgradeTests() : RollingUpgrade("5397305")
 {

@@ -9,6 +9,7 @@ internal sealed class MovingInLiveTests() : FreshCluster(0, "--enable-debug-comm
 {
     [TestCase(RealRedis.RedisServer)]
     [TestCase(RealRedis.Valkey)]
+    [Category("Nightly")]
     public async Task EveryWriteOfTheSource_IsAppliedOnce_AfterBrokenConnectionsAndTheLeadersDeath(string program)
     {
         using RealRedis source =

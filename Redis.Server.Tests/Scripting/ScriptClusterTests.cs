@@ -30,6 +30,7 @@ internal sealed class ScriptClusterTests
         """;
 
     [Test]
+    [Category("Nightly")]
     public async Task Replicas_agree_and_caches_survive()
     {
         using TestCluster cluster = await TestCluster.FormAsync(3);

@@ -25,6 +25,7 @@ internal sealed class AccessTests
     }
 
     [Test]
+    [Category("Nightly")]
     public async Task APasswordOnTheLeaderAlone_IsRequiredOfFollowersClients_AndIsReported()
     {
         TestNode leader = await _cluster.LeaderAsync();

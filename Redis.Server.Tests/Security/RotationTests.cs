@@ -7,6 +7,7 @@ namespace Redis.Server.Tests.Security;
 /// the nodes restart one at a time, one joins, and a backup is restored, all with the new options.
 /// </summary>
 [Category("Long")]
+[Category("Nightly")]
 internal sealed class RotationTests
 {
     private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(15);

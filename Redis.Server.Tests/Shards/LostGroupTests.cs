@@ -61,6 +61,7 @@ internal sealed class LostGroupTests
 
     /// <summary>Until it has heard, no group names the slots that came after its snapshot as its own.</summary>
     [Test]
+    [Category("Nightly")]
     public async Task Programs_wait_until_a_restored_group_has_heard_of_its_new_slots()
     {
         byte[] backup = await BackUpAsync(Other);
@@ -76,6 +77,7 @@ internal sealed class LostGroupTests
     }
 
     [Test]
+    [Category("Nightly")]
     public async Task Keys_that_had_left_a_lost_group_come_back_as_they_were_last([Values] bool isSavedAmidMove)
     {
         Assert.That(await Other.AskAsync("MSET", "{key}gone", "old", "{key}here", "old"), Is.EqualTo("+OK"));
@@ -96,6 +98,7 @@ internal sealed class LostGroupTests
     }
 
     [Test]
+    [Category("Nightly")]
     public async Task Keys_that_a_restore_has_left_behind_do_not_come_back_with_the_next_one()
     {
         Assert.That(await Other.AskAsync("SET", "key", "old"), Is.EqualTo("+OK"));
@@ -130,6 +133,7 @@ internal sealed class LostGroupTests
     }
 
     [Test]
+    [Category("Nightly")]
     public async Task A_restore_that_fails_leaves_the_slots_with_their_keys()
     {
         Assert.That(await Other.AskAsync("SET", "key", "a value to be found"), Is.EqualTo("+OK"));
@@ -145,6 +149,7 @@ internal sealed class LostGroupTests
     }
 
     [Test]
+    [Category("Nightly")]
     public async Task A_user_whom_a_restore_has_removed_does_not_come_back_with_an_older_snapshot()
     {
         await Tool.RunAsync(ExitCode.Success, "backup", One.Address, "--to", Backups);
@@ -169,6 +174,7 @@ internal sealed class LostGroupTests
     }
 
     [Test]
+    [Category("Nightly")]
     public async Task A_group_that_was_emptied_and_stopped_is_forgotten()
     {
         await RunAsync("rebalance", One.Address, "--weight", $"{TestGroups.IdOf(1)[..8]}=0");
@@ -181,6 +187,7 @@ internal sealed class LostGroupTests
     }
 
     [Test]
+    [Category("Nightly")]
     public async Task RebalanceJoinsDivergedGroupsOnlyOnceTheOperatorHasChosenOne()
     {
         Assert.That(await One.AskAsync("ACL", "SETUSER", "bob", "on"), Is.EqualTo("+OK"));

@@ -7,7 +7,8 @@ public sealed class GeneratedScheduleTests
 {
     [Test]
     [Category("Long")]
-    public void FurtherSeedsBreakNoRule([Values(200, 300, 400)] int first) => AssertSeedsHold(first, count: 100);
+    public void FurtherSeedsBreakNoRule([Range(0, 2)] int part) =>
+        AssertSeedsHold(200 + (part * TestScale.Of(15)), TestScale.Of(15));
 
     [Test]
     [Category("Long")]

@@ -11,7 +11,7 @@ namespace Raft.Core.Tests.Storage.Node;
 [Parallelizable(ParallelScope.All)]
 public sealed class NodeSimulationTests
 {
-    private const int SeedsOfPart = SuiteSeeds.OfNodes / 5;
+    private static readonly int SeedsOfPart = TestScale.Of(10);
 
     [TestCase(0)]
     [TestCase(1)]

@@ -156,6 +156,7 @@ public sealed class NodeSnapshotTests
     /// <summary>A snapshot larger than the maximum array is saved, sent to a new node, and loaded.</summary>
     [Test]
     [Explicit("Writes seven gigabytes.")]
+    [Category("Nightly")]
     public async Task A_snapshot_of_gigabytes_is_streamed()
     {
         const long size = 2_300_000_000;

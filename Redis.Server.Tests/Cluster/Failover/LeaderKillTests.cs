@@ -5,6 +5,7 @@ namespace Redis.Server.Tests.Cluster;
 
 /// <summary>Acknowledged writes survive repeated kill -9 of the leader, and kill -9 of all nodes at once.</summary>
 [Category("Long")]
+[Category("Nightly")]
 [TestFixture]
 [NonParallelizable]
 internal sealed class LeaderKillTests() : FreshCluster(3)

@@ -51,6 +51,7 @@ internal sealed class OverloadTests
 
     [Test]
     [Explicit("Half a gigabyte through the disk; figures stand in docs/operations.md.")]
+    [Category("Nightly")]
     public async Task WithoutAMajority_WritesWait_AndMemoryStaysBounded()
     {
         using TestCluster cluster = await TestCluster.FormAsync(3, "--raft.election-timeout", "60000",

@@ -70,6 +70,7 @@ internal sealed class AddressTests
     }
 
     [Test]
+    [Category("Nightly")]
     public async Task MembersThatSwappedAddresses_FindEachOther()
     {
         await FormAsync(3);

@@ -34,6 +34,7 @@ internal sealed class BootstrapTests
     }
 
     [Test]
+    [Category("Nightly")]
     public async Task Bootstrap_WaitsForTheLastListedNode_HoweverOftenOthersRestart()
     {
         Start(_nodes[1]);

@@ -57,6 +57,7 @@ internal sealed class NameResolutionTests
     }
 
     [Test]
+    [Category("Nightly")]
     public async Task TwoClustersBehindOneName_AreReportedByStatus()
     {
         using Machines machines = await Machines.StartAsync(2, machine => $"10.0.0.{machine}");

@@ -50,6 +50,7 @@ internal sealed class WaitingDifferentialTests()
         Words.Command("DEL", Words.Some(1, 3, Key)));
 
     [Test]
+    [Category("Nightly")]
     public async Task WrittenConversations_AreAnsweredAsByRedis([Values(2, 3)] int version, [Values] bool isSpread)
     {
         TestNode leader = await Cluster.LeaderAsync();

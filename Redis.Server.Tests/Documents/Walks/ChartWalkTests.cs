@@ -14,6 +14,7 @@ internal sealed class ChartWalkTests
     private const string Cli = "redis-cli $REDISCLI_ARGS";
 
     [Test]
+    [Category("Nightly")]
     public async Task OverIPv6_APasswordIsAddedAndChanged_PodByPod()
     {
         if (!System.Net.Sockets.Socket.OSSupportsIPv6)
@@ -59,6 +60,7 @@ internal sealed class ChartWalkTests
     }
 
     [Test]
+    [Category("Nightly")]
     public async Task WithTlsAndAPassword_LostVolumesAreRestored_AndALostMajorityIsRecovered()
     {
         using Machines machines = await Machines.StartAsync(3, i => $"10.0.0.{i}", i => [HostOf(i)]);
@@ -119,6 +121,7 @@ internal sealed class ChartWalkTests
     }
 
     [Test]
+    [Category("Nightly")]
     public async Task TheChartOf030_WithAPassword_UpgradesPodByPod()
     {
         using Machines machines =

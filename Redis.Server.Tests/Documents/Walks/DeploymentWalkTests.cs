@@ -42,6 +42,7 @@ internal sealed class DeploymentWalkTests
     public void TearDown() => _machines?.Dispose();
 
     [Test]
+    [Category("Nightly")]
     public async Task ThreeMachinesByHand_GrowToFive_OneIsReplaced_AllAreUpgraded_TheMajorityIsLost_AndABackupIsRestored()
     {
         await BuildByHandAsync();

@@ -43,6 +43,7 @@ internal sealed class PointInTimeWalkTests
 
     /// <summary>The second cluster is lost before its first backup, so it leaves only an archive.</summary>
     [Test]
+    [Category("Nightly")]
     public async Task AllMachinesAreLostTwice_AndEveryArchivedWriteIsBack([Values] bool isSharded)
     {
         const string section = "All machines are gone";

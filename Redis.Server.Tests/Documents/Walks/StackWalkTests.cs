@@ -69,6 +69,7 @@ internal sealed partial class StackWalkTests
     /// <summary>As in a Swarm, a task's names resolve only while it runs.</summary>
     [Category("Long")]
     [Test]
+    [Category("Nightly")]
     public async Task AStackWithTheFormerNames_IsUpdatedNodeByNode_AndKeepsItsData()
     {
         if (OperatingSystem.IsWindows())

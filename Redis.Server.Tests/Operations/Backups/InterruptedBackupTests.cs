@@ -6,6 +6,7 @@ namespace Redis.Server.Tests.Operations.Backups;
 
 /// <summary>Nodes fail while their cluster is backed up, over TLS and with a password.</summary>
 [Category("Long")]
+[Category("Nightly")]
 [TestFixture]
 [Platform(Exclude = "Win")]
 [UnsupportedOSPlatform("windows")]

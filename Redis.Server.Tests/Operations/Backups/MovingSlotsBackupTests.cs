@@ -71,6 +71,7 @@ internal sealed class MovingSlotsBackupTests
     }
 
     [Test]
+    [Category("Nightly")]
     public async Task A_move_under_way_waits_for_the_files_and_goes_on()
     {
         const int keys = 600;

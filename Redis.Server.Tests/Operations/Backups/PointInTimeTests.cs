@@ -99,6 +99,7 @@ internal sealed class PointInTimeTests
     [Test]
     [Platform(Exclude = "Win")]
     [UnsupportedOSPlatform("windows")]
+    [Category("Nightly")]
     public async Task AFailingStore_LeavesTheLogBounded_AndAReportedGap()
     {
         const int limit = 1_000_000;
@@ -150,6 +151,7 @@ internal sealed class PointInTimeTests
     }
 
     [Test]
+    [Category("Nightly")]
     public async Task Keep_DeletesTheArchiveBeforeTheOldestBackup_AndDamageIsRefused()
     {
         _cluster = await TestCluster.FormAsync(1, Archiving);
@@ -224,6 +226,7 @@ internal sealed class PointInTimeTests
     }
 
     [Test]
+    [Category("Nightly")]
     public async Task AMoment_BelongsToTheClusterThatHadTheDataThen()
     {
         TestNode lost = await BeginAsync('1');

@@ -46,6 +46,7 @@ internal sealed class RefusedRestoreTests
     }
 
     [Test]
+    [Category("Nightly")]
     public async Task Without_memory_for_both_the_data_must_be_removed_first()
     {
         const int keys = 800;
