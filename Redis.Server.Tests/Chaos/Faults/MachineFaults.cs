@@ -24,9 +24,11 @@ internal static class MachineFaults
             await SetClockAsync(site, node, 0);
     }
 
-    public static async Task SetClockAsync(FaultSite site, ChaosNode node, int milliseconds) =>
-        site.Note($"clock of node {node.Number} is {milliseconds} ms ahead: {await node.TryAskAsync(MaxWait, "CONFIG",
-            "SET", "raft.clock-offset", $"{milliseconds}")}");
+    public static async Task SetClockAsync(FaultSite site, ChaosNode node, int milliseconds)
+    {
+        string reply = await node.TryAskAsync(MaxWait, "CONFIG", "SET", "raft.clock-offset", $"{milliseconds}");
+        site.Note($"clock of node {node.Number} is {milliseconds} ms ahead: {reply}");
+    }
 
     /// <summary>
     /// Fills the disk with another file. The node may stop, and is restarted once there is free space.

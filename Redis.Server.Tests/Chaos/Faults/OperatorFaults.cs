@@ -25,8 +25,10 @@ internal static class OperatorFaults
     private static async Task TransferAsync(FaultSite site)
     {
         if (await site.Cluster.FindLeaderAsync() is { } leader && await site.AnyMember().TryInfoAsync() is { } target)
-            site.Note($"leadership from node {leader.Number} to id {target.NodeId}: {await leader.TryAskAsync(MaxWait,
-                "RAFT.TRANSFER_LEADER", $"{target.NodeId}")}");
+        {
+            string reply = await leader.TryAskAsync(MaxWait, "RAFT.TRANSFER_LEADER", $"{target.NodeId}");
+            site.Note($"leadership from node {leader.Number} to id {target.NodeId}: {reply}");
+        }
     }
 
     private static async Task CampaignAsync(FaultSite site)

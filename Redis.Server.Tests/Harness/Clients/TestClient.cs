@@ -59,9 +59,8 @@ internal sealed class TestClient : IDisposable
         {
             if (profile.Authority is { } authority)
                 await client.ShakeHandsAsync(authority, profile.NextAuthority, profile.Certificate, version);
-            if (profile.Login.Length > 0 && await client.AskAsync(["AUTH",
-                .. profile.Login]) is var answer and not "+OK")
-                throw new IOException($"The login was answered with {answer}.");
+            if (profile.Login.Length > 0 && await client.AskAsync(["AUTH", .. profile.Login]) is var text and not "+OK")
+                throw new IOException($"The login was answered with {text}.");
             return client;
         }
         catch
