@@ -1,13 +1,15 @@
 #!/usr/bin/env bash
 # Runs README's two commands as a newcomer does: in a copy of the sources without their history, not as root, without
-# CI's variables, and with only dotnet on the PATH.
+# CI's variables, and with only dotnet on the PATH. The results of the tests are copied to the directory $1, if given.
 set -euo pipefail
+results=${1:+$(realpath "$1")}
 cd "$(dirname "$0")/.."
 
 home=$(mktemp -d)
 trap 'rm -rf "$home"' EXIT
 mkdir -p "$home/bin" "$home/sources" "$home/tmp" "$home/.nuget"
-tar -c --exclude=.git --exclude=artifacts --exclude=bin --exclude=obj . | tar -x -C "$home/sources"
+# tar exits with 1 if a folder changes meanwhile, as it does during a build.
+{ tar -c --exclude=.git --exclude=artifacts --exclude=bin --exclude=obj . || [ $? = 1 ]; } | tar -x -C "$home/sources"
 ln -s "$(readlink -f "$(command -v dotnet)")" "$home/bin/dotnet"
 # The machine's package sources stay in effect.
 if [ -d "$HOME/.nuget/NuGet" ]; then cp -RL "$HOME/.nuget/NuGet" "$home/.nuget"; fi
@@ -21,7 +23,10 @@ fi
 trap '"${newcomer[@]}" dotnet build-server shutdown >/dev/null || true; rm -rf "$home"' EXIT
 
 cd "$home/sources"
-"${newcomer[@]}" dotnet test -c Release
+status=0
+"${newcomer[@]}" dotnet test -c Release || status=$?
+if [ -n "$results" ]; then cp ./*.Tests/bin/Release/*/results/*.xml "$results"; fi
+[ "$status" = 0 ] || exit "$status"
 
 ask() { # port command; prints the first line of the reply
     (exec 3<>"/dev/tcp/127.0.0.1/$1" && printf '%s\r\n' "$2" >&3 && timeout 15 head -n 1 <&3 | tr -d '\r') 2>/dev/null

@@ -24,14 +24,25 @@ env:
 jobs:
   gate:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 40 || 180 }}
     steps:
       # With the history: a test upgrades a cluster of an earlier release, which it builds.
       - uses: actions/checkout@v5
         with: {fetch-depth: 0}
       - uses: actions/setup-dotnet@v5
         with: {global-json-file: global.json}
-      - run: .ci/run
+      - uses: mamba-org/setup-micromamba@v2
+        with: {init-shell: none}
+      # The tests of the manual make machines of user namespaces, and those of full disks mount file systems as root.
+      - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      - run: sudo git config --system --add safe.directory '*'
+      - if: github.event_name == 'push' || github.event_name == 'pull_request'
+        run: sudo -H env "PATH=$PATH" "DOTNET_ROOT=$DOTNET_ROOT" .ci/run
+      - if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+        run: sudo -H env "PATH=$PATH" "DOTNET_ROOT=$DOTNET_ROOT" TEST_SCALE=10 .ci/run --nightly
+      - uses: actions/upload-artifact@v5
+        if: failure()
+        with: {name: test-results, path: artifacts/test-results}
 
   # README's test command on the other systems.
   test:
@@ -63,9 +74,11 @@ jobs:
     timeout-minutes: 40
     steps:
       - uses: actions/checkout@v5
+        with: {fetch-depth: 0}
       - uses: actions/setup-dotnet@v5
         with: {global-json-file: global.json}
-      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends redis-tools
+      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends redis-server redis-tools && sudo service redis-server stop
+      - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: dotnet tool restore
       - run: dotnet cake --target=PublishCheck
       - run: dotnet cake --target=Release
@@ -172,7 +185,7 @@ jobs:
 
   release:
     if: startsWith(github.ref, 'refs/tags/v')
-    needs: [gate, test, packages, publish, start]
+    needs: [gate, test, packages, publish, start, containers]
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:
@@ -202,7 +215,6 @@ jobs:
       fail-fast: false
       matrix:
         command:
-          - dotnet cake --target=PlantedBugList
           - dotnet cake --target=PlantedBugs
           - sudo apt-get install -y --no-install-recommends wine wine64 && dotnet cake --target=Wine
           - dotnet cake --target=Soak --minutes=60
@@ -218,6 +230,11 @@ jobs:
       - uses: actions/setup-dotnet@v5
         with: {global-json-file: global.json}
       - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends redis-server redis-tools && sudo service redis-server stop
+      - uses: mamba-org/setup-micromamba@v2
+        with: {init-shell: none}
+      - run: |
+          micromamba create -y -p "$RUNNER_TEMP/redis8" -c conda-forge redis-server=8.8
+          echo "REDIS8_SERVER=$RUNNER_TEMP/redis8/bin/redis-server" >> "$GITHUB_ENV"
       - run: dotnet tool restore
       - run: ${{ matrix.command }}
       - uses: actions/upload-artifact@v5

@@ -1,0 +1,23 @@
+#!/usr/bin/env bash
+# Conventions of the product's sources that the compiler does not enforce.
+set -uo pipefail
+cd "$(dirname "$0")/.." || exit
+status=0
+
+search() { grep -rE --include='*.cs' --exclude-dir=bin --exclude-dir=obj "$@"; }
+
+forbid() { # what findings
+    if [ -n "$2" ]; then printf '%s:\n%s\n' "$1" "$2"; status=1; fi
+}
+
+budget=3500
+lines=$(search -hv '^\s*(//|$)' Raft.Core | wc -l)
+[ "$lines" -lt "$budget" ] || forbid "Raft.Core must have fewer than $budget lines of code" "$lines"
+
+for project in Raft.Core Raft.Storage Redis.Server; do
+    forbid "Unfinished work" \
+        "$(search -n '\b(TODO|FIXME|HACK|XXX)\b|NotImplementedException|#pragma warning disable' "$project")"
+    forbid "Types of $project that are spread over files" \
+        "$(search -ho '\bpartial (class|struct|record) \w+' "$project" | sort | uniq -d)"
+done
+exit "$status"

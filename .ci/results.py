@@ -1,0 +1,77 @@
+"""Reads the NUnit results of the two test runs of .ci/run: the default tests with only the SDK, and the rest.
+
+results.py remaining DEFAULT_DIR          prints the selection of tests for the second run
+results.py report DEFAULT_DIR REST_DIR    prints the summary, and fails on a failure or an unexpected skip
+"""
+import sys
+from collections import Counter
+from pathlib import Path
+from xml.etree import ElementTree
+
+HERE = Path(__file__).resolve().parent
+PROJECTS = ["Raft.Core.Tests", "Redis.Server.Tests"]
+
+
+def read(directory, query):
+    return [node for file in sorted(Path(directory).glob("*.xml")) for node in ElementTree.parse(file).iterfind(query)]
+
+
+def fixture(node):
+    return node.get("classname").rpartition(".")[2]
+
+
+def is_skipped(case):
+    return case.get("result") not in ("Passed", "Failed")
+
+
+def repeated_classes(cases):
+    """The fixtures that lacked a program, or compared only with a recording of Redis."""
+    recorded = {file.name.partition(".")[0] for file in (HERE.parent / "Redis.Server.Tests/Recordings").iterdir()}
+    return {case.get("classname") for case in cases if is_skipped(case) or fixture(case) in recorded}
+
+
+def remaining(default):
+    classes = sorted(repeated_classes(read(default, ".//test-case")))
+    print(f"cat != Nightly and ({' or '.join(['cat == Long'] + [f'class == {name}' for name in classes])})")
+
+
+def merge(first, second):
+    """Counts each test once: by its second result if it has one, unless it failed at first."""
+    again = {case.get("fullname") for case in second}
+    failed = {case.get("fullname") for case in first if case.get("result") == "Failed"}
+    replaced = again - failed
+    return ([case for case in first if case.get("fullname") not in replaced]
+            + [case for case in second if case.get("fullname") not in failed])
+
+
+def report(default, rest):
+    problems, seconds = [], Counter()
+    for directory in (default, rest):
+        passed = {case.get("classname") for case in read(directory, ".//test-case[@result='Passed']")}
+        problems += [f"No test of {project} passed in {directory}." for project in PROJECTS
+                     if not any(name.startswith(project) for name in passed)]
+        for suite in read(directory, ".//test-suite[@type='TestFixture']"):
+            seconds[suite.get("fullname")] += float(suite.get("duration", 0))
+            if suite.get("result") == "Failed" and suite.get("site") == "TearDown":
+                problems.append(f"Failed in its teardown: {suite.get('fullname')}")
+
+    lines = (HERE / "expected-skips.txt").read_text(encoding="utf-8-sig").splitlines()
+    expected = {line.partition(":")[0] for line in lines if not line.startswith("#")}
+    cases = merge(read(default, ".//test-case"), read(rest, ".//test-case"))
+    for case in cases:
+        if case.get("result") == "Failed":
+            problems.append(f"Failed: {case.get('fullname')}")
+        elif is_skipped(case) and expected.isdisjoint([fixture(case), f"{fixture(case)}.{case.get('methodname')}"]):
+            problems.append(f"Unexpected skip: {case.get('fullname')}: {case.findtext('reason/message')}")
+
+    print("The slowest fixtures:")
+    for name, duration in seconds.most_common(25):
+        print(f"{duration:6.0f} s  {name}")
+    counts = Counter(case.get("result") for case in cases)
+    print("", *problems, sep="\n")
+    print(f"{counts['Passed']} passed, {counts['Failed']} failed, {sum(map(is_skipped, cases))} skipped")
+    return 1 if problems else 0
+
+
+if __name__ == "__main__":
+    sys.exit({"remaining": remaining, "report": report}[sys.argv[1]](*sys.argv[2:]))
