@@ -125,6 +125,15 @@ public static class Platform
     /// <summary><see cref="Thread.Sleep(int)"/>.</summary>
     public static void Sleep(int milliseconds) => Sleep(TimeSpan.FromMilliseconds(milliseconds));
 
+    /// <summary>Sleeps, but returns as soon as the token is cancelled.</summary>
+    public static void Sleep(TimeSpan time, CancellationToken cancellation) =>
+        _ = Simulation?.Block(() => cancellation.IsCancellationRequested, time)
+            ?? cancellation.WaitHandle.WaitOne(time);
+
+    /// <summary>Blocks until a task has ended, with any outcome; false after the timeout.</summary>
+    public static bool TryWait(Task task, TimeSpan timeout) =>
+        Simulation?.Block(() => task.IsCompleted, timeout) ?? (Task.WaitAny([task], timeout) == 0);
+
     /// <summary>Blocks until a task has ended, and throws what it threw.</summary>
     internal static void Wait(Task task)
     {

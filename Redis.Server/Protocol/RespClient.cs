@@ -14,6 +14,10 @@ internal sealed class RespClient(IDuplexPipe pipe, Action close) : IDisposable
     /// <summary>How long the blocking methods wait for a reply.</summary>
     public TimeSpan ReplyTimeout { get; init; } = Timeout.InfiniteTimeSpan;
 
+    /// <summary>How the blocking methods wait for a task to end; false after the timeout.</summary>
+    public Func<Task, TimeSpan, bool> TryWait { get; init; } =
+        static (task, timeout) => Task.WaitAny([task], timeout) == 0;
+
     /// <summary>Encodes a command.</summary>
     public static byte[] Request(params IReadOnlyList<string> words)
     {
@@ -31,8 +35,15 @@ internal sealed class RespClient(IDuplexPipe pipe, Action close) : IDisposable
     /// <inheritdoc cref="Call(IReadOnlyList{string})"/>
     public RespReply Call(ReadOnlyMemory<byte> request)
     {
-        using CancellationTokenSource timeout = new(ReplyTimeout);
-        return CallAsync(request, timeout.Token).GetAwaiter().GetResult();
+        using CancellationTokenSource timeout = new();
+        Task<RespReply> call = CallAsync(request, timeout.Token);
+        if (!TryWait(call, ReplyTimeout))
+        {
+            timeout.Cancel(); // closes the connection, which ends the call
+            _ = TryWait(call, Timeout.InfiniteTimeSpan);
+        }
+
+        return call.GetAwaiter().GetResult();
     }
 
     /// <inheritdoc cref="CallAsync(ReadOnlyMemory{byte}, CancellationToken)"/>
@@ -182,8 +193,11 @@ internal sealed class RespClient(IDuplexPipe pipe, Action close) : IDisposable
     {
         try
         {
-            return operation.IsCompletedSuccessfully
-                ? operation.Result : operation.AsTask().WaitAsync(ReplyTimeout).GetAwaiter().GetResult();
+            if (operation.IsCompletedSuccessfully)
+                return operation.Result;
+
+            Task<T> task = operation.AsTask();
+            return TryWait(task, ReplyTimeout) ? task.GetAwaiter().GetResult() : throw new TimeoutException();
         }
         catch (Exception exception) when (exception is TimeoutException || IsConnectionFailure(exception))
         {

@@ -1,5 +1,3 @@
-using System.Diagnostics;
-
 namespace Redis.Server.Tools;
 
 /// <summary>
@@ -37,16 +35,16 @@ internal static class GroupLinking
     /// </summary>
     public static string? Link(LeaderLink leader, string address, Func<bool> isLinked)
     {
-        long start = Stopwatch.GetTimestamp();
+        long start = Platform.Timestamp;
         while (leader.Call("RAFT.SHARDGROUP", "LINK", address) is { IsError: true } error && !isLinked())
         {
             if (!error.Text.Contains("CLUSTERDOWN", StringComparison.Ordinal)
-                || Stopwatch.GetElapsedTime(start) > LinkTimeout)
+                || Platform.ElapsedSince(start) > LinkTimeout)
             {
                 return error.Text;
             }
 
-            Thread.Sleep(RetryInterval);
+            Platform.Sleep(RetryInterval);
         }
 
         return null;

@@ -37,7 +37,7 @@ internal sealed class ChunkStream : Stream
         lock (_gate)
         {
             while (_queuedBytes > maxQueuedBytes && !_hasEnded)
-                Monitor.Wait(_gate);
+                Platform.Wait(_gate, () => _queuedBytes <= maxQueuedBytes || _hasEnded);
 
             if (!_hasEnded)
             {
@@ -102,7 +102,7 @@ internal sealed class ChunkStream : Stream
             while (_chunks.Count == 0 && !_hasEnded)
             {
                 _isStarved = true;
-                Monitor.Wait(_gate);
+                Platform.Wait(_gate, () => _chunks.Count > 0 || _hasEnded);
             }
 
             if (!_chunks.TryDequeue(out byte[]? chunk))

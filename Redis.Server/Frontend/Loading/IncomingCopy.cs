@@ -9,6 +9,8 @@ namespace Redis.Server.Frontend;
 /// </summary>
 internal sealed class IncomingCopy : IDisposable
 {
+    public const string ThreadName = "incoming copy";
+
     // When more bytes than this wait to be parsed, the leader stops reading further chunks from the sender. At twice
     // this size the apply thread blocks, so further chunks stay in the log. The limit scales with the heap, which must
     // also hold both the old and the new dataset.
@@ -30,14 +32,14 @@ internal sealed class IncomingCopy : IDisposable
         Databases = new Databases { Now = now };
         _reader = new RdbReader(_chunks, options)
         {
-            Loader = static () => new KeyLoader(),
+            Loader = static () => Platform.IsSimulated ? new DirectKeyLoader() : new KeyLoader(),
             // From this group version on, the file may use any database number, regardless of the configured limit.
             DatabaseLimit = groupVersion >= GroupVersion.SourceBypassesLimits ? int.MaxValue : options.Databases,
             GroupVersion = groupVersion,
             RestoresListFill = false,
             Allocating = new HeapGuard().OnAllocating,
         };
-        _thread = BackgroundThread.Start("incoming copy", Load);
+        _thread = BackgroundThread.Start(ThreadName, Load);
     }
 
     /// <summary>The loaded keys. Valid after <see cref="Complete"/>.</summary>

@@ -16,10 +16,11 @@ internal static class RespDialer
         try
         {
             // A tool uses the runtime's sockets, because it has no need for the server's epoll thread.
-            Transport transport = TcpDialer
-                .ConnectAsync(host, port, timeout, tls, CancellationToken.None, avoidsSocketLoop: true)
-                .GetAwaiter().GetResult();
-            return new RespClient(transport, transport.Close) { ReplyTimeout = timeout };
+            Task<Transport> connecting =
+                TcpDialer.ConnectAsync(host, port, timeout, tls, CancellationToken.None, avoidsSocketLoop: true);
+            _ = Platform.TryWait(connecting, Timeout.InfiniteTimeSpan); // the dialer has the deadline
+            Transport transport = connecting.GetAwaiter().GetResult();
+            return new RespClient(transport, transport.Close) { ReplyTimeout = timeout, TryWait = Platform.TryWait };
         }
         catch (Exception exception) when (exception is SocketException or IOException)
         {

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Raft.Storage;
 using Redis.Server.Tools;
 
@@ -74,7 +73,7 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
     /// </summary>
     private (string Name, BackupContents Contents) Write()
     {
-        long start = Stopwatch.GetTimestamp();
+        long start = Platform.Timestamp;
         int attempts = 0;
         _uploading = null;
         while (true)
@@ -103,13 +102,13 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
 
             // After the timeout, fail at once if migrations could not be paused. If they were paused but keys moved
             // during the snapshots, allow several attempts, because one slow attempt can use up the timeout.
-            if (Stopwatch.GetElapsedTime(start) > MigrationTimeout
+            if (Platform.ElapsedSince(start) > MigrationTimeout
                 && (slotOwners is null || ++attempts == MaxAttempts))
             {
                 throw new IOException(pause.FailureReason);
             }
 
-            stop.WaitHandle.WaitOne(PollInterval);
+            Platform.Sleep(PollInterval, stop);
             stop.ThrowIfCancellationRequested();
         }
     }
@@ -160,12 +159,12 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
 
         while (true)
         {
-            DateTimeOffset time = DateTimeOffset.UtcNow;
+            DateTimeOffset time = Platform.UtcNow;
             string name = BackupName.Create(time, groupId);
             if (!used.Contains(name) && !used.Contains(name + BackupName.Unfinished))
                 return time;
 
-            stop.WaitHandle.WaitOne(PollInterval);
+            Platform.Sleep(PollInterval, stop);
             stop.ThrowIfCancellationRequested();
         }
     }
@@ -211,19 +210,14 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
             SnapshotStreams snapshots = new();
             try
             {
-                Task<Stream>[] requests = [.. groups.Select(group => Task.Factory.StartNew(() =>
+                snapshots.Files = GroupCalls.Run(groups, group =>
                 {
                     (RespClient client, Stream file) = request(group);
                     lock (snapshots._clients)
                         snapshots._clients.Add(client);
 
                     return file;
-                }, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default))];
-                Task<Stream[]> all = Task.WhenAll(requests);
-                while (Task.WaitAny([all], PollInterval) < 0)
-                    whileWaiting();
-
-                snapshots.Files = all.GetAwaiter().GetResult();
+                }, whileWaiting);
                 return snapshots;
             }
             catch

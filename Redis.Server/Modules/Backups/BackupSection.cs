@@ -38,7 +38,7 @@ internal sealed class BackupSection(OptionTable table)
 
     public long ArchiveMaxSize => _archiveMaxSize.Value;
 
-    /// <summary>Opens the destination for the log archive. The simulator substitutes a store in memory.</summary>
+    /// <summary>Opens the destination. The simulator substitutes a store in memory.</summary>
     public Func<string, TimeSpan, CancellationToken, IBackupStore> OpenStore { get; set; } = BackupStores.Open;
 }
 

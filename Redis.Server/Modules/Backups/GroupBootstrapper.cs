@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Globalization;
 using Raft.Storage;
 using Redis.Server.Tools;
@@ -52,7 +51,7 @@ internal sealed class GroupBootstrapper(NodeAccess access, Action<string> output
 
     private RaftInfo[] WaitFor(IReadOnlyList<string> nodes, Func<IReadOnlyList<RaftInfo>, bool> condition)
     {
-        long start = Stopwatch.GetTimestamp();
+        long start = Platform.Timestamp;
         while (true)
         {
             string failure = "";
@@ -60,13 +59,13 @@ internal sealed class GroupBootstrapper(NodeAccess access, Action<string> output
             if (failure.Length == 0 && condition(infos!))
                 return infos!;
 
-            if (Stopwatch.GetElapsedTime(start) > FormationTimeout)
+            if (Platform.ElapsedSince(start) > FormationTimeout)
             {
                 throw new IOException(failure.Length > 0 ? failure : string.Create(CultureInfo.InvariantCulture,
                     $"{string.Join(", ", nodes)} have not formed a group in {FormationTimeout.TotalSeconds} s"));
             }
 
-            Thread.Sleep(PollInterval);
+            Platform.Sleep(PollInterval);
         }
     }
 

@@ -13,7 +13,7 @@ internal sealed class RestoreLog(RestoreState restoring, Func<long> now, ILogger
 
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(5);
 
-    private Timer? _timer;
+    private ITimer? _timer;
     private long _warnedAt;
 
     /// <summary>
@@ -22,7 +22,8 @@ internal sealed class RestoreLog(RestoreState restoring, Func<long> now, ILogger
     /// </summary>
     public RestoreLog Attach()
     {
-        Timer timer = _timer = new Timer(_ => WarnIfStalled());
+        ITimer timer = _timer =
+            Platform.Time.CreateTimer(_ => WarnIfStalled(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
         restoring.Begun += () =>
         {
             logger.LogInformation("A restore from a backup has begun. Writes are refused until it ends");

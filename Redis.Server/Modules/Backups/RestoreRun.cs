@@ -67,8 +67,7 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
 
         // A group that has switched over propagates the restored users to the other groups, which may then reject this
         // tool's credentials. So switch all groups over concurrently.
-        Task<string>[] ending = [.. _targets.Select(target => Task.Run(target.End))];
-        string[] keyCounts = Task.WhenAll(ending).GetAwaiter().GetResult();
+        string[] keyCounts = GroupCalls.Run(_targets, target => target.End());
         _isDone = true;
         foreach ((RestoreTarget target, string count) in _targets.Zip(keyCounts))
             Output($"  {target.Group.Id[..8]} ({target.Group.Addresses[0]}): {count} keys");
@@ -158,7 +157,7 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
     private void Assign(SlotPlan plan)
     {
         IReadOnlyList<string> words = plan.ToReplaceArguments(
-            [.. _targets.Select(target => target.Group.With([]))], DateTimeOffset.UtcNow.ToUnixTimeMilliseconds());
+            [.. _targets.Select(target => target.Group.With([]))], Platform.UnixMilliseconds);
         foreach (RestoreTarget target in _targets)
             target.Assign(words);
     }

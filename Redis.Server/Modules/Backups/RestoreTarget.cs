@@ -41,7 +41,7 @@ internal sealed class RestoreTarget(NodeAccess access, MappedGroup group) : IDis
         _request.BulkString(chunk.Span);
         _offset += chunk.Length;
         if (ThrowIfError(_leader.Call(_request.WrittenMemory)) == "1")
-            Thread.Sleep(BackpressureDelay); // the reply 1 means that the group loads more slowly than chunks arrive
+            Platform.Sleep(BackpressureDelay); // the reply 1 means that the group loads more slowly than chunks arrive
     }
 
     /// <summary>Waits until the group has loaded and verified the file.</summary>

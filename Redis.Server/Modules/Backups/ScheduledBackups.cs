@@ -10,6 +10,8 @@ namespace Redis.Server.Modules.Backups;
 /// </summary>
 internal sealed partial class ScheduledBackups(ModuleContext node, ILogger logger) : IDisposable
 {
+    public const string ThreadName = "backups";
+
     private const int Niceness = 10;
 
     private static readonly TimeSpan MaxPollInterval = TimeSpan.FromSeconds(10);
@@ -19,7 +21,7 @@ internal sealed partial class ScheduledBackups(ModuleContext node, ILogger logge
 
     private readonly CancellationTokenSource _stop = new();
     private readonly Lock _lock = new();
-    private Thread? _thread;
+    private BackgroundThread? _thread;
 
     private ServerOptions Options => node.Options;
 
@@ -50,10 +52,7 @@ internal sealed partial class ScheduledBackups(ModuleContext node, ILogger logge
         lock (_lock)
         {
             if (_thread is null && Interval > TimeSpan.Zero && !_stop.IsCancellationRequested)
-            {
-                _thread = new Thread(Run) { Name = "backups", IsBackground = true };
-                _thread.Start();
-            }
+                _thread = BackgroundThread.Start(ThreadName, Run);
         }
     }
 
@@ -73,7 +72,7 @@ internal sealed partial class ScheduledBackups(ModuleContext node, ILogger logge
 
     private void Run()
     {
-        if (OperatingSystem.IsLinux())
+        if (OperatingSystem.IsLinux() && !Platform.IsSimulated)
             _ = SetPriority(0, 0, Niceness); // on Linux this affects only the calling thread
 
         string lastFailure = "";
@@ -90,7 +89,7 @@ internal sealed partial class ScheduledBackups(ModuleContext node, ILogger logge
                 lastFailure = failure;
             }
 
-            _stop.Token.WaitHandle.WaitOne(delay);
+            Platform.Sleep(delay, _stop.Token);
         }
     }
 
@@ -109,9 +108,9 @@ internal sealed partial class ScheduledBackups(ModuleContext node, ILogger logge
                 return "";
 
             IBackupStore store =
-                BackupStores.Open(
+                Options.Backups.OpenStore(
                     Options.ResolvePath(Options.Backups.Destination), BackupStores.DefaultTimeout, _stop.Token);
-            using Timer renewing = new(_ => Renew(leader), null, RenewInterval, RenewInterval);
+            using ITimer renewing = Platform.Time.CreateTimer(_ => Renew(leader), null, RenewInterval, RenewInterval);
             (string name, BackupContents contents) = new BackupRun(access, groups[0].Addresses, store,
                 line => logger.LogWarning("Backup: {Line}", line), _stop.Token).Run(Options.Backups.RetentionCount);
             logger.LogInformation("The cluster is backed up: {Name}, {Bytes} bytes", name, contents.Size);

@@ -1,5 +1,3 @@
-using System.Diagnostics;
-
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
@@ -16,17 +14,17 @@ internal sealed class TransferProgress(string verb, long total, Action<string> o
     private static readonly TimeSpan MaxReportInterval = TimeSpan.FromSeconds(5);
 
     private long _done;
-    private long _reportedAt = Stopwatch.GetTimestamp();
+    private long _reportedAt = Platform.Timestamp;
 
     public void Add(long bytes)
     {
         long before = _done;
         _done += bytes;
         if (total > MinReportedBytes
-            && (_done * 10 / total > before * 10 / total || Stopwatch.GetElapsedTime(_reportedAt) > MaxReportInterval))
+            && (_done * 10 / total > before * 10 / total || Platform.ElapsedSince(_reportedAt) > MaxReportInterval))
         {
             output($"  {verb} {InfoText.HumanBytes(_done)} of {InfoText.HumanBytes(total)} ({_done * 100 / total} %)");
-            _reportedAt = Stopwatch.GetTimestamp();
+            _reportedAt = Platform.Timestamp;
         }
     }
 }

@@ -12,8 +12,8 @@ internal sealed class ReplicationInput(Transport transport)
 
     private readonly TransportReader _input = transport.Reader;
 
-    /// <summary>When data last arrived (<see cref="Environment.TickCount64"/>). Thread-safe.</summary>
-    public long LastReceivedAt { get; private set; } = Environment.TickCount64;
+    /// <summary>When data last arrived (<see cref="Platform.TickCount"/>). Thread-safe.</summary>
+    public long LastReceivedAt { get; private set; } = Platform.TickCount;
 
     public ReadOnlyMemory<byte> Unread => _input.Unread;
 
@@ -28,7 +28,7 @@ internal sealed class ReplicationInput(Transport transport)
         if (!await _input.ReadAsync(_input.Length + ReadSize).ConfigureAwait(false))
             throw new IOException("it closed the connection");
 
-        LastReceivedAt = Environment.TickCount64;
+        LastReceivedAt = Platform.TickCount;
     }
 
     /// <summary>Reads the next non-empty line. Empty lines are keepalives.</summary>

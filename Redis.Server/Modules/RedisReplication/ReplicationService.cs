@@ -49,7 +49,7 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
             _ => "online",
         },
         replica.Description.Offset,
-        (Environment.TickCount64 - replica.LastReceivedAt) / 1000));
+        (Platform.TickCount - replica.LastReceivedAt) / 1000));
 
     public ReplicationOffsets? Offsets => _replicas.Backlog is { ReplicationId.Length: > 0 } backlog
         ? new(backlog.ReplicationId, backlog.First, backlog.End, backlog.End, backlog.Size(), _replicas.Feed.OffsetAt)
@@ -86,7 +86,7 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
         if (state == SourceLinkState.Copying)
             InfoText.Fields(text, ("master_sync_read_keys", _connector.CopiedKeys));
 
-        long downSeconds = (Environment.TickCount64 - _connector.DisconnectedAt) / 1000;
+        long downSeconds = (Platform.TickCount - _connector.DisconnectedAt) / 1000;
         if (state != SourceLinkState.Connected)
             InfoText.Fields(text, ("master_link_down_since_seconds", downSeconds));
 

@@ -35,8 +35,8 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
         : HostPort.TryParse(client.Session.Address, out string host, out _) ? host
         : client.Session.Address;
 
-    /// <summary>When the replica's last message arrived (<see cref="Environment.TickCount64"/>).</summary>
-    public long LastReceivedAt { get; private set; } = Environment.TickCount64;
+    /// <summary>When the replica's last message arrived (<see cref="Platform.TickCount"/>).</summary>
+    public long LastReceivedAt { get; private set; } = Platform.TickCount;
 
     /// <summary>Whether the replica wants only an RDB file (SYNC after REPLCONF rdb-only).</summary>
     public bool WantsOnlyRdb => _description.IsRdbOnly && replicationId is null;
@@ -145,7 +145,7 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
         }
 
         // Give the client time to close the connection first.
-        await Task.Delay(CloseDelay, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Platform.Delay(CloseDelay, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     /// <summary>Takes a new snapshot and opens it.</summary>
@@ -214,8 +214,16 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
             .ConfigureAwait(false);
         file.Position = 0;
         byte[] buffer = new byte[ChunkSize];
-        while (await file.ReadAsync(buffer, cancellation).ConfigureAwait(false) is > 0 and int count)
+        while (true)
+        {
+            await Platform.Yield(); // a network thread must not wait for the disk
+            cancellation.ThrowIfCancellationRequested();
+            int count = file.Read(buffer);
+            if (count == 0)
+                return;
+
             await transport.SendAsync(buffer.AsMemory(0, count)).ConfigureAwait(false);
+        }
     }
 
     /// <summary>
@@ -241,7 +249,7 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
     private static async Task<T> AwaitWithKeepaliveAsync<T>(Task<T> work, Transport transport,
         CancellationToken cancellation)
     {
-        while (await Task.WhenAny(work, Task.Delay(KeepaliveInterval, cancellation)).ConfigureAwait(false) != work)
+        while (await Task.WhenAny(work, Platform.Delay(KeepaliveInterval, cancellation)).ConfigureAwait(false) != work)
         {
             cancellation.ThrowIfCancellationRequested();
             await transport.SendAsync(Keepalive).ConfigureAwait(false);
@@ -257,7 +265,7 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
         if (_description.Content == CopyContent.Functions)
             kept.Functions.AddRange(all.Functions);
         using RdbOutput output = new(compress: true);
-        RdbFile.WriteHeader(output, kept, DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(), usedMemory: 0);
+        RdbFile.WriteHeader(output, kept, Platform.UnixMilliseconds, usedMemory: 0);
         output.Byte((byte)RdbOpcode.Eof);
         output.Checksum();
         return new MemoryStream(output.Written.ToArray());
@@ -284,7 +292,8 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
         }
         catch (Exception exception) when (exception is IOException or SocketException or ObjectDisposedException)
         {
-            await cancellation.CancelAsync().ConfigureAwait(false);
+            await Platform.Yield(); // the callbacks must not run on a network thread
+            cancellation.Cancel();
         }
     }
 

@@ -122,7 +122,7 @@ internal sealed class Replicas : IDisposable
             if (waited.Ticks % TimeSpan.TicksPerSecond == 0)
                 await RenewLeaseAsync().ConfigureAwait(false);
 
-            await Task.Delay(PollInterval, cancellation).ConfigureAwait(false);
+            await Platform.Delay(PollInterval, cancellation).ConfigureAwait(false);
         }
 
         return NoLeader;
@@ -133,13 +133,13 @@ internal sealed class Replicas : IDisposable
     /// </summary>
     public async Task<bool> CatchUpAsync(CancellationToken cancellation)
     {
-        for (long begun = Environment.TickCount64; Environment.TickCount64 - begun < WaitTimeout.TotalMilliseconds;)
+        for (long begun = Platform.TickCount; Platform.TickCount - begun < WaitTimeout.TotalMilliseconds;)
         {
-            TaskCompletionSource<bool> done = new(TaskCreationOptions.RunContinuationsAsynchronously);
+            Completion<bool> done = new();
             if (_consensus.ReadBarrier(done.SetResult) && await done.Task.WaitAsync(cancellation).ConfigureAwait(false))
                 return true;
 
-            await Task.Delay(PollInterval, cancellation).ConfigureAwait(false);
+            await Platform.Delay(PollInterval, cancellation).ConfigureAwait(false);
         }
 
         return false;
@@ -153,7 +153,7 @@ internal sealed class Replicas : IDisposable
     {
         bool IsBehind() => Backlog.ReplicationId == replicationId && Backlog.End < offset;
         for (TimeSpan waited = default; waited < WaitTimeout && IsBehind(); waited += PollInterval)
-            await Task.Delay(PollInterval, cancellation).ConfigureAwait(false);
+            await Platform.Delay(PollInterval, cancellation).ConfigureAwait(false);
     }
 
     public void Dispose() => _timer.Dispose();
@@ -167,7 +167,7 @@ internal sealed class Replicas : IDisposable
         foreach (ReplicaConnection replica in all)
         {
             if (replica.Description.HasAcknowledged
-                && Environment.TickCount64 - replica.LastReceivedAt > _options.Replication.Timeout.TotalMilliseconds)
+                && Platform.TickCount - replica.LastReceivedAt > _options.Replication.Timeout.TotalMilliseconds)
             {
                 _logger.LogWarning("Replica {Address} timed out (repl-timeout)", replica.Client.Session.Address);
                 replica.Client.Kill();

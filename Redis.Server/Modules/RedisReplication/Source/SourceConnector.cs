@@ -47,8 +47,8 @@ internal sealed class SourceConnector : IDisposable
     /// <summary>Keys loaded so far by the full sync in progress. Thread-safe.</summary>
     public long CopiedKeys => DataReplacement.Of(_context).Copy?.Keys ?? 0;
 
-    /// <summary>When the last link closed (<see cref="Environment.TickCount64"/>). Thread-safe.</summary>
-    public long DisconnectedAt { get; private set; } = Environment.TickCount64;
+    /// <summary>When the last link closed (<see cref="Platform.TickCount"/>). Thread-safe.</summary>
+    public long DisconnectedAt { get; private set; } = Platform.TickCount;
 
     public void Dispose() => Stop();
 
@@ -75,19 +75,22 @@ internal sealed class SourceConnector : IDisposable
             if (wanted != 0)
             {
                 CancellationTokenSource stop = _stop = new CancellationTokenSource();
-                _ = Task.Run(() => FollowAsync(wanted, stop.Token), CancellationToken.None);
+                _ = FollowAsync(wanted, stop.Token);
             }
         }
     }
 
     private void Stop()
     {
-        _ = _stop?.CancelAsync();
+        if (_stop is { } stop)
+            Platform.Queue(static source => source.Cancel(), stop); // its callbacks must not run under the lock
+
         _stop = null;
     }
 
     private async Task FollowAsync(long sourceId, CancellationToken stop)
     {
+        await Platform.Yield();
         string previousReason = "";
         while (!stop.IsCancellationRequested)
         {
@@ -96,7 +99,7 @@ internal sealed class SourceConnector : IDisposable
                 _logger.LogWarning("No connection to the upstream Redis: {Reason}", reason);
 
             previousReason = reason;
-            await Task.Delay(RetryInterval, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Platform.Delay(RetryInterval, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
@@ -145,7 +148,7 @@ internal sealed class SourceConnector : IDisposable
         finally
         {
             _link = null;
-            DisconnectedAt = Environment.TickCount64;
+            DisconnectedAt = Platform.TickCount;
             await proposer.SettledAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
@@ -155,7 +158,7 @@ internal sealed class SourceConnector : IDisposable
     /// </summary>
     private Task<bool> ReadBarrierAsync()
     {
-        TaskCompletionSource<bool> applied = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        Completion<bool> applied = new();
         return _consensus.ReadBarrier(applied.SetResult) ? applied.Task : Task.FromResult(false);
     }
 }

@@ -51,7 +51,7 @@ internal sealed class SourceLink : IDisposable
     private readonly ReplicationInput _input;
     private readonly SendQueue _output;
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
-    private readonly Timer _timer;
+    private readonly ITimer _timer;
 
     /// <param name="source">The source's address, replication id and offset, as of the last log entry.</param>
     /// <param name="clusterId">This cluster's id.</param>
@@ -74,14 +74,14 @@ internal sealed class SourceLink : IDisposable
         _logger = logger;
         _input = new ReplicationInput(transport);
         _output = new SendQueue(transport, _ => transport.Shutdown());
-        _timer = new Timer(_ => OnTimer(), null, AcknowledgeInterval, AcknowledgeInterval);
+        _timer = Platform.Time.CreateTimer(_ => OnTimer(), null, AcknowledgeInterval, AcknowledgeInterval);
     }
 
     /// <summary>Thread-safe.</summary>
     public SourceLinkState State { get; private set; }
 
     /// <summary>Seconds since data last arrived from the source. Thread-safe.</summary>
-    public long SilenceSeconds => (Environment.TickCount64 - _input.LastReceivedAt) / 1000;
+    public long SilenceSeconds => (Platform.TickCount - _input.LastReceivedAt) / 1000;
 
     /// <summary>Replicates until the connection closes or the source sends something unsupported.</summary>
     /// <exception cref="IOException">The reason why replication has stopped.</exception>
@@ -194,7 +194,7 @@ internal sealed class SourceLink : IDisposable
         // A node can drop chunks that do not fit, but must obey the next entry. So load the whole file here first.
         await _proposer.SettledAsync().ConfigureAwait(false);
         while (DataReplacement.Of(_context).Copy is { IsIdle: false })
-            await Task.Delay(RetryDelay).ConfigureAwait(false);
+            await Platform.Delay(RetryDelay).ConfigureAwait(false);
 
         await CheckCopyAsync(0).ConfigureAwait(false);
         await _proposer.AddAsync(SourceStep.FullSyncCompleted, offset, Encoding.ASCII.GetBytes(replicationId))
@@ -241,7 +241,7 @@ internal sealed class SourceLink : IDisposable
         // Backpressure: once applied, chunks are queued in Replacement.Copy, which parses them in the background. Wait
         // while that queue is full.
         while (DataReplacement.Of(_context).Copy is { IsFull: true })
-            await Task.Delay(RetryDelay).ConfigureAwait(false);
+            await Platform.Delay(RetryDelay).ConfigureAwait(false);
 
         await CheckCopyAsync(length).ConfigureAwait(false);
         if (length > 0)

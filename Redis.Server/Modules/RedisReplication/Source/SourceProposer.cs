@@ -17,7 +17,7 @@ internal sealed class SourceProposer(Consensus consensus, long sourceId)
     private long _pendingBytes;
     private bool _hasFailed;
     // Set while the caller waits. It completes when _pendingBytes has fallen to _threshold.
-    private TaskCompletionSource? _capacity;
+    private Completion? _capacity;
     private long _threshold;
 
     /// <summary>Waits for capacity, then proposes a step.</summary>
@@ -31,17 +31,17 @@ internal sealed class SourceProposer(Consensus consensus, long sourceId)
         await WaitUntilPendingAsync(MaxPendingBytes).ConfigureAwait(false);
         byte[] payload = SourcePayload.Build(step, sourceId, offset, bytes.Span);
         AddPending(payload.Length);
-        long deadline = Environment.TickCount64 + TimeoutMilliseconds;
+        long deadline = Platform.TickCount + TimeoutMilliseconds;
         while (!consensus.ProposeAsLeader(payload, fate => OnOutcome(fate, payload.Length, onOutcome)))
         {
             bool isLeader = consensus.State.Role == RaftRole.Leader;
-            if (!isLeader || Environment.TickCount64 > deadline)
+            if (!isLeader || Platform.TickCount > deadline)
             {
                 AddPending(-payload.Length);
                 throw isLeader ? new IOException("the log has no room for its data") : NotLeaderError();
             }
 
-            await Task.Delay(RetryDelay).ConfigureAwait(false); // the leader is overloaded or transferring leadership
+            await Platform.Delay(RetryDelay).ConfigureAwait(false); // the leader is overloaded or transferring leadership
         }
     }
 
@@ -59,7 +59,7 @@ internal sealed class SourceProposer(Consensus consensus, long sourceId)
             if (_pendingBytes > maxBytes)
             {
                 _threshold = maxBytes;
-                _capacity = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+                _capacity = new Completion();
             }
 
             capacity = _capacity?.Task ?? Task.CompletedTask;

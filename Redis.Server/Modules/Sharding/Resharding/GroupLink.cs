@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Globalization;
 using Raft.Storage;
 using Redis.Server.Tools;
@@ -146,7 +145,7 @@ internal sealed class GroupLink : IDisposable
     public string? Assign(IReadOnlyList<string> groups, IReadOnlyList<SlotRange> own, long after)
     {
         IReadOnlyList<SlotRange> before = Group.Ranges;
-        long start = Stopwatch.GetTimestamp();
+        long start = Platform.Timestamp;
         while (true)
         {
             string revision = HighestSlotVersion == 0 ? $"{_revision}" : $"{_revision}/{after}";
@@ -160,11 +159,11 @@ internal sealed class GroupLink : IDisposable
             if (SlotRange.AreSame(Group.Ranges, own))
                 return null;
 
-            if (Stopwatch.GetElapsedTime(start) > ConvergenceTimeout)
+            if (Platform.ElapsedSince(start) > ConvergenceTimeout)
                 throw ConcurrentChange();
 
             if (!reply.IsError)
-                Thread.Sleep(RetryDelay); // accepted but not in effect yet: another group is about to update the table
+                Platform.Sleep(RetryDelay); // accepted but not in effect yet: another group is about to update the table
         }
     }
 
@@ -201,17 +200,17 @@ internal sealed class GroupLink : IDisposable
     /// </summary>
     private void WaitFor(IReadOnlyList<SlotRange> before, IReadOnlyList<SlotRange> wanted)
     {
-        long start = Stopwatch.GetTimestamp();
+        long start = Platform.Timestamp;
         while (true)
         {
             Refresh();
             if (SlotRange.AreSame(Group.Ranges, wanted) || SlotRange.AreSame(Group.Ranges, before))
                 return;
 
-            if (Stopwatch.GetElapsedTime(start) > ConvergenceTimeout)
+            if (Platform.ElapsedSince(start) > ConvergenceTimeout)
                 throw ConcurrentChange();
 
-            Thread.Sleep(RetryDelay);
+            Platform.Sleep(RetryDelay);
         }
     }
 

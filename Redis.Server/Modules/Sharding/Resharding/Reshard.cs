@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Globalization;
 
 namespace Redis.Server.Modules.Sharding;
@@ -19,10 +18,10 @@ internal sealed class Reshard
     private readonly CancellationToken _stop;
     private readonly List<GroupLink> _groups;
     private readonly SlotPlan _plan;
-    private readonly long _start = Stopwatch.GetTimestamp();
+    private readonly long _start = Platform.Timestamp;
 
     // The migration session id, which is new for each batch. The target refuses imports that carry another id.
-    private long _session = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
+    private long _session = Platform.UnixMilliseconds;
     private long _nextReportInterval;
     private long _movedKeys;
     private int _movedSlots;
@@ -71,7 +70,7 @@ internal sealed class Reshard
     {
         while (true)
         {
-            bool isLastAttempt = Stopwatch.GetElapsedTime(_start) >= ConvergenceTimeout;
+            bool isLastAttempt = Platform.ElapsedSince(_start) >= ConvergenceTimeout;
             try
             {
                 if (_groups.Find(group => group.IsRestored) is not { } restored)
@@ -89,7 +88,7 @@ internal sealed class Reshard
                     throw new IOException(exception.Message, exception);
             }
 
-            _stop.WaitHandle.WaitOne(RetryDelay);
+            Platform.Sleep(RetryDelay, _stop);
             foreach (GroupLink group in _groups.Where(group => !group.IsGone))
                 group.Refresh();
         }
@@ -137,7 +136,7 @@ internal sealed class Reshard
             foreach (int group in Enumerable.Range(0, _groups.Count).Where(group => !_groups[group].IsGone))
                 SendTable(group);
 
-            Report($"done in {Stopwatch.GetElapsedTime(_start).TotalSeconds:0.0} s: "
+            Report($"done in {Platform.ElapsedSince(_start).TotalSeconds:0.0} s: "
                 + $"{Counted(_movedKeys, "key")} moved");
         }
 
@@ -216,11 +215,11 @@ internal sealed class Reshard
         SendTable(batch.To);
         SendTable(batch.From);
         string text = string.Join(',', SlotText.Format(batch.Slots));
-        long lastProgress = Stopwatch.GetTimestamp();
+        long lastProgress = Platform.Timestamp;
         while (true)
         {
             _stop.ThrowIfCancellationRequested();
-            long start = Stopwatch.GetTimestamp();
+            long start = Platform.Timestamp;
             RespReply reply = _groups[batch.From].Call("RAFT.SHARDGROUP", "MIGRATE", text);
             if (reply.IsError)
             {
@@ -229,13 +228,13 @@ internal sealed class Reshard
                     lastProgress = start;
 
                 if (reply.Text == ShardState.UnfinishedMoveError
-                    || Stopwatch.GetElapsedTime(lastProgress) > StallTimeout)
+                    || Platform.ElapsedSince(lastProgress) > StallTimeout)
                 {
                     throw new IOException($"{Name(batch.From)} answers: {reply.Text}");
                 }
 
                 // The target may be electing a leader.
-                _stop.WaitHandle.WaitOne(RetryDelay);
+                Platform.Sleep(RetryDelay, _stop);
                 continue;
             }
 
@@ -243,13 +242,13 @@ internal sealed class Reshard
             if (moved == 0)
                 return;
 
-            lastProgress = Stopwatch.GetTimestamp();
+            lastProgress = Platform.Timestamp;
             _movedKeys += moved;
             if (_arguments.KeysPerSecond > 0
-                && TimeSpan.FromSeconds((double)moved / _arguments.KeysPerSecond) - Stopwatch.GetElapsedTime(start)
+                && TimeSpan.FromSeconds((double)moved / _arguments.KeysPerSecond) - Platform.ElapsedSince(start)
                     is { Ticks: > 0 } throttleDelay)
             {
-                _stop.WaitHandle.WaitOne(throttleDelay);
+                Platform.Sleep(throttleDelay, _stop);
             }
 
             ReportProgress();
@@ -258,11 +257,11 @@ internal sealed class Reshard
 
     private void ReportProgress()
     {
-        if (Stopwatch.GetElapsedTime(_start) > _nextReportInterval * ReportInterval)
+        if (Platform.ElapsedSince(_start) > _nextReportInterval * ReportInterval)
         {
-            _nextReportInterval = (long)(Stopwatch.GetElapsedTime(_start) / ReportInterval) + 1;
+            _nextReportInterval = (long)(Platform.ElapsedSince(_start) / ReportInterval) + 1;
             Report($"{Counted(_movedSlots, "slot")} and {Counted(_movedKeys, "key")} moved, "
-                + $"{_movedKeys / Stopwatch.GetElapsedTime(_start).TotalSeconds:0} keys a second");
+                + $"{_movedKeys / Platform.ElapsedSince(_start).TotalSeconds:0} keys a second");
         }
     }
 

@@ -15,25 +15,25 @@ internal sealed record ReshardArguments(string Command)
     ];
 
     /// <summary>A node of the cluster, followed by a node of each new group.</summary>
-    public IReadOnlyList<string> Addresses { get; private init; } = [];
+    public IReadOnlyList<string> Addresses { get; init; } = [];
 
-    public NodeAccess Access { get; private init; } = NodeAccess.Plain;
+    public NodeAccess Access { get; init; } = NodeAccess.Plain;
 
     /// <summary>The slots to move to <see cref="To"/>; empty to spread all slots by weight.</summary>
-    public IReadOnlyList<int> Slots { get; private init; } = [];
+    public IReadOnlyList<int> Slots { get; init; } = [];
 
-    public string To { get; private init; } = "";
+    public string To { get; init; } = "";
 
     /// <summary>Whether unfinished migrations are reverted.</summary>
-    public bool Reverts { get; private init; }
+    public bool Reverts { get; init; }
 
     /// <summary>The groups whose weight is not 1.</summary>
-    public IReadOnlyList<(string Group, double Weight)> Weights { get; private init; } = [];
+    public IReadOnlyList<(string Group, double Weight)> Weights { get; init; } = [];
 
     /// <summary>The rate limit; 0 for none.</summary>
-    public int KeysPerSecond { get; private init; }
+    public int KeysPerSecond { get; init; }
 
-    public bool IsDryRun { get; private init; }
+    public bool IsDryRun { get; init; }
 
     private static void DefineReshard(SubcommandSyntax syntax)
     {
