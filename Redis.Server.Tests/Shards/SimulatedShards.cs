@@ -1,4 +1,3 @@
-using System.Globalization;
 using Redis.Server.Engine;
 using Redis.Server.Frontend;
 using Redis.Server.Modules.Sharding;
@@ -76,12 +75,12 @@ internal sealed class SimulatedShard(SimulatedCluster cluster, IReadOnlyList<Sim
 }
 
 /// <summary>
-/// Several simulated groups that share the slots, and an operator who moves slots as the reshard tool does.
+/// Several simulated groups that share the slots, and an operator who moves slots with the reshard tool.
 /// </summary>
 internal sealed class SimulatedShards : IDisposable
 {
+    private readonly SimulatedTools _tools;
     private int _restores;
-    private long _session;
 
     /// <summary>Forms groups that do not know each other yet.</summary>
     /// <param name="settings">Its number of nodes is that of each group.</param>
@@ -90,6 +89,7 @@ internal sealed class SimulatedShards : IDisposable
     {
         Cluster = new SimulatedCluster(
             settings with { Nodes = 0, Options = $"--raft.sharding yes {settings.Options}" });
+        _tools = new SimulatedTools(Cluster);
         Groups = [.. slots.Select(_ =>
             new SimulatedShard(Cluster, [.. Enumerable.Range(0, settings.Nodes).Select(_ => Cluster.AddNode())]))];
         foreach ((int number, SimulatedShard group) in Groups.Index())
@@ -157,107 +157,41 @@ internal sealed class SimulatedShards : IDisposable
     /// <param name="reverts">Whether unfinished moves are reverted.</param>
     /// <param name="isInterrupted">Asked before each step, whether the operator stops there.</param>
     public bool Reshard(IEnumerable<int> slots, int to, bool reverts = false, Func<bool>? isInterrupted = null) =>
-        MoveSlots(_ => slots, to, reverts, isInterrupted);
+        (!reverts || Run(new("reshard") { Reverts = true }, Groups, isInterrupted))
+        && (slots.ToArray() is not [_, ..] moving
+            || Run(new("reshard") { Slots = moving, To = this[to].Id }, Groups, isInterrupted));
 
     /// <summary>Reverts unfinished moves, then moves all slots of a group. Returns false if a step fails.</summary>
-    public bool Empty(int group, int to, Func<bool> isInterrupted) =>
-        MoveSlots(plan => plan.SlotsOf(group), to, reverts: true, isInterrupted);
+    public bool Empty(int group, int to, Func<bool> isInterrupted) => Reshard([], to, reverts: true, isInterrupted)
+        && Reshard(SlotsOf(group), to, reverts: false, isInterrupted);
 
     /// <summary>
-    /// Makes the other groups forget an emptied one, as the rebalance tool does. Returns whether they all have.
+    /// Runs the tool while it cannot reach an emptied group. Returns whether all others have forgotten that group.
     /// </summary>
     public bool Forget(int group)
     {
         SimulatedShard[] others = [.. Groups.Where(other => other != this[group])];
-        (long Revision, ShardGroup Group, long Latest)[] states =
-            [.. others.Select(ReadState).OfType<(long, ShardGroup, long)>()];
-        if (states.Length < others.Length)
-            return false;
+        foreach (SimulatedNode node in this[group].Nodes)
+            Cluster.Network.Cut(_tools.Machine.Id, node.Id);
 
-        string words = string.Join(' ', new SlotPlan([.. states.Select(state => state.Group)])
-            .ToReplaceArguments([.. others.Select(other => other.Describe())], _session));
-        long latest = states.Max(state => state.Latest);
-        foreach ((int number, SimulatedShard other) in others.Index())
-            other.Call($"RAFT.SHARDGROUP REPLACEIF {states[number].Revision}/{latest} {words}");
-
-        return others.All(other => other.State.Table!.Find(this[group].Id) is null);
+        // The tool needs a move to make. This slot is at its target already.
+        return others[0].State.Table!.Serving(0) is { } owner
+            && Run(new("reshard") { Slots = [0], To = owner.Id }, others, isInterrupted: null)
+            && others.All(other => other.State.Table!.Find(this[group].Id) is null);
     }
 
-    public void Dispose() => Cluster.Dispose();
-
-    private bool MoveSlots(Func<SlotPlan, IEnumerable<int>> slots, int to, bool reverts, Func<bool>? isInterrupted)
+    public void Dispose()
     {
-        if (Groups.Select(ReadState).OfType<(long, ShardGroup Group, long Latest)>().ToArray() is var states
-            && states.Length < Groups.Count)
-        {
-            return false;
-        }
-
-        SlotPlan plan = new([.. states.Select(state => state.Group)]);
-        long latest = states.Max(state => state.Latest);
-        return plan.Unfinished.All(batch => reverts ? Revert(batch) : Move(batch))
-            && plan.PlanMove(slots(plan), to).All(Move);
-
-        bool Move(SlotBatch batch)
-        {
-            plan.Begin(batch);
-            _session++;
-            if (!Tell(batch.To) || !Tell(batch.From) || !Drain(batch))
-                return false;
-
-            plan.End(batch);
-            return Tell(batch.To) && Tell(batch.From);
-        }
-
-        bool Revert(SlotBatch batch)
-        {
-            plan.Begin(batch.Reversed);
-            _session++;
-            return Tell(batch.From) ? Move(batch.Reversed) : Move(batch);
-        }
-
-        bool Drain(SlotBatch batch)
-        {
-            string reply = "";
-            for (int i = 0; i < 10 && reply != "0" && isInterrupted?.Invoke() != true; i++)
-            {
-                reply =
-                    this[batch.From].Call($"RAFT.SHARDGROUP MIGRATE {string.Join(',', SlotText.Format(batch.Slots))}");
-                Cluster.RunFor(reply[0] == '-' ? 200 : 5);
-            }
-
-            return reply == "0";
-        }
-
-        bool Tell(int group)
-        {
-            for (int i = 0; i < 10 && isInterrupted?.Invoke() != true && ReadState(this[group]) is { } state; i++)
-            {
-                if (i > 0 && SlotRange.AreSame(state.Group.Ranges, plan.RangesOf(group, _session)))
-                    return true;
-
-                latest = Math.Max(latest, state.Latest);
-                string words =
-                    string.Join(' ', plan.ToReplaceArguments([.. Groups.Select(one => one.Describe())], _session));
-                if (this[group].TryCall($"RAFT.SHARDGROUP REPLACEIF {state.Revision}/{latest} {words}")
-                    is not { Kind: ':' })
-                {
-                    Cluster.RunFor(200);
-                }
-            }
-
-            return false;
-        }
+        _tools.Dispose();
+        Cluster.Dispose();
     }
 
-    /// <summary>The reply to STATE; null if there is none, or the group is still restored.</summary>
-    private static (long Revision, ShardGroup Group, long Latest)? ReadState(SimulatedShard group) =>
-        group.TryCall("RAFT.SHARDGROUP STATE")
-            is { Kind: '*', Elements: [var revision, var own, var latest, { AsString: "0" }] }
-            ? (Number(revision), new ShardGroup(group.Id, [.. own.Elements[1].Elements.Select(range => new SlotRange(
-                (int)Number(range.Elements[0]), (int)Number(range.Elements[1]),
-                    (SlotRole)Number(range.Elements[2]), 0))], []), Number(latest))
-            : null;
+    private IEnumerable<int> SlotsOf(int group) =>
+        Enumerable.Range(0, KeySlot.Count).Where(this[group].State.Table!.Serves);
 
-    private static long Number(Reply reply) => long.Parse(reply.AsString, CultureInfo.InvariantCulture);
+    private bool Run(ReshardArguments arguments, IEnumerable<SimulatedShard> groups, Func<bool>? isInterrupted)
+    {
+        _tools.StartReshard(arguments, groups.Select(group => group.Leader ?? group.Nodes[0]));
+        return _tools.Wait(isInterrupted);
+    }
 }

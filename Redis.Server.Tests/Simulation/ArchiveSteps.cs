@@ -1,5 +1,6 @@
 using System.Globalization;
 using Raft.Core;
+using Redis.Server.Modules.Backups;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -9,28 +10,10 @@ namespace Redis.Server.Tests.Simulation;
 /// </summary>
 internal static class ArchiveSteps
 {
-    /// <summary>Turns the archive on in a third of the schedules, and scatters faults among their steps.</summary>
-    public static List<ServerStep> AddTo(List<ServerStep> steps, int seed)
-    {
-        if (seed % 3 != 1)
-            return steps;
-
-        Random random = new(seed);
-        Insert(random.Next(2) * random.Next(steps.Count), $"on {(random.Next(2) == 0 ? 40_000 : 0)}");
-        for (int count = random.Next(8); count > 0; count--)
-        {
-            string[] faults =
-                ["down", $"slow {random.Next(400)}", $"full {random.Next(20_000)}", $"lose {random.Next(99)}", "wipe"];
-            Insert(random.Next(steps.Count), faults[random.Next(faults.Length)]);
-        }
-
-        return steps;
-
-        void Insert(int place, string words) => steps.Insert(place, ServerStep.Parse($"archive {words}"));
-    }
-
     public static (string Name, string Value)[] OptionsOf(string budget) =>
         [("backup-archive-every", "1"), ("backup-archive-max-size", budget), ("backup-to", "store")];
+
+    public static bool IsOn(SimulatedCluster cluster) => cluster.Store.Options.Contains(OptionsOf("0")[0]);
 
     public static void Execute(SimulatedCluster cluster, string[] words)
     {
@@ -52,12 +35,12 @@ internal static class ArchiveSteps
 
     /// <summary>
     /// Once faults have ended, the archive leads from a snapshot to the last write, with exactly the committed entries.
-    /// The snapshot is compared with the oracle, as node 0. Hence every moment after it equals the history.
+    /// The snapshot is compared with the oracle, as node 0. So are a random moment after it and one before.
     /// The archive is then turned off, so that the log comes to rest.
     /// </summary>
     public static void CheckAndStop(SimulatedCluster cluster, RunHistory history)
     {
-        if (cluster.Store.Options.Count == 0)
+        if (!IsOn(cluster))
             return;
 
         TimeSpan deadline = cluster.Now + SimulatedCluster.DefaultLimit;
@@ -84,7 +67,14 @@ internal static class ArchiveSteps
             }
 
             if (start + entries.Count >= history.SettledIndex)
+            {
+                long first = Math.Max(start, 1);
+                CheckRestore(cluster, history, cluster.Random.NextInt64(first, start + entries.Count + 1), first);
+                if (first > 1)
+                    CheckRestore(cluster, history, cluster.Random.NextInt64(1, first), first);
+
                 break;
+            }
 
             if (cluster.Now > deadline)
                 throw new SimulationException("archive", $"a replay from {start} ends at {start + entries.Count}");
@@ -96,10 +86,42 @@ internal static class ArchiveSteps
         cluster.RunFor(GeneratedRun.ElectionTimeout);
     }
 
-    private static void Configure(SimulatedCluster cluster, params (string Name, string Value)[] options)
+    /// <summary>Changes options of all nodes, also for their later starts.</summary>
+    public static void Configure(SimulatedCluster cluster, params (string Name, string Value)[] options)
     {
-        cluster.Store.Options = options;
+        cluster.Store.Options = [.. options.UnionBy(cluster.Store.Options, option => option.Name)];
         foreach (SimulatedNode node in cluster.Nodes)
             Array.ForEach(options, option => node.Configure(option.Name, option.Value));
+    }
+
+    /// <summary>
+    /// Replays the archive up to an entry with the code of <c>restore --before</c>, on real files. Before
+    /// <paramref name="firstCertain"/> files may be lost, so the tool may refuse. It must never give other data.
+    /// </summary>
+    private static void CheckRestore(SimulatedCluster cluster, RunHistory history, long index, long firstCertain)
+    {
+        DirectoryInfo directory = Directory.CreateTempSubdirectory("simulated-restore-");
+        try
+        {
+            using StoreHistory source = new(cluster.Store, default);
+            GroupReplay replay = new(new History([source]), BackupName.ShortId(DataFeatures.GroupIdOf(cluster.Leader)),
+                RecoveryTarget.Before(index + 1), SimulatedTools.Context, default);
+            using OracleEngine restored = new(history.Log, File.ReadAllBytes(replay.Run(directory.FullName).Path));
+            StateDigest digest = StateDigest.Of(restored.Context) with { Waiters = 0 };
+            history.StateRules.Add(oracle =>
+            {
+                if (oracle.Last.Index == index && digest != StateDigest.Of(oracle.Context) with { Waiters = 0 })
+                    throw new SimulationException("archive", $"the restore up to entry {index} has other data");
+            });
+        }
+        catch (IOException exception)
+        {
+            if (index >= firstCertain)
+                throw new SimulationException("archive", $"entry {index} is not restored: {exception.Message}");
+        }
+        finally
+        {
+            directory.Delete(recursive: true);
+        }
     }
 }

@@ -36,6 +36,8 @@ internal static class EntryKeys
             : args.Is(0, "raft.once"u8) ? OfToken(Encoding.Latin1.GetString(args[1]))
             : args.Is(0, "raft.setuser"u8) || args.Is(0, "raft.deluser"u8) || args.Is(0, "raft.backup"u8) ? null
             : args.Is(0, "raft.unblock"u8) ? null
+            : args.Is(0, "raft.restore"u8) || args.Is(0, "replicaof"u8) || args.Is(0, "slaveof"u8) ? null
+            : args[args.Count - 1].StartsWith(OtherGroups.KeyPrefix) ? null
             : OfFrame(frames);
     }
 }

@@ -31,6 +31,7 @@ internal sealed class GeneratedRun : IDisposable
     private readonly Operators _operators;
     private readonly GeneratedClients _clients;
     private readonly Faults _faults;
+    private readonly DataFeatures _data;
     private readonly Dictionary<int, (Node? Server, long Snapshots, long Index)> _sampled = [];
     private TimeSpan _disturbedAt;
     private long _term;
@@ -42,6 +43,7 @@ internal sealed class GeneratedRun : IDisposable
         _operators = new Operators(_cluster, _history);
         _clients = new GeneratedClients(_cluster, _history);
         _faults = new Faults(_cluster, _history, _operators);
+        _data = new DataFeatures(_cluster, _history, _operators, _faults);
         _cluster.Stepped += Observe;
     }
 
@@ -92,6 +94,7 @@ internal sealed class GeneratedRun : IDisposable
     public void Dispose()
     {
         _history.Clients.ForEach(client => client.Close());
+        _data.Dispose();
         _cluster.Dispose();
         _clients.Dispose();
     }
@@ -103,6 +106,7 @@ internal sealed class GeneratedRun : IDisposable
             Execute(first); // the nodes then have the archive from their first start
 
         _cluster.Form();
+        _data.Begin(steps);
         _cluster.Scheduler.After(TimeSpan.Zero, null, Monitor);
         TimeSpan at = TimeSpan.Zero;
         foreach (ServerStep step in steps)
@@ -192,8 +196,8 @@ internal sealed class GeneratedRun : IDisposable
             case "connect":
                 _clients.Connect(step.Words[0], _faults.NodeOf(step.Words[1]));
                 break;
-            case "archive":
-                ArchiveSteps.Execute(_cluster, step.Words);
+            case "archive" or "backups" or "source" or "groups":
+                _data.Execute(step);
                 break;
             case "upgrade":
                 _cluster.VersionLimit = GroupVersion.Newest;
@@ -228,6 +232,7 @@ internal sealed class GeneratedRun : IDisposable
             foreach (ClientHistory client in _clients.Open)
                 client.PauseReading(false);
         });
+        _data.Finish();
         TimeSpan deadline = _cluster.Now + SimulatedCluster.DefaultLimit;
         long committed;
         do

@@ -22,6 +22,22 @@ public sealed class GeneratedScheduleTests
         Assert.That(GeneratedRun.Run(new ServerSchedule(seed, steps)).Failure, Is.Null);
     }
 
+    [TestCase("Restore, Archive, Backups", "The cluster is backed up")]
+    [TestCase("ReplicaOf", "the source gets REPLCONF ACK")]
+    [TestCase("Groups", "the tool ends: done")]
+    [Category("Long")]
+    public void FeaturesThatMoveData_RunAndRepeatExactly(string features, string evidence)
+    {
+        ServerSchedule schedule = ServerScheduleGenerator.Generate(2, Enum.Parse<Features>(features));
+        (List<string> first, List<string> second) = ([], []);
+
+        Assert.That(GeneratedRun.Run(schedule, first.Add).Failure, Is.Null);
+        GeneratedRun.Run(schedule, second.Add);
+
+        Assert.That(first, Has.Some.Contains(evidence));
+        Assert.That(second, Is.EqualTo(first));
+    }
+
     [Test]
     public void AScheduleReplaysFromItsText()
     {

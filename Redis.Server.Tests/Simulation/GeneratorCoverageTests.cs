@@ -13,14 +13,14 @@ public sealed class GeneratorCoverageTests
     private static readonly (string Reason, string Names)[] ExcludedCommands =
     [
         ("Nodes send it to each other, also in generated runs", "raft.peer raft.bootstrap raft.access raft.backup"),
-        ("A generated run has one group", "migrate raft.import raft.shardgroup"),
-        ("The simulator has no Redis to replicate with", "replicaof slaveof psync sync replconf"),
+        ("The real tools send it, also in generated runs", "raft.shardgroup raft.restore sync replconf"),
+        ("The reshard tool moves keys with RAFT.SHARDGROUP instead", "migrate raft.import"),
+        ("No simulated Redis follows the cluster", "psync"),
         ("It needs a file outside the simulated disk", "acl|load acl|save config|rewrite"),
         ("It reads the real process's memory or processor time, so a run would not repeat",
             "memory|doctor memory|malloc-stats memory|purge memory|stats hotkeys|*"),
         ("It is for debugging, and may change one node alone", "debug raft.debug pfdebug pfselftest"),
-        ("Generated clusters form with raft.bootstrap, and are never restored into",
-            "raft.cluster raft.restore raft.answers"),
+        ("Generated clusters form with raft.bootstrap", "raft.cluster raft.answers"),
         ("It uses no state", "lolwut"),
         ("The generator has no step for it yet", "sentinel|* cluster|replicas cluster|slaves raft.nodeshutdown"),
     ];
@@ -35,9 +35,8 @@ public sealed class GeneratorCoverageTests
         ("It concerns the real process, its log output or the names of files",
             "loglevel logfile syslog-* pidfile daemonize raft.loglevel raft.trace raft.log-filename dbfilename"),
         ("It needs a file outside the simulated disk", "aclfile"),
-        ("A generated run has one group",
-            "raft.sharding raft.external-sharding raft.slot-config raft.shardgroup-update-interval"),
-        ("The simulator has no Redis to replicate with", "masteruser masterauth repl-* rdb-field-times"),
+        ("Generated groups get their slots from the reshard tool", "raft.external-sharding raft.slot-config"),
+        ("No simulated Redis follows the cluster", "repl-backlog-size rdb-field-times"),
         ("It has only one valid value", "rdma-port cluster-enabled replicaof"),
         ("It is only reported", "save appendonly appendfsync maxmemory-policy"),
         ("It gives up a guarantee that the rules check", "raft.log-fsync raft.ignored-commands"),
@@ -45,7 +44,7 @@ public sealed class GeneratorCoverageTests
         ("The model of a client expects the default",
             "raft.follower-proxy raft.follower-role databases client-output-buffer-limit busy-reply-threshold"),
         ("The generator has no step for it yet", "raft.cluster-name raft.cluster-user raft.cluster-password "
-            + "raft.join-timeout raft.preferred-leader raft.client-scope backup-every backup-keep"),
+            + "raft.join-timeout raft.preferred-leader raft.client-scope"),
     ];
 
     [Test]
@@ -77,7 +76,8 @@ public sealed class GeneratorCoverageTests
             .Where(row => !row.Has(OptionFlags.NoEffect) && row.Section != OptionSection.Failures);
 
         AssertCovered([.. rows.Select(row => row.Name)],
-            [.. common, .. Swarm.Options.Select(row => row[0]), .. ArchiveSteps.OptionsOf("0").Select(row => row.Name)],
+            [.. common, .. Swarm.Options.Select(row => row[0]),
+                .. ArchiveSteps.OptionsOf("0").Concat(BackupSteps.OptionsOf("0")).Select(row => row.Name)],
             ExcludedOptions);
     }
 
@@ -85,6 +85,7 @@ public sealed class GeneratorCoverageTests
     {
         "inspect" or "command" => [new(step.Words[1..])],
         "about" => [new(step.Words[2..])],
+        "source" when step.Words is ["follow" or "leave", _, string command] => [new(command)],
         "config-set" => [new("CONFIG", "SET")],
         _ => step.Requests,
     };

@@ -15,7 +15,6 @@ public sealed class GuaranteeProperties
 
     private readonly Dictionary<ServerSchedule, RunResult> _results = [];
 
-    // Seed 1 also has the log archive.
     private readonly ServerSchedule[] _schedules =
     [
         ServerScheduleGenerator.Generate(0), ServerScheduleGenerator.Generate(1, Features.All),
@@ -42,7 +41,10 @@ public sealed class GuaranteeProperties
     public void SubscribersAndCaches_MissNothing() => Check("messages", "subscribers", "stale cache");
 
     [Test]
-    public void ReplicasAndTheArchive_EqualTheHistory() => Check("replicas differ", "archive");
+    public void ReplicasAndTheArchive_EqualTheHistory() => Check("replicas differ", "archive", "backup");
+
+    [Test]
+    public void RestoredFollowedAndMovedData_ArrivesWhole() => Check("restore", "source", "groups");
 
     [Test]
     public void NothingIsRepaired_WithoutCorruption() => Check("digests", "false damage");

@@ -23,7 +23,7 @@ internal sealed class HistoryChecker
     /// <exception cref="SimulationException">A rule is broken.</exception>
     public static void Check(RunHistory history)
     {
-        history.Clients.ForEach(SessionModel.Check);
+        history.Clients.ForEach(client => SessionModel.Check(client, history.Features));
         using OracleEngine engine = new(history.Log, history.ImportedFile);
         JobChecker jobs = new(history, engine);
         new HistoryChecker(history, engine).Run();
@@ -88,6 +88,12 @@ internal sealed class HistoryChecker
 
         if (Replies.IsUnavailable(reply.Raw) && operation.Answered.Time < _history.FirstFaultAt)
             throw new SimulationException("needless error", $"{operation} before any fault");
+
+        if ((reply.Raw.AsSpan().StartsWith("-READONLY"u8) && !_history.Features.HasFlag(Features.ReplicaOf))
+            || (reply.Raw.AsSpan().StartsWith("-CROSSSLOT"u8) && !_history.Features.HasFlag(Features.Groups)))
+        {
+            throw new SimulationException("needless error", $"{operation} in a run without that feature");
+        }
 
         // A read can be repeated at the next leader, so it gives up only at its deadline.
         if (reply.Raw.AsSpan().StartsWith("-TIMEOUT no quorum"u8)

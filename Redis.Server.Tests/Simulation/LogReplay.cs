@@ -41,6 +41,7 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
         {
             engine.Apply(entry, Requests[entry.Index]);
             changes.OnApplied();
+            history.StateRules.ForEach(rule => rule(engine));
             StateDigest? digest = null;
             while (digests.TryPeek(out (long Index, int Node, StateDigest Digest) sample)
                 && sample.Index == entry.Index)

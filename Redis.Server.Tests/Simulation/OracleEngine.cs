@@ -118,6 +118,7 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
 
     public void Dispose()
     {
+        DataReplacement.Of(Context).DropCopy();
         Scripts.Of(Context).Dispose();
         _reply.Dispose();
         _late.Dispose();

@@ -10,7 +10,8 @@ internal static class Replies
 
     private static readonly byte[][] Refusals = Prefixes(
         "CLUSTERDOWN", "LOADING", "TRYAGAIN Leader", "TRYAGAIN Too many", "TIMEOUT no quorum", "MISCONF", "OOM command",
-        "NOPERM", "NOAUTH", "NOSCRIPT", "BUSY ", "EXECABORT", "NOCLUSTER", "NOTLEADER", "ERR the token belongs");
+        "NOPERM", "NOAUTH", "NOSCRIPT", "BUSY ", "EXECABORT", "NOCLUSTER", "NOTLEADER", "ERR the token belongs",
+        "READONLY", "CROSSSLOT");
 
     private static readonly byte[][] Unknown = Prefixes("TIMEOUT not committed", "TIMEOUT no reply", "UNBLOCKED");
 

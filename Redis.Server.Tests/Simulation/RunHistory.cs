@@ -38,6 +38,9 @@ internal sealed class RunHistory
     /// <summary>Samples of the replicas' states.</summary>
     public List<(long Index, int Node, StateDigest Digest)> Digests { get; } = [];
 
+    /// <summary>Further rules, which see the oracle after each entry of its replay.</summary>
+    public List<Action<OracleEngine>> StateRules { get; } = [];
+
     /// <summary>Indexes at which no client may wait any more that had left before the given time.</summary>
     public List<(long Index, TimeSpan LeftBefore)> Checkpoints { get; } = [];
 

@@ -1,3 +1,5 @@
+using System.Diagnostics.CodeAnalysis;
+using System.Reflection;
 using System.Runtime.ExceptionServices;
 using Raft.Storage;
 
@@ -18,8 +20,11 @@ internal sealed class Scheduler : IDisposable
     // Flows into every continuation, so one that reaches the thread pool is noticed there.
     private static readonly AsyncLocal<Scheduler?> Owner = new(static change =>
     {
-        if (change.CurrentValue is { } scheduler && Thread.CurrentThread.IsThreadPoolThread)
-            scheduler._hasEscape = true;
+        if (!Thread.CurrentThread.IsThreadPoolThread)
+            return;
+
+        change.CurrentValue?._hasEscape = true;
+        Platform.Simulation = change.CurrentValue is null ? null : NoPlatform.Instance;
     });
 
     private readonly PriorityQueue<Event, (long Time, long Number)> _events = new();
@@ -194,6 +199,16 @@ internal sealed class Scheduler : IDisposable
     private readonly record struct Event(SimulatedProcess? Process, Action Work, string Thread);
 
     private readonly record struct Blocked(Runner Runner, Func<bool> Condition);
+
+    /// <summary>Keeps code that has escaped from the real network: every call of the platform fails.</summary>
+    [SuppressMessage("Performance", "CA1852", Justification = "DispatchProxy derives from it.")]
+    internal class NoPlatform : DispatchProxy
+    {
+        public static readonly ISimulatedPlatform Instance = Create<ISimulatedPlatform, NoPlatform>();
+
+        protected override object Invoke(MethodInfo? targetMethod, object?[]? args) =>
+            throw new SimulationException("escape", $"{targetMethod?.Name} was called on the thread pool");
+    }
 
     private sealed class Runner
     {

@@ -42,7 +42,7 @@ internal sealed class ServerScheduleGenerator
     public static ServerSchedule Generate(int seed) => Generate(seed, Swarm.FeaturesOf(seed));
 
     public static ServerSchedule Generate(int seed, Features features) =>
-        new(seed, ArchiveSteps.AddTo(new ServerScheduleGenerator(seed, features).Generate(), seed))
+        new(seed, DataFeatures.AddTo(new ServerScheduleGenerator(seed, features).Generate(), seed, features))
         {
             Features = features,
         };

@@ -12,18 +12,16 @@ internal sealed record SessionState(
 /// A model of one connection. It checks the replies that need no data, and gives every other request the session in
 /// which it ran.
 /// </summary>
-internal sealed class SessionModel
+internal sealed class SessionModel(int databases)
 {
-    private const int Databases = 16;
-
     private SessionState? _session = new();
     private List<Operation>? _queued;
     private List<Operation> _watches = [];
     private bool _isBroken;
 
-    public static void Check(ClientHistory client)
+    public static void Check(ClientHistory client, Features features)
     {
-        SessionModel model = new();
+        SessionModel model = new(features.HasFlag(Features.Groups) ? 1 : 16);
         foreach (Operation operation in client.Operations.TakeWhile(operation => operation.Reply is not null))
         {
             operation.Session = model._session;
@@ -139,7 +137,7 @@ internal sealed class SessionModel
             case "select":
                 bool exists =
                     int.TryParse(Word(operation, 1), NumberStyles.None, CultureInfo.InvariantCulture, out int number)
-                    && number < Databases;
+                    && number < databases;
                 Expect(operation, reply, exists ? "OK" : "-ERR");
                 _session = exists && _session is not null ? _session with { Database = number } : _session;
                 break;

@@ -9,7 +9,10 @@ internal sealed class SimulatedCluster : IDisposable
     /// <summary>The simulated time after which a test gives up waiting.</summary>
     public static readonly TimeSpan DefaultLimit = TimeSpan.FromSeconds(60);
 
+    private const int FirstOutsiderId = 50;
+
     private readonly List<SimulatedNode> _nodes = [];
+    private readonly List<SimulatedNode> _outsiders = [];
 
     /// <summary>Creates the nodes without starting them.</summary>
     public SimulatedCluster(ClusterSettings settings)
@@ -49,6 +52,9 @@ internal sealed class SimulatedCluster : IDisposable
     public TimeSpan Now => Scheduler.Now;
 
     public IReadOnlyList<SimulatedNode> Nodes => _nodes;
+
+    /// <summary>The other machines in the network: those of tools, of a Redis, or of another group.</summary>
+    public IReadOnlyList<SimulatedNode> Outsiders => _outsiders;
 
     /// <summary>The nodes that have not ended because they were removed.</summary>
     public IEnumerable<SimulatedNode> Members => _nodes.Where(node => !node.IsRemoved);
@@ -97,6 +103,12 @@ internal sealed class SimulatedCluster : IDisposable
         return _nodes[^1];
     }
 
+    public SimulatedNode AddOutsider()
+    {
+        _outsiders.Add(new SimulatedNode(this, FirstOutsiderId + _outsiders.Count));
+        return _outsiders[^1];
+    }
+
     /// <summary>Lets time pass.</summary>
     public void RunFor(TimeSpan time) => Scheduler.RunUntil(static () => false, time);
 
@@ -121,12 +133,17 @@ internal sealed class SimulatedCluster : IDisposable
     public void Trace(string line) =>
         Settings.Trace?.Invoke(FormattableString.Invariant($"{Now.TotalMilliseconds,10:0.000} {line}"));
 
-    public void OnStepped(SimulatedNode node) => Stepped?.Invoke(node);
+    public void OnStepped(SimulatedNode node)
+    {
+        if (node.Id < FirstOutsiderId)
+            Stepped?.Invoke(node);
+    }
 
     public void Dispose()
     {
         Stepped = null;
         _nodes.ForEach(node => node.Dispose());
+        _outsiders.ForEach(node => node.Dispose());
         Scheduler.Invoke(static () => { }); // after the clean-up of the processes
         Scheduler.Dispose();
     }

@@ -148,6 +148,9 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     /// <summary>Stops the process as SIGSTOP does, or lets it continue.</summary>
     public void Pause(bool isPaused = true) => _process?.IsPaused = isPaused;
 
+    /// <summary>Whether the background thread of this name exists. Between events it always waits.</summary>
+    public bool HasThread(string name) => IsUp && _process!.WaitingThreads.Contains(name);
+
     /// <summary>Opens a client connection.</summary>
     public SimulatedClient Connect() => new(cluster, this);
 

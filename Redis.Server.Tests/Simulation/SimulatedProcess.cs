@@ -1,4 +1,5 @@
 using Raft.Storage;
+using Redis.Server.Frontend;
 using Redis.Server.Modules.Backups;
 
 namespace Redis.Server.Tests.Simulation;
@@ -31,6 +32,15 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
     public bool IsAlive { get; private set; } = true;
 
     public int BlockedThreads { get; private set; }
+
+    /// <summary>The names of all threads that wait.</summary>
+    public List<string> WaitingThreads { get; } = [];
+
+    /// <summary>False for a tool or another program.</summary>
+    public bool IsServer { get; init; } = true;
+
+    /// <summary>Sees what the process is about to send, and may block.</summary>
+    public Action<ReadOnlyMemory<byte>>? Sending { get; set; }
 
     public TimeProvider Time { get; }
 
@@ -67,7 +77,7 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
         }
 
         Enter(work);
-        if (IsAlive)
+        if (IsAlive && IsServer)
             Node.AfterEvent();
     }
 
@@ -105,10 +115,13 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
                 || (!isPreempted && !_isPaused && !Node.HeldThreads.Contains(thread) && (hasTimedOut || condition()));
             if (!MayContinue())
             {
-                // The archiver always waits, and never in the middle of a change to the node's state.
-                int count = thread == LogArchiver.ThreadName ? 0 : 1;
+                // These threads mostly wait, and never in the middle of a change to the node's state.
+                int count = thread is LogArchiver.ThreadName or ScheduledBackups.ThreadName or GroupCalls.ThreadName
+                    or IncomingCopy.ThreadName ? 0 : 1;
                 BlockedThreads += count;
+                WaitingThreads.Add(thread);
                 _scheduler.Block(MayContinue);
+                WaitingThreads.Remove(thread);
                 BlockedThreads -= count;
             }
         }

@@ -90,6 +90,7 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
 
     private ValueTask SendSegmentAsync(ReadOnlyMemory<byte> bytes)
     {
+        Process?.Sending?.Invoke(bytes);
         if (_isBroken || _hasSentEnd || Process is { IsAlive: false })
             return ValueTask.FromException(Broken());
 

@@ -17,6 +17,9 @@ internal sealed class SimulatedStore : IBackupStore
     /// <summary>Options that a node gets when it starts with this store.</summary>
     public IReadOnlyList<(string Name, string Value)> Options { get; set; } = [];
 
+    /// <summary>Called with each file that was written and verified.</summary>
+    public Action<string, byte[]>? Stored { get; set; }
+
     public bool IsDown { get; set; }
 
     public long Capacity { get; set; } = long.MaxValue;
@@ -97,6 +100,7 @@ internal sealed class SimulatedStore : IBackupStore
         Transfer();
         Files[name] = bytes;
         Read(name, check);
+        Stored?.Invoke(name, bytes);
     }
 
     public void Read(string name, Action<Stream> read)

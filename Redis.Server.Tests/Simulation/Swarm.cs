@@ -38,7 +38,22 @@ internal enum Features
     /// <summary>Operators pause, kill and unblock clients, and kill scripts.</summary>
     ClientControl = 512,
 
-    All = (2 * ClientControl) - 1,
+    /// <summary>The leader archives the log, at a destination that has faults.</summary>
+    Archive = 1 << 10,
+
+    /// <summary>Nodes take scheduled backups, at the same destination.</summary>
+    Backups = 1 << 11,
+
+    /// <summary>The cluster begins with the restore of a backup.</summary>
+    Restore = 1 << 12,
+
+    /// <summary>The cluster follows a Redis for a while.</summary>
+    ReplicaOf = 1 << 13,
+
+    /// <summary>There are other groups, and slots move between all of them.</summary>
+    Groups = 1 << 14,
+
+    All = (2 * Groups) - 1,
 }
 
 /// <summary>Draws the features of a seed, and configures a cluster for them.</summary>
@@ -87,6 +102,7 @@ internal static class Swarm
     {
         LongAppendBytes = features.HasFlag(Features.TinyLimits) ? 200 << (settings.Seed % 5) : null,
         Options = settings.Options + (features.HasFlag(Features.Password) ? $" --requirepass {Password}" : "")
+            + DataFeatures.OptionsOf(features)
             + (features.HasFlag(Features.TinyLimits) ? " --script-max-memory 1mb" : ""),
     };
 
@@ -101,21 +117,21 @@ internal static class Swarm
         }
 
         if (history.Features.HasFlag(Features.Import))
-            cluster[1].ReplaceDisk(history.ImportedFile = CreateRedisFile());
+            cluster[1].ReplaceDisk(history.ImportedFile = CreateRedisFile(history.Features));
 
         if (history.Features.HasFlag(Features.Upgrade))
             cluster.VersionLimit = GroupVersion.Newest - 1;
     }
 
     /// <summary>The numbers of <see cref="Random"/> are correlated for nearby seeds, so the seed is hashed.</summary>
-    private static Random RandomOf(int seed, byte purpose) =>
+    public static Random RandomOf(int seed, byte purpose) =>
         new((int)(SipHash.Hash([.. BitConverter.GetBytes(seed), purpose]) & int.MaxValue));
 
-    private static byte[] CreateRedisFile()
+    public static byte[] CreateRedisFile(Features features)
     {
         using RdbOutput output = new(compress: false);
         RdbFile.WriteHeader(output, []);
-        for (int database = 0; database < 2; database++)
+        for (int database = 0; database < (features.HasFlag(Features.Groups) ? 1 : 2); database++)
         {
             RdbFile.WriteDatabase(output, database);
             foreach (string key in (string[])["imported", "n1", "w1", "x1"])
@@ -127,7 +143,7 @@ internal static class Swarm
         }
 
         output.Byte((byte)RdbOpcode.Eof);
-        output.Int64LittleEndian(0); // no checksum
+        output.Checksum();
         return output.Written.ToArray();
     }
 }

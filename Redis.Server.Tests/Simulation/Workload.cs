@@ -63,12 +63,14 @@ internal sealed class Workload
     private readonly Func<Request[]>[] _mix;
     private readonly List<Request[]> _withTokens = [];
     private readonly int _databases;
+    private readonly bool _isSharded;
     private int _counter;
     private int _longScripts;
 
     public Workload(int seed, Random random, Features features)
     {
         _random = random;
+        _isSharded = features.HasFlag(Features.Groups);
         _longScripts = random.Next(6) == 0 ? 2 : 0;
         _databases = random.Next(3) == 0 ? 16 : random.Next(1, 3);
         _families = [.. AllFamilies.List.OrderBy(_ => random.Next()).Take(random.Next(1, 5))
@@ -287,8 +289,14 @@ internal sealed class Workload
     }
 
     private Request[] Multi(Request[] queued) =>
-        [.. Lines("MULTI", $"EXISTS {EntryKeys.MarkerPrefix}{++_counter}"), .. queued,
+        [.. Lines("MULTI", $"EXISTS {EntryKeys.MarkerPrefix}{++_counter}{TagOf(queued)}"), .. queued,
             new(_random.Next(20) == 0 ? "DISCARD" : "EXEC")];
+
+    /// <summary>With several groups, a marker has the slot of the last command's key.</summary>
+    private string TagOf(Request[] queued) => !_isSharded ? ""
+        : queued is [.., { Args: [_, [>= (byte)'a' and <= (byte)'z', ..] key, ..] }]
+            && key.All(letter => char.IsAsciiLetterOrDigit((char)letter))
+            ? $"{{{Encoding.ASCII.GetString(key)}}}" : "{n1}";
 
     /// <summary>A request with a new token, or the retry of a recent one, perhaps by another client.</summary>
     private Request[] Tokens()

@@ -6,7 +6,7 @@ internal sealed class FaultInjectionSection(OptionTable table)
     private const OptionFlags Hidden = OptionFlags.Hidden;
 
     private readonly IntegerOption _clockOffset = table.BeginSection(OptionSection.Failures).Add(new IntegerOption(
-        "raft.clock-offset", 0, int.MinValue, int.MaxValue, "ms", Hidden,
+        "raft.clock-offset", 0, -1_000_000_000_000, int.MaxValue, "ms", Hidden,
         "How far this node's clock is ahead of the machine's."));
 
     /// <summary>Simulated clock skew in milliseconds, added to the machine's wall clock.</summary>
