@@ -15,7 +15,7 @@ internal sealed class SlotMigration(ServerOptions options, Databases databases, 
         if (!SlotRanges.TryParseDashed(slots, out List<SlotRange> ranges))
             return reply.Fail("ERR couldn't parse slots");
         if (!sharding.Migration.TryBegin())
-            return reply.Fail(KeyMigration.BusyError);
+            return reply.Fail(sharding.Migration.BusyReason);
 
         return ShardCommands.Defer(client, RunAsync(ranges));
     }

@@ -54,6 +54,9 @@ internal sealed class KeyMigration(
     private long _moved;
     private long _longestLock;
 
+    // Why the last migration failed; null once the target has accepted something since.
+    private volatile string? _failure;
+
     /// <summary>
     /// How long <see cref="Hold"/> lasts. It is short, because the tool that requested the hold may have crashed.
     /// </summary>
@@ -70,6 +73,12 @@ internal sealed class KeyMigration(
 
     /// <summary>The longest time for which a key was locked.</summary>
     public TimeSpan LongestLock => TimeSpan.FromTicks(Volatile.Read(ref _longestLock));
+
+    /// <summary>
+    /// What the reshard tool is told when <see cref="TryBegin"/> fails. It takes <see cref="BusyError"/> for progress,
+    /// and never sees the reply of a migration that fails only after the tool's own timeout.
+    /// </summary>
+    public string BusyReason => (IsBusy ? _failure : null) ?? BusyError;
 
     private MigrationFailure InjectedFailure => options.Sharding.MigrationDebug;
 
@@ -120,7 +129,10 @@ internal sealed class KeyMigration(
     /// <summary>Returns null once all keys have moved, or an error reply.</summary>
     /// <param name="batches">Keys of slots that have the same target.</param>
     /// <param name="login">The user for the target; null for the credentials that nodes use among themselves.</param>
-    public async Task<string?> RunAsync(List<KeyBatch> batches, (string User, string Password)? login)
+    public async Task<string?> RunAsync(List<KeyBatch> batches, (string User, string Password)? login) =>
+        _failure = await MoveAllAsync(batches, login).ConfigureAwait(false);
+
+    private async Task<string?> MoveAllAsync(List<KeyBatch> batches, (string User, string Password)? login)
     {
         using ImportLink link = new(nodeClient, login, options.Raft.ConnectionTimeout);
         foreach (KeyBatch batch in batches)
@@ -189,6 +201,8 @@ internal sealed class KeyMigration(
                     .ConfigureAwait(false);
                 if (!outcome.IsImported)
                     return outcome.HasTimedOut || outcome.IsInDoubt ? outcome : null;
+
+                _failure = null;
             }
 
             (TimeShift shift, string? failure) = await clocks.CompareAsync(link, target).ConfigureAwait(false);
@@ -229,6 +243,7 @@ internal sealed class KeyMigration(
             if (outcome.IsImported)
             {
                 timeouts = 0;
+                _failure = null;
                 continue;
             }
 
