@@ -169,7 +169,8 @@ internal sealed class CoordinatorTests
     }
 
     [Test]
-    public void AGroupServesItsFirstSlotsOnlyOnceItHasCaughtUp()
+    [Category("Long")]
+    public void Reshard_GivesUp_IfEachMigrationFailsAfterTheToolsTimeout()
     {
         _shards = new SimulatedShards(new ClusterSettings { Nodes = 1 }, "0:99", "100:16383", "");
         _shards.LinkAll();
@@ -179,6 +180,22 @@ internal sealed class CoordinatorTests
         _shards[0].Start();
 
         Assert.That(_shards.Reshard([SlotOfB], to: 2), Is.False);
+        Assert.That(_shards.ToolFailure, Does.Contain("RAFT.IMPORT failed").Or.Contain("importing keys"));
+        Assert.That(_shards[1].Call("GET b"), Is.EqualTo("1"));
+    }
+
+    [Test]
+    public void AGroupServesItsFirstSlotsOnlyOnceItHasCaughtUp()
+    {
+        _shards = new SimulatedShards(new ClusterSettings { Nodes = 1 }, "0:99", "100:16383", "");
+        _shards.LinkAll();
+        _shards[1].Call("SET b 1");
+        _shards[0].Stop();
+        _shards.Cut(0, 2);
+        _shards[0].Start();
+
+        TimeSpan end = _shards.Cluster.Now + TimeSpan.FromSeconds(10);
+        Assert.That(_shards.Reshard([SlotOfB], to: 2, isInterrupted: () => _shards.Cluster.Now > end), Is.False);
         Assert.That(_shards[2].Nodes[0].Connect().Pipeline("ASKING", "SET {b}new 1")[1], Is.EqualTo("-TRYAGAIN"));
         Assert.That(_shards[1].Call("GET b"), Is.EqualTo("1"));
         _shards.Cluster.Network.Heal();

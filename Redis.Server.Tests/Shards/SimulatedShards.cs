@@ -105,6 +105,9 @@ internal sealed class SimulatedShards : IDisposable
 
     public IReadOnlyList<SimulatedShard> Groups { get; }
 
+    /// <summary>The output of the last reshard, if it has failed.</summary>
+    public string? ToolFailure => _tools.Failure;
+
     public SimulatedShard this[int group] => Groups[group];
 
     /// <summary>Three linked groups with a third of the slots each. The first is the coordinator.</summary>

@@ -41,6 +41,7 @@ internal sealed class DataFeatures(SimulatedCluster cluster, RunHistory history,
             // Clients cannot write meanwhile, so the first part of the schedule is left to them.
             int start = random.Next(steps.Count / 3, steps.Count * 3 / 4);
             Insert(start, $"source follow {Node()} REPLICAOF");
+            Scatter(2, () => "source follow leader REPLICAOF", start);
             Scatter(50, () => $"source write {random.Next(1000)}", start);
             Scatter(random.Next(5), () => $"source {Pick("break", "break", "failover", "restart", "hang")}", start);
             Scatter(random.Next(4), () => $"source {Pick("follow", "leave")} {Node()} {Pick("REPLICAOF", "SLAVEOF")}",
@@ -111,7 +112,15 @@ internal sealed class DataFeatures(SimulatedCluster cluster, RunHistory history,
     {
         if (_source is not null)
         {
-            Await("source", () => "the cluster does not catch up", () => IsMaster() || _source.IsAcknowledged);
+            Await("source", () => "the cluster does not catch up", () =>
+            {
+                // Faults may have swallowed every REPLICAOF. A group that shares the slots refuses it.
+                if (_source.WasFollowed || _groups is not null)
+                    return IsMaster() || _source.IsAcknowledged;
+
+                Execute(ServerStep.Parse("source follow leader REPLICAOF"));
+                return false;
+            });
             Await("source", () => "the cluster does not become a master", () =>
             {
                 if (IsMaster())

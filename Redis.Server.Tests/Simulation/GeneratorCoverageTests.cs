@@ -52,7 +52,8 @@ public sealed class GeneratorCoverageTests
     public void EveryCommand_IsGeneratedOrExcluded()
     {
         IEnumerable<Request> sent = Enumerable.Range(0, 40)
-            .SelectMany(seed => ServerScheduleGenerator.Generate(seed, Features.All).Steps).SelectMany(RequestsOf)
+            .SelectMany(seed => ServerScheduleGenerator.Generate(seed, Features.All & ~Features.Groups).Steps)
+            .SelectMany(RequestsOf)
             .Concat(Operators.Harmless.Append(Swarm.Login).Select(Request.Parse));
 
         // Refusals and help texts are constant replies.

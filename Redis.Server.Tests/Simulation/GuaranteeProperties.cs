@@ -17,7 +17,7 @@ public sealed class GuaranteeProperties
 
     private readonly ServerSchedule[] _schedules =
     [
-        ServerScheduleGenerator.Generate(0), ServerScheduleGenerator.Generate(1, Features.All),
+        ServerScheduleGenerator.Generate(0), ServerScheduleGenerator.Generate(1, Features.All & ~Features.Groups),
         ServerScheduleGenerator.Generate(2),
     ];
 

@@ -56,6 +56,8 @@ internal sealed class SimulatedSource : IDisposable
 
     public string Host => _process.Node.Host;
 
+    public bool WasFollowed => _acknowledgements.Count > 0;
+
     /// <summary>Whether a replica has acknowledged the last write.</summary>
     public bool IsAcknowledged => _acknowledgements.Any(one => one.Offset >= _writtenUntil);
 

@@ -88,7 +88,10 @@ internal static class Swarm
     {
         Random random = RandomOf(seed, purpose: 1);
         int percent = random.Next(10, 80);
-        return Each.Where(_ => random.Next(100) < percent).Aggregate(Features.None, (all, one) => all | one);
+
+        // Several groups are rarer, because they rule out databases, most transactions and REPLICAOF.
+        return Each.Where(one => random.Next(one == Features.Groups ? 250 : 100) < percent)
+            .Aggregate(Features.None, (all, one) => all | one);
     }
 
     /// <summary>The name of one of <see cref="Options"/>, a blank and a value.</summary>
