@@ -169,7 +169,6 @@ internal sealed class CoordinatorTests
     }
 
     [Test]
-    [Category("Long")]
     public void Reshard_GivesUp_IfEachMigrationFailsAfterTheToolsTimeout()
     {
         _shards = new SimulatedShards(new ClusterSettings { Nodes = 1 }, "0:99", "100:16383", "");

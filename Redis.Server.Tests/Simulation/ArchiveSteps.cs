@@ -110,8 +110,12 @@ internal static class ArchiveSteps
             StateDigest digest = StateDigest.Of(restored.Context) with { Waiters = 0 };
             history.StateRules.Add(oracle =>
             {
-                if (oracle.Last.Index == index && digest != StateDigest.Of(oracle.Context) with { Waiters = 0 })
+                // A restored cluster has none of the clients, so it puts back what was reserved for them.
+                if (oracle.Last.Index == index && oracle.Context.Databases.Blocked.Reservations.Count == 0
+                    && digest != StateDigest.Of(oracle.Context) with { Waiters = 0 })
+                {
                     throw new SimulationException("archive", $"the restore up to entry {index} has other data");
+                }
             });
         }
         catch (IOException exception)

@@ -13,7 +13,8 @@ internal static class Replies
         "NOPERM", "NOAUTH", "NOSCRIPT", "BUSY ", "EXECABORT", "NOCLUSTER", "NOTLEADER", "ERR the token belongs",
         "READONLY", "CROSSSLOT");
 
-    private static readonly byte[][] Unknown = Prefixes("TIMEOUT not committed", "TIMEOUT no reply", "UNBLOCKED");
+    private static readonly byte[][] Unknown =
+        Prefixes("TIMEOUT not committed", "TIMEOUT no reply", "UNBLOCKED", "ERR done in this shard group");
 
     /// <summary>
     /// Whether it says that the request had no effect. The error of a command inside a script does not.

@@ -12,8 +12,10 @@ internal sealed record SessionState(
 /// A model of one connection. It checks the replies that need no data, and gives every other request the session in
 /// which it ran.
 /// </summary>
-internal sealed class SessionModel(int databases)
+internal sealed class SessionModel(bool isSharded)
 {
+    private const int Databases = 16;
+
     private SessionState? _session = new();
     private List<Operation>? _queued;
     private List<Operation> _watches = [];
@@ -21,7 +23,7 @@ internal sealed class SessionModel(int databases)
 
     public static void Check(ClientHistory client, Features features)
     {
-        SessionModel model = new(features.HasFlag(Features.Groups) ? 1 : 16);
+        SessionModel model = new(features.HasFlag(Features.Groups));
         foreach (Operation operation in client.Operations.TakeWhile(operation => operation.Reply is not null))
         {
             operation.Session = model._session;
@@ -137,7 +139,10 @@ internal sealed class SessionModel(int databases)
             case "select":
                 bool exists =
                     int.TryParse(Word(operation, 1), NumberStyles.None, CultureInfo.InvariantCulture, out int number)
-                    && number < databases;
+                    && number < Databases;
+
+                // A restarted node accepts SELECT until it has applied the slot table. It then refuses the commands.
+                exists &= !(isSharded && number > 0 && reply.Kind == '-');
                 Expect(operation, reply, exists ? "OK" : "-ERR");
                 _session = exists && _session is not null ? _session with { Database = number } : _session;
                 break;

@@ -93,6 +93,19 @@ internal sealed class SimulatedSource : IDisposable
 
     private static int Number(string word) => int.Parse(word, CultureInfo.InvariantCulture);
 
+    /// <summary>The cluster keeps the replies of its own tokens, so they are left out.</summary>
+    private static Digest DigestOfKeys(Databases databases)
+    {
+        Digest all = default;
+        foreach (Keyspace keyspace in databases.Used.ToArray().Where(one => one.Count > 0))
+        {
+            all.Add(keyspace.Number);
+            all.AddUnordered(Digest.Of(keyspace));
+        }
+
+        return all;
+    }
+
     /// <summary>APPEND shows a command that is lost, repeated or out of order.</summary>
     private void Write(int number)
     {
@@ -133,7 +146,7 @@ internal sealed class SimulatedSource : IDisposable
         using MemoryStream file = new(CreateFile());
         Databases loaded = new();
         new RdbReader(file, new DataOptions()).Load(loaded);
-        _states[_stream.Count] = Digest.Of(loaded);
+        _states[_stream.Count] = DigestOfKeys(loaded);
         _links.ForEach(Flush);
     }
 
@@ -249,7 +262,8 @@ internal sealed class SimulatedSource : IDisposable
 
         long? offset = source is { ReplicationId.Length: > 0 } ? source.Offset : null;
         if ((offset ?? _applied) is { } at
-            && (!_states.TryGetValue(at, out Digest expected) || !expected.Equals(Digest.Of(oracle.Context.Databases))))
+            && (!_states.TryGetValue(at, out Digest expected)
+                || !expected.Equals(DigestOfKeys(oracle.Context.Databases))))
         {
             throw new SimulationException("source", $"entry {oracle.Last} leaves other data than offset {at}");
         }

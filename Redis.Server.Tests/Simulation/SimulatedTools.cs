@@ -11,7 +11,7 @@ internal sealed class SimulatedTools(SimulatedCluster cluster) : IDisposable
 
     private SimulatedProcess? _process;
 
-    public static ToolContext Context { get; } = new(ModuleList.All, static options =>
+    public static ToolContext Context { get; } = new(ModuleList.All, [], static options =>
     {
         // A replay runs outside the simulation. Its clock is set back, so that today's date expires no key.
         long offset = (long)(SimulatedTime.Start.AddDays(-1) - DateTimeOffset.UtcNow).TotalMilliseconds;

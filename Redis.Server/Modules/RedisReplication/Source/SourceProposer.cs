@@ -41,7 +41,8 @@ internal sealed class SourceProposer(Consensus consensus, long sourceId)
                 throw isLeader ? new IOException("the log has no room for its data") : NotLeaderError();
             }
 
-            await Platform.Delay(RetryDelay).ConfigureAwait(false); // the leader is overloaded or transferring leadership
+            // The leader is overloaded or transferring leadership.
+            await Platform.Delay(RetryDelay).ConfigureAwait(false);
         }
     }
 

@@ -162,8 +162,9 @@ internal sealed class GroupLink : IDisposable
             if (Platform.ElapsedSince(start) > ConvergenceTimeout)
                 throw ConcurrentChange();
 
+            // Accepted but not in effect yet: another group is about to update the table.
             if (!reply.IsError)
-                Platform.Sleep(RetryDelay); // accepted but not in effect yet: another group is about to update the table
+                Platform.Sleep(RetryDelay);
         }
     }
 
