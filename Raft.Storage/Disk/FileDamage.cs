@@ -3,6 +3,9 @@ namespace Raft.Storage;
 /// <summary>Damage that was found in a file of a running node. Each finding is a separate instance.</summary>
 internal sealed class FileDamage(string path, string description)
 {
+    /// <summary>The bytes that a scrub checks at a time, and also the most that it reads per second.</summary>
+    public const long SliceBytes = 1024 * 1024;
+
     public string Path => path;
 
     /// <summary>What is wrong, worded for use inside a message, such as "the file is missing".</summary>

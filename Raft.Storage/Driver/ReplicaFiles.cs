@@ -13,13 +13,15 @@ namespace Raft.Storage.LowLevel;
 [Experimental(LowLevelApi.Id)]
 public sealed class ReplicaFiles : IDisposable
 {
+    internal const string ResultsName = "raft.results";
+    internal const string RefusalsName = "raft.refusals";
     private const string WitnessName = "raft.witness";
 
     // The files that a node makes besides its log, its snapshot and its lock.
     private static readonly string[] FixedNames =
     [
-        MetadataFile.FileName, MetadataFile.FileName + ".tmp", ResultJournal.FileName, ResultJournal.FileName + ".tmp",
-        StateDigests.MarkerFileName, StateConfirmation.FileName, RefusalRecord.FileName, WitnessName,
+        MetadataFile.FileName, MetadataFile.FileName + ".tmp", ResultsName, ResultsName + ".tmp",
+        StateDigests.MarkerFileName, StateConfirmation.FileName, RefusalsName, WitnessName,
     ];
 
     private readonly DataDirectory _directory;

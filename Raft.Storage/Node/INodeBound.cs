@@ -45,20 +45,4 @@ internal interface INodeBound<TResult>
     /// provides no regular digest. It need only be comparable within one process. Null if there is none.
     /// </summary>
     Action<Stream>? CaptureTestDigest() => null;
-
-    /// <summary>Throws if a state machine's previous node may still call it.</summary>
-    static void EnsureReleased(object stateMachine, RaftNode<TResult>? previous)
-    {
-        if (previous is { HasReleasedStateMachine: false })
-        {
-            throw new InvalidOperationException(
-                $"This {stateMachine.GetType().DisplayName()} is in use by another node. Dispose of that node first, "
-                + "or give each node a new instance.");
-        }
-    }
-
-    /// <summary>Creates the exception for a state machine that is used before <see cref="Bind"/>.</summary>
-    static InvalidOperationException Unbound(object stateMachine) => new(
-        $"This {stateMachine.GetType().Name} has no node. Pass it to RaftNode.StartAsync, or register it with "
-        + "AddRaftNode, before calling it.");
 }

@@ -1,3 +1,5 @@
+using System.Runtime.Serialization;
+
 namespace Raft.Storage;
 
 /// <summary>
@@ -64,3 +66,7 @@ public sealed class RaftOutcomeUnknownException : Exception
     {
     }
 }
+
+/// <summary>A retry cannot be given the result of its command. This fails the retry, and not the node.</summary>
+internal sealed class LostResultException(string reason)
+    : SerializationException($"The command was applied earlier, but its result is not available. {reason}");

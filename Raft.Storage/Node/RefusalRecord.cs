@@ -13,7 +13,7 @@ namespace Raft.Storage;
 /// </remarks>
 internal sealed class RefusalRecord
 {
-    public const string FileName = "raft.refusals";
+    private const string FileName = ReplicaFiles.RefusalsName;
 
     private const int HeaderSize = sizeof(uint) + (2 * sizeof(long));
     private const int MinPruneCount = 1024;

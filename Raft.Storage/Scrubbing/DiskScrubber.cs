@@ -20,9 +20,6 @@ namespace Raft.Storage.LowLevel;
 [Experimental(LowLevelApi.Id)]
 public sealed class DiskScrubber
 {
-    /// <summary>The bytes of one slice, and also the most that a pass reads per second.</summary>
-    internal const long SliceBytes = 1024 * 1024;
-
     // The pause after a pass is at least this multiple of the pass's duration. Scrubbing is therefore active for at
     // most a fifth of the time.
     private const int RestFactor = 4;
@@ -129,7 +126,7 @@ public sealed class DiskScrubber
     }
 
     /// <summary>Delays the next slice by the time that reading this many bytes takes at the rate limit.</summary>
-    private void PauseFor(long bytes) => _nextSliceAt = _replica.Time.Milliseconds() + (1000 * bytes / SliceBytes);
+    private void PauseFor(long bytes) => _nextSliceAt = _replica.Time.Milliseconds() + (1000 * bytes / FileDamage.SliceBytes);
 
     private void EndPass()
     {

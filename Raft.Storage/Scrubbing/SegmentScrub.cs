@@ -31,7 +31,7 @@ internal sealed class SegmentScrub(RaftLog log, SegmentFile segment, IDisk disk,
     /// <summary>Checks the next slice. Returns what is wrong, or null.</summary>
     private string? CheckSlice(IDiskFile file)
     {
-        long sliceEnd = Math.Min(_offset + DiskScrubber.SliceBytes, _end);
+        long sliceEnd = Math.Min(_offset + FileDamage.SliceBytes, _end);
         if (_offset == 0)
         {
             // Evict the file from the page cache, so that the reads reach the device. Keep the last, partial page: the

@@ -69,7 +69,7 @@ internal sealed class SnapshotChecksum(string path, long length, uint crc)
         // The file is evicted from the page cache, so that the reads reach the disk. Each eviction must cover a large
         // byte range, because the cache holds pages in groups, and drops only the groups that lie entirely within that
         // range.
-        const long evictionBytes = 16 * DiskScrubber.SliceBytes;
+        const long evictionBytes = 16 * FileDamage.SliceBytes;
         (long offset, uint actualCrc) = (0, 0);
         while (offset < length && Damage is null && store.Checksum == this)
         {
@@ -89,7 +89,7 @@ internal sealed class SnapshotChecksum(string path, long length, uint crc)
             if (offset % evictionBytes == 0)
                 file.EvictFromCache(offset, evictionBytes);
 
-            long end = Math.Min(offset + DiskScrubber.SliceBytes, length);
+            long end = Math.Min(offset + FileDamage.SliceBytes, length);
             for (int count; offset < end; offset += count)
             {
                 if ((count = file.Read(buffer, offset)) == 0)

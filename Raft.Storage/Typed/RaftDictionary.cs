@@ -46,7 +46,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
         _values = new ValueCodec<TValue>(serializer);
     }
 
-    private RaftNode<long> Node => _node ?? throw INodeBound<long>.Unbound(this);
+    private RaftNode<long> Node => _node ?? throw NodeBinding.Unbound(this);
 
     /// <summary>Gets a key's value and version; null if the key does not exist.</summary>
     /// <param name="key">The key.</param>
@@ -151,7 +151,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
 
     void INodeBound<long>.Reset()
     {
-        INodeBound<long>.EnsureReleased(this, _node);
+        NodeBinding.EnsureReleased(this, _node);
         _state = DictionaryState.Empty;
     }
 

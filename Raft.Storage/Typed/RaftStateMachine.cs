@@ -97,7 +97,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     private ILogger Logger => _node?.Logger ?? NullLogger.Instance;
 
-    private RaftNode<TResult> Node => _node ?? throw INodeBound<TResult>.Unbound(this);
+    private RaftNode<TResult> Node => _node ?? throw NodeBinding.Unbound(this);
 
     /// <summary>
     /// Proposes a command, on any node. The outcomes are those of
@@ -232,7 +232,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     void INodeBound<TResult>.Reset()
     {
-        INodeBound<TResult>.EnsureReleased(this, _node);
+        NodeBinding.EnsureReleased(this, _node);
         if (_node is null)
         {
             _initialState = _verifier.SaveInitial(State, out _initialLoss);

@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
-using System.Runtime.Serialization;
 using System.Text;
 using Microsoft.Extensions.Logging;
 
@@ -74,7 +73,3 @@ internal sealed class ResultCodec<TResult>(IRaftSerializer serializer, Func<ILog
             logger().LogWarning("A result cannot be {Consequence}. {Cause}", consequence, cause.Message);
     }
 }
-
-/// <summary>A retry cannot be given the result of its command. This fails the retry, and not the node.</summary>
-internal sealed class LostResultException(string reason)
-    : SerializationException($"The command was applied earlier, but its result is not available. {reason}");

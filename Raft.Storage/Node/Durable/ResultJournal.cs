@@ -19,7 +19,7 @@ namespace Raft.Storage;
 /// </remarks>
 internal sealed class ResultJournal(DataDirectory directory) : IDisposable
 {
-    public const string FileName = "raft.results";
+    private const string FileName = ReplicaFiles.ResultsName;
     private const int HeaderSize = sizeof(uint) + sizeof(long) + sizeof(int);
     private const int Refused = -1;
 

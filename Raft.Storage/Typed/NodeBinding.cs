@@ -1,0 +1,21 @@
+namespace Raft.Storage;
+
+/// <summary>Checks that a typed state machine has exactly one node.</summary>
+internal static class NodeBinding
+{
+    /// <summary>Throws if a state machine's previous node may still call it.</summary>
+    public static void EnsureReleased<TResult>(object stateMachine, RaftNode<TResult>? previous)
+    {
+        if (previous is { HasReleasedStateMachine: false })
+        {
+            throw new InvalidOperationException(
+                $"This {stateMachine.GetType().DisplayName()} is in use by another node. Dispose of that node first, "
+                + "or give each node a new instance.");
+        }
+    }
+
+    /// <summary>Creates the exception for a state machine that is used before it has a node.</summary>
+    public static InvalidOperationException Unbound(object stateMachine) => new(
+        $"This {stateMachine.GetType().Name} has no node. Pass it to RaftNode.StartAsync, or register it with "
+        + "AddRaftNode, before calling it.");
+}
