@@ -19,9 +19,6 @@ internal sealed class FollowerAppend(RaftState state)
     // Whether an acknowledgement waits for the log to be synced.
     private bool _isReplyPending;
 
-    /// <summary>The index up to which this log is known to match the log of the current leader.</summary>
-    public long Verified => _term == state.Term ? _verified : 0;
-
     public void Receive(int from, in AppendRequest request)
     {
         if (!state.Follow(request.Term, request.Leader))

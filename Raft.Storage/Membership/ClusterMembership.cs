@@ -54,11 +54,10 @@ public sealed class ClusterMembership : IDisposable
         _stopping = _stop.Token;
         AddressVerifier verifier = new(_context);
         _joiner = new ClusterJoiner(_context, _stopping);
-        _foreignClusters = new ForeignClusters(replica.Time.Milliseconds, logger);
+        _foreignClusters = new ForeignClusters(replica.Time, logger);
         _formation = new ClusterFormation(_context, _joiner, _foreignClusters);
         _seeds = new SeedAddresses(
-            options.Seeds, address => HostNames.ResolveAsync(address, CancellationToken.None),
-            replica.Time.Milliseconds);
+            options.Seeds, address => HostNames.ResolveAsync(address, CancellationToken.None), replica.Time);
         _transfer = new LeadershipTransfer(_context);
         _handler = new MembershipRequestHandler(_context, verifier, _transfer);
         _removal = new MemberRemoval(_context);

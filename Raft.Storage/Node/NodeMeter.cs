@@ -76,7 +76,7 @@ internal sealed class NodeMeter : IDisposable
     /// <summary>A call in progress. It counts as failed unless <see cref="Succeeded"/> is called.</summary>
     public sealed class Call(Histogram<double> calls, string kind, Activity? activity) : IDisposable
     {
-        private readonly long _began = Stopwatch.GetTimestamp();
+        private readonly long _began = Platform.Timestamp;
         private bool _succeeded;
 
         public void Succeeded() => _succeeded = true;
@@ -84,7 +84,7 @@ internal sealed class NodeMeter : IDisposable
         public void Dispose()
         {
             calls.Record(
-                Stopwatch.GetElapsedTime(_began).TotalSeconds, new KeyValuePair<string, object?>("raft.call", kind),
+                Platform.ElapsedSince(_began).TotalSeconds, new KeyValuePair<string, object?>("raft.call", kind),
                 new("raft.answered", _succeeded));
             activity?.SetStatus(_succeeded ? ActivityStatusCode.Unset : ActivityStatusCode.Error).Dispose();
         }

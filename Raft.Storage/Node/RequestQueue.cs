@@ -78,7 +78,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         _submit = SubmitBatch;
         TimeSpan never = Timeout.InfiniteTimeSpan;
         _deadlineTimer = _time.CreateTimer(_ => OnDeadline(), null, never, never);
-        _retryTimer = TimeProvider.System.CreateTimer(_ => OnRetry(), null, never, never);
+        _retryTimer = Platform.Time.CreateTimer(_ => OnRetry(), null, never, never);
     }
 
     private bool IsStopped => _isStopped || _member.Ended.IsCompleted;

@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using System.Diagnostics;
 using System.Security.Cryptography;
 using Microsoft.Extensions.Logging;
 
@@ -40,7 +39,7 @@ internal sealed class StateMachineDigests<TResult>(
     /// <summary>Calls <paramref name="done"/> with the digest, or with null if none could be computed.</summary>
     public void Compute(Action<ComputedDigest?> done)
     {
-        long began = Stopwatch.GetTimestamp();
+        long began = Platform.Timestamp;
         (Action<Stream>? write, long version) = (null, 0);
         Try(() =>
             (write, version) = (getBlockedReason() is null ? machine.CaptureDigest() : null, machine.DigestVersion));
@@ -54,7 +53,7 @@ internal sealed class StateMachineDigests<TResult>(
             () =>
             {
                 ComputedDigest? digest = null;
-                Try(() => digest = new ComputedDigest(version, Hash(write), Stopwatch.GetElapsedTime(began)));
+                Try(() => digest = new ComputedDigest(version, Hash(write), Platform.ElapsedSince(began)));
                 done(digest);
             },
             CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);

@@ -63,7 +63,7 @@ internal sealed class StateMachineWatchdog(TimeSpan timeout, ILogger logger)
     /// </summary>
     public void Check(RaftServer server)
     {
-        long now = Environment.TickCount64;
+        long now = Platform.TickCount;
         long steps = Volatile.Read(ref _steps);
         if (steps != _sampledSteps || Description is not { } description)
         {

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Globalization;
 using Raft.Core;
 
@@ -137,8 +136,8 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
     /// <exception cref="TimeoutException">No leader was elected within a minute.</exception>
     public async Task<int> LeaderAsync(CancellationToken cancellationToken = default)
     {
-        long start = Stopwatch.GetTimestamp();
-        while (Stopwatch.GetElapsedTime(start) < WaitLimit)
+        long start = Platform.Timestamp;
+        while (Platform.ElapsedSince(start) < WaitLimit)
         {
             for (int node = 0; node < Count; node++)
             {
@@ -173,12 +172,12 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
     /// </summary>
     internal async Task BootstrapAsync()
     {
-        long start = Stopwatch.GetTimestamp();
+        long start = Platform.Timestamp;
         TimeSpan passed = TimeSpan.Zero;
         while (!Enumerable.Range(0, Count).All(HasJoined))
         {
             await Task.Delay(PollInterval).ConfigureAwait(false);
-            TimeSpan step = Stopwatch.GetElapsedTime(start) - passed;
+            TimeSpan step = Platform.ElapsedSince(start) - passed;
             passed += step;
             if (passed > WaitLimit)
                 throw new TimeoutException("The nodes have not formed a cluster within a minute; their log says why.");

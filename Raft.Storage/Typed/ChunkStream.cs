@@ -2,7 +2,7 @@ namespace Raft.Storage;
 
 /// <summary>An in-memory stream that grows without copying, and beyond 2 GiB.</summary>
 /// <param name="limit">A write beyond this length throws <see cref="IOException"/>.</param>
-internal sealed class ChunkStream(long limit) : Stream
+internal sealed class ChunkStream(long limit) : StreamBase
 {
     private const int ChunkSize = 16 * 1024;
 
@@ -11,15 +11,11 @@ internal sealed class ChunkStream(long limit) : Stream
 
     public bool HasOverflowed { get; private set; }
 
-    public override bool CanRead => true;
-
     public override bool CanSeek => true;
 
     public override bool CanWrite => true;
 
     public override long Length => _length;
-
-    public override long Position { get; set; }
 
     public override int Read(Span<byte> buffer)
     {
@@ -50,20 +46,6 @@ internal sealed class ChunkStream(long limit) : Stream
             buffer[..part.Length].CopyTo(part);
             buffer = buffer[part.Length..];
         }
-    }
-
-    public override int Read(byte[] buffer, int offset, int count) => Read(buffer.AsSpan(offset, count));
-
-    public override void Write(byte[] buffer, int offset, int count) => Write(buffer.AsSpan(offset, count));
-
-    public override long Seek(long offset, SeekOrigin origin) =>
-        Position = offset + (origin == SeekOrigin.Begin ? 0 : origin == SeekOrigin.Current ? Position : _length);
-
-    public override void SetLength(long value) => throw new NotSupportedException();
-
-    public override void Flush()
-    {
-        // Nothing is buffered.
     }
 
     /// <summary>Returns the next bytes, up to the end of their chunk.</summary>

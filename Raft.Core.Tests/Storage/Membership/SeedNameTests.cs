@@ -68,32 +68,32 @@ internal sealed class SeedNameTests
     [Test]
     public void AMemberThatMoved_IsLookedForAtEveryAddressOfTheName()
     {
-        long now = 0;
+        ManualTime time = new();
         IReadOnlyList<string> behind = ["10.0.0.1:1", "10.0.0.2:1"];
         SeedAddresses addresses = new(
-            ["all:1", "one:1"], name => Task.FromResult(name == "all:1" ? behind : ["10.0.0.9:1"]), () => now);
+            ["all:1", "one:1"], name => Task.FromResult(name == "all:1" ? behind : ["10.0.0.9:1"]), time);
         Assert.That(addresses.Latest(), Is.EqualTo(new[] { "10.0.0.1:1", "10.0.0.2:1", "one:1" }));
         behind = ["10.0.0.3:1", "10.0.0.4:1"];
         Assert.That(addresses.Latest(), Does.Contain("10.0.0.1:1"), "not every attempt asks the resolver");
-        now += 1000;
+        time.Advance(TimeSpan.FromSeconds(1));
         Assert.That(addresses.Latest(), Is.EqualTo(new[] { "10.0.0.3:1", "10.0.0.4:1", "one:1" }));
     }
 
     [Test]
     public void AForeignCluster_IsReportedOnce_UntilItIsGone()
     {
-        long now = 0;
-        ForeignClusters found = new(() => now, NullLogger.Instance);
+        ManualTime time = new();
+        ForeignClusters found = new(time, NullLogger.Instance);
         found.Add("x\r\nraft_role:leader", "a:1");
         found.Add("x", "a\r\nb:1");
         Assert.That(found.Warnings, Is.Empty, "such text would break INFO");
         found.Add("x", "a:1");
-        now += 20_000;
+        time.Advance(TimeSpan.FromSeconds(20));
         found.Add("x", "b:1");
-        now += 20_000;
+        time.Advance(TimeSpan.FromSeconds(20));
         Assert.That(found.Warnings, Has.Count.EqualTo(1));
         Assert.That(found.Warnings[0], Does.StartWith("The node at b:1 belongs to another cluster, x,"));
-        now += 20_000;
+        time.Advance(TimeSpan.FromSeconds(20));
         Assert.That(found.Warnings, Is.Empty);
     }
 

@@ -7,9 +7,9 @@ namespace Raft.Storage.LowLevel;
 /// majority of the nodes lose their disks and bootstrap a new, empty cluster, while the remaining nodes still have the
 /// old cluster's data. Thread-safe.
 /// </summary>
-/// <param name="getMilliseconds">A monotonic clock, in milliseconds.</param>
+/// <param name="time">Monotonic clock.</param>
 /// <param name="logger">Gets a warning for each new cluster.</param>
-internal sealed class ForeignClusters(Func<long> getMilliseconds, ILogger logger)
+internal sealed class ForeignClusters(TimeProvider time, ILogger logger)
 {
     private const int RetentionMilliseconds = 30_000;
     private const int MaxCount = 16;
@@ -50,7 +50,7 @@ internal sealed class ForeignClusters(Func<long> getMilliseconds, ILogger logger
             if (isNew && _found.Count == MaxCount)
                 return;
 
-            _found[clusterId] = (address, getMilliseconds());
+            _found[clusterId] = (address, time.Milliseconds());
             if (!isNew)
                 return;
         }
@@ -64,7 +64,7 @@ internal sealed class ForeignClusters(Func<long> getMilliseconds, ILogger logger
 
     private void Expire()
     {
-        long oldest = getMilliseconds() - RetentionMilliseconds;
+        long oldest = time.Milliseconds() - RetentionMilliseconds;
         foreach (string id in _found.Keys.Where(id => _found[id].SeenAt < oldest).ToArray())
             _found.Remove(id);
     }

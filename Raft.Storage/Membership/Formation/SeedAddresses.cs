@@ -7,9 +7,9 @@ namespace Raft.Storage.LowLevel;
 /// </summary>
 /// <param name="seeds">The configured addresses.</param>
 /// <param name="resolve">Returns all addresses that a seed resolves to.</param>
-/// <param name="clock">A monotonic clock, in milliseconds.</param>
+/// <param name="time">Monotonic clock.</param>
 internal sealed class SeedAddresses(
-    IReadOnlyList<string> seeds, Func<string, Task<IReadOnlyList<string>>> resolve, Func<long> clock)
+    IReadOnlyList<string> seeds, Func<string, Task<IReadOnlyList<string>>> resolve, TimeProvider time)
 {
     private const int MaxAgeMilliseconds = 1000;
 
@@ -22,7 +22,7 @@ internal sealed class SeedAddresses(
     public IReadOnlyList<string> Latest()
     {
         long due = Interlocked.Read(ref _nextLookup);
-        if (clock() >= due && Interlocked.CompareExchange(ref _nextLookup, long.MaxValue, due) == due)
+        if (time.Milliseconds() >= due && Interlocked.CompareExchange(ref _nextLookup, long.MaxValue, due) == due)
             _ = RefreshAsync();
 
         return _resolved ?? seeds;
@@ -37,7 +37,7 @@ internal sealed class SeedAddresses(
         }
         finally
         {
-            Interlocked.Exchange(ref _nextLookup, clock() + MaxAgeMilliseconds);
+            Interlocked.Exchange(ref _nextLookup, time.Milliseconds() + MaxAgeMilliseconds);
         }
     }
 

@@ -1,7 +1,7 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>A blocking stream over chunks that another thread adds.</summary>
-internal sealed class ChunkStream : Stream
+internal sealed class ChunkStream : StreamBase
 {
     private readonly object _gate = new();
     private readonly Queue<byte[]> _chunks = new();
@@ -16,20 +16,6 @@ internal sealed class ChunkStream : Stream
 
     /// <summary>Whether the reader has consumed all chunks, and waits for another. Thread-safe.</summary>
     public bool IsStarved => _isStarved;
-
-    public override bool CanRead => true;
-
-    public override bool CanSeek => false;
-
-    public override bool CanWrite => false;
-
-    public override long Length => throw new NotSupportedException();
-
-    public override long Position
-    {
-        get => throw new NotSupportedException();
-        set => throw new NotSupportedException();
-    }
 
     /// <summary>Takes ownership of a chunk. Blocks while the queue exceeds the given size.</summary>
     public void Add(byte[] chunk, long maxQueuedBytes)
@@ -71,8 +57,6 @@ internal sealed class ChunkStream : Stream
         }
     }
 
-    public override int Read(byte[] buffer, int offset, int count) => Read(buffer.AsSpan(offset, count));
-
     /// <summary>Blocks until data is available; returns 0 at the end of the stream.</summary>
     public override int Read(Span<byte> buffer)
     {
@@ -84,16 +68,6 @@ internal sealed class ChunkStream : Stream
         _position += count;
         return count;
     }
-
-    public override void Flush()
-    {
-    }
-
-    public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();
-
-    public override void SetLength(long value) => throw new NotSupportedException();
-
-    public override void Write(byte[] buffer, int offset, int count) => throw new NotSupportedException();
 
     private bool TryTake()
     {

@@ -237,26 +237,14 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
     private sealed class ReadAbandonedException : Exception;
 
     /// <summary>A pipe to or from the program that reports each transfer, to reset the timeout.</summary>
-    private sealed class ProgressStream(Stream pipe, Action onProgress) : Stream
+    private sealed class ProgressStream(Stream pipe, Action onProgress) : StreamBase
     {
         /// <summary>Whether the program has closed its output.</summary>
         public bool HasEnded { get; private set; }
 
         public override bool CanRead => pipe.CanRead;
 
-        public override bool CanSeek => false;
-
         public override bool CanWrite => pipe.CanWrite;
-
-        public override long Length => throw new NotSupportedException();
-
-        public override long Position
-        {
-            get => throw new NotSupportedException();
-            set => throw new NotSupportedException();
-        }
-
-        public override int Read(byte[] buffer, int offset, int count) => Read(buffer.AsSpan(offset, count));
 
         public override int Read(Span<byte> buffer)
         {
@@ -265,8 +253,6 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
             onProgress();
             return count;
         }
-
-        public override void Write(byte[] buffer, int offset, int count) => Write(buffer.AsSpan(offset, count));
 
         public override void Write(ReadOnlySpan<byte> buffer)
         {
@@ -286,9 +272,5 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
         }
 
         public override void Flush() => pipe.Flush();
-
-        public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();
-
-        public override void SetLength(long value) => throw new NotSupportedException();
     }
 }
