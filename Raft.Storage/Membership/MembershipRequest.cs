@@ -120,4 +120,7 @@ public sealed record MembershipReply(MembershipStatus Status, string Text = "", 
     /// If the request failed because Raft accepts no proposals at the moment, Raft's reason; otherwise null.
     /// </summary>
     public ProposeResult? Cause { get; init; }
+
+    /// <summary>Whether a refusal depends on which nodes respond, so that the request may succeed later.</summary>
+    internal bool IsTransient { get; init; }
 }

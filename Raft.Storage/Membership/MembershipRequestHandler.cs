@@ -249,7 +249,7 @@ internal sealed class MembershipRequestHandler(
     {
         if (await check.ConfigureAwait(false) is { } refusal)
         {
-            reply(Refused(refusal));
+            reply(Refused(refusal) with { IsTransient = true });
             return;
         }
 
@@ -270,7 +270,7 @@ internal sealed class MembershipRequestHandler(
     {
         if (await check.ConfigureAwait(false) is { } objection)
         {
-            reply(Refused(objection));
+            reply(Refused(objection) with { IsTransient = true });
             return;
         }
 

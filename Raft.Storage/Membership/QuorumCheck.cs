@@ -12,9 +12,6 @@ namespace Raft.Storage.LowLevel;
 /// </remarks>
 internal static class QuorumCheck
 {
-    /// <summary>Part of every objection. Peers parse this text, so it must not change.</summary>
-    public const string NoMajority = "there would be no majority";
-
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
 
     /// <returns>The reason to refuse the change. Null if the change is safe, or if this node no longer leads.</returns>
@@ -50,7 +47,7 @@ internal static class QuorumCheck
             // timeout has passed. Refuse if the lost voters rule out a majority; otherwise keep waiting.
             bool hasTimedOut = Platform.TickCount - began > server.Options.ElectionTimeout.TotalMilliseconds;
             int[] lost = [.. silent.Select(peer => peer.Id).Where(id => hasTimedOut || !context.Mesh.IsConnected(id))];
-            return (2 * (remaining - lost.Length) <= remaining, $"without node {nodeId} {NoMajority}: "
+            return (2 * (remaining - lost.Length) <= remaining, $"without node {nodeId} there would be no majority: "
                 + $"of {remaining} voting members {string.Join(", ", lost)} would not answer. "
                 + "Start or remove those first");
         }

@@ -20,6 +20,11 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
     // The reply for a change that is appended but not committed. Peers parse this text, so it must not change.
     private const string InDoubt = "the members are being changed";
 
+    // The number in a refusal is its kind. Release 0.3.0 sends 0, and this text if the refusal is transient.
+    private const int Transient = 1;
+    private const int Permanent = 2;
+    private const string OldNoMajority = "there would be no majority";
+
     private static readonly MembershipFrame StateRequest = new(MembershipChange.Remove, "", 0);
 
     public bool CanRequestMove => false;
@@ -98,7 +103,11 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
             {
                 NodeReply.Done => new(MembershipStatus.Done, answer.Text, answer.Number),
                 NodeReply.Redirect => new(MembershipStatus.Redirect, answer.Text),
-                NodeReply.Refused => new(MembershipStatus.Refused, answer.Text),
+                NodeReply.Refused => new(MembershipStatus.Refused, answer.Text)
+                {
+                    IsTransient = answer.Number == 0
+                        ? answer.Text.Contains(OldNoMajority, StringComparison.Ordinal) : answer.Number == Transient,
+                },
                 NodeReply.NoCluster => new(MembershipStatus.Retry, "it belongs to no cluster"),
                 _ => new(answer.Text == InDoubt ? MembershipStatus.InDoubt : MembershipStatus.Retry, answer.Text),
             };
@@ -137,7 +146,7 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
             MembershipStatus.InDoubt => new(NodeReply.Retry, InDoubt),
             MembershipStatus.NoSuchMember =>
                 member.Inspect(server => AnswerForUnknown(server, question), new(NodeReply.Retry)),
-            _ => new(NodeReply.Refused, reply.Text),
+            _ => new(NodeReply.Refused, reply.Text, reply.IsTransient ? Transient : Permanent),
         };
     }
 

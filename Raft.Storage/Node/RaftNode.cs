@@ -78,8 +78,6 @@ public static class RaftNode
 /// <typeparam name="TResult">The type of the state machine's results.</typeparam>
 public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 {
-    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(10);
-
     private readonly RaftNodeOptions _options;
     private readonly IStateMachine<TResult> _stateMachine;
     private readonly ILogger _logger;
@@ -94,6 +92,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private readonly Lock _opening = new();
     private readonly Task _ending;
     private readonly NodeMembership _membership;
+    private readonly MembershipCalls<TResult> _calls;
+    private readonly CallFailures<TResult> _failures;
     private readonly TaskCompletionSource _firstCall = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Watchers<TResult> _watchers = new();
     private readonly StateMachineLoop<TResult> _loop;
@@ -118,11 +118,13 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _member.NeedsTypedVersion = _typed is null ? null : _typed.NeedsUpgrade;
         _member.Replica.Housekeeping += _loop.Watchdog.Check;
         _member.Replica.Driver.Forwarding.OnCovered = _loop.OnCovered;
-        _requests = new RequestQueue(_member, options, TryReadLocally, DescribeFailure);
+        _requests = new RequestQueue(_member, options, TryReadLocally, request => _failures!.Describe(request));
         _membership = new NodeMembership(
             options, _member, _network, EnterCluster,
             () => _requests.ReadAsync(new ReadRequest<bool>(static () => true), CancellationToken.None), _logger);
         _stopping = _stop.Token;
+        _failures = new(options, _member, _membership.Cluster, _loop, () => _isDisposed != 0);
+        _calls = new(this, options, _member, _membership.Cluster, _requests, _failures, _stopping);
         _idleHeartbeats = new IdleHeartbeats(options);
         _member.Replica.Housekeeping += _idleHeartbeats.Update;
         _member.Replica.StartClock();
@@ -264,46 +266,21 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         EnsureRunning();
         Task<RaftLeadership> elected = _member.Leadership.Leadership;
         await Task.WhenAny(elected, Completion).WaitAsync(cancellationToken).ConfigureAwait(false);
-        return Completion.IsCompleted ? throw Stopped() : await elected.ConfigureAwait(false);
+        return Completion.IsCompleted ? throw _failures.Stopped() : await elected.ConfigureAwait(false);
     }
 
     /// <summary>Transfers leadership to another member. Returns once this node is not the leader.</summary>
     /// <param name="cancellationToken">Cancels the wait, but not a transfer that has begun.</param>
     /// <exception cref="RaftUnavailableException">No member took over within <see cref="RaftNodeOptions.Timeout"/>, or
     /// this node has stopped.</exception>
-    public async Task HandOverAsync(CancellationToken cancellationToken = default)
-    {
-        EnsureRunning();
-        _requests.Submit(); // earlier proposals are appended before the transfer blocks the log
-        _member.Leadership.Work.ExemptCaller();
-        Task transfer = Task.CompletedTask;
-        using Deadline deadline = new(_options, cancellationToken);
-        do
-        {
-            if (!IsLeader)
-            {
-                if (Completion.IsCompleted)
-                    break;
-
-                return;
-            }
-
-            // 0 selects the most up-to-date voter.
-            if (transfer.IsCompleted)
-                transfer = _membership.Cluster.TransferLeadershipAsync(0);
-        }
-        while (await MayRetryAsync(deadline).ConfigureAwait(false));
-
-        throw Unavailable("no other member took over",
-            isTransient: Members.Any(member => member.Id != NodeId && member.Role == MemberRole.Voter));
-    }
+    public Task HandOverAsync(CancellationToken cancellationToken = default) => _calls.HandOverAsync(cancellationToken);
 
     /// <summary>Makes a member the leader. It can be called on any node, and returns once that member leads.</summary>
     /// <param name="nodeId">The id of a voter (<see cref="Members"/>).</param>
     /// <param name="cancellationToken">Ends the wait, but not a transfer that has begun.</param>
     /// <exception cref="RaftUnavailableException">The member cannot lead, or did not take over in time.</exception>
     /// <exception cref="RaftOutcomeUnknownException">The transfer was requested, but not confirmed in time.</exception>
-    public Task HandOverToAsync(int nodeId, CancellationToken cancellationToken = default) => ChangeAsync(
+    public Task HandOverToAsync(int nodeId, CancellationToken cancellationToken = default) => _calls.ChangeAsync(
         new(MembershipChange.TransferLeadership, nodeId), $"The transfer of leadership to node {nodeId}",
         cancellationToken);
 
@@ -319,7 +296,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <exception cref="RaftOutcomeUnknownException">The change was begun, but not confirmed in time.</exception>
     public Task ChangeRoleAsync(int nodeId, MemberRole role, CancellationToken cancellationToken = default) =>
         Enum.IsDefined(role)
-            ? ChangeAsync(
+            ? _calls.ChangeAsync(
                 new(MembershipChange.SetRole, nodeId) { Role = role }, $"The role change of node {nodeId}",
                 cancellationToken)
             : throw new ArgumentOutOfRangeException(nameof(role));
@@ -331,28 +308,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <exception cref="RaftUnavailableException">This node is the only voter or has stopped, no responsive majority
     /// would remain, or no leader accepted the removal in time.</exception>
     /// <exception cref="RaftOutcomeUnknownException">The removal was begun, but not confirmed in time.</exception>
-    public async Task LeaveAsync(CancellationToken cancellationToken = default)
-    {
-        EnsureRunning();
-        _member.IsLeaving = true;
-        try
-        {
-            await RemoveAsync(NodeId, cancellationToken).ConfigureAwait(false);
-        }
-        catch (Exception exception) when (_member.WasRemoved
-            && exception is RaftUnavailableException or RaftOutcomeUnknownException)
-        {
-            // A peer reported the removal before the leader's reply arrived, and that report has stopped this node.
-        }
-        catch (RaftUnavailableException)
-        {
-            _member.IsLeaving = false; // a later removal by another node is a failure again
-            throw;
-        }
-
-        // Without an exception, this is an orderly stop.
-        _member.Fail(null);
-    }
+    public Task LeaveAsync(CancellationToken cancellationToken = default) => _calls.LeaveAsync(cancellationToken);
 
     /// <summary>Removes a member permanently, such as one whose machine is lost.</summary>
     /// <param name="nodeId">The id of the member (<see cref="Members"/>).</param>
@@ -362,7 +318,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <exception cref="RaftOutcomeUnknownException">The removal was begun, but not confirmed in time. It is safe to
     /// call this again.</exception>
     public Task RemoveAsync(int nodeId, CancellationToken cancellationToken = default) =>
-        ChangeAsync(new(MembershipChange.Remove, nodeId), $"The removal of node {nodeId}", cancellationToken);
+        _calls.RemoveAsync(nodeId, cancellationToken);
 
     /// <summary>
     /// Makes this node the only member, after the majority is permanently lost. Its whole log becomes committed, and
@@ -374,33 +330,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <param name="cancellationToken">Cancels the wait, but not work that has begun.</param>
     /// <exception cref="RaftUnavailableException">This node has stopped, or belongs to no cluster.</exception>
     /// <exception cref="RaftOutcomeUnknownException">The recovery was begun, but has not finished in time.</exception>
-    public async Task RecoverAloneAsync(CancellationToken cancellationToken = default)
-    {
-        EnsureHasState();
-        using Deadline deadline = new(_options, cancellationToken);
-        bool isMember = false;
-        do
-        {
-            if (!isMember)
-            {
-                // The callback runs only once the node belongs to a cluster, so retry until it has run.
-                _member.Step(server =>
-                {
-                    isMember = true;
-                    _member.Replica.Digests.WarnIfDiverged();
-                    server.RecoverAlone(
-                        RestoredTerms.After(_member.State.Term, TimeProvider, _member.Protocol.Required));
-                });
-            }
-
-            // The new term's first entry is applied after all recovered ones.
-            if (isMember && Status is { Role: RaftRole.Leader } status && _loop.AppliedIndex >= status.Cursors.Last)
-                return;
-        }
-        while (await MayRetryAsync(deadline).ConfigureAwait(false));
-
-        throw isMember ? OutcomeUnknown("The recovery") : Unavailable("the recovery could not begin");
-    }
+    public Task RecoverAloneAsync(CancellationToken cancellationToken = default) =>
+        _calls.RecoverAloneAsync(cancellationToken);
 
     /// <summary>
     /// Writes a backup for <see cref="RaftNode.RestoreAsync"/>, with every entry acknowledged before this call. The
@@ -434,7 +365,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             cancellationToken.ThrowIfCancellationRequested();
             throw Volatile.Read(ref hasBegun)
                 ? new RaftOutcomeUnknownException("This node stopped while the backup was written: it is incomplete.")
-                : Stopped();
+                : _failures.Stopped();
         }
 
         async Task WriteAsync(Stream stream)
@@ -470,7 +401,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         Task<string?> taking = _member.Replica.Snapshots.TakeAsync(keepsTail: true, waits: true);
         await Task.WhenAny(taking, Completion).WaitAsync(cancellationToken).ConfigureAwait(false);
         if (Completion.IsCompleted)
-            throw Stopped();
+            throw _failures.Stopped();
 
         if (await taking.ConfigureAwait(false) is { } failure)
             throw new RaftUnavailableException($"No snapshot was taken: {failure}");
@@ -628,24 +559,6 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         return true;
     }
 
-    private Exception DescribeFailure(Request request) => request switch
-    {
-        { IsLocal: true } when !_loop.HasKeptState && !_member.HasRecovered =>
-            Unavailable("the state was not recovered, for which a starting node needs a leader"),
-        { IsLocal: true } => Unavailable("the state could not be read"),
-        { IsRead: true } => Unavailable("no majority confirmed the read"),
-        { MayBeApplied: true } => OutcomeUnknown("The entry"),
-        { Reason: ProposeResult.NoRoom } => new RaftUnavailableException(
-            "The cluster's disks are nearly full: nothing was done. Free some space; reads continue.", null),
-        { Reason: ProposeResult.TooLarge } => TooLarge(request.Entry),
-        { Reason: ProposeResult.Overloaded } => Unavailable("the backlog of uncommitted entries did not shrink"),
-        _ => Unavailable("no leader accepted the entry"),
-    };
-
-    private ArgumentException TooLarge(ReadOnlySpan<byte> payload) => new(
-        $"An entry of {payload.Length} bytes is larger than MaxEntryBytes, {_options.Raft.MaxEntryBytes}.",
-        nameof(payload));
-
     /// <summary>
     /// Copies a payload, and prefixes the header with the idempotency token if there is one. A payload without a token
     /// that happens to begin like such a header is escaped.
@@ -653,7 +566,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private byte[] Encode(ReadOnlySpan<byte> payload, Guid? token)
     {
         if (payload.Length > _options.Raft.MaxEntryBytes)
-            throw TooLarge(payload);
+            throw _failures.TooLarge(payload);
 
         if (token is not { } given)
         {
@@ -677,53 +590,6 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         return given == Guid.Empty || given == TokenEntry.NoToken
             ? throw new ArgumentException($"{given} is not a token. Give each entry a Guid of its own.", nameof(token))
             : TokenEntry.Wrap(given, payload);
-    }
-
-    /// <summary>
-    /// Sends a request to the leader until it succeeds, is refused for good, or the timeout has passed.
-    /// </summary>
-    private async Task ChangeAsync(MembershipRequest request, string subject, CancellationToken cancellationToken)
-    {
-        EnsureRunning();
-        if (request.NodeId == NodeId ? request.TakesVote : request.Change == MembershipChange.TransferLeadership)
-            _member.Leadership.Work.ExemptCaller();
-
-        // The member that the request is about is contacted last, because it may be down.
-        string[] members = [.. Members.OrderBy(member => member.Id == request.NodeId).Select(member => member.Address)];
-        MembershipClient client = _membership.Cluster.NewClient(request);
-        MembershipReply? reply = null;
-        string reason = "no leader took the change";
-        client.Failed = (_, failure) => reason = $"no leader took the change ({failure.Text})";
-        using CancellationTokenSource ended =
-            CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, _stopping);
-        try
-        {
-            using Deadline deadline = new(_options, ended.Token);
-            if (members.Length > 0)
-            {
-                await deadline.WaitAsync(async limit =>
-                    reply = await client.SendUntilSettledAsync(members, limit).ConfigureAwait(false))
-                    .ConfigureAwait(false);
-            }
-        }
-        catch (OperationCanceledException)
-        {
-            cancellationToken.ThrowIfCancellationRequested(); // otherwise the node has stopped
-        }
-
-        if (reply?.Status == MembershipStatus.Done
-            || (request.Change == MembershipChange.Remove && request.NodeId == NodeId && _member.WasRemoved))
-        {
-            return;
-        }
-
-        if (reply is null)
-            throw client.MayTakeEffect ? OutcomeUnknown(subject) : Unavailable(reason);
-
-        throw new RaftUnavailableException($"{subject} is refused: {reply.Text}.")
-        {
-            IsTransient = reply.Text.Contains(QuorumCheck.NoMajority, StringComparison.Ordinal),
-        };
     }
 
     /// <summary>Opens the log and starts Raft, once the node has a cluster id and a node id.</summary>
@@ -750,58 +616,25 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _idleHeartbeats.Dispose();
     }
 
-    /// <summary>Waits before another attempt; false if the deadline has passed or the node has stopped.</summary>
-    private async Task<bool> MayRetryAsync(Deadline deadline) =>
-        !Completion.IsCompleted && await deadline.DelayAsync(RetryPause).ConfigureAwait(false)
-        && !Completion.IsCompleted;
-
     /// <summary>
     /// Throws if the node is disposed or has stopped. This check runs only when a call begins, so a pending call never
     /// gets an ObjectDisposedException.
     /// </summary>
-    private void EnsureRunning()
+    internal void EnsureRunning()
     {
         ObjectDisposedException.ThrowIf(_isDisposed != 0, this);
         if (!FirstCall.IsCompleted)
             _firstCall.TrySetResult();
 
         if (Completion.IsCompleted)
-            throw Stopped();
+            throw _failures.Stopped();
     }
 
     /// <summary>As <see cref="EnsureRunning"/>, for a call that needs the replicated state.</summary>
-    private void EnsureHasState()
+    internal void EnsureHasState()
     {
         EnsureRunning();
         if (_options.Role == MemberRole.Witness)
             throw RaftUnavailableException.Permanent("This node is a witness and has no data: call another node.");
     }
-
-    private RaftUnavailableException Stopped()
-    {
-        Exception? cause = Completion.Exception?.InnerException;
-        string reason = cause?.Message ?? (_isDisposed != 0 ? "it was disposed of." : "it left its cluster.");
-        return RaftUnavailableException.Permanent($"This node has stopped: {reason}", cause);
-    }
-
-    private RaftUnavailableException Unavailable(string reason, bool isTransient = true)
-    {
-        if (Completion.IsCompleted)
-            return Stopped();
-
-        string message = $"Within {_options.Timeout.TotalSeconds:0.###} s {reason}: nothing was done. {Diagnosis()}";
-        return new RaftUnavailableException(message) { IsTransient = isTransient };
-    }
-
-    private RaftOutcomeUnknownException OutcomeUnknown(string subject) => new(
-        $"{subject} was begun but not confirmed: it may take effect, now or later, or not. "
-        + (Completion.IsCompleted ? Stopped().Message : Diagnosis()),
-        Completion.Exception?.InnerException);
-
-    /// <summary>The most likely reason why a call got no answer.</summary>
-    private string Diagnosis() =>
-        _member.Replica.Digests.IsDiverged ? "This node's state differs from the majority's, and is being reloaded."
-        : _membership.Cluster.WaitReason is { } obstacle ? $"This node is not ready: {obstacle}."
-        : _loop.Watchdog.Description is { } activity ? $"The state machine of this node is still {activity}."
-        : $"Is a majority of the members up, and reachable from {_options.Address}?";
 }

@@ -1,0 +1,55 @@
+using Raft.Core;
+
+namespace Raft.Storage;
+
+/// <summary>Creates the exceptions of a <see cref="RaftNode{TResult}"/>'s calls, which name the likely cause.</summary>
+internal sealed class CallFailures<TResult>(
+    RaftNodeOptions options, NodeMember member, ClusterMembership cluster, StateMachineLoop<TResult> loop,
+    Func<bool> isDisposed)
+{
+    public Exception Describe(Request request) => request switch
+    {
+        { IsLocal: true } when !loop.HasKeptState && !member.HasRecovered =>
+            Unavailable("the state was not recovered, for which a starting node needs a leader"),
+        { IsLocal: true } => Unavailable("the state could not be read"),
+        { IsRead: true } => Unavailable("no majority confirmed the read"),
+        { MayBeApplied: true } => OutcomeUnknown("The entry"),
+        { Reason: ProposeResult.NoRoom } => new RaftUnavailableException(
+            "The cluster's disks are nearly full: nothing was done. Free some space; reads continue.", null),
+        { Reason: ProposeResult.TooLarge } => TooLarge(request.Entry),
+        { Reason: ProposeResult.Overloaded } => Unavailable("the backlog of uncommitted entries did not shrink"),
+        _ => Unavailable("no leader accepted the entry"),
+    };
+
+    public ArgumentException TooLarge(ReadOnlySpan<byte> payload) => new(
+        $"An entry of {payload.Length} bytes is larger than MaxEntryBytes, {options.Raft.MaxEntryBytes}.",
+        nameof(payload));
+
+    public RaftUnavailableException Stopped()
+    {
+        Exception? cause = member.Ended.Exception?.InnerException;
+        string reason = cause?.Message ?? (isDisposed() ? "it was disposed of." : "it left its cluster.");
+        return RaftUnavailableException.Permanent($"This node has stopped: {reason}", cause);
+    }
+
+    public RaftUnavailableException Unavailable(string reason, bool isTransient = true)
+    {
+        if (member.Ended.IsCompleted)
+            return Stopped();
+
+        string message = $"Within {options.Timeout.TotalSeconds:0.###} s {reason}: nothing was done. {Diagnosis()}";
+        return new RaftUnavailableException(message) { IsTransient = isTransient };
+    }
+
+    public RaftOutcomeUnknownException OutcomeUnknown(string subject) => new(
+        $"{subject} was begun but not confirmed: it may take effect, now or later, or not. "
+        + (member.Ended.IsCompleted ? Stopped().Message : Diagnosis()),
+        member.Ended.Exception?.InnerException);
+
+    /// <summary>The most likely reason why a call got no answer.</summary>
+    private string Diagnosis() =>
+        member.Replica.Digests.IsDiverged ? "This node's state differs from the majority's, and is being reloaded."
+        : cluster.WaitReason is { } obstacle ? $"This node is not ready: {obstacle}."
+        : loop.Watchdog.Description is { } activity ? $"The state machine of this node is still {activity}."
+        : $"Is a majority of the members up, and reachable from {options.Address}?";
+}

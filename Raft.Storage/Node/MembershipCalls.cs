@@ -1,0 +1,145 @@
+using Raft.Core;
+
+namespace Raft.Storage;
+
+/// <summary>Runs the calls of a <see cref="RaftNode{TResult}"/> that change the members or the leader.</summary>
+internal sealed class MembershipCalls<TResult>(
+    RaftNode<TResult> node, RaftNodeOptions options, NodeMember member, ClusterMembership cluster,
+    RequestQueue requests, CallFailures<TResult> failures, CancellationToken stopping)
+{
+    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(10);
+
+    public async Task HandOverAsync(CancellationToken cancellationToken)
+    {
+        node.EnsureRunning();
+        requests.Submit(); // earlier proposals are appended before the transfer blocks the log
+        member.Leadership.Work.ExemptCaller();
+        Task transfer = Task.CompletedTask;
+        using Deadline deadline = new(options, cancellationToken);
+        do
+        {
+            if (!node.IsLeader)
+            {
+                if (node.Completion.IsCompleted)
+                    break;
+
+                return;
+            }
+
+            // 0 selects the most up-to-date voter.
+            if (transfer.IsCompleted)
+                transfer = cluster.TransferLeadershipAsync(0);
+        }
+        while (await MayRetryAsync(deadline).ConfigureAwait(false));
+
+        throw failures.Unavailable("no other member took over",
+            isTransient: node.Members.Any(other => other.Id != node.NodeId && other.Role == MemberRole.Voter));
+    }
+
+    public async Task LeaveAsync(CancellationToken cancellationToken)
+    {
+        node.EnsureRunning();
+        member.IsLeaving = true;
+        try
+        {
+            await RemoveAsync(node.NodeId, cancellationToken).ConfigureAwait(false);
+        }
+        catch (Exception exception) when (member.WasRemoved
+            && exception is RaftUnavailableException or RaftOutcomeUnknownException)
+        {
+            // A peer reported the removal before the leader's reply arrived, and that report has stopped this node.
+        }
+        catch (RaftUnavailableException)
+        {
+            member.IsLeaving = false; // a later removal by another node is a failure again
+            throw;
+        }
+
+        // Without an exception, this is an orderly stop.
+        member.Fail(null);
+    }
+
+    public async Task RecoverAloneAsync(CancellationToken cancellationToken)
+    {
+        node.EnsureHasState();
+        using Deadline deadline = new(options, cancellationToken);
+        bool isMember = false;
+        do
+        {
+            if (!isMember)
+            {
+                // The callback runs only once the node belongs to a cluster, so retry until it has run.
+                member.Step(server =>
+                {
+                    isMember = true;
+                    member.Replica.Digests.WarnIfDiverged();
+                    server.RecoverAlone(
+                        RestoredTerms.After(member.State.Term, node.TimeProvider, member.Protocol.Required));
+                });
+            }
+
+            // The new term's first entry is applied after all recovered ones.
+            if (isMember && node.Status is { Role: RaftRole.Leader } status
+                && member.Replica.Loop.AppliedIndex >= status.Cursors.Last)
+            {
+                return;
+            }
+        }
+        while (await MayRetryAsync(deadline).ConfigureAwait(false));
+
+        throw isMember ? failures.OutcomeUnknown("The recovery") : failures.Unavailable("the recovery could not begin");
+    }
+
+    public Task RemoveAsync(int nodeId, CancellationToken cancellationToken) =>
+        ChangeAsync(new(MembershipChange.Remove, nodeId), $"The removal of node {nodeId}", cancellationToken);
+
+    /// <summary>
+    /// Sends a request to the leader until it succeeds, is refused for good, or the timeout has passed.
+    /// </summary>
+    public async Task ChangeAsync(MembershipRequest request, string subject, CancellationToken cancellationToken)
+    {
+        node.EnsureRunning();
+        if (request.NodeId == node.NodeId ? request.TakesVote : request.Change == MembershipChange.TransferLeadership)
+            member.Leadership.Work.ExemptCaller();
+
+        // The member that the request is about is contacted last, because it may be down.
+        string[] members =
+            [.. node.Members.OrderBy(other => other.Id == request.NodeId).Select(other => other.Address)];
+        MembershipClient client = cluster.NewClient(request);
+        MembershipReply? reply = null;
+        string reason = "no leader took the change";
+        client.Failed = (_, failure) => reason = $"no leader took the change ({failure.Text})";
+        using CancellationTokenSource ended =
+            CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, stopping);
+        try
+        {
+            using Deadline deadline = new(options, ended.Token);
+            if (members.Length > 0)
+            {
+                await deadline.WaitAsync(async limit =>
+                    reply = await client.SendUntilSettledAsync(members, limit).ConfigureAwait(false))
+                    .ConfigureAwait(false);
+            }
+        }
+        catch (OperationCanceledException)
+        {
+            cancellationToken.ThrowIfCancellationRequested(); // otherwise the node has stopped
+        }
+
+        if (reply?.Status == MembershipStatus.Done
+            || (request.Change == MembershipChange.Remove && request.NodeId == node.NodeId && member.WasRemoved))
+        {
+            return;
+        }
+
+        if (reply is null)
+            throw client.MayTakeEffect ? failures.OutcomeUnknown(subject) : failures.Unavailable(reason);
+
+        throw new RaftUnavailableException($"{subject} is refused: {reply.Text}.") { IsTransient = reply.IsTransient };
+    }
+
+    /// <summary>Waits before another attempt; false if the deadline has passed or the node has stopped.</summary>
+    private async Task<bool> MayRetryAsync(Deadline deadline) =>
+        !node.Completion.IsCompleted && await deadline.DelayAsync(RetryPause).ConfigureAwait(false)
+        && !node.Completion.IsCompleted;
+}
