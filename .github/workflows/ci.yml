@@ -217,6 +217,7 @@ jobs:
         command:
           - dotnet cake --target=PlantedBugs
           - sudo apt-get install -y --no-install-recommends wine wine64 && dotnet cake --target=Wine
+          - export PROPERTY_SEED=$RANDOM$RANDOM && echo "seed $PROPERTY_SEED" && dotnet test -c Release
           - dotnet cake --target=Soak --minutes=60
           - dotnet cake --target=ServerSoak --minutes=60
           - dotnet run -c Release --project Redis.Server.Tests -- simulate-groups 1800 $RANDOM$((RANDOM % 10))000

@@ -21,6 +21,12 @@ public sealed class SafetyProperties
     [Test]
     public void ElectionSafety() => Check(nameof(VoteRules.Persisting), nameof(VoteRules.Elected));
 
+    /// <summary>Raft.Core asserts this itself, before the simulator can see a truncation.</summary>
+    [Test]
+    public void LeaderAppendOnly() => Check(failure =>
+        failure is SafetyViolationException { Check: nameof(LogRules.Discarding) }
+        || failure.Message.Contains("Leader Append-Only", StringComparison.Ordinal));
+
     [Test]
     public void LogMatching() => Check(nameof(LogRules.Appending));
 

@@ -8,6 +8,14 @@ namespace Raft.Core.Tests.Storage;
 internal sealed class PayloadBlockTests
 {
     [Test]
+    public void AReleasedBlock_CannotBeRetained()
+    {
+        PayloadBlock block = PayloadBlock.Rent(PayloadBlock.StandardCapacity + 1); // too large for the shared pool
+        block.Release();
+        Assert.Throws<RaftInvariantException>(block.Retain);
+    }
+
+    [Test]
     public void The_log_keeps_a_block_alive_until_it_evicts_the_entry([Values(10, 70_000)] int size)
     {
         using DataDirectory directory = DataDirectory.Open("/data", new FaultyDisk());

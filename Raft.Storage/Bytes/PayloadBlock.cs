@@ -44,6 +44,7 @@ public sealed class PayloadBlock : MemoryManager<byte>
         if (capacity > StandardCapacity || !Pool.TryDequeue(out PayloadBlock? block))
             block = new PayloadBlock(GC.AllocateUninitializedArray<byte>(Math.Max(capacity, StandardCapacity)));
 
+        Invariant.Check(block._references == 0, "a pooled block has no references");
         block._length = 0;
         Volatile.Write(ref block._references, 1);
         return block;
@@ -64,7 +65,8 @@ public sealed class PayloadBlock : MemoryManager<byte>
     }
 
     /// <summary>Adds a reference. The block must still be referenced, by the caller or by someone else.</summary>
-    public void Retain() => Interlocked.Increment(ref _references);
+    public void Retain() =>
+        Invariant.Check(Interlocked.Increment(ref _references) > 1, "a released block is not used again");
 
     /// <summary>Releases a reference.</summary>
     /// <exception cref="InvalidOperationException">The block was released more often than it was retained.</exception>

@@ -41,12 +41,14 @@ internal sealed class DigestCoordinator(
     /// <summary>Starts a comparison now, or after the one in progress.</summary>
     public void OnComparisonRequested(RaftServer server)
     {
+        Affinity.Require(ThreadRole.Consensus);
         _isComparisonRequested = server.Role == RaftRole.Leader;
         OnTick(server);
     }
 
     public void OnTick(RaftServer server)
     {
+        Affinity.Require(ThreadRole.Consensus);
         if (server.Role != RaftRole.Leader)
             return;
 
@@ -61,6 +63,7 @@ internal sealed class DigestCoordinator(
     /// </summary>
     public void OnDigest(RaftServer server, int member, long index, ComputedDigest? digest, bool isConfirmed)
     {
+        Affinity.Require(ThreadRole.Consensus);
         if (_round is not { } round || round.Index != index)
             return;
 
@@ -99,6 +102,7 @@ internal sealed class DigestCoordinator(
     /// </summary>
     public void OnSnapshotRequested(RaftServer server, int member)
     {
+        Affinity.Require(ThreadRole.Consensus);
         if (server.Role != RaftRole.Leader
             || server.Status().Peers.Any(peer => peer.Id == member && peer.State == PeerState.Snapshot))
         {

@@ -39,6 +39,7 @@ internal sealed class StateConfirmation(RaftReplica replica, ILogger logger)
 
     public void Confirm()
     {
+        Affinity.Require(ThreadRole.Consensus);
         _attemptsLeft = 0;
         if (IsConfirmed)
             return;
@@ -69,6 +70,8 @@ internal sealed class StateConfirmation(RaftReplica replica, ILogger logger)
 
     public void OnVerdict(RaftServer server, DigestVerdict verdict)
     {
+        Affinity.Require(ThreadRole.Consensus);
+
         // Members that differ may be repaired one at a time, each after a comparison of its own.
         bool awaitsRepair = verdict.Comparison.Outcome == ComparisonOutcome.MinorityDiffers
             && verdict.Comparison.Differing.Contains(server.NodeId) && verdict.Majority is null;

@@ -116,6 +116,7 @@ public sealed class StateDigests
     /// <param name="isOrigin">Whether the cluster's state originates from this member.</param>
     internal void Start(RaftServer server, bool isOrigin)
     {
+        Affinity.Require(ThreadRole.Consensus);
         _confirmation.Start(server, isOrigin && _source is not null);
         if (!_files.IsMarked)
             return;
@@ -185,6 +186,7 @@ public sealed class StateDigests
     /// </summary>
     internal void OnRequest(RaftServer server, int leader, long index)
     {
+        Affinity.Require(ThreadRole.Consensus);
         _confirmation.OnRequest();
 
         // A comparison has begun, so the pending CompareAsync calls now wait for its verdict.
@@ -205,6 +207,7 @@ public sealed class StateDigests
 
     internal void OnVerdict(RaftServer server, DigestVerdict verdict)
     {
+        Affinity.Require(ThreadRole.Consensus);
         StateComparison comparison = verdict.Comparison;
         if (comparison.Differing.Count > 0
             && (Latest?.Outcome != comparison.Outcome || !Latest.Differing.SequenceEqual(comparison.Differing)))
@@ -236,6 +239,7 @@ public sealed class StateDigests
     /// <summary>Starts computing the digest once the requested entry is applied. Runs on the apply loop.</summary>
     private void Capture(OwnDigest own)
     {
+        Affinity.Require(ThreadRole.Apply);
         ApplyLoop loop = _replica.Loop;
         if (own != _own || own.HasBegun || loop.AppliedIndex < own.Index)
             return;

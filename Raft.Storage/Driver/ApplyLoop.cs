@@ -51,7 +51,7 @@ public abstract class ApplyLoop : IDisposable
     /// <summary>The index of the last applied entry. Readable from any thread.</summary>
     public long AppliedIndex => Volatile.Read(ref _appliedIndex);
 
-    /// <summary>The id of the last applied entry. Readable only on the loop.</summary>
+    /// <summary>The id of the last applied entry. Outside the loop, its term and index may not match.</summary>
     public EntryId LastApplied { get; private set; }
 
     /// <summary>
@@ -65,13 +65,13 @@ public abstract class ApplyLoop : IDisposable
     /// <summary>
     /// Whether a snapshot from the leader is replacing the state. No read may run meanwhile. Early in the installation,
     /// a read would see incomplete state. Later in the installation, a read could see writes that were submitted after
-    /// the read itself. Readable only on the loop.
+    /// the read itself. Outside the loop, the value may be stale.
     /// </summary>
     public bool IsInstallingSnapshot { get; internal set; }
 
     /// <summary>
     /// Whether a comparison of state hashes (<see cref="StateDigests"/>) has shown that this node's state differs from
-    /// the majority's. No read may run then. Readable only on the loop.
+    /// the majority's. No read may run then. Outside the loop, the value may be stale.
     /// </summary>
     public bool IsDiverged { get; internal set; }
 
@@ -102,6 +102,7 @@ public abstract class ApplyLoop : IDisposable
     /// </summary>
     public void Signal()
     {
+        Affinity.Forbid(ThreadRole.Consensus);
         if (HasQueuedWork)
             _executor?.Signal();
     }
@@ -123,10 +124,12 @@ public abstract class ApplyLoop : IDisposable
     {
         if (_executor is null)
         {
+            using Affinity.Scope role = Affinity.Enter(ThreadRole.Apply);
             action();
             return;
         }
 
+        Affinity.Forbid(ThreadRole.Apply);
         TaskCompletionSource done = new();
         Post(() =>
         {
@@ -208,6 +211,7 @@ public abstract class ApplyLoop : IDisposable
     /// </summary>
     protected void SetApplied(EntryId entry, long time)
     {
+        Affinity.Require(ThreadRole.Apply);
         LastApplied = entry;
         Volatile.Write(ref _lastEntryTime, time);
         Volatile.Write(ref _appliedIndex, entry.Index);
@@ -246,6 +250,7 @@ public abstract class ApplyLoop : IDisposable
     /// <summary>Runs one batch and handles its failure. Returns false if work remains.</summary>
     private bool Drain(bool isInline)
     {
+        using Affinity.Scope role = Affinity.Enter(ThreadRole.Apply);
         if (_hasFailed)
             return true;
 

@@ -67,7 +67,14 @@ public abstract class ApplyLoop<TWork> : ApplyLoop
     }
 
     /// <summary>The items of the current batch that have not begun. Readable only on the loop.</summary>
-    public ReadOnlySpan<TWork> RestOfBatch => _batch.AsSpan(0, _batchLength)[Math.Min(_begun, _batchLength)..];
+    public ReadOnlySpan<TWork> RestOfBatch
+    {
+        get
+        {
+            Affinity.Require(ThreadRole.Apply);
+            return _batch.AsSpan(0, _batchLength)[Math.Min(_begun, _batchLength)..];
+        }
+    }
 
     private protected sealed override bool HasQueuedWork => Volatile.Read(ref _queueLength) != 0;
 

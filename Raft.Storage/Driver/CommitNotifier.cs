@@ -44,6 +44,7 @@ internal sealed class CommitNotifier(TimeProvider time, Action onDue)
     /// <summary>Handles the timer: sends the commit index if the log is idle, and otherwise backs off.</summary>
     public void Flush(RaftServer server)
     {
+        Affinity.Require(ThreadRole.Consensus);
         _timer.OnFired();
         bool isMoreToCommit = server.Cursors.Last > _committed; // if so, the next commit restarts the timer
         if (isMoreToCommit || time.GetElapsedTime(_committedAt) < MinQuietTime)

@@ -20,6 +20,7 @@ internal sealed class DurabilityTracker(IPeerLinks links, TimeProvider time)
     /// </summary>
     public int CountOthers(RaftServer server, long index)
     {
+        Affinity.Require(ThreadRole.Consensus);
         if (server.Role == RaftRole.Leader)
             return server.Status().Peers.Count(peer => peer.Match >= index);
 

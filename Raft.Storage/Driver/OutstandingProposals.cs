@@ -114,6 +114,7 @@ internal sealed class OutstandingProposals<T>
     /// <returns>The sequence number that its header must carry.</returns>
     public long MarkSent(long term)
     {
+        Invariant.Check(!AnySentBefore(term), "proposals are in flight to one leader at a time");
         OutstandingProposal<T> next = _waiting.Dequeue();
         long number = next.Sequence > 0 ? next.Sequence : ++_lastSequence;
         _sent.Enqueue(next with { Sequence = number });
@@ -272,6 +273,7 @@ internal sealed class OutstandingProposals<T>
         PayloadBlock.Release(proposal.Payload);
         Bytes -= proposal.Payload.Length;
         Completed++;
+        Invariant.Check(Count > 0 ? Bytes >= 0 : Bytes == 0, "a proposal's bytes are released once");
         if (Count == 0)
             _sentInTerm = 0;
     }

@@ -20,6 +20,7 @@ internal sealed class PendingReads<TWaiter>(IReplicaHost<TWaiter> host, TimeProv
     /// <summary>Requests a read index from the current or next leader.</summary>
     public void Request(RaftServer server, in TWaiter reader)
     {
+        Affinity.Require(ThreadRole.Consensus);
         _waiting.Enqueue((++_readId, reader)); // before RequestRead, which a sole voter confirms at once
         _needsRetry |= server.Leader == 0;
         server.RequestRead(_readId);
@@ -28,6 +29,7 @@ internal sealed class PendingReads<TWaiter>(IReplicaHost<TWaiter> host, TimeProv
     /// <summary>Confirms all reads up to an id.</summary>
     public void Confirm(long readId)
     {
+        Invariant.Check(readId <= _readId, "only a requested read is confirmed");
         while (_waiting.TryPeek(out (long ReadId, TWaiter Reader) read) && read.ReadId <= readId)
         {
             _waiting.Dequeue();
@@ -94,6 +96,7 @@ internal sealed class PendingReads<TWaiter>(IReplicaHost<TWaiter> host, TimeProv
 
     public void FailAll()
     {
+        Affinity.Require(ThreadRole.Consensus);
         _needsRetry = false;
         while (_waiting.TryDequeue(out (long ReadId, TWaiter Reader) read))
             host.OnLost(read.Reader, ProposalFate.Unknown);

@@ -50,6 +50,7 @@ internal sealed class ProposalForwarder<TWaiter>(
     private bool _isDelayed;
     private volatile bool _reachesLeader = true;
     private long _term; // the term in which the last frame was sent
+    private long _outcomes; // how many waiters were reported to the host, or handed to the driver
     private long _resendAt;
     private long _leaderSeenAt = time.Milliseconds();
     private long _progressAt;
@@ -92,7 +93,11 @@ internal sealed class ProposalForwarder<TWaiter>(
     public void Begin(int nodeId) => Session = ProposalHeader.NewSession(nodeId);
 
     /// <summary>Queues a proposal whose payload begins with a <see cref="ProposalHeader"/>.</summary>
-    public void Add(ReadOnlyMemory<byte> payload, in TWaiter waiter) => _proposals.Add(payload, waiter);
+    public void Add(ReadOnlyMemory<byte> payload, in TWaiter waiter)
+    {
+        Affinity.Require(ThreadRole.Consensus);
+        _proposals.Add(payload, waiter);
+    }
 
     /// <summary>
     /// Takes over an entry that this member appended before it was deposed. The entry may still be committed; if it is
@@ -110,6 +115,8 @@ internal sealed class ProposalForwarder<TWaiter>(
     /// </summary>
     public void Forward(RaftServer server, RaftLog log, PendingProposals<TWaiter> pending)
     {
+        Affinity.Require(ThreadRole.Consensus);
+        Invariant.Check(_outcomes == _proposals.Completed, "a proposal leaves the queue with exactly one outcome");
         if (_proposals.Count == 0)
         {
             _isDelayed = false;
@@ -139,6 +146,7 @@ internal sealed class ProposalForwarder<TWaiter>(
         ReportRefusals(number);
         bool isOwn = _proposals.TryResolve(entry, number, out waiter);
         _hasProgressed |= isOwn;
+        _outcomes += isOwn ? 1 : 0;
         return isOwn;
     }
 
@@ -169,6 +177,7 @@ internal sealed class ProposalForwarder<TWaiter>(
     /// </summary>
     public void OnTick(RaftServer server)
     {
+        Affinity.Require(ThreadRole.Consensus);
         long now = time.Milliseconds();
         _reachesLeader = server.Role == RaftRole.Leader
             || (server.Leader != 0 && links.LinkTo(server.Leader)?.Queue is not null);
@@ -195,6 +204,7 @@ internal sealed class ProposalForwarder<TWaiter>(
     /// </summary>
     public bool Expire(TimeSpan timeout, bool isPaused, long uncommittedBytes)
     {
+        Affinity.Require(ThreadRole.Consensus);
         long completed = _proposals.Completed;
         long expired = _stall.Sample(
             completed, completed + _proposals.Count, timeout, isPaused, uncommittedBytes + _proposals.OldestLength);
@@ -213,6 +223,7 @@ internal sealed class ProposalForwarder<TWaiter>(
     /// </summary>
     public void FailCoveredBySnapshot(EntryId last, long applied)
     {
+        Affinity.Require(ThreadRole.Consensus);
         foreach (TWaiter covered in _proposals.SentThrough(applied))
             OnCovered?.Invoke(covered);
 
@@ -220,13 +231,13 @@ internal sealed class ProposalForwarder<TWaiter>(
         if (TryRepeat is { } tryRepeat && _proposals.AreSupersededBy(last))
         {
             foreach (TWaiter lost in _proposals.TakeUnrepeatable(last, applied, tryRepeat))
-                host.OnLost(lost, ProposalFate.Unknown);
+                Lose(lost);
 
             return;
         }
 
         while (_proposals.TryTakeCoveredBySnapshot(last, applied, out TWaiter waiter))
-            host.OnLost(waiter, ProposalFate.Unknown);
+            Lose(waiter);
     }
 
     /// <summary>
@@ -238,9 +249,9 @@ internal sealed class ProposalForwarder<TWaiter>(
         while (_proposals.Completed < through && _proposals.TryAbandon(out TWaiter waiter, out bool mayHappen))
         {
             if (mayHappen)
-                host.OnLost(waiter, ProposalFate.Unknown);
+                Lose(waiter);
             else
-                host.OnRefused(waiter, ProposalRefusal.Unspecified);
+                Refuse(waiter, ProposalRefusal.Unspecified);
         }
     }
 
@@ -261,16 +272,17 @@ internal sealed class ProposalForwarder<TWaiter>(
             }
             else if (reason != ProposalRefusal.None)
             {
-                host.OnRefused(waiter, reason);
+                Refuse(waiter, reason);
             }
             else
             {
                 header.SetSequence(next.Payload, 0); // the entry's id identifies it from here on
                 ProposeResult result = server.Propose(next.Payload, out EntryId id);
+                _outcomes += result == ProposeResult.Accepted ? 1 : 0;
                 if (result == ProposeResult.Accepted)
                     pending.Add(id, waiter);
                 else if (result == ProposeResult.TooLarge)
-                    host.OnRefused(waiter, ProposalRefusal.TooLarge);
+                    Refuse(waiter, ProposalRefusal.TooLarge);
                 else
                     break;
             }
@@ -312,7 +324,7 @@ internal sealed class ProposalForwarder<TWaiter>(
 
             if (!wasSent && _isDelayed && host.IsWithdrawn(next.Waiter))
             {
-                host.OnRefused(next.Waiter, ProposalRefusal.Withdrawn);
+                Refuse(next.Waiter, ProposalRefusal.Withdrawn);
                 _proposals.Drop();
                 continue;
             }
@@ -320,7 +332,7 @@ internal sealed class ProposalForwarder<TWaiter>(
             // The leader could not even refuse a proposal that exceeds a frame: it would close the connection.
             if (!wasSent && next.Payload.Length > maxEntryBytes)
             {
-                host.OnRefused(next.Waiter, ProposalRefusal.TooLarge);
+                Refuse(next.Waiter, ProposalRefusal.TooLarge);
                 _proposals.Drop();
                 continue;
             }
@@ -328,7 +340,7 @@ internal sealed class ProposalForwarder<TWaiter>(
             // A condition is a precondition that travels with the proposal, for the leader to check.
             if (!admission.TryGetCondition(next.Waiter, wasSent, out IProposalCondition? condition))
             {
-                host.OnRefused(next.Waiter, ProposalRefusal.Aborted);
+                Refuse(next.Waiter, ProposalRefusal.Aborted);
                 _proposals.Drop();
                 continue;
             }
@@ -401,6 +413,18 @@ internal sealed class ProposalForwarder<TWaiter>(
     private void ReportRefusals(long applied)
     {
         while (_proposals.TryTakeRefused(applied, out TWaiter waiter, out byte reason))
-            host.OnRefused(waiter, reason == 0 ? ProposalRefusal.Unspecified : (ProposalRefusal)reason);
+            Refuse(waiter, reason == 0 ? ProposalRefusal.Unspecified : (ProposalRefusal)reason);
+    }
+
+    private void Refuse(in TWaiter waiter, ProposalRefusal reason)
+    {
+        _outcomes++;
+        host.OnRefused(waiter, reason);
+    }
+
+    private void Lose(in TWaiter waiter)
+    {
+        _outcomes++;
+        host.OnLost(waiter, ProposalFate.Unknown);
     }
 }

@@ -44,6 +44,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     private readonly CommitNotifier _commitNotifier;
     private readonly StallTimer _commitStall;
     private long _resolved; // how many waiters of _pending were resolved or have timed out
+    private long _delivered; // the last entry that the host got; 0 after a snapshot, which may be older
     private long _timeouts;
     private ReplicaFiles? _files;
     private bool _isNewLeader;
@@ -108,7 +109,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     /// <summary>Creates the server. Until then, steps do nothing. Thread-safe.</summary>
     public void Start(ReplicaFiles files, Func<IRaftCallbacks, RaftServer> create)
     {
-        lock (Steps.Lock)
+        using (Steps.Lock())
         {
             _files = files;
             Forwarding.Begin(files.Identity.NodeId);
@@ -120,7 +121,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     /// <summary>Stops the server, and fails every waiter. Thread-safe.</summary>
     public void Stop()
     {
-        lock (Steps.Lock)
+        using (Steps.Lock())
         {
             Steps.Stop();
             _readQuorum.Reset();
@@ -141,10 +142,18 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     public byte[] WithHeader(ReadOnlySpan<byte> payload) => _header.Wrap(Forwarding.Session, payload);
 
     /// <summary>Records that another member waits for the commit of an entry.</summary>
-    public void AwaitCommit(int node, EntryId entry) => _forwardedProposalHandler.AwaitCommit(node, entry);
+    public void AwaitCommit(int node, EntryId entry)
+    {
+        Affinity.Require(ThreadRole.Consensus);
+        _forwardedProposalHandler.AwaitCommit(node, entry);
+    }
 
     /// <summary>Registers the waiter of an entry that this member has just appended.</summary>
-    public void Await(EntryId entry, in TWaiter waiter) => _pending.Add(entry, waiter);
+    public void Await(EntryId entry, in TWaiter waiter)
+    {
+        Affinity.Require(ThreadRole.Consensus);
+        _pending.Add(entry, waiter);
+    }
 
     /// <summary>Runs a step that appends an entry, and registers its waiter. Thread-safe.</summary>
     public ProposeResult Propose(EntryProposal propose, TWaiter waiter)
@@ -236,6 +245,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     /// </summary>
     public void ReplicateSoon(RaftServer server)
     {
+        Affinity.Require(ThreadRole.Consensus);
         if (SocketLoop.TryDefer(this))
             _isReplicationDeferred = true;
         else
@@ -267,6 +277,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     /// </summary>
     public void Deliver()
     {
+        Affinity.Forbid(ThreadRole.Consensus);
         if (!SocketLoop.TryDefer(this))
             DeliverNow();
     }
@@ -286,6 +297,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     public override void Send(int to, in AppendRequest message)
     {
+        Affinity.Require(ThreadRole.Consensus);
         Counters.Appends += message.Entries.IsEmpty ? 0 : 1;
         Counters.AppendedEntries += message.Entries.Length;
         if (!_readQuorum.TryHold(to, message))
@@ -294,6 +306,10 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     void IRaftCallbacks.Apply(in LogEntry entry)
     {
+        Affinity.Require(ThreadRole.Consensus);
+        Invariant.Check(entry.Index > _delivered, "the host gets each entry once, in order");
+        _delivered = entry.Index;
+        bool hasWaiter = false;
         TWaiter waiter = default!;
         ReadOnlyMemory<byte> payload = entry.Payload;
         // Strip the proposal id header. The id's session is 0 if the entry has no header.
@@ -302,13 +318,16 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         {
             _resolved++;
             if (fate == ProposalFate.Committed)
-                waiter = pending;
+                (waiter, hasWaiter) = (pending, true);
             else
                 _host.OnLost(pending, fate);
         }
 
         if (Forwarding.TryResolve(entry.Id, id.Session == Forwarding.Session ? id.Sequence : 0, out TWaiter own))
+        {
+            Invariant.Check(!hasWaiter, "a waiter is in only one queue");
             waiter = own;
+        }
 
         if (id.Session == 0)
             _host.OnCommitted(entry, id, waiter);
@@ -320,6 +339,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     void IRaftCallbacks.ReadReady(long readId)
     {
+        Affinity.Require(ThreadRole.Consensus);
         Counters.ReadRounds++;
         _readQuorum.OnRoundConfirmed();
         Reads.Confirm(readId);
@@ -329,6 +349,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     void IRaftCallbacks.StateChanged(in RaftChange change)
     {
+        Affinity.Require(ThreadRole.Consensus);
         RaftChange before = State;
         _isNewLeader |= change.Role == RaftRole.Leader && before.Role != RaftRole.Leader;
         if (change.Role != RaftRole.Leader)
@@ -353,6 +374,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     void IRaftCallbacks.ConfigurationChanged(ClusterConfiguration configuration)
     {
+        Affinity.Require(ThreadRole.Consensus);
         _tracing.Write(
             RaftTrace.Node, $"the members are {string.Join(", ", configuration.Members.Select(m => $"{m.Id} at {m.Address}{(m.IsVoter ? "" : " (no vote)")}"))}");
         _links.UpdateMembers(configuration, _files!.Identity.NodeId);
@@ -366,6 +388,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     void IRaftCallbacks.InstallSnapshot(RaftSnapshot snapshot)
     {
+        _delivered = 0;
         _tracing.Write(
             RaftTrace.Node, $"a snapshot up to {snapshot.Id.Last}, {snapshot.Id.Size} bytes, has been received");
         _owner.OnSnapshotReceived(snapshot);
@@ -377,6 +400,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     void IStepHost.Dispatch(RaftServer server, int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch)
     {
+        Affinity.Require(ThreadRole.Consensus);
         ByteReader reader = PeerCodec.Open(frame);
         PeerFrame kind = PeerCodec.Kind(frame.Span);
         _tracing.Write(RaftTrace.RaftLibrary, $"from node {from}: {kind}, {frame.Length} bytes");
@@ -515,6 +539,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     private void SendHeldHeartbeats()
     {
+        Affinity.Require(ThreadRole.Consensus);
         while (_readQuorum.TryRelease(out int to, out AppendRequest message))
             Write(to, message);
     }

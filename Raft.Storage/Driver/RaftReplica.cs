@@ -1,5 +1,4 @@
 using System.ComponentModel;
-using System.Diagnostics;
 using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 
@@ -189,7 +188,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         }
 
         _stopTimeout = options.ElectionTimeout;
-        lock (Steps.Lock)
+        using (Steps.Lock())
         {
             if (!_isStopped)
             {
@@ -214,7 +213,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// </summary>
     public T Read<T>(Func<RaftServer, T> read, T otherwise)
     {
-        lock (Steps.Lock)
+        using (Steps.Lock())
             return Steps.Server is { } server ? read(server) : otherwise;
     }
 
@@ -224,7 +223,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <summary>The members as of an applied entry; empty while Raft is not running.</summary>
     public ClusterConfiguration ConfigurationAt(long index)
     {
-        lock (Steps.Lock)
+        using (Steps.Lock())
             return Steps.Server?.ConfigurationAt(index) ?? ClusterConfiguration.Empty;
     }
 
@@ -234,7 +233,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// </summary>
     public void Synchronize(Action action)
     {
-        lock (Steps.Lock)
+        using (Steps.Lock())
             action();
 
         using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline();
@@ -271,7 +270,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// </summary>
     public void Stop()
     {
-        lock (Steps.Lock)
+        using (Steps.Lock())
         {
             _isStopped = true;
             StopDriver();
@@ -308,6 +307,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <summary>Advances time for Raft and for all deadlines. Called by the clock, or by a simulator.</summary>
     internal void Tick()
     {
+        using Affinity.Scope role = Affinity.Enter(ThreadRole.Clock);
         using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline(); // this thread sends the heartbeats
         SocketLoop.ReplaceStalledThreads(LongestInlineWork);
         AdvanceTime();
@@ -328,7 +328,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <summary>Replaces the files after a failed start.</summary>
     internal void Reopen(Func<ReplicaFiles> open)
     {
-        Debug.Assert(!IsStarted, "Raft must not have seen the old files.");
+        Invariant.Check(!IsStarted, "Raft must not have seen the old files.");
         Files?.Dispose();
         Files = null;
         Files = open();
@@ -365,7 +365,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <summary>The host's tick interval, or a longer sleep while the cluster is quiescent.</summary>
     private TimeSpan TickInterval()
     {
-        lock (Steps.Lock)
+        using (Steps.Lock())
         {
             if (Steps.Server is { } server && Steps.TrySleep(server))
             {

@@ -104,13 +104,13 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     /// Within a step: whether earlier proposals are still queued for a leader or on their way to it. If so, a new
     /// proposal must go through <see cref="Forward"/> even on the leader, so that it does not overtake them.
     /// </summary>
-    public bool IsForwarding => Driver.Forwarding.HasProposals;
+    public bool IsForwarding => ForwarderOfStep().HasProposals;
 
     /// <summary>Within a step: the size of the proposals that are queued or forwarded.</summary>
-    public long ForwardedBytes => Driver.Forwarding.Bytes;
+    public long ForwardedBytes => ForwarderOfStep().Bytes;
 
     /// <summary>Within a step: whether a leader is reachable, or was within the request timeout.</summary>
-    public bool ExpectsLeader => Driver.Forwarding.ExpectsLeader;
+    public bool ExpectsLeader => ForwarderOfStep().ExpectsLeader;
 
     internal RaftDriver<TWaiter> Driver { get; }
 
@@ -156,7 +156,7 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     public void Submit<TState>(BatchContent content, TState state, Action<RaftServer?, TState> batch)
     {
         bool isDeferred = SocketLoop.TryDefer(Driver);
-        lock (_steps.Lock)
+        using (_steps.Lock())
         {
             try
             {
@@ -194,7 +194,11 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     /// Within a batch: space for a payload in a pooled block, for <see cref="Append"/> or <see cref="Forward"/>. Needs
     /// <see cref="ReplicaOptions.PoolsPayloads"/>.
     /// </summary>
-    public Memory<byte> AllocatePayload(int length) => MemoryMarshal.AsMemory(_packer.BlockFor(length).Advance(length));
+    public Memory<byte> AllocatePayload(int length)
+    {
+        Affinity.Require(ThreadRole.Consensus);
+        return MemoryMarshal.AsMemory(_packer.BlockFor(length).Advance(length));
+    }
 
     /// <summary>
     /// Within a batch, on the leader: appends an entry. The caller must do any admission check itself.
@@ -256,9 +260,15 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
 
     private protected override void Flush() => Driver.Deliver();
 
+    private ProposalForwarder<TWaiter> ForwarderOfStep()
+    {
+        Affinity.Require(ThreadRole.Consensus);
+        return Driver.Forwarding;
+    }
+
     private RaftServer ServerOfStep()
     {
-        System.Diagnostics.Debug.Assert(_steps.Lock.IsHeldByCurrentThread, "requests are submitted within a step");
+        Affinity.Require(ThreadRole.Consensus);
         return _steps.Server ?? throw new InvalidOperationException("The replica does not run.");
     }
 

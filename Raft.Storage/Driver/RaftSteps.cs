@@ -35,13 +35,11 @@ internal interface IStepHost
 /// </summary>
 internal sealed class RaftSteps(IStepHost host, TimeProvider time)
 {
+    private readonly Lock _lock = new();
     private TimeSpan _lastTickAt;
     private long _reportedApplied;
     private long _syncStartedThrough;
     private bool _isClockAsleep;
-
-    /// <summary>For callers that compose a step from <see cref="Begin"/> and <see cref="End"/>.</summary>
-    public Lock Lock { get; } = new();
 
     /// <summary>Null before <see cref="Start"/>, and after <see cref="Stop"/> or a failure.</summary>
     public RaftServer? Server { get; private set; }
@@ -61,11 +59,19 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     /// Whether the clock may skip its ticks for <see cref="RaftServer.UntilDue"/>. If so, each step advances the time
     /// itself, and the step that ends the quiescence wakes the clock. Under the lock.
     /// </summary>
-    public bool TrySleep(RaftServer server) => _isClockAsleep = WakeClock is not null && IsQuiescent(server);
+    public bool TrySleep(RaftServer server)
+    {
+        Affinity.Require(ThreadRole.Consensus);
+        return _isClockAsleep = WakeClock is not null && IsQuiescent(server);
+    }
+
+    /// <summary>For callers that compose a step from <see cref="Begin"/> and <see cref="End"/>.</summary>
+    public LockScope Lock() => new(_lock);
 
     /// <summary>Creates the server. Under the lock.</summary>
     public void Start(RaftLog log, Func<RaftServer> create)
     {
+        Affinity.Require(ThreadRole.Consensus);
         Log = log;
         _reportedApplied = host.Applied;
         _lastTickAt = time.Elapsed();
@@ -73,7 +79,11 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     }
 
     /// <summary>Drops the server. Under the lock.</summary>
-    public void Stop() => Server = null;
+    public void Stop()
+    {
+        Affinity.Require(ThreadRole.Consensus);
+        Server = null;
+    }
 
     /// <summary>Runs an input; nothing happens when there is no server.</summary>
     public void Step(Action<RaftServer> input) => Run(static (server, input) => input(server), input);
@@ -101,7 +111,7 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     /// <exception cref="FormatException">The frame is malformed or unknown.</exception>
     public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch)
     {
-        lock (Lock)
+        using (Lock())
         {
             if (Server is not { } server)
                 return;
@@ -124,13 +134,14 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     /// <summary>Reads from the server; returns <paramref name="otherwise"/> if there is none.</summary>
     public T Read<T>(Func<RaftServer, RaftLog, T> read, T otherwise)
     {
-        lock (Lock)
+        using (Lock())
             return Server is { } server ? read(server, Log!) : otherwise;
     }
 
     /// <summary>Prepares the server for an input. Under the lock.</summary>
     public void Begin(RaftServer server)
     {
+        Affinity.Require(ThreadRole.Consensus);
         server.Time = host.Time;
         if (_isClockAsleep)
             AdvanceTime(server);
@@ -149,6 +160,8 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     /// <summary>Completes a step. Under the lock.</summary>
     public void End(RaftServer server)
     {
+        Affinity.Require(ThreadRole.Consensus);
+
         // Raft dates a message at the next tick. Tick now, so that an idle heartbeat need not wake the clock.
         if (_isClockAsleep)
             AdvanceTime(server);
@@ -169,6 +182,7 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     /// <summary>Advances the server's monotonic clock to now. Under the lock.</summary>
     public void AdvanceTime(RaftServer server)
     {
+        Affinity.Require(ThreadRole.Consensus);
         TimeSpan now = time.Elapsed();
         server.Periodic(now - _lastTickAt);
         _lastTickAt = now;
@@ -177,13 +191,14 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     /// <summary>Drops the server after an input has thrown. Under the lock.</summary>
     public void Fail(Exception exception)
     {
+        Affinity.Require(ThreadRole.Consensus);
         Server = null;
         host.Fail(exception);
     }
 
     private void Run<TState>(Action<RaftServer, TState> input, TState state)
     {
-        lock (Lock)
+        using (Lock())
         {
             if (Server is { } server)
             {
@@ -201,5 +216,18 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
         }
 
         host.Deliver();
+    }
+
+    /// <summary>Holds the consensus lock, and with it <see cref="ThreadRole.Consensus"/>.</summary>
+    internal ref struct LockScope(Lock gate)
+    {
+        private Lock.Scope _held = gate.EnterScope();
+        private readonly Affinity.Scope _role = Affinity.Enter(ThreadRole.Consensus);
+
+        public void Dispose()
+        {
+            _role.Dispose();
+            _held.Dispose();
+        }
     }
 }

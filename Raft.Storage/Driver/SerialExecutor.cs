@@ -95,7 +95,8 @@ internal sealed class SerialExecutor : IDisposable
     {
         do
         {
-            Interlocked.Exchange(ref _state, Running);
+            int before = Interlocked.Exchange(ref _state, Running);
+            Invariant.Check(before != Idle, "only the thread that owns the executor drains it");
             if (!_drain(isInline))
             {
                 HandOver(); // the state stays Running, and the dedicated thread owns it now

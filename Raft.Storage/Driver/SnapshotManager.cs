@@ -121,6 +121,7 @@ public sealed class SnapshotManager
     /// <summary>Begins a snapshot if the log has grown enough. Must not be called within a step.</summary>
     internal void TakeIfDue()
     {
+        Affinity.Forbid(ThreadRole.Consensus);
         if (IsDue())
             _ = Begin(keepsTail: true);
     }
@@ -128,6 +129,7 @@ public sealed class SnapshotManager
     /// <summary>Begins a snapshot, unless one is in progress or has just failed. Call it outside a step.</summary>
     internal void TakeUnlessPaused()
     {
+        Affinity.Forbid(ThreadRole.Consensus);
         if (MayRetry())
             _ = Begin(keepsTail: true);
     }
@@ -149,6 +151,8 @@ public sealed class SnapshotManager
     /// <summary>Called within the step that completes a snapshot from the leader.</summary>
     internal void OnReceived(RaftSnapshot snapshot)
     {
+        Affinity.Require(ThreadRole.Consensus);
+
         // Take no snapshot from here on: the state is about to be replaced, so the state machine may abort an entry and
         // leave it half applied.
         _isInstalling = true;
@@ -221,9 +225,12 @@ public sealed class SnapshotManager
     /// Within a step: counts the entries, up to the given index, that the external reader still needs (see
     /// <see cref="RetainAfter"/>). Returns 0 if some of those entries have already been compacted.
     /// </summary>
-    private long RetainedCount(long through) =>
-        RetainAfter?.Invoke() is { } after && after >= _replica.Files!.Log!.Base.Index
+    private long RetainedCount(long through)
+    {
+        Affinity.Require(ThreadRole.Consensus);
+        return RetainAfter?.Invoke() is { } after && after >= _replica.Files!.Log!.Base.Index
             ? Math.Max(0, through - after) : 0;
+    }
 
     /// <summary>
     /// Whether a snapshot may be attempted now. After a failure there is a pause, which ends early if the state has
@@ -255,6 +262,7 @@ public sealed class SnapshotManager
     /// <summary>On the apply loop: captures the state at the last applied entry, and starts writing it.</summary>
     private void Capture(bool keepsTail, Completion<string?> done)
     {
+        Affinity.Require(ThreadRole.Apply);
         EntryId last = _loop.LastApplied;
         ClusterConfiguration members = _replica.ConfigurationAt(last.Index);
 
@@ -386,6 +394,7 @@ public sealed class SnapshotManager
 
     private void BeginInstall(RaftSnapshot snapshot)
     {
+        Affinity.Require(ThreadRole.Apply);
         SnapshotId id = snapshot.Id;
         _loop.IsInstallingSnapshot = true;
 
@@ -454,6 +463,7 @@ public sealed class SnapshotManager
 
     private void EndInstall(SnapshotId id, RaftSnapshot? loaded)
     {
+        Affinity.Require(ThreadRole.Apply);
         if (loaded is not null)
             Adopt(loaded);
         else
@@ -481,6 +491,7 @@ public sealed class SnapshotManager
 
     private void Adopt(RaftSnapshot snapshot)
     {
+        Affinity.Require(ThreadRole.Apply);
         Store.Adopt(snapshot.Id);
         SetLatest(snapshot.Id);
         _format.OnLoaded(snapshot);

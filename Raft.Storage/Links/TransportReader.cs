@@ -1,6 +1,5 @@
 using System.Buffers;
 using System.ComponentModel;
-using System.Diagnostics;
 using System.Diagnostics.CodeAnalysis;
 using System.IO.Pipelines;
 using System.Runtime.CompilerServices;
@@ -74,7 +73,7 @@ public sealed class TransportReader
     /// </summary>
     public void Consume(int count)
     {
-        Debug.Assert(count >= 0 && count <= Length, "Only received bytes can be consumed.");
+        Invariant.Check(count >= 0 && count <= Length, "Only received bytes can be consumed.");
         _start += count;
     }
 
@@ -233,7 +232,7 @@ public sealed class TransportReader
     /// </summary>
     private void Reserve(int count)
     {
-        Debug.Assert(_segmentEnd is null, "The unread bytes must be in the buffer.");
+        Invariant.Check(_segmentEnd is null, "The unread bytes must be in the buffer.");
         long length = _end - _start;
         // Also reserve space for the missing part of the message, but only a bounded amount before it has arrived.
         long speculative = _areLengthsExact ? MaxSpeculativeBytes : Math.Max(MaxSpeculativeBytes, length);

@@ -36,6 +36,7 @@ internal sealed class EntryTable
     private long _firstCached = 1;
     private long _cacheBytes;
     private long _cacheEntries;
+    private LogPosition _lastPosition;
 
     /// <summary>The last compacted entry, which precedes the first entry in the table.</summary>
     public EntryId Base { get; private set; }
@@ -90,6 +91,7 @@ internal sealed class EntryTable
     /// <summary>Adds the next entry to the index only, during recovery. The cache must be empty.</summary>
     public void AddUncached(EntryId id, LogPosition position)
     {
+        Invariant.Check(_cacheEntries == 0, "no uncached entry follows a cached one");
         AddPosition(id, position);
         _firstCached = id.Index + 1;
     }
@@ -100,6 +102,7 @@ internal sealed class EntryTable
         int slot = Slot(first);
         int limit = (int)Math.Min(Math.Min(maxCount, ChunkSize - slot), Last.Index - first + 1);
         LogEntry[] entries = ChunkOf(first).Entries!;
+        Invariant.Check(entries[slot].Index == first, "a slice begins at the requested entry");
         int count = 1;
         for (long bytes = entries[slot].Payload.Length; count < limit; count++)
         {
@@ -113,6 +116,7 @@ internal sealed class EntryTable
 
     public void TruncateAfter(EntryId last)
     {
+        CheckCache();
         for (long index = Math.Max(last.Index + 1, _firstCached); index <= Last.Index; index++)
             Uncache(index, ChunkOf(index));
 
@@ -132,6 +136,8 @@ internal sealed class EntryTable
     /// </summary>
     public void CompactThrough(EntryId through)
     {
+        CheckCache();
+
         // Remove the chunks that are compacted entirely. Then uncache the compacted entries of the first remaining
         // chunk.
         long wholeChunks =
@@ -168,6 +174,7 @@ internal sealed class EntryTable
     /// </summary>
     public void Evict(long maxBytes, long through, LogPosition durable)
     {
+        CheckCache();
         while (_cacheBytes > maxBytes && _firstCached <= through && _firstCached <= Last.Index
             && PositionAt(_firstCached) < durable)
         {
@@ -195,12 +202,20 @@ internal sealed class EntryTable
         AddSpare(entries);
     }
 
+    private void CheckCache() => Invariant.Check(
+        _firstCached > Base.Index && _cacheEntries == Last.Index - _firstCached + 1,
+        "the cache holds exactly the end of the log");
+
     private static int Slot(long index) => (int)index & (ChunkSize - 1);
 
     private Chunk ChunkOf(long index) => _chunks[(int)((index >> ChunkBits) - _firstChunk)];
 
     private Chunk AddPosition(EntryId id, LogPosition position)
     {
+        Invariant.Check(id.Index == Last.Index + 1 && id.Term >= Last.Term,
+            "indexes have no gap, and terms never fall");
+        Invariant.Check(position > _lastPosition, "positions grow, even across a truncation");
+        _lastPosition = position;
         long number = id.Index >> ChunkBits;
         if (_chunks.Count == 0)
             _firstChunk = number;
@@ -235,6 +250,7 @@ internal sealed class EntryTable
     private void Uncache(long index, Chunk chunk)
     {
         ref LogEntry entry = ref chunk.Entries![Slot(index)];
+        Invariant.Check(entry.Index == index, "a cached payload is released once");
         AddToCacheTotals(chunk, -1, -entry.Payload.Length);
         PayloadBlock.Release(entry.Payload);
         entry = default;
@@ -284,6 +300,7 @@ internal sealed class EntryTable
     /// <summary>Recycles the array of a chunk that has no cached entries left.</summary>
     private void RecycleEntries(Chunk chunk)
     {
+        Invariant.Check(chunk.CacheEntries == 0 && chunk.CacheBytes == 0, "a recycled chunk holds no payload");
         if (chunk.Entries is { } entries)
             AddSpare(entries);
 

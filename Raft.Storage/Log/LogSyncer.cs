@@ -1,3 +1,5 @@
+using Raft.Core;
+
 namespace Raft.Storage;
 
 /// <summary>
@@ -216,7 +218,8 @@ internal sealed class LogSyncer : IDisposable
             RemoveFreed(_batch.FreeBelow);
             return true;
         }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException or StorageException)
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException or StorageException
+            or RaftInvariantException)
         {
             _failed = true;
             _writer.Close();
@@ -256,6 +259,8 @@ internal sealed class LogSyncer : IDisposable
                 SwitchSegment(position);
             }
 
+            Invariant.Check(position == _written.Plus(end - start),
+                "a record is written at the position that it states");
             if (length < WriteBatch.MinReferencedPayloadSize)
             {
                 int next = end + LogRecord.HeadSize + length;
@@ -265,6 +270,7 @@ internal sealed class LogSyncer : IDisposable
             }
 
             ReadOnlyMemory<byte> payload = _batch.NextReferenced();
+            Invariant.Check(payload.Length == length, "a referenced payload belongs to its header");
             int headerEnd = end + LogRecord.HeadSize;
             LogRecord.Seal(block[end..headerEnd], _synced, payload.Span, _segment!.Salt);
             WriteRange(block[start..headerEnd]);
@@ -310,9 +316,13 @@ internal sealed class LogSyncer : IDisposable
 
     private void SwitchSegment(LogPosition position)
     {
+        Invariant.Check(
+            position == _written || position == new LogPosition(_written.Segment + 1, SegmentFile.HeaderSize),
+            "segments are written in order, each from its start");
         if (_segment is not null)
             SyncSegment(); // even with fsync off, because recovery relies on it
 
+        Invariant.Check(_synced == _written, "only one segment has unsynced bytes");
         _segment = _segments.GetOrCreate(position.Segment);
         _segmentStarted = Platform.Timestamp;
         _written = position;
@@ -320,6 +330,8 @@ internal sealed class LogSyncer : IDisposable
 
     private void Sync()
     {
+        Invariant.Check(_synced <= _written && Durable <= _written, "only written records are synced or durable");
+        Invariant.Check(_writtenBytes <= _writer.Appended, "only appended records are written");
         if (DoesSync)
             SyncSegment();
 
@@ -347,6 +359,7 @@ internal sealed class LogSyncer : IDisposable
 
     private void RemoveFreed(uint below)
     {
+        Invariant.Check(below <= Durable.Segment, "a segment is removed only after a later one has durable records");
         if (below != 0)
             Remove(below);
     }

@@ -66,6 +66,7 @@ internal sealed class LogWriter
     {
         lock (_gate)
         {
+            Invariant.Check(entry.Index == _last.Index + 1, "entries are recorded without a gap");
             LogPosition position = Put((RecordKind)entry.Type, entry.Id, entry.Time, entry.Payload);
             _last = entry.Id;
             OnLogChanged();
@@ -78,6 +79,7 @@ internal sealed class LogWriter
     {
         lock (_gate)
         {
+            Invariant.Check(last.Index >= _base.Index && last.Index < _last.Index, "truncation stays within the log");
             Put(RecordKind.Truncate, last, 0, default);
             _last = last;
             OnLogChanged();
@@ -92,6 +94,8 @@ internal sealed class LogWriter
     {
         lock (_gate)
         {
+            Invariant.Check(through.Index > _base.Index && through.Index <= _last.Index,
+                "compaction stays within the log");
             Put(RecordKind.Compact, through, 0, default);
             _base = through;
             Free(firstLive);
@@ -153,6 +157,7 @@ internal sealed class LogWriter
     /// <returns>False if no records are pending.</returns>
     public bool TryTake(ref WriteBatch batch)
     {
+        Invariant.Check(batch.IsEmpty, "one batch is written at a time");
         lock (_gate)
         {
             if (_filling.IsEmpty)
@@ -239,12 +244,15 @@ internal sealed class LogWriter
 
     private void Free(LogPosition? firstLive)
     {
+        Invariant.Check(firstLive is not { } first || (first >= _firstLive && first < _next),
+            "the first live record exists, and never moves back");
         _firstLive = firstLive ?? _next;
         _filling.FreeBelow = _firstLive.Segment;
         while (_fullSegments.TryPeek(out (uint Segment, long Bytes) full) && full.Segment < _firstLive.Segment)
         {
             _fullBytes -= full.Bytes;
             _fullSegments.Dequeue();
+            Invariant.Check(_fullBytes >= 0, "a segment is freed once");
         }
     }
 

@@ -59,6 +59,8 @@ public sealed class RaftLog : IRaftLog, IDisposable
     {
         get
         {
+            Invariant.Check(_durableIndex >= Base.Index && _durableIndex <= Last.Index,
+                "the durable index lies within the log");
             LogPosition durable = _syncer.Durable;
             while (_durableIndex < Last.Index && _entries.PositionAt(_durableIndex + 1) < durable)
                 _durableIndex++;

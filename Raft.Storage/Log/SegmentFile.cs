@@ -104,6 +104,7 @@ internal sealed class SegmentFile : IDisposable
     /// </summary>
     public static SegmentFile Reuse(DataDirectory directory, RaftLogOptions options, uint sequence, string spare)
     {
+        Invariant.Check(spare.EndsWith(SpareSuffix, StringComparison.Ordinal), "only a spare file is overwritten");
         uint salt = (uint)Platform.RandomInt32(1, int.MaxValue);
         using (IDiskFile file = directory.Disk.Open(spare, DiskOpen.ReadWrite))
             WriteHeader(file, options, sequence, salt);

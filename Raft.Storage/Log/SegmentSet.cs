@@ -50,6 +50,9 @@ internal sealed class SegmentSet : IDisposable
     /// <summary>The damaged segments that have not been deleted yet.</summary>
     public SegmentFile[] Damaged => _damaged;
 
+    /// <summary>The highest sequence number. Read under <c>_creation</c>, without which no segment is added.</summary>
+    private uint Newest => _segments.GetKeyAtIndex(_segments.Count - 1);
+
     /// <summary>Records the first damage that is found in a segment, unless the segment has been removed.</summary>
     public void ReportDamage(SegmentFile segment, FileDamage damage)
     {
@@ -143,6 +146,7 @@ internal sealed class SegmentSet : IDisposable
             if (Find(sequence) is { } present)
                 return present;
 
+            Invariant.Check(sequence == Newest + 1, "segments are created in order, and no number is used twice");
             SegmentFile created;
             if (_spares.TryDequeue(out string? spare))
             {
@@ -163,6 +167,8 @@ internal sealed class SegmentSet : IDisposable
 
     private void Remove(SegmentFile old)
     {
+        Invariant.Check(old.Sequence < Newest, "the newest segment is never removed");
+
         // Damaged files are not recycled. Neither is a file that was made longer than a segment for one large entry: it
         // would waste disk space as a spare. The small first segments would have to grow.
         if (old.Damage is not null)

@@ -62,6 +62,7 @@ internal sealed class ClusterProtocol(int offered, INodeNetwork network, ILogger
     /// </param>
     public void Update(RaftServer server, bool isBootstrapping)
     {
+        Affinity.Require(ThreadRole.Consensus);
         if (_required < offered && server.Role == RaftRole.Leader && !isBootstrapping
             && CommonVersion(server) is >= NodeCodec.EscapesVersion and int common)
         {
@@ -85,6 +86,7 @@ internal sealed class ClusterProtocol(int offered, INodeNetwork network, ILogger
     /// <exception cref="FormatException">This release does not support the version.</exception>
     public void Require(int version)
     {
+        Affinity.Require(ThreadRole.Consensus);
         if (version > NodeCodec.Version)
             throw new FormatException($"The peer requires protocol {version}, which this release does not speak.");
 

@@ -30,6 +30,7 @@ internal sealed class IdleHeartbeats : IDisposable
     /// <summary>Called periodically, under the consensus lock.</summary>
     public void Update(RaftServer server)
     {
+        Affinity.Require(ThreadRole.Consensus);
         if (Volatile.Read(ref _nodes) > FewNodes && server.Options.IdleHeartbeatInterval != IntervalOf(_options))
             server.Options = server.Options with { IdleHeartbeatInterval = IntervalOf(_options) };
     }

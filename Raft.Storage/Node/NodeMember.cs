@@ -202,7 +202,7 @@ internal sealed class NodeMember
     /// <summary>Stops the node, and fails all pending requests. The exception is null for an orderly stop.</summary>
     public void Fail(Exception? exception)
     {
-        lock (_driver.Steps.Lock)
+        using (_driver.Steps.Lock())
         {
             _isStopped = true;
             Replica.Stop();
@@ -301,7 +301,7 @@ internal sealed class NodeMember
     public void Connected(int from, SendQueue back)
     {
         _logger.LogInformation("Node {NodeId} has connected", from);
-        lock (_driver.Steps.Lock)
+        using (_driver.Steps.Lock())
         {
             if (!_isStopped)
                 _network.AddInbound(from, back);
@@ -310,7 +310,7 @@ internal sealed class NodeMember
 
     public void Disconnected(int from, SendQueue back)
     {
-        lock (_driver.Steps.Lock)
+        using (_driver.Steps.Lock())
             _network.RemoveInbound(from, back);
 
         Replica.Disconnected(from);

@@ -38,15 +38,31 @@ internal sealed class NodeNetwork : INodeNetwork
     /// <summary>
     /// Registers a connection that a peer has opened. <paramref name="back"/> sends over that connection.
     /// </summary>
-    public void AddInbound(int nodeId, SendQueue back) => _mesh.AddInbound(nodeId, address: null, back);
+    public void AddInbound(int nodeId, SendQueue back)
+    {
+        Affinity.Require(ThreadRole.Consensus);
+        _mesh.AddInbound(nodeId, address: null, back);
+    }
 
-    public void RemoveInbound(int nodeId, SendQueue back) => _mesh.RemoveInbound(nodeId, back);
+    public void RemoveInbound(int nodeId, SendQueue back)
+    {
+        Affinity.Require(ThreadRole.Consensus);
+        _mesh.RemoveInbound(nodeId, back);
+    }
 
     public bool HasInbound(int nodeId) => _mesh.HasInbound(nodeId);
 
-    public void SetAnnouncedAddress(int nodeId, string address) => _mesh.SetAnnouncedAddress(nodeId, address);
+    public void SetAnnouncedAddress(int nodeId, string address)
+    {
+        Affinity.Require(ThreadRole.Consensus);
+        _mesh.SetAnnouncedAddress(nodeId, address);
+    }
 
-    public void DisconnectRemoved(ClusterConfiguration committed) => _acceptor.DisconnectRemoved(committed);
+    public void DisconnectRemoved(ClusterConfiguration committed)
+    {
+        Affinity.Require(ThreadRole.Consensus);
+        _acceptor.DisconnectRemoved(committed);
+    }
 
     public void Dispose()
     {

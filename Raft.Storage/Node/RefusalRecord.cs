@@ -48,6 +48,7 @@ internal sealed class RefusalRecord
     /// <exception cref="InvalidOperationException">An earlier run has applied the entry.</exception>
     public void OnRefused(long index, Exception refusal)
     {
+        Affinity.Require(ThreadRole.Apply);
         if (WasApplied(index))
         {
             throw new InvalidOperationException(
@@ -62,6 +63,7 @@ internal sealed class RefusalRecord
     /// <summary>Skipping an applied entry changes the state, so later entries may rightly end otherwise.</summary>
     public void OnSkipped(long index)
     {
+        Affinity.Require(ThreadRole.Apply);
         if (WasApplied(index))
             _through = index;
 

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Raft.Core;
 
 namespace Raft.Storage;
@@ -242,6 +241,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
     /// <summary>Runs under the consensus lock.</summary>
     private void SubmitBatch(RaftServer server)
     {
+        Affinity.Require(ThreadRole.Consensus);
         lock (_lock)
         {
             if (_batchLength > 0)
@@ -338,7 +338,8 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
     /// <returns>False if a cancellation callback may still touch the request.</returns>
     private bool Unlink(Request request)
     {
-        Debug.Assert(request.Verdict != Verdict.Pending, "a request keeps its deadline until it is answered");
+        Invariant.Check(request.Verdict != Verdict.Pending, "a request keeps its deadline until it is answered");
+        Invariant.Check(_lock.IsHeldByCurrentThread, "deadlines change under the lock");
         if (request.DeadlineNode.List is not null)
             _byDeadline.Remove(request.DeadlineNode);
 

@@ -250,6 +250,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
     /// </summary>
     private void ApplyByMachine(in LogEntry entry, Request<TResult>? waiter)
     {
+        Affinity.Require(ThreadRole.Apply);
         TResult? result;
         bool hasToken = TokenEntry.TryRead(entry.Payload, out Guid token, out ReadOnlyMemory<byte> payload);
         // A retry of an entry that was already applied gets the stored result.

@@ -59,6 +59,7 @@ internal sealed class StateMachineSnapshots<TResult>(
     /// </returns>
     public Action? BackUp(Stream destination)
     {
+        Affinity.Require(ThreadRole.Apply);
         ApplyLoop loop = replica().Loop;
         SnapshotCapture capture =
             Capture(loop.LastApplied, loop.ClusterTime, replica().ConfigurationAt(loop.AppliedIndex));

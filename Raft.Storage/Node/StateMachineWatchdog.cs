@@ -63,6 +63,7 @@ internal sealed class StateMachineWatchdog(TimeSpan timeout, ILogger logger)
     /// </summary>
     public void Check(RaftServer server)
     {
+        Affinity.Require(ThreadRole.Consensus);
         long now = Platform.TickCount;
         long steps = Volatile.Read(ref _steps);
         if (steps != _sampledSteps || Description is not { } description)

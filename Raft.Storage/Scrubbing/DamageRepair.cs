@@ -30,6 +30,7 @@ internal sealed class DamageRepair(RaftReplica replica, ILogger logger)
     /// <summary>Reports damage that is new or gone, and takes the next step of each repair.</summary>
     public void Tick(ReplicaFiles files, RaftLog log, long now)
     {
+        Affinity.Require(ThreadRole.Clock);
         SegmentFile[] segments = log.Segments.Damaged;
         FileDamage? snapshot = files.Snapshots.Checksum?.Damage;
         FileDamage? metadata = files.MetadataFile.Damage;

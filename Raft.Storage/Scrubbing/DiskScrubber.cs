@@ -60,6 +60,7 @@ public sealed class DiskScrubber
     /// </summary>
     internal void Tick(long now)
     {
+        Affinity.Forbid(ThreadRole.Consensus);
         if (!_replica.IsStarted)
             return;
 

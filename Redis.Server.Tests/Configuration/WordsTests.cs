@@ -1,6 +1,7 @@
 using FsCheck;
 using FsCheck.Fluent;
 using NUnit.Framework;
+using Raft.Core.Tests.Harness;
 using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Configuration;
@@ -42,7 +43,7 @@ internal sealed class WordsTests
                 return ConfigTokenizer.Split("a " + quoted) is [_, var word]
                     && ByteText.Encode(word).SequenceEqual(bytes)
                     && quoted.IndexOfAny(['\r', '\n']) < 0;
-            }).QuickCheckThrowOnFailure();
+            }).Check(TestDefaults.Properties);
     }
 
     [Test]
@@ -59,6 +60,6 @@ internal sealed class WordsTests
                 string[] original = [.. words.Select(w => w ?? "")];
                 return ConfigTokenizer.Split(string.Join(' ', original.Select(ConfigTokenizer.Quote)))!.SequenceEqual(
                     original);
-            }).QuickCheckThrowOnFailure();
+            }).Check(TestDefaults.Properties);
     }
 }

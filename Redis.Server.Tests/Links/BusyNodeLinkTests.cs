@@ -146,13 +146,14 @@ internal sealed class BusyNodeLinkTests
             cluster.RunFor(60);
         }
 
-        long backlog = cluster[2].Server.Host.Consensus.Replica.ForwardedBytes;
+        var replica = cluster[2].Server.Host.Consensus.Replica;
+        long backlog = replica.Read(_ => replica.ForwardedBytes, 0);
         cluster[2].Connect().SendBytes(write);
         SimulatedClient probe = cluster[2].Connect();
         probe.Send("RAFT.HEALTH");
         Assert.That(probe.Read(TimeSpan.FromMilliseconds(10)), Does.StartWith("follower"));
         AssertReconnects(cluster, 2, from: 3);
-        Assert.That(cluster[2].Server.Host.Consensus.Replica.ForwardedBytes, Is.EqualTo(backlog));
+        Assert.That(replica.Read(_ => replica.ForwardedBytes, 0), Is.EqualTo(backlog));
     }
 
     [Test]

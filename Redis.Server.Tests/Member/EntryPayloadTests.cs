@@ -2,6 +2,7 @@ using System.Text;
 using FsCheck;
 using FsCheck.Fluent;
 using NUnit.Framework;
+using Raft.Core.Tests.Harness;
 using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Member;
@@ -28,7 +29,7 @@ internal sealed class EntryPayloadTests
         {
             byte[] payload = TestClient.Encode(new Request(["NAME"u8.ToArray(), .. args.Get]));
             return EntryPayload.LikelyKey(payload).SequenceEqual(args.Get[0]);
-        }).QuickCheckThrowOnFailure();
+        }).Check(TestDefaults.Properties);
 
     [Test]
     public void Envelope_ReturnsEveryPrefixOfARequest_InAnyCombination(

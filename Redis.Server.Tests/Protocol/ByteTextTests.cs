@@ -1,6 +1,7 @@
 using FsCheck;
 using FsCheck.Fluent;
 using NUnit.Framework;
+using Raft.Core.Tests.Harness;
 using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Protocol;
@@ -11,7 +12,7 @@ internal sealed class ByteTextTests
     public void AnyBytes_RoundTrip() =>
         Prop.ForAll(ArbMap.Default.ArbFor<byte[]>(),
             bytes => ByteText.Encode(ByteText.Decode(bytes)).SequenceEqual(bytes))
-            .QuickCheckThrowOnFailure();
+            .Check(TestDefaults.Properties);
 
     [TestCase("Schlüssel")]
     [TestCase("\U0001F480 and \U0001F600")] // the first one's low surrogate is U+DC80

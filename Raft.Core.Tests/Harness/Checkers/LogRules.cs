@@ -7,6 +7,7 @@ namespace Raft.Core.Tests.Harness;
 internal sealed class LogRules(CommitLedger ledger)
 {
     private readonly Dictionary<EntryId, (EntryId Previous, LogEntry Entry)> _known = [];
+    private readonly Dictionary<long, int> _leaders = [];
 
     /// <summary>The entries that a process finds on its disk when it starts.</summary>
     public static void Loaded(SimulatedNode node)
@@ -49,6 +50,8 @@ internal sealed class LogRules(CommitLedger ledger)
                 entry.Term == node.Disk.Term && (node.Disk.VotedFor == node.Id || IsBootstrap(entry)),
                 $"n{node.Id} makes {entry.Id} in term {node.Disk.Term} in which it voted for {node.Disk.VotedFor}");
             _known.Add(entry.Id, (previous, entry with { Payload = entry.Payload.ToArray() }));
+            if (!IsBootstrap(entry))
+                _leaders[entry.Term] = node.Id;
         }
 
         if (entry.Type == EntryType.Configuration)
@@ -67,8 +70,14 @@ internal sealed class LogRules(CommitLedger ledger)
     /// <summary>A bootstrapping node writes its first entry before any election.</summary>
     private static bool IsBootstrap(in LogEntry entry) => entry is { Index: 1, Type: EntryType.Configuration };
 
+    /// <summary>Leader Append-Only. A node that has not persisted a later term is still its term's leader.</summary>
+    public void Discarding(SimulatedNode node) => Rule.Holds(
+        _leaders.GetValueOrDefault(node.Disk.Term) != node.Id,
+        $"n{node.Id} discards entries in term {node.Disk.Term}, which it leads");
+
     public void Truncating(SimulatedNode node, long index)
     {
+        Discarding(node);
         for (long i = index; i <= node.Log.Last.Index; i++)
         {
             Rule.Holds(!ledger.Binds(node.Log.Contents.At(i).Id,
@@ -88,6 +97,7 @@ internal sealed class LogRules(CommitLedger ledger)
 
     public void Resetting(SimulatedNode node, EntryId snapshot)
     {
+        Discarding(node);
         Rule.Holds(
             snapshot == node.Disk.Snapshot.Last,
             $"n{node.Id} starts its log after {snapshot}, its snapshot covers {node.Disk.Snapshot.Last}");

@@ -14,8 +14,12 @@ internal sealed class RaftStepsTests
         files.SaveIdentity("cluster", 1, isFounding: false);
         Host host = new();
         RaftSteps steps = new(host, TimeProvider.System);
-        steps.Start(files.OpenLog(static log => log with { HasThread = false }, NullLogger.Instance),
-            static () => new LoneServer(term: 1, votedFor: 0).Server);
+        using (steps.Lock())
+        {
+            steps.Start(files.OpenLog(static log => log with { HasThread = false }, NullLogger.Instance),
+                static () => new LoneServer(term: 1, votedFor: 0).Server);
+        }
+
         int taken = 0;
         InvalidOperationException defect = new();
 

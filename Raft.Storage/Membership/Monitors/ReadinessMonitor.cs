@@ -137,6 +137,7 @@ internal sealed class ReadinessMonitor
     /// </summary>
     private void DetectStall(RaftServer server)
     {
+        Affinity.Require(ThreadRole.Consensus);
         ApplyLoop loop = _context.Replica.Loop;
         long applied = loop.AppliedIndex;
         long stalledFor = Math.Max(

@@ -68,6 +68,7 @@ internal sealed class DurableState<TResult>(IDurableStateMachine<TResult> machin
     /// <exception cref="InvalidOperationException">The database holds another entry at that index.</exception>
     public bool Holds(EntryId entry)
     {
+        Affinity.Require(ThreadRole.Apply);
         if (entry.Index > _checkpoint.Index)
             return false;
 
@@ -91,6 +92,7 @@ internal sealed class DurableState<TResult>(IDurableStateMachine<TResult> machin
     /// <summary>Commits the database's transaction, if entries were applied since the last checkpoint.</summary>
     public void Commit(EntryId last)
     {
+        Affinity.Require(ThreadRole.Apply);
         if (last.Index <= _checkpoint.Index)
             return;
 
@@ -104,6 +106,7 @@ internal sealed class DurableState<TResult>(IDurableStateMachine<TResult> machin
     /// <returns>The function that packs them, and the directory to dispose of afterwards.</returns>
     public (Action<Stream> Write, StagingDirectory? Files) Capture()
     {
+        Affinity.Require(ThreadRole.Apply);
         StagingDirectory? staging = null;
         try
         {

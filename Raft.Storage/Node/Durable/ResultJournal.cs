@@ -64,6 +64,7 @@ internal sealed class ResultJournal(DataDirectory directory) : IDisposable
     /// <summary>Adds the result of an entry, or null for a refusal. It is durable after <see cref="Sync"/>.</summary>
     public void Add(long index, byte[]? result)
     {
+        Affinity.Require(ThreadRole.Apply);
         _results[index] = result;
         Encode(index, result);
     }
