@@ -64,6 +64,48 @@ internal sealed class SegmentReuseTests
     }
 
     [Test]
+    public void ALatePreparation_DoesNotBringBackARemovedSegment()
+    {
+        Stack<Action> background = new();
+        using DataDirectory directory = DataDirectory.Open("/data", new FaultyDisk());
+        using (RaftLog log = RaftLog.Open(directory, StorageNode.Options with { Schedule = background.Push }))
+        {
+            Append(log, 1);
+            log.Syncer.SyncOnce(); // schedules the preparation of segment 2
+            Append(log, 4);
+            log.CompactThrough(log.Last);
+            log.Syncer.SyncOnce();
+            Assert.That((log.FirstSegmentInUse, background.Count), Is.EqualTo((3u, 2)));
+            while (background.TryPop(out Action? work))
+                work();
+        }
+
+        using RaftLog reopened = RaftLog.Open(directory, StorageNode.Options);
+        Assert.That(reopened.Last.Index, Is.EqualTo(5));
+    }
+
+    [Test]
+    public void AFailedRemoval_AndThenAPowerCut_LeaveTheLogIntact([Range(1, 3)] int failAt, [Range(1, 4)] int cutAt)
+    {
+        FaultyDisk disk = new();
+        Stack<Action> background = new();
+        RaftLog log = RaftLog.Open(
+            DataDirectory.Open("/data", disk), StorageNode.Options with { Schedule = background.Push });
+        Append(log, 5);
+        log.CompactThrough(log.Last);
+        log.Syncer.SyncOnce();
+        (Action prepare, Action remove) = (background.Pop(), background.Pop());
+        disk.FailAt = disk.Steps + failAt;
+        remove();
+        disk.CutAt = disk.Steps + cutAt;
+        Assert.Throws<PowerCutException>(() => prepare());
+        disk.Crash(CrashKind.Lost, new Random(1));
+
+        using RaftLog reopened = RaftLog.Open(DataDirectory.Open("/data", disk), StorageNode.Options);
+        Assert.That(reopened.Last.Index, Is.EqualTo(5));
+    }
+
+    [Test]
     public void Spare_segments_are_deleted_when_disk_space_is_low()
     {
         FaultyDisk disk = new();

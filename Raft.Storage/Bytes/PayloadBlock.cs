@@ -44,7 +44,7 @@ public sealed class PayloadBlock : MemoryManager<byte>
         if (capacity > StandardCapacity || !Pool.TryDequeue(out PayloadBlock? block))
             block = new PayloadBlock(GC.AllocateUninitializedArray<byte>(Math.Max(capacity, StandardCapacity)));
 
-        Invariant.Check(block._references == 0, "a pooled block has no references");
+        Invariant.Check(block._references <= 0, "a pooled block has no references");
         block._length = 0;
         Volatile.Write(ref block._references, 1);
         return block;

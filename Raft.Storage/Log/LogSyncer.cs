@@ -78,9 +78,6 @@ internal sealed class LogSyncer : IDisposable
 
     public SyncStatistics Statistics { get; } = new();
 
-    /// <summary>False if a test or a simulator runs the syncer.</summary>
-    public bool HasThread => _options.HasThread;
-
     /// <summary>Total bytes of records written. Readable from any thread.</summary>
     public long Written => Volatile.Read(ref _writtenBytes);
 
@@ -143,6 +140,15 @@ internal sealed class LogSyncer : IDisposable
             _writer.Mark();
             SyncOnce();
         }
+    }
+
+    /// <summary>Runs work later on another thread, in no particular order.</summary>
+    public void Schedule(Action work)
+    {
+        if (_options.HasThread)
+            Platform.Queue(static work => work(), work);
+        else
+            _options.Schedule(work);
     }
 
     /// <summary>Writes the remaining records and a mark, and stops the thread.</summary>
@@ -399,22 +405,14 @@ internal sealed class LogSyncer : IDisposable
     /// Runs file maintenance on the thread pool. I/O errors are ignored: a segment is created again when it is needed,
     /// and one that could not be deleted is deleted when the log is next opened.
     /// </summary>
-    private void InBackground(Action work)
+    private void InBackground(Action work) => Schedule(() =>
     {
-        if (!HasThread)
-            Attempt(work);
-        else
-            ThreadPool.UnsafeQueueUserWorkItem(Attempt, work, preferLocal: false);
-
-        static void Attempt(Action work)
+        try
         {
-            try
-            {
-                work();
-            }
-            catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-            {
-            }
+            work();
         }
-    }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+        }
+    });
 }

@@ -25,6 +25,7 @@ internal sealed class SegmentSet : IDisposable
     private readonly Queue<string> _spares = new();
     private volatile SegmentFile[] _damaged = [];
     private bool _hasSpares;
+    private bool _hasUnsyncedSpares;
     private bool _isDisposed;
 
     public SegmentSet(
@@ -83,7 +84,9 @@ internal sealed class SegmentSet : IDisposable
     {
         lock (_creation)
         {
-            if (!_isDisposed)
+            // This may run so late that the log has already filled and removed the segment. An empty file in its place
+            // would look to recovery like lost records.
+            if (!_isDisposed && sequence > Newest)
                 GetOrCreate(sequence, preallocate);
         }
     }
@@ -93,17 +96,10 @@ internal sealed class SegmentSet : IDisposable
     {
         lock (_creation)
         {
-            int spares = _spares.Count;
             while (!_isDisposed && FirstBelow(sequence) is { } old)
                 Remove(old);
 
-            if (_spares.Count > spares)
-            {
-                // Make the renames durable before a spare is reused. Otherwise a crash could leave a new segment's
-                // header in a file with the old segment's name.
-                _directory.Disk.SyncDirectory(_directory.Path);
-            }
-
+            SyncSpares();
             _freeSpace.Refresh();
         }
     }
@@ -147,6 +143,7 @@ internal sealed class SegmentSet : IDisposable
                 return present;
 
             Invariant.Check(sequence == Newest + 1, "segments are created in order, and no number is used twice");
+            SyncSpares(); // a removal may have failed halfway
             SegmentFile created;
             if (_spares.TryDequeue(out string? spare))
             {
@@ -162,6 +159,17 @@ internal sealed class SegmentSet : IDisposable
                 _segments.Add(sequence, created);
 
             return created;
+        }
+    }
+
+    private void SyncSpares()
+    {
+        if (_hasUnsyncedSpares)
+        {
+            // Make the renames durable before a spare is reused. Otherwise a crash could leave a new segment's
+            // header in a file with the old segment's name.
+            _directory.Disk.SyncDirectory(_directory.Path);
+            _hasUnsyncedSpares = false;
         }
     }
 
@@ -184,7 +192,7 @@ internal sealed class SegmentSet : IDisposable
             string spare = old.File.Path + SegmentFile.SpareSuffix;
             _directory.Disk.Rename(old.File.Path, spare);
             _spares.Enqueue(spare);
-            _hasSpares = true;
+            _hasSpares = _hasUnsyncedSpares = true;
         }
         else
         {

@@ -81,10 +81,7 @@ public sealed class DiskScrubber
             return;
 
         _isBusy = true;
-        if (_replica.Files!.Log!.Syncer.HasThread)
-            Platform.Queue(Run, work);
-        else
-            Run(work); // a simulator has no threads, so run inline
+        _replica.Files!.Log!.Syncer.Schedule(() => Run(work));
     }
 
     private void Run(Action work)
@@ -127,7 +124,8 @@ public sealed class DiskScrubber
     }
 
     /// <summary>Delays the next slice by the time that reading this many bytes takes at the rate limit.</summary>
-    private void PauseFor(long bytes) => _nextSliceAt = _replica.Time.Milliseconds() + (1000 * bytes / FileDamage.SliceBytes);
+    private void PauseFor(long bytes) =>
+        _nextSliceAt = _replica.Time.Milliseconds() + (1000 * bytes / FileDamage.SliceBytes);
 
     private void EndPass()
     {

@@ -32,6 +32,10 @@ internal sealed class DiskDamage(SimulatedNode node)
 
     private ReplicaFiles Files => node.Server.Host.Replica.Files!;
 
+    /// <summary>Omits compacted segments that await their removal, which the scrubber skips.</summary>
+    private SegmentFile[] Segments =>
+        Array.FindAll(Files.Log!.Segments.All, segment => segment.Sequence >= Files.Log!.FirstSegmentInUse);
+
     /// <summary>Flips a bit, if the node has such a file. The number selects the place.</summary>
     public void Flip(DamagedFile file, int place)
     {
@@ -41,8 +45,7 @@ internal sealed class DiskDamage(SimulatedNode node)
                 (string path, LogRecord record) = records[place % records.Count];
                 Flip(path, record.Position.Offset + (place % record.Size));
                 break;
-            case DamagedFile.SegmentHeader:
-                SegmentFile[] segments = Files.Log!.Segments.All;
+            case DamagedFile.SegmentHeader when Segments is { Length: > 0 } segments:
                 Flip(segments[place % segments.Length].File.Path, place % 64);
                 break;
             case DamagedFile.Snapshot when Files.Snapshots.Exists:
@@ -106,7 +109,7 @@ internal sealed class DiskDamage(SimulatedNode node)
     private IEnumerable<(string Path, LogRecord Record)> Records()
     {
         RaftLog log = Files.Log!;
-        foreach (SegmentFile segment in log.Segments.All)
+        foreach (SegmentFile segment in Segments)
         {
             RecordReader reader = new(segment);
             long end = log.DurableBytesOf(segment.Sequence);

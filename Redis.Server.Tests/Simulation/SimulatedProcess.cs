@@ -93,7 +93,7 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
     }
 
     public RaftLogOptions Configure(RaftLogOptions options) =>
-        options with { HasThread = false, MaxFillRate = 0, SegmentBytes = SegmentBytes };
+        options with { HasThread = false, Schedule = RunInBackground, MaxFillRate = 0, SegmentBytes = SegmentBytes };
 
     public void Schedule(string thread, Action work) => _scheduler.After(WakeUpLatency(), this, work, thread);
 
@@ -193,6 +193,11 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
     protected override IEnumerable<Task> GetScheduledTasks() => [];
 
     private TimeSpan WakeUpLatency() => _cluster.RandomTime(_cluster.Settings.ThreadLatency);
+
+    /// <summary>Simulates a thread pool that is sometimes starved.</summary>
+    private void RunInBackground(Action work) => _scheduler.After(
+        Random.Next(4) > 0 ? WakeUpLatency() : _cluster.RandomTime(_cluster.Settings.ElectionTimeout), this, work,
+        "log maintenance");
 
     private void Enter(Action work)
     {

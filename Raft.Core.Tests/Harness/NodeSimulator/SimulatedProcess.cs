@@ -102,8 +102,14 @@ internal sealed class SimulatedProcess : IDisposable
             Random = new Random((_world.Settings.Seed * 1000) + (Id * 100) + Incarnation),
             HasThreads = false,
             Disk = _disk,
-            ConfigureLog = static log =>
-                log with { HasThread = false, MaxFillRate = 0, SegmentBytes = SmallLog, MaxCacheBytes = 3000 },
+            ConfigureLog = log => log with
+            {
+                HasThread = false,
+                Schedule = RunInBackground,
+                MaxFillRate = 0,
+                SegmentBytes = _world.Settings.Seed % 2 == 0 ? SmallLog : RaftLogOptions.MinSegmentBytes,
+                MaxCacheBytes = 3000,
+            },
         };
         _loop = new StateMachineLoop<long>(Machine, new Watchers<long>(), options, _logger);
         _member = new NodeMember(options, (_, _) => Links, _loop, _loop.Snapshots, _logger);
@@ -318,6 +324,14 @@ internal sealed class SimulatedProcess : IDisposable
             });
         }
     }
+
+    /// <summary>Simulates a thread pool that is sometimes starved.</summary>
+    private void RunInBackground(Action work) =>
+        Later(_world.Random.Next(_world.IsHealed || _world.Random.Next(4) > 0 ? 5 : 2000), () =>
+        {
+            work();
+            return true;
+        });
 
     private void Later(int delay, Func<bool> work)
     {
