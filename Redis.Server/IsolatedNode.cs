@@ -26,7 +26,7 @@ internal sealed class IsolatedNode : IIsolatedNode
     {
         _host.Open();
         while (_host.Status is { State: NodeState.Loading, HasStarted: false } && !_host.Ended.IsCompleted)
-            await Task.Delay(PollInterval).ConfigureAwait(false);
+            await Platform.Delay(PollInterval).ConfigureAwait(false);
 
         if (_host.Ended.IsCompleted)
             await _host.Ended.ConfigureAwait(false);

@@ -37,7 +37,7 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
             {
                 context.Output.Write(json.Value ? "" : "\e[H\e[2J"); // clears the screen
                 status.Show(context.Output, json.Value);
-                Thread.Sleep(WatchInterval);
+                Platform.Sleep(WatchInterval);
             }
 
             bool succeeded = canStop.Value ? status.CanStop(context.Output) : status.Show(context.Output, json.Value);

@@ -50,7 +50,7 @@ internal sealed class TlsEndpoint
     /// <exception cref="IOException">The client does not speak TLS.</exception>
     public async Task<Transport> AcceptAsync(Socket socket)
     {
-        using CancellationTokenSource limit = new(HandshakeTimeout);
+        using CancellationTokenSource limit = Platform.NewTimeout(HandshakeTimeout);
         return await TlsHandshake.AcceptAsync(socket, Settings.Server, limit.Token).ConfigureAwait(false);
     }
 

@@ -78,7 +78,7 @@ internal sealed class MetricsEndpoint(
         {
             try
             {
-                using CancellationTokenSource timeout = new(RequestTimeout);
+                using CancellationTokenSource timeout = Platform.NewTimeout(RequestTimeout);
                 string request = await ReadRequestAsync(client, timeout.Token).ConfigureAwait(false);
                 (string method, string path) = ParseRequestLine(request);
                 (string status, HttpResource content) = protection.Rejects(client.RemoteEndPoint)

@@ -115,7 +115,7 @@ internal sealed class ReplayNode : IDisposable
         (long applied, long progressAt) = (_node.AppliedIndex, Platform.Timestamp);
         while (applied < index && Platform.ElapsedSince(progressAt) < MaxStall)
         {
-            Thread.Sleep(1);
+            Platform.Sleep(1);
             if (_node.AppliedIndex > applied)
                 (applied, progressAt) = (_node.AppliedIndex, Platform.Timestamp);
         }

@@ -87,7 +87,7 @@ internal sealed class MemberReportCache(ModuleContext node, Func<IReadOnlyList<S
     {
         TaskCompletionSource<SlowLogEntry[]> slow = new(TaskCreationOptions.RunContinuationsAsynchronously);
         node.Consensus.ApplyLoop.Post(() => slow.SetResult([.. node.Meter.SlowLog.Entries]));
-        Task first = await Task.WhenAny(slow.Task, Task.Delay(RequestTimeout)).ConfigureAwait(false);
+        Task first = await Task.WhenAny(slow.Task, Platform.Delay(RequestTimeout)).ConfigureAwait(false);
         return (ownReport(first == slow.Task ? await slow.Task.ConfigureAwait(false) : []), "");
     }
 
@@ -100,7 +100,7 @@ internal sealed class MemberReportCache(ModuleContext node, Func<IReadOnlyList<S
         if (link.Version < GroupVersion.Reports)
             return (null, OldRelease);
 
-        using CancellationTokenSource timeout = new(RequestTimeout);
+        using CancellationTokenSource timeout = Platform.NewTimeout(RequestTimeout);
         try
         {
             RespReply reply = await node.NodeClient.CallAsync(member.Address, ReportRequest, timeout.Token)
