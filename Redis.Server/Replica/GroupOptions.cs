@@ -56,6 +56,7 @@ internal sealed class GroupOptions
     /// <inheritdoc cref="INodeControl.ShareOptions"/>
     public bool Share(IEnumerable<Option> changed, Action done)
     {
+        Affinity.Require(ThreadRole.Apply);
         if (!_table.IsMember)
         {
             ReadConfiguration(); // a node that joins must not override its group
@@ -79,6 +80,7 @@ internal sealed class GroupOptions
     /// <summary>Announces this node's configuration and pending values, unless the group has them.</summary>
     public void ProposeIfDue()
     {
+        Affinity.Require(ThreadRole.Apply);
         if (IsDue && _proposalsInFlight == 0)
             Propose(static _ => { });
     }

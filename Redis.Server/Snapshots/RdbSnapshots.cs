@@ -93,6 +93,7 @@ internal sealed class RdbSnapshots(
     /// </summary>
     public void Reload(ClusterConfiguration members)
     {
+        Affinity.Require(ThreadRole.Apply);
         SnapshotSink sink = new(long.MaxValue);
         RdbExtras extras =
             Extras(new SnapshotFields(applyLoop.LastApplied, applyLoop.ClusterTime, self.ClusterId, members));

@@ -80,6 +80,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     /// </summary>
     private void OnLeaderChanged(in RaftChange change)
     {
+        Affinity.Require(ThreadRole.Consensus);
         bool leads = change.Role == RaftRole.Leader;
         if (leads != _wasLeader)
             applyLoop.Add(Work.Run(role.DisconnectMisinformed));

@@ -89,6 +89,7 @@ internal sealed class GroupClients(Consensus consensus, ServerApplyLoop applyLoo
     public LocalResult Ask(ClientConnection client, List<byte[]> words, Predicate<RespReply> isEnough,
         Action<List<MemberReply>, RespWriter> write)
     {
+        Affinity.Require(ThreadRole.Apply);
         Member[] peers = [.. Peers];
         List<MemberReply> replies = [];
         bool isAnswered = false;

@@ -33,6 +33,8 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
     /// <summary>Relays the invalidations of a session whose target is a client of the given member.</summary>
     public void Attach(TrackingSession session, Member member)
     {
+        Affinity.Require(ThreadRole.Apply);
+
         // Client ids are unique among nodes and restarts, so one also serves as a feed's id.
         Feed feed = _feeds.GetValueOrDefault(member.Id) ?? (_feeds[member.Id] = new Feed(clients.NextId(), member));
         feed.Targets.Add(session.Redirect);
@@ -43,6 +45,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
     /// <summary>Delivers the invalidations of another member's request, whose verb has been removed.</summary>
     public void Receive(CommandArgs args, RespWriter reply)
     {
+        Affinity.Require(ThreadRole.Apply);
         if (args.Count < 2 || !Numbers.TryParseInteger(args[0], out long id)
             || !(_sources.TryGetValue(id, out Source? source) || args.Is(1, "1"u8)))
         {

@@ -55,6 +55,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
 
     public LocalResult ExecuteLocal(ClientRequest request, RespWriter reply)
     {
+        Affinity.Require(ThreadRole.Apply);
         if (Requests.IsKilled)
             return LocalResult.Replied;
 
@@ -96,6 +97,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
 
     public void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply)
     {
+        Affinity.Require(ThreadRole.Apply);
         BoundCommand local = node.Handlers.Find(command)!;
         if (local.InTransaction is { } run)
             run(connection, args, reply);
@@ -125,6 +127,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     /// </summary>
     public void OnGroupUnreachable()
     {
+        Affinity.Require(ThreadRole.Apply);
         if (Subscriptions.Total == 0)
         {
             Requests.DropsReplies = true;
@@ -134,6 +137,8 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
 
     public void Respond(RespWriter reply)
     {
+        Affinity.Require(ThreadRole.Apply);
+
         // A MOVED or ASK reply may need a different port for this client.
         Refusal? refusal = reply.Head is [(byte)'-', ..] ? Refusal.Parse(reply.Head) : null;
         if (refusal is not null && ClientPorts.RewriteRedirect(refusal, connection) is { } corrected)
@@ -154,6 +159,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
 
     public void Push(ReadOnlySpan<byte> message, bool beforeReply = false)
     {
+        Affinity.Require(ThreadRole.Apply);
         node.Consensus.ApplyLoop.Push(Requests, message, beforeReply);
         KillIfTooSlow();
     }
@@ -174,6 +180,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     /// <summary>Ends the client's subscriptions, monitoring and tracking.</summary>
     public void EndPushes()
     {
+        Affinity.Require(ThreadRole.Apply);
         Channels.UnsubscribeAll(this);
         node.Meter.Monitors.Remove(this);
         IsMonitor = false;
@@ -183,6 +190,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     /// <summary>CLIENT TRACKING OFF.</summary>
     public void EndTracking()
     {
+        Affinity.Require(ThreadRole.Apply);
         if (Requests.Tracking is { } session)
         {
             node.Consensus.ApplyLoop.Observers.Invalidations.Disable(session);

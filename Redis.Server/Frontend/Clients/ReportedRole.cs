@@ -72,6 +72,7 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
     /// </summary>
     public bool Report(ClientSession session, RoleQuery query)
     {
+        Affinity.Require(ThreadRole.Apply);
         bool isMaster = IsMaster(session, query);
         session.ReportedRole = (query, isMaster);
         if (!isMaster && !ServesWrites)
@@ -110,6 +111,7 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
     /// </summary>
     public void DisconnectMisinformed()
     {
+        Affinity.Require(ThreadRole.Apply);
         bool notifies = false;
         foreach (ClientConnection client in clients.All)
         {

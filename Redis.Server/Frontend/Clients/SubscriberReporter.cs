@@ -46,6 +46,7 @@ internal sealed class SubscriberReporter(Consensus consensus, NodeStatus nodeSta
     /// <summary>Notes that the number of a topic's subscribers at this node may have changed.</summary>
     public void OnChanged(Topic topic)
     {
+        Affinity.Require(ThreadRole.Apply);
         if (_isInSync)
             _changed.Add(topic);
     }
@@ -53,6 +54,7 @@ internal sealed class SubscriberReporter(Consensus consensus, NodeStatus nodeSta
     /// <summary>Makes reports count a client as it will be after its waiting requests.</summary>
     public void AddIntents(ISubscriber client, Dictionary<Topic, bool> intents)
     {
+        Affinity.Require(ThreadRole.Apply);
         foreach ((Topic topic, bool subscribes) in intents)
         {
             if (!_intents.TryGetValue(topic, out Dictionary<ISubscriber, bool>? clients))
@@ -68,6 +70,7 @@ internal sealed class SubscriberReporter(Consensus consensus, NodeStatus nodeSta
 
     public void RemoveIntents(ISubscriber client, Dictionary<Topic, bool> intents)
     {
+        Affinity.Require(ThreadRole.Apply);
         foreach (Topic topic in intents.Keys)
         {
             Dictionary<ISubscriber, bool> clients = _intents[topic];
@@ -86,6 +89,7 @@ internal sealed class SubscriberReporter(Consensus consensus, NodeStatus nodeSta
     /// <param name="done">Called with true directly after the report has taken effect, or else with false.</param>
     public bool TryReport(bool isAwaited, Action<bool> done)
     {
+        Affinity.Require(ThreadRole.Apply);
         if (!IsSupported || _inFlight >= MaxInFlight)
             return false;
 
@@ -123,6 +127,7 @@ internal sealed class SubscriberReporter(Consensus consensus, NodeStatus nodeSta
     /// <summary>On the leader, drops the counts of the nodes that do not answer or are no longer members.</summary>
     public void DropSilentNodes()
     {
+        Affinity.Require(ThreadRole.Apply);
         if (replicated.IsEmpty || !consensus.IsUpToDateLeader)
             return;
 

@@ -85,6 +85,7 @@ internal sealed class SubscriptionBarrier
     /// <summary>Makes a change wait. The reply to its first request must be deferred.</summary>
     public void Add(SubscriptionChange change)
     {
+        Affinity.Require(ThreadRole.Apply);
         change.Deadline = Platform.TickCount + (long)_options.ProxyResponseTimeout.TotalMilliseconds;
         Reporter.AddIntents(change.Client.ApplySide, change.Intents);
         _pending.Add(change);

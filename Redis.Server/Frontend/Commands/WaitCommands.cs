@@ -32,6 +32,8 @@ internal sealed class WaitCommands(Consensus consensus, ServerApplyLoop applyLoo
     /// </summary>
     public static bool End(RequestQueue client, UnblockReason reason)
     {
+        Affinity.Require(ThreadRole.Apply);
+
         // The WAIT may still be queued behind earlier writes. Create its unblock signal now, so that the WAIT ends as
         // soon as it starts.
         if (client.Wait is null

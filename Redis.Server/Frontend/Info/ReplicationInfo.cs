@@ -19,6 +19,7 @@ internal sealed class ReplicationInfo(ServerOptions options, CommandContext cont
 
     public void Write(StringBuilder text, bool asFollower)
     {
+        Affinity.Require(ThreadRole.Apply);
         RaftStatus? status = ReadStatus();
         ReplicationOffsets offsets = OffsetsOf(status);
         InfoText.Section(text, "Replication", ("role", asFollower || context.State.IsReplica ? "slave" : "master"));
@@ -46,6 +47,7 @@ internal sealed class ReplicationInfo(ServerOptions options, CommandContext cont
 
     public void WriteRole(RespWriter reply, bool asFollower)
     {
+        Affinity.Require(ThreadRole.Apply);
         RaftStatus? status = ReadStatus();
         ReplicationOffsets offsets = OffsetsOf(status);
         if (asFollower)

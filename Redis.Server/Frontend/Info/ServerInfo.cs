@@ -74,6 +74,7 @@ internal sealed class ServerInfo
     /// </param>
     public string Write(HashSet<string> wanted, bool asFollower, IModulePort? port = null)
     {
+        Affinity.Require(ThreadRole.Apply);
         _asFollower = asFollower;
         bool all = wanted.Contains("all") || wanted.Contains("everything");
         bool standard = wanted.Count == 0 || wanted.Contains("default");

@@ -222,6 +222,7 @@ internal sealed class ClientConnection
     /// </summary>
     public void OnUserDeleted()
     {
+        Affinity.Require(ThreadRole.Apply);
         _hasLostUser = true;
         Session.Login = _node.Users.Anonymous;
         Session.IsAuthenticated = false;

@@ -244,6 +244,7 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
     /// <summary>Proposes a new entry for a connection's oldest unanswered request. Apply thread only.</summary>
     public void ProposeAgain(RequestQueue queue, byte[] payload)
     {
+        Affinity.Require(ThreadRole.Apply);
         ClientRequest request = queue.Head!;
         request.Assert(request.State == RequestState.Proposed, "only a proposed request waits for an entry");
         Replica.TryPropose(payload, new Proposer(queue, request.Number), needsLeader: false);
@@ -316,6 +317,7 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
     /// <summary>Called on the apply thread after a batch with entries.</summary>
     public void OnApplied()
     {
+        Affinity.Require(ThreadRole.Apply);
         EndStartPauseIfDue();
         TickIfDue(); // keys that expire together are removed over several ticks
     }

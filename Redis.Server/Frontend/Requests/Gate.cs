@@ -114,6 +114,7 @@ internal sealed class Gate(ConnectionContext node, ClientConnection client, Requ
     /// </summary>
     public bool TryStagePlain(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame)
     {
+        Affinity.Require(ThreadRole.Network);
         if (command is null || !RequestClassifier.IsPlain(command) || !command.Accepts(args.Count))
             return false;
 
@@ -137,6 +138,7 @@ internal sealed class Gate(ConnectionContext node, ClientConnection client, Requ
     /// <param name="frame">The request's RESP bytes.</param>
     public void Stage(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame)
     {
+        Affinity.Require(ThreadRole.Network);
         ForgetVerdict();
         Stage(command, args, frame, token: default);
     }

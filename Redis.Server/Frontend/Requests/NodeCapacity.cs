@@ -44,6 +44,7 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     /// <param name="reason">The result of the check.</param>
     public byte[] ReplyTo(Command? command, ProposalRefusal reason)
     {
+        Affinity.Require(ThreadRole.Consensus);
         byte[] error = reason == ProposalRefusal.DiskIsFull ? DiskIsFull : OutOfMemoryReply.Build(context.Databases);
         return command is null ? [.. "-EXECABORT Transaction discarded because of: "u8, .. error.AsSpan(1)] : error;
     }

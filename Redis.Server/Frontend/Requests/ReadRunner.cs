@@ -35,6 +35,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
     /// </summary>
     public bool TryAnswer(RequestQueue queue, ClientRequest read, bool isInline)
     {
+        Affinity.Require(ThreadRole.Apply);
         if (loop.IsStateIncomplete)
         {
             read.Abandon(Loading);
@@ -90,6 +91,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
     /// <summary>Answers a read that cannot wait, because a later write of its client is about to be applied.</summary>
     public void AnswerAsOf(long time, RequestQueue queue, ClientRequest read)
     {
+        Affinity.Require(ThreadRole.Apply);
         read.Assert(!loop.IsStateIncomplete, "a read sees one complete state");
         if (read.State != RequestState.Ready)
             read.MarkReady();

@@ -55,6 +55,7 @@ internal sealed class RequestClassifier(ConnectionContext node, ClientConnection
     /// </summary>
     public void Stage(Command command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
     {
+        Affinity.Require(ThreadRole.Network);
         LocalRole? role = (command as LocalCommand)?.Role;
         bool setsUser = role == LocalRole.SetUser && node.Users.AreReplicated(node.Status)
             && !node.UserEntries.HasInvalidRule(args);

@@ -118,6 +118,7 @@ internal sealed class RequestPipeline
     /// <summary>Submits the next batch. Returns true if no complete request is left in the input.</summary>
     public bool SubmitBatch()
     {
+        using Affinity.Scope role = Affinity.Enter(ThreadRole.Network);
         _batchHasWrite = false;
         bool needsInput = StageBatch();
         if (_requests.StagedCount == 0)
@@ -138,6 +139,7 @@ internal sealed class RequestPipeline
     /// <summary>Adds a request, or its error reply, to the batch after the <see cref="Gate"/> has checked it.</summary>
     public ClientRequest Stage(RequestKind kind, Command? command, ReadOnlyMemory<byte> bytes)
     {
+        Affinity.Require(ThreadRole.Network);
         if (kind is RequestKind.Local or RequestKind.Reply)
             return _requests.Stage(kind, command, bytes);
 
@@ -250,6 +252,7 @@ internal sealed class RequestPipeline
     /// <summary>Called on the apply thread after each reply.</summary>
     public void OnAnswered()
     {
+        Affinity.Require(ThreadRole.Apply);
         if (Volatile.Read(ref _timedRequest) is > 0 and long timed && _requests.LastAnswered >= timed)
         {
             _node.Meter.ReplyLatency.End(_timedSince);

@@ -53,6 +53,7 @@ internal sealed class RequestSubmitter(Consensus consensus, RaftReplica<Proposer
     /// </summary>
     public bool HasAppliedRecoveredLog(RaftServer server)
     {
+        Affinity.Require(ThreadRole.Consensus);
         long applied = applyLoop.AppliedIndex;
         RaftLog log = replica.Files!.Log!;
         return server.Role == RaftRole.Leader

@@ -76,6 +76,8 @@ internal sealed class Responder
     /// <param name="isInline">Whether this is a network thread, which must not run slow commands.</param>
     public void Advance(RequestQueue queue, bool isInline)
     {
+        Affinity.Require(ThreadRole.Apply);
+
         // Consecutive reads share a timestamp. Time has passed since the last call, so the next read needs a new one.
         _reads.EndRun();
         while (queue.Head is { } request && TryAnswer(queue, request, isInline))
@@ -93,6 +95,7 @@ internal sealed class Responder
     /// <param name="time">The entry's timestamp.</param>
     public ClientRequest AdvanceTo(RequestQueue queue, long number, long time)
     {
+        Affinity.Require(ThreadRole.Apply);
         ClientRequest write = queue[number];
         write.Assert(write.Number == number && write.State == RequestState.Proposed,
             "an entry answers the request that proposed it, once");
@@ -115,6 +118,7 @@ internal sealed class Responder
     /// <summary>Writes the reply to a request that has already run and deferred its reply.</summary>
     public void Complete(RequestQueue queue, Action<RespWriter> write)
     {
+        Affinity.Require(ThreadRole.Apply);
         if (queue.Head is { State: RequestState.Deferred } request)
         {
             BeginReply(queue);
@@ -130,6 +134,7 @@ internal sealed class Responder
     /// </summary>
     public void BeginReply(RequestQueue? queue)
     {
+        Affinity.Require(ThreadRole.Apply);
         EndRequest(); // the previous request may be waiting without a reply
         Running = queue;
         _reply.Clear();
@@ -149,6 +154,7 @@ internal sealed class Responder
     /// <summary>Queues the reply to the request at the head of a queue, and frees its slot.</summary>
     public void Finish(RequestQueue queue, ClientRequest request, RespWriter reply)
     {
+        Affinity.Require(ThreadRole.Apply);
         if (queue.IsWithdrawn && (request.MayBlock || request.State == RequestState.Blocked)
             && reply.Head.SequenceEqual(queue.NullReply))
         {
@@ -208,6 +214,7 @@ internal sealed class Responder
     /// <inheritdoc cref="ServerApplyLoop.Push"/>
     public void Push(RequestQueue queue, ReadOnlySpan<byte> message, bool isAhead)
     {
+        Affinity.Require(ThreadRole.Apply);
         if (queue == Running && !isAhead)
         {
             _pushesAfterReply.Raw(message);
@@ -233,6 +240,7 @@ internal sealed class Responder
 
     public void Flush()
     {
+        Affinity.Require(ThreadRole.Apply);
         foreach (RequestQueue queue in _unflushed)
         {
             queue.IsFlushPending = false;

@@ -117,11 +117,18 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     }
 
     /// <summary>Runs a data command on this node only, bypassing the log. Apply thread only.</summary>
-    public void RunLocally(Command command, CommandArgs args, int database) =>
+    public void RunLocally(Command command, CommandArgs args, int database)
+    {
+        Affinity.Require(ThreadRole.Apply);
         _runner.RunLocally(command, args, database, LastApplied.Position, ClusterTime);
+    }
 
     /// <summary>Stops watching a client's keys. Apply thread only.</summary>
-    public void Unwatch(WatchSet watches) => _context.Databases.Unwatch(watches);
+    public void Unwatch(WatchSet watches)
+    {
+        Affinity.Require(ThreadRole.Apply);
+        _context.Databases.Unwatch(watches);
+    }
 
     /// <summary>
     /// Sends a push message to a client. If a request of that client is running, the message follows its reply, or
@@ -134,7 +141,11 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     public bool Unblock(RequestQueue queue, UnblockReason reason) => Blocked.Unblock(queue, reason);
 
     /// <summary>Called on the apply thread when a snapshot of the present state begins.</summary>
-    public void OnSnapshotCaptured() => _runner.BookkeepingEntries = 0;
+    public void OnSnapshotCaptured()
+    {
+        Affinity.Require(ThreadRole.Apply);
+        _runner.BookkeepingEntries = 0;
+    }
 
     /// <summary>
     /// Called when a snapshot has replaced the state, either on the apply thread or before the loop runs its first work
@@ -237,6 +248,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// </summary>
     private bool TryApply(in Work work, bool isInline)
     {
+        Affinity.Require(ThreadRole.Apply);
         if (ScriptAnswers.IsStale)
         {
             Skip(work);

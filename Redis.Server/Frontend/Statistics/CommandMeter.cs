@@ -141,6 +141,7 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
     /// </summary>
     public void RecordAnswered(Command? command, ReadOnlySpan<byte> reply, bool isFailedCall, IClientIdentity client)
     {
+        Affinity.Require(ThreadRole.Apply);
         bool failed = reply is [(byte)'-', ..];
         if (failed)
             Statistics.CountError(reply[1..]);

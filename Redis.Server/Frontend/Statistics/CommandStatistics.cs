@@ -54,6 +54,7 @@ internal sealed class CommandStatistics
     /// <summary>CONFIG RESETSTAT.</summary>
     public void Reset()
     {
+        Affinity.Require(ThreadRole.Apply);
         Array.Clear(_records);
         _errors.Clear();
         Errors = 0;

@@ -49,6 +49,7 @@ internal sealed class HotKeyTracker
     /// <summary>Stops tracking and keeps the results.</summary>
     public void Stop()
     {
+        Affinity.Require(ThreadRole.Apply);
         _duration = Platform.ElapsedSince(_startTimestamp);
         _cpuAtStop = Environment.CpuUsage;
         IsActive = false;
@@ -57,6 +58,7 @@ internal sealed class HotKeyTracker
     /// <summary>Records an executed command.</summary>
     public void OnExecuted(Command command, CommandArgs args, long nanoseconds, long bytes)
     {
+        Affinity.Require(ThreadRole.Apply);
         if (!IsActive)
             return;
         _all.Add(nanoseconds, bytes);
@@ -81,6 +83,7 @@ internal sealed class HotKeyTracker
     /// <summary>HOTKEYS GET.</summary>
     public void Write(RespWriter reply)
     {
+        Affinity.Require(ThreadRole.Apply);
         bool isActive = IsActive;
         Environment.ProcessCpuUsage used = isActive ? Environment.CpuUsage : _cpuAtStop;
         TimeSpan duration = isActive ? Platform.ElapsedSince(_startTimestamp) : _duration;

@@ -27,6 +27,7 @@ internal sealed class LatencyEvents
     /// <summary>Removes all samples and returns the number of events that had some.</summary>
     public int Clear()
     {
+        Affinity.Require(ThreadRole.Apply);
         int count = _series.Count;
         _series.Clear();
         return count;

@@ -71,6 +71,7 @@ internal sealed class SentinelView(
     /// <param name="leaderId">The new leader, or 0 if there is none.</param>
     public void OnLeaderChanged(int leaderId)
     {
+        Affinity.Require(ThreadRole.Apply);
         Raft.Core.Member? previous = PreviousMaster;
         _lastLeader = leaderId != 0 ? leaderId : _lastLeader;
         if (Group.Leader is not { } leader)

@@ -22,6 +22,7 @@ internal sealed class SlotIndexer(Databases databases, ServerApplyLoop applyLoop
     /// <summary>Returns the index, creating it if necessary. It may be incomplete. Apply thread only.</summary>
     public SlotIndex GetOrCreate()
     {
+        Affinity.Require(ThreadRole.Apply);
         Volatile.Write(ref _usedAt, Platform.TickCount);
         Keyspace.IndexSlots(true);
         return Keyspace.Slots!;

@@ -55,6 +55,8 @@ internal sealed class BlockedRequests : IWaiterReplies
     /// <summary>Registers a client's oldest unanswered request, which blocked when its entry was applied.</summary>
     public void Add(EntryPosition entry, RequestQueue queue, ClientRequest request, ReadOnlyMemory<byte> payload)
     {
+        Affinity.Require(ThreadRole.Apply);
+
         // With sharding, keep the request, so that it can be redirected if its key moves to another shard group.
         request.MarkBlocked(_context.State.Slots is null ? default : payload.ToArray());
         _queues[entry] = queue;
@@ -89,6 +91,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     /// </summary>
     public bool Unblock(RequestQueue queue, UnblockReason reason)
     {
+        Affinity.Require(ThreadRole.Apply);
         if (_heldReplies.Count > 0)
             Reconciler.ClaimSoon();
 
@@ -107,6 +110,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     /// <summary>Ends the client's present and future blocking commands without a result.</summary>
     public void Withdraw(RequestQueue queue)
     {
+        Affinity.Require(ThreadRole.Apply);
         queue.IsWithdrawn = true;
         Reconciler.ReconcileSoon();
     }
@@ -132,6 +136,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     /// <summary>Holds back the reply that was written since <see cref="Begin"/>.</summary>
     public void OnReserved(BlockedClient waiter)
     {
+        Affinity.Require(ThreadRole.Apply);
         if (_served is not { } queue)
         {
             Reconciler.OnWaiterWithoutClient(waiter.IncarnationId);
@@ -155,6 +160,7 @@ internal sealed class BlockedRequests : IWaiterReplies
 
     public void OnClaimed(EntryPosition waiter)
     {
+        Affinity.Require(ThreadRole.Apply);
         if (_heldReplies.TryGetValue(waiter, out byte[]? reply))
         {
             Begin(waiter).Raw(reply);
@@ -165,6 +171,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     /// <summary>Tells a waiter's client, if it is connected here, that the outcome of its command is unknown.</summary>
     public void Abandon(EntryPosition waiter)
     {
+        Affinity.Require(ThreadRole.Apply);
         if (_queues.TryGetValue(waiter, out RequestQueue? queue))
         {
             queue.HasLeftWhileBlocked |= queue.IsGone;
@@ -176,6 +183,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     /// <summary>Returns the writer for a waiter's reply. It is muted if the client is not connected here.</summary>
     public RespWriter Begin(EntryPosition waiter)
     {
+        Affinity.Require(ThreadRole.Apply);
         RequestQueue? queue = _served = _queues.GetValueOrDefault(waiter);
         _responder.Invalidations.WokenClient = queue?.Client.Subscriber;
         _reply.Clear();
@@ -187,6 +195,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     /// <summary>Sends the reply that was written since <see cref="Begin"/>.</summary>
     public void End(EntryPosition waiter)
     {
+        Affinity.Require(ThreadRole.Apply);
         if (_queues.Remove(waiter, out RequestQueue? queue))
         {
             _heldReplies.Remove(waiter);
@@ -201,6 +210,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     /// <summary>Ends an attempt to serve a waiter without sending a reply.</summary>
     public void OnStillBlocked()
     {
+        Affinity.Require(ThreadRole.Apply);
         _served = null;
         _responder.Invalidations.WokenClient = null;
     }
@@ -208,6 +218,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     /// <summary>Logs that a waiter was rejected because its user has lost the permission.</summary>
     public void OnRefused(BlockedClient waiter)
     {
+        Affinity.Require(ThreadRole.Apply);
         if (_queues.TryGetValue(waiter.Id, out RequestQueue? queue))
             _rights.LogDenial(queue, waiter);
     }
@@ -218,6 +229,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     /// </summary>
     public void OnInterrupted(BlockedClient waiter)
     {
+        Affinity.Require(ThreadRole.Apply);
         if (!_queues.TryGetValue(waiter.Id, out RequestQueue? queue))
             return;
 

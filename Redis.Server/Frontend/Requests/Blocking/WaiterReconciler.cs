@@ -76,6 +76,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
     /// <summary>Schedules the claim or release of this node's reservations right after the queued work.</summary>
     public void ClaimSoon()
     {
+        Affinity.Require(ThreadRole.Apply);
         if (_isClaimPosted)
             return;
 
@@ -87,6 +88,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
     /// <param name="session">Identifies the run of the node process that proposed the command.</param>
     public void OnWaiterWithoutClient(long session)
     {
+        Affinity.Require(ThreadRole.Apply);
         if (ProposalHeader.NodeOf(session) == self.NodeId)
             ReconcileSoon();
     }
@@ -94,6 +96,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
     /// <summary>Proposes a waiter's removal, unless such a proposal is already in flight.</summary>
     public void Remove(EntryPosition waiter, UnblockReason reason)
     {
+        Affinity.Require(ThreadRole.Apply);
         if (!_beingRemoved.Add(waiter))
             return;
 

@@ -29,6 +29,7 @@ internal sealed class WaiterRights
     /// </summary>
     public void OnBlocked(EntryPosition waiter, RequestQueue queue)
     {
+        Affinity.Require(ThreadRole.Apply);
         if (_users.Find(queue.Client.UserName) is { Rights: { IsUnrestricted: false } rights } user
             && RefusalOf(waiter, user, rights) is { } refusal)
         {
@@ -39,6 +40,7 @@ internal sealed class WaiterRights
     /// <summary>Adds the denial to the ACL log when the waiter gets its error.</summary>
     public void LogDenial(RequestQueue queue, BlockedClient waiter)
     {
+        Affinity.Require(ThreadRole.Apply);
         if (_users.Find(queue.Client.UserName) is { } user
             && Check(waiter, user.Rights, out Command command, out CommandArgs args) is { IsDenied: true } denial)
         {

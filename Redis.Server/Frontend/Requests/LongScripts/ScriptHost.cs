@@ -35,6 +35,7 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
 
     public void ServeOtherClients(bool isFirst)
     {
+        Affinity.Require(ThreadRole.Apply);
         responder.Flush(); // replies from before the script
         if (isFirst)
         {

@@ -36,6 +36,7 @@ internal sealed class LegacyWatchCheck(ServerApplyLoop applyLoop, CommandTable t
     /// </summary>
     public WatchCondition? ConditionOf(WatchSet watches)
     {
+        Affinity.Require(ThreadRole.Consensus);
         WatchCondition condition = new(applyLoop.AppliedIndex, applyLoop.BlockedMoveCount > 0, watches);
         return watches.AbortsExec ? null : condition;
     }

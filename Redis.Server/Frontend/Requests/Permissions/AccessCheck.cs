@@ -28,6 +28,7 @@ internal sealed class AccessCheck(AclLog log, ClientConnection client)
     /// <summary>Adds a denial to the ACL log, and returns its error reply.</summary>
     public byte[] Deny(AclDenial denial, Command command, CommandArgs args)
     {
+        Affinity.Require(ThreadRole.Network);
         Log(denial, command, args, client.Transaction.IsOpen ? AclContext.Multi : AclContext.TopLevel);
         return AclText.Bytes($"-{denial.Reply(client.Session.User.Name, command)}\r\n");
     }
@@ -38,6 +39,7 @@ internal sealed class AccessCheck(AclLog log, ClientConnection client)
     /// </summary>
     public void RecheckQueued()
     {
+        Affinity.Require(ThreadRole.Network);
         AclRights rights = client.Session.User.Rights;
         TransactionQueue queue = client.Transaction;
         if (queue.Rights is null || queue.Rights == rights)

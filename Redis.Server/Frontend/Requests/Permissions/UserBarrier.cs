@@ -35,6 +35,7 @@ internal sealed class UserBarrier(ServerOptions options, Scripts scripts, Consen
     /// <summary>Whether this request is decided by this node alone, from the users that it knows.</summary>
     public bool IsDecidedLocally(LocalCommand command, CommandArgs args, ClientSession session)
     {
+        Affinity.Require(ThreadRole.Network);
         if (command.Name is "auth" or "hello")
             return IsClientLogin(args);
 

@@ -78,6 +78,7 @@ internal sealed class TransactionQueue(Action<long> onBytesChanged)
 
     public void Add(Command command, ReadOnlySpan<byte> frame, AclRights rights)
     {
+        Affinity.Require(ThreadRole.Network);
         Rights ??= rights;
         NeedsCallerRights |= command.NeedsCallerRights;
         HasWrite |= command.EntersLog;

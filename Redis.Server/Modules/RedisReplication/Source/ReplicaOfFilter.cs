@@ -23,6 +23,7 @@ internal sealed class ReplicaOfFilter(
     /// <summary>Returns the error for a refused REPLICAOF; null for an accepted one and for other commands.</summary>
     public byte[]? Refusal(ClientConnection client, Command command, CommandArgs args)
     {
+        Affinity.Require(ThreadRole.Network);
         if (!command.Has(CommandFlags.Logged) || !ReplicaOfCommands.Rows.Contains(command) || args.Count != 3)
             return null;
 

@@ -62,6 +62,7 @@ internal sealed class MetadataService : IDisposable
     /// </summary>
     public void Reconcile()
     {
+        Affinity.Require(ThreadRole.Apply);
         UpdateMessengers();
         _state.Messages.Trim(_node.Consensus.ApplyLoop.ClusterTime);
         _waiters.RemoveAll(waiter => waiter.TryComplete());
@@ -76,6 +77,8 @@ internal sealed class MetadataService : IDisposable
     /// <inheritdoc cref="IShardRouter.TryHoldReply"/>
     public bool TryHoldReply(RequestQueue queue, RespWriter reply)
     {
+        Affinity.Require(ThreadRole.Apply);
+
         // To delay a reply, a follower asks its leader to wait for the other groups. A leader of release 0.2.0 cannot
         // do that, so the follower then replies at once.
         if (!_state.Guard.HasChangedMetadata || !_state.HasOthers || reply.Written is [(byte)'-', ..]
@@ -105,6 +108,7 @@ internal sealed class MetadataService : IDisposable
     /// <summary>Waits until all groups have reached a position. Returns null, or the groups that have not.</summary>
     public Task<string?> WaitForAllAsync(MetadataPosition position)
     {
+        Affinity.Require(ThreadRole.Apply);
         bool neededBranch = Coordination.NeedsBranch;
         return WaitAsync(Timeout, () =>
         {

@@ -85,6 +85,7 @@ internal sealed class KeyMigration(
     /// <summary>Begins a migration, unless one runs or <see cref="Hold"/> is in effect. Apply thread only.</summary>
     public bool TryBegin()
     {
+        Affinity.Require(ThreadRole.Apply);
         bool begins = Platform.TickCount >= _heldUntil && Interlocked.Exchange(ref _busy, 1) == 0;
         Started += begins ? 1 : 0;
         return begins;
@@ -101,6 +102,7 @@ internal sealed class KeyMigration(
     /// </summary>
     public List<KeyBatch> Batches(IEnumerable<byte[]> keys)
     {
+        Affinity.Require(ThreadRole.Apply);
         List<KeyBatch> large = [];
         List<KeyBatch> small = [];
         long bytes = 0;

@@ -24,6 +24,7 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
 
     public bool TryEnter(CommandArgs args, bool isIdle)
     {
+        Affinity.Require(ThreadRole.Network);
         MustDrainAfter = false;
         Command? command = client.Commands.Lookup(args);
         bool isExec = command is not null && TransactionControl.IsExec(command);

@@ -64,6 +64,7 @@ internal sealed class ProxiedClient : IRequester
     /// <summary>Called on the apply thread when the client's node has confirmed that the client waits.</summary>
     public void OnProbeAnswered()
     {
+        Affinity.Require(ThreadRole.Apply);
         _probe.IsAnswered = true;
         _node.Consensus.ApplyLoop.Blocked.Reconciler.ClaimSoon();
     }

@@ -21,6 +21,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
     /// <inheritdoc cref="IShardRouter.TryRedirect"/>
     public bool TryFollow(RequestQueue queue, ReadOnlySpan<byte> reply, ReadOnlyMemory<byte> payload)
     {
+        Affinity.Require(ThreadRole.Apply);
         if (queue.Client.IsProxied || queue.DropsReplies || Refusal.Parse(reply) is not { } refusal
             || !refusal.Has(RefusalTraits.Retryable) || queue.Head is not { } head)
         {

@@ -13,6 +13,7 @@ internal sealed class RelayedReplies(CommandContext context, Invalidations inval
 
     public void Write(RequestQueue queue, ClientRequest request, RespWriter reply)
     {
+        Affinity.Require(ThreadRole.Apply);
         ReadOnlySpan<byte> remote = request.Reply.Span;
         if (request.Command?.Has(CommandTraits.Watches) == true && remote is [(byte)'+', ..])
             queue.Watches?.OnWatchConfirmed();

@@ -23,7 +23,6 @@ internal sealed class ShardProposals(Consensus consensus, NodeIdentity self, Sha
             id = proposed;
             return accepted;
         }, OnOutcome);
-        // Admission.Refusal returns a RESP error, so strip its leading "-" and its CRLF.
         return result == ProposeResult.Accepted
             ? await done.Task.ConfigureAwait(false)
             : result.ToRefusal().Text;
