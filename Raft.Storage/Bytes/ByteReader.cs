@@ -1,13 +1,17 @@
 using System.Buffers.Binary;
-using Raft.Core;
 
+// The server compiles this file too, into a project that must not reference Raft.
+#if REDIS_SERVER
+namespace Redis.Server.Engine;
+#else
 namespace Raft.Storage;
+#endif
 
 /// <summary>
 /// Reads the fields of a frame or an entry in sequence, as <see cref="ByteWriter"/> wrote them. Throws
 /// <see cref="FormatException"/> if the input is truncated.
 /// </summary>
-internal ref struct ByteReader
+internal ref partial struct ByteReader
 {
     private readonly ReadOnlyMemory<byte> _memory;
     private readonly ReadOnlySpan<byte> _span;
@@ -30,6 +34,8 @@ internal ref struct ByteReader
 
     public readonly bool IsAtEnd => _position == _span.Length;
 
+    public readonly int Remaining => _span.Length - _position;
+
     public byte Byte() => _span[Advance(1)];
 
     public int Int() => BinaryPrimitives.ReadInt32LittleEndian(_span[Advance(4)..]);
@@ -45,10 +51,6 @@ internal ref struct ByteReader
     /// </summary>
     public readonly long PeekLongAt(int distance) => _span.Length - _position - distance >= sizeof(long)
         ? BinaryPrimitives.ReadInt64LittleEndian(_span[(_position + distance)..]) : 0;
-
-    public EntryId Id() => new(Long(), Long());
-
-    public SnapshotId SnapshotId() => new(Id(), Long(), (ulong)Long());
 
     public ReadOnlySpan<byte> Take(int length) => _span.Slice(Advance(length), length);
 

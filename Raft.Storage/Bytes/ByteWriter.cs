@@ -1,10 +1,14 @@
 using System.Buffers.Binary;
-using Raft.Core;
 
+// The server compiles this file too, into a project that must not reference Raft.
+#if REDIS_SERVER
+namespace Redis.Server.Engine;
+#else
 namespace Raft.Storage;
+#endif
 
 /// <summary>Writes fields in sequence into a span that is large enough. Numbers are little-endian.</summary>
-internal readonly ref struct ByteWriter(Span<byte> rest)
+internal readonly ref partial struct ByteWriter(Span<byte> rest)
 {
     private readonly Span<byte> _rest = rest;
 
@@ -25,10 +29,6 @@ internal readonly ref struct ByteWriter(Span<byte> rest)
         BinaryPrimitives.WriteInt64LittleEndian(_rest, value);
         return new ByteWriter(_rest[8..]);
     }
-
-    public ByteWriter Put(EntryId id) => Put(id.Term).Put(id.Index);
-
-    public ByteWriter Put(SnapshotId id) => Put(id.Last).Put(id.Size).Put((long)id.Checksum);
 
     public ByteWriter Put(ReadOnlySpan<byte> bytes)
     {

@@ -117,7 +117,7 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
         {
             if (_isClosed)
             {
-                Buffers.Return(buffer);
+                BufferPool.Return(buffer);
                 return;
             }
 
@@ -337,7 +337,7 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
         }
 
         int capacity = Math.Min(BlockSize, Math.Max(InitialCapacity, _filling.Length * 2));
-        byte[] larger = Buffers.Rent((int)Math.Max(needed, capacity));
+        byte[] larger = BufferPool.Rent((int)Math.Max(needed, capacity));
         _capacity += larger.Length;
         _filling.AsSpan(0, _filled).CopyTo(larger);
         if (_filling.Length > 0)
@@ -364,7 +364,7 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
     private void ReleaseLocked(byte[] buffer)
     {
         _capacity -= buffer.Length;
-        Buffers.Return(buffer);
+        BufferPool.Return(buffer);
     }
 
     private readonly record struct Block(byte[] Buffer, int Length);

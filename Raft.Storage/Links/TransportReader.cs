@@ -250,7 +250,7 @@ public sealed class TransportReader
         }
         else
         {
-            byte[] larger = Buffers.Rent(GrownCapacity(length, wanted));
+            byte[] larger = BufferPool.Rent(GrownCapacity(length, wanted));
             unread.CopyTo(larger);
             ReplaceBuffer(larger);
         }
@@ -273,7 +273,7 @@ public sealed class TransportReader
     private void ReplaceBuffer(byte[] buffer)
     {
         if (_buffer.Length > 0)
-            Buffers.Return(_buffer);
+            BufferPool.Return(_buffer);
 
         _window = _buffer = buffer;
     }

@@ -49,7 +49,7 @@ internal sealed class OptionTableTests
             Assert.That(_options.Data.MaxMemory, Is.EqualTo(1L << 30));
             Assert.That(_options.LogLevel, Is.EqualTo(LogVerbosity.Debug));
             Assert.That(_options.Data.NotifyKeyspaceEvents,
-                Is.EqualTo(KeyspaceEventClasses.All | KeyspaceEventClasses.Keyspace | KeyspaceEventClasses.Keyevent));
+                Is.EqualTo(EventClass.All | EventClass.Keyspace | EventClass.Keyevent));
         });
     }
 

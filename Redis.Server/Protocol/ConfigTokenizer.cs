@@ -24,18 +24,27 @@ internal static class ConfigTokenizer
     private static List<string>? Split(string line, Func<List<string>, string, bool> isEnd)
     {
         List<string> words = [];
-        int at = 0;
-        while (true)
+        for (string rest = line.TrimStart(); rest.Length > 0 && !isEnd(words, rest); rest = rest.TrimStart())
         {
-            while (at < line.Length && char.IsWhiteSpace(line[at]))
-                at++;
-            if (at == line.Length || isEnd(words, line[at..]))
-                return words;
-            string? word = ReadWord(line, ref at);
-            if (word is null)
-                return null;
+            string word = string.Concat(rest.TakeWhile(static c => !char.IsWhiteSpace(c) && c is not ('"' or '\'')));
+            rest = rest[word.Length..];
+            if (rest is ['"' or '\'', ..])
+            {
+                // Consecutive \x escapes may form one UTF-8 character, so the word is collected as bytes.
+                List<byte> bytes = [.. ByteText.Encode(word)];
+                byte[] quoted = ByteText.Encode(rest);
+                int end = 0;
+                if (!InlineCommand.ReadQuoted(quoted, ref end, bytes))
+                    return null;
+                (word, rest) = (ByteText.Decode([.. bytes]), ByteText.Decode(quoted.AsSpan(end)));
+                if (rest.Length > 0 && !char.IsWhiteSpace(rest[0]))
+                    return null;
+            }
+
             words.Add(word);
         }
+
+        return words;
     }
 
     /// <summary>Quotes and escapes the text, if necessary, so that it parses as a single word.</summary>
@@ -72,56 +81,4 @@ internal static class ConfigTokenizer
 
     private static bool IsPlain(char c) =>
         c > ' ' && !char.IsWhiteSpace(c) && c is not ('"' or '\'' or '\\' or '#' or '\x7f');
-
-    private static string? ReadWord(string line, ref int at)
-    {
-        StringBuilder word = new();
-        while (at < line.Length && !char.IsWhiteSpace(line[at]))
-        {
-            char c = line[at];
-            if (c is '"' or '\'')
-            {
-                if (!ReadQuoted(line, ref at, word))
-                    return null;
-                if (at < line.Length && !char.IsWhiteSpace(line[at]))
-                    return null;
-                break;
-            }
-            word.Append(c);
-            at++;
-        }
-        // A \x escape above 7f was appended as a placeholder character for that byte. Consecutive bytes may form one
-        // UTF-8 character, so convert the word to bytes and decode it again.
-        string text = word.ToString();
-        return ByteText.HasEscapedBytes(text) ? ByteText.Decode(ByteText.Encode(text)) : text;
-    }
-
-    private static bool ReadQuoted(string line, ref int at, StringBuilder word)
-    {
-        char quote = line[at++];
-        while (at < line.Length)
-        {
-            char c = line[at++];
-            if (c == quote)
-                return true;
-            if (c == '\\' && at < line.Length && (quote == '"' || line[at] == '\''))
-                word.Append(ReadEscape(line, ref at, quote));
-            else
-                word.Append(c);
-        }
-        return false;
-    }
-
-    private static char ReadEscape(string line, ref int at, char quote)
-    {
-        char c = line[at++];
-        if (quote == '\'')
-            return c;
-        if (c == 'x' && at + 1 < line.Length && char.IsAsciiHexDigit(line[at]) && char.IsAsciiHexDigit(line[at + 1]))
-        {
-            at += 2;
-            return ByteText.Decode([Convert.ToByte(line[(at - 2)..at], 16)])[0];
-        }
-        return c switch { 'n' => '\n', 'r' => '\r', 't' => '\t', 'b' => '\b', 'a' => '\a', _ => c };
-    }
 }

@@ -28,6 +28,14 @@ internal static class InlineCommand
         }
     }
 
+    /// <summary>Reads from the opening quote at <paramref name="i"/> to behind the closing one, if any.</summary>
+    public static bool ReadQuoted(ReadOnlySpan<byte> line, ref int i, List<byte> word)
+    {
+        bool isClosed = line[i++] == '"' ? ReadDoubleQuoted(line, ref i, word) : ReadSingleQuoted(line, ref i, word);
+        i++;
+        return isClosed;
+    }
+
     private static bool ReadWord(ReadOnlySpan<byte> line, ref int i, List<byte> word)
     {
         while (i < line.Length)
@@ -36,10 +44,7 @@ internal static class InlineCommand
             if (IsSpace(b))
                 return true;
             if (b is (byte)'"' or (byte)'\'')
-            {
-                i++;
-                return b == '"' ? ReadDoubleQuoted(line, ref i, word) : ReadSingleQuoted(line, ref i, word);
-            }
+                return ReadQuoted(line, ref i, word) && (i == line.Length || IsSpace(line[i]));
 
             word.Add(b);
             i++;
@@ -54,7 +59,7 @@ internal static class InlineCommand
         {
             byte b = line[i];
             if (b == '"')
-                return EndsWord(line, ref i);
+                return true;
             if (b != '\\' || i + 1 >= line.Length)
             {
                 word.Add(b);
@@ -89,20 +94,13 @@ internal static class InlineCommand
         for (; i < line.Length; i++)
         {
             if (line[i] == '\'')
-                return EndsWord(line, ref i);
+                return true;
             if (line[i] == '\\' && i + 1 < line.Length && line[i + 1] == '\'')
                 i++;
             word.Add(line[i]);
         }
 
         return false;
-    }
-
-    /// <summary>Skips the closing quote, and returns whether a space or the end of the line follows it.</summary>
-    private static bool EndsWord(ReadOnlySpan<byte> line, ref int i)
-    {
-        i++;
-        return i == line.Length || IsSpace(line[i]);
     }
 
     private static int HexValue(byte digit) => digit <= '9' ? digit - '0' : (digit | 0x20) - 'a' + 10;

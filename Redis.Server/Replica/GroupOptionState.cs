@@ -47,7 +47,7 @@ internal sealed class GroupOptionState : ISnapshotPart
 
     public void Apply(ReadOnlySpan<byte> payload)
     {
-        PayloadReader reader = new(payload, 1);
+        ByteReader reader = new(payload, 1);
         (int node, bool leads) = (reader.Int(), reader.Byte() != 0);
         OptionValues configuration = ReadValues(ref reader), previous = ConfigurationOf(node) ?? configuration;
         OptionValues added = ReadValues(ref reader), defaults = ReadValues(ref reader);
@@ -88,7 +88,7 @@ internal sealed class GroupOptionState : ISnapshotPart
         _configurations.Clear();
         if (extras.Find(Field) is { } bytes)
         {
-            PayloadReader reader = new(bytes, 0);
+            ByteReader reader = new(bytes, 0);
             if (reader.Byte() != Format)
                 throw new FormatException($"{Field} has an unknown format");
 
@@ -100,7 +100,7 @@ internal sealed class GroupOptionState : ISnapshotPart
         Changed?.Invoke();
     }
 
-    private static OptionValues ReadValues(ref PayloadReader reader)
+    private static OptionValues ReadValues(ref ByteReader reader)
     {
         OptionValues values = NoValues;
         for (int count = reader.Count(2 * sizeof(int)); count > 0; count--)
@@ -109,7 +109,7 @@ internal sealed class GroupOptionState : ISnapshotPart
         return values;
     }
 
-    private static string ReadText(ref PayloadReader reader) => Encoding.UTF8.GetString(reader.Take(reader.Int()));
+    private static string ReadText(ref ByteReader reader) => Encoding.UTF8.GetString(reader.Take(reader.Int()));
 
     private static byte[] Encode(OptionValues values) =>
         [.. Encode(values.Count), .. values.SelectMany(pair => Encode(pair.Key).Concat(Encode(pair.Value)))];
@@ -120,7 +120,7 @@ internal sealed class GroupOptionState : ISnapshotPart
     private static byte[] Encode(int number)
     {
         byte[] bytes = new byte[sizeof(int)];
-        new PayloadWriter(bytes).Put(number).End();
+        new ByteWriter(bytes).Put(number).End();
         return bytes;
     }
 }

@@ -1,19 +1,6 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Why the ACL denied a request. If several selectors deny it, the reason with the highest value is reported, because
-/// the selector with that reason came closest to allowing the request.
-/// </summary>
-internal enum AclReason
-{
-    None = 0,
-    Command = 1,
-    Key = 2,
-    Auth = 3,
-    Channel = 4,
-}
-
-/// <summary>
 /// The result of an ACL check: allowed (the default value), or the reason for the denial and the position of the
 /// offending argument.
 /// </summary>

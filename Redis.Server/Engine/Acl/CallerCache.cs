@@ -1,7 +1,7 @@
 namespace Redis.Server.Engine;
 
 /// <summary>The user on whose behalf a command runs.</summary>
-/// <param name="Name">The user name; null in entries written for members of release 0.1.0.</param>
+/// <param name="Name">The user name; null in entries of release 0.1.0.</param>
 /// <param name="Rights">The user's permissions when the request was received.</param>
 /// <param name="Context">
 /// Supplies the group version (the feature level that all members support), which determines which arguments are keys.
@@ -43,7 +43,7 @@ internal sealed class CallerCache(CommandContext context)
     private Caller? _last;
 
     /// <summary>
-    /// Serializes a caller for a log entry: "user NAME RULES", or only the rules while the Raft group has members of
+    /// Serializes a caller for a log entry: "user NAME RULES", or only the rules at the group version of
     /// release 0.1.0.
     /// </summary>
     public static byte[] Serialize(AclUser user, int groupVersion)

@@ -15,11 +15,3 @@ internal interface IDenialObserver
     /// </summary>
     string AsTyped(string error) => error;
 }
-
-/// <summary>The context in which a command was denied.</summary>
-internal enum AclContext
-{
-    TopLevel,
-    Multi,
-    Lua,
-}

@@ -75,7 +75,7 @@ internal sealed class BlockingCommands
 
     /// <summary>
     /// Whether the current command may pop from <paramref name="key"/>. Normally any key is allowed, as in Redis 7.2.
-    /// While the Raft group still has members of release 0.1.0, a woken command may pop only from the key that woke it.
+    /// In log entries of release 0.1.0, a woken command may pop only from the key that woke it.
     /// </summary>
     public bool MayTake(ReadOnlySpan<byte> key) => _servedKey == null
         || _context.Version >= GroupVersion.FirstKeyOfWaiters || key.SequenceEqual(_servedKey);
@@ -118,7 +118,8 @@ internal sealed class BlockingCommands
         foreach (BlockedClient client in _clients.GetWaitersToWake(_context.Now))
         {
             _parser.Parse(client.Frame, out _);
-            long next = StreamClaimWait.NextTime(_context, _parser.Args(client.Frame), client.Database,
+            CommandArgs args = _parser.Args(client.Frame);
+            long next = _context.Table.Find(args[0])!.WakesAt!(_context, args, client.Database,
                 out ReadOnlySpan<byte> key);
             if (!key.IsEmpty)
                 _clients.SignalKeyAsReady(client.Database, key);

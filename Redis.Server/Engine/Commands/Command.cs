@@ -1,5 +1,8 @@
 namespace Redis.Server.Engine;
 
+/// <summary>Returns when to check a waiter again, and the key from which it can be served now, if any.</summary>
+internal delegate long WakeTime(CommandContext context, CommandArgs args, int database, out ReadOnlySpan<byte> key);
+
 /// <summary>
 /// Executes a data command. It must be deterministic: it may depend only on the arguments and the context.
 /// </summary>
@@ -220,6 +223,9 @@ internal class Command
 
     /// <summary>Selects the calls of a blocking command that may block; null if all may.</summary>
     public CallPredicate? WaitsIf { get; init; }
+
+    /// <summary>Set for a blocking command that the passing of time can serve, without a write.</summary>
+    public WakeTime? WakesAt { get; init; }
 
     /// <summary>
     /// Whether this call may block. If so it goes through the log even if it only reads (XREAD), because blocked

@@ -1,5 +1,3 @@
-using System.Globalization;
-
 namespace Redis.Server.Engine;
 
 /// <summary>
@@ -14,19 +12,6 @@ internal static class GroupVersion
 {
     /// <summary>Release 0.1.0.</summary>
     public const int Oldest = 1;
-
-    /// <summary>Release 0.2.0. Older nodes are refused as peers, although their files still open.</summary>
-    public const int OldestPeer = 3;
-
-    /// <summary>Commands, options and results added in Redis 8.2 to 8.8.</summary>
-    public const int Redis88 = 3;
-
-    /// <summary>
-    /// Behavior that was corrected to match Redis 8.8 and Valkey 9.1: ACL rules for commands that this server lacks,
-    /// options after FIELDS, HRANDFIELD, the lag of consumer groups, XADD IDMP and its replication, cjson's array
-    /// metatable, GEOSEARCH BYPOLYGON, and RDB version 15.
-    /// </summary>
-    public const int Redis88Details = 4;
 
     /// <summary>
     /// Streams, and hash field TTLs stored in auxiliary fields of snapshots (<see cref="HashFieldExpiries"/>).
@@ -63,17 +48,32 @@ internal static class GroupVersion
     /// <summary>LREM rejects a count of long.MinValue, which cannot be negated.</summary>
     public const int LremMinCount = 2;
 
+    /// <summary>HGETDEL, HGETEX and HSETEX.</summary>
+    public const int HashFieldCommands = 2;
+
+    /// <summary>Scripts may call blocking commands, which return at once.</summary>
+    public const int BlockingInScripts = 2;
+
+    /// <summary>Scripts no longer see the replies, error texts and version number of Redis 7.0.</summary>
+    public const int NewerScriptReplies = 2;
+
+    /// <summary>The length of the results that a script builds is limited.</summary>
+    public const int ScriptResultLimit = 2;
+
+    /// <summary>An entry can refuse a blocked command whose user has lost permission.</summary>
+    public const int RefusedWaiters = 2;
+
+    /// <summary>Release 0.2.0. Older nodes are refused as peers, although their files still open.</summary>
+    public const int OldestPeer = 3;
+
+    /// <summary>Commands, options and results added in Redis 8.2 to 8.8.</summary>
+    public const int Redis88 = 3;
+
     /// <summary>A cluster detects and breaks a replication loop (<see cref="SourceStep.LoopDetected"/>).</summary>
     public const int ReplicationLoops = 3;
 
     /// <summary>Local limits do not reject writes that the upstream Redis has accepted.</summary>
     public const int SourceBypassesLimits = 3;
-
-    /// <summary>The leader completes a full sync only after it has loaded the copy itself.</summary>
-    public const int CheckedFullSyncs = 5;
-
-    /// <summary>A group that imports data at its bootstrap begins its log archive with a snapshot.</summary>
-    public const int ArchivedImports = 5;
 
     /// <summary>
     /// SORT … BY … LIMIT and GEOSEARCH … COUNT break ties as Redis does, and send the result to Redis replicas.
@@ -90,9 +90,6 @@ internal static class GroupVersion
 
     /// <summary>Scripts pass numbers to commands in the shortest round-trip format.</summary>
     public const int ScriptNumbers = 3;
-
-    /// <summary>redis.acl_check_cmd refuses a wrong number of arguments.</summary>
-    public const int PermissionQueryArity = 5;
 
     /// <summary>
     /// Only the most recent EVAL scripts stay cached. Scripts cached before this version stay until SCRIPT FLUSH.
@@ -114,18 +111,37 @@ internal static class GroupVersion
     /// <summary>Shard groups compare their views of which group owns which slots.</summary>
     public const int ShardAgreement = 3;
 
+    /// <summary>Joint consensus. An older node cannot read a joint configuration.</summary>
+    public const int JointConsensus = 3;
+
+    /// <summary>Idempotent requests with stored replies (RAFT.ONCE).</summary>
+    public const int Once = 3;
+
+    /// <summary>Nodes exchange status reports for the cluster web page (RAFT.NODE REPORT).</summary>
+    public const int Reports = 3;
+
+    /// <summary>Backups are recorded in the log and can be restored.</summary>
+    public const int Backups = 3;
+
+    /// <summary>
+    /// Entries carry a proposal id (<c>ProposalIdPayload</c>), by which each node recognizes its own clients' requests
+    /// and replies to them. Blocked commands survive a leader change.
+    /// </summary>
+    public const int ProposalIds = 3;
+
+    /// <summary>
+    /// Behavior that was corrected to match Redis 8.8 and Valkey 9.1: ACL rules for commands that this server lacks,
+    /// options after FIELDS, HRANDFIELD, the lag of consumer groups, XADD IDMP and its replication, cjson's array
+    /// metatable, GEOSEARCH BYPOLYGON, and RDB version 15.
+    /// </summary>
+    public const int Redis88Details = 4;
+
     /// <summary>
     /// One shard group orders all changes to users, functions and scripts. Changes of a slot's owner are versioned with
     /// a counter. A group that is joining, or was restored from a backup, refuses requests for its slots until it has
     /// caught up with the other groups.
     /// </summary>
     public const int OrderedMetadata = 4;
-
-    /// <summary>Joint consensus. An older node cannot read a joint configuration.</summary>
-    public const int JointConsensus = 3;
-
-    /// <summary>Idempotent requests with stored replies (RAFT.ONCE).</summary>
-    public const int Once = 3;
 
     /// <summary>
     /// Stricter RAFT.ONCE. The hash that detects a reused token covers all bytes of the request, and the user who runs
@@ -149,33 +165,10 @@ internal static class GroupVersion
     public const int AgreedLocalReplies = 4;
 
     /// <summary>
-    /// The same holds for OBJECT ENCODING and REFCOUNT, because a snapshot does not keep the encoding of a string.
-    /// </summary>
-    public const int AgreedEncodings = 5;
-
-    /// <summary>HELP in scripts is made from COMMAND DOCS. Earlier entries got Redis's sentences.</summary>
-    public const int GeneratedHelp = 5;
-
-    /// <summary>The numbers of subscribers are replicated (<see cref="Engine.SubscriberCounts"/>).</summary>
-    public const int SubscriberCounts = 5;
-
-    /// <summary>Nodes exchange status reports for the cluster web page (RAFT.NODE REPORT).</summary>
-    public const int Reports = 3;
-
-    /// <summary>Nodes reach each other's clients (RAFT.NODE CLIENTS).</summary>
-    public const int GroupClients = 5;
-
-    /// <summary>The options that decide what applications see have one value in the group.</summary>
-    public const int GroupOptions = 5;
-
-    /// <summary>
     /// GEO and scripts compute and format floats without the C library (<see cref="PortableExponentials"/>), and every
     /// NaN has the same bits.
     /// </summary>
     public const int PortableMath = 4;
-
-    /// <summary>Backups are recorded in the log and can be restored.</summary>
-    public const int Backups = 3;
 
     /// <summary>Snapshots record which cluster's backup was restored.</summary>
     public const int BackupOrigins = 4;
@@ -183,23 +176,11 @@ internal static class GroupVersion
     /// <summary>The log and snapshots record how far the log is archived.</summary>
     public const int LogArchive = 4;
 
-    /// <summary>A gap that the leader finds in the archive's files is recorded (RAFT.BACKUP MISSING).</summary>
-    public const int ArchiveInspection = 5;
-
-    /// <summary>
-    /// Entries carry a proposal id (<c>ProposalIdPayload</c>), by which each node recognizes its own clients' requests
-    /// and replies to them. Blocked commands survive a leader change.
-    /// </summary>
-    public const int ProposalIds = 3;
-
     /// <summary>
     /// After an election, a blocked command is suspended until the client's node confirms that the client is still
     /// waiting.
     /// </summary>
     public const int SuspendedWaits = 4;
-
-    /// <summary>What a blocked command pops is put back unless the client's node claims it.</summary>
-    public const int Reservations = 5;
 
     /// <summary>The entry of a transaction carries its watched keys (<see cref="ReplicatedWatches"/>).</summary>
     public const int ReplicatedWatches = 4;
@@ -210,35 +191,38 @@ internal static class GroupVersion
     /// <summary>Members exchange digests of their state (<see cref="DigestView"/>).</summary>
     public const int Digests = 4;
 
+    /// <summary>The leader completes a full sync only after it has loaded the copy itself.</summary>
+    public const int CheckedFullSyncs = 5;
+
+    /// <summary>A group that imports data at its bootstrap begins its log archive with a snapshot.</summary>
+    public const int ArchivedImports = 5;
+
+    /// <summary>redis.acl_check_cmd refuses a wrong number of arguments.</summary>
+    public const int PermissionQueryArity = 5;
+
+    /// <summary>
+    /// The same holds for OBJECT ENCODING and REFCOUNT, because a snapshot does not keep the encoding of a string.
+    /// </summary>
+    public const int AgreedEncodings = 5;
+
+    /// <summary>HELP in scripts is made from COMMAND DOCS. Earlier entries got Redis's sentences.</summary>
+    public const int GeneratedHelp = 5;
+
+    /// <summary>The numbers of subscribers are replicated (<see cref="Engine.SubscriberCounts"/>).</summary>
+    public const int SubscriberCounts = 5;
+
+    /// <summary>Nodes reach each other's clients (RAFT.NODE CLIENTS).</summary>
+    public const int GroupClients = 5;
+
+    /// <summary>The options that decide what applications see have one value in the group.</summary>
+    public const int GroupOptions = 5;
+
+    /// <summary>A gap that the leader finds in the archive's files is recorded (RAFT.BACKUP MISSING).</summary>
+    public const int ArchiveInspection = 5;
+
+    /// <summary>What a blocked command pops is put back unless the client's node claims it.</summary>
+    public const int Reservations = 5;
+
     /// <summary>The highest version that this release (0.4.0) supports.</summary>
     public const int Newest = 5;
-}
-
-/// <summary>
-/// Saves the group version in snapshots. A release that does not support the version refuses to load them.
-/// </summary>
-internal sealed class GroupVersionPart(CommandContext context) : ISnapshotPart
-{
-    private const string Field = "raft-group-version";
-
-    public void Save(RdbExtras extras)
-    {
-        if (context.Version > GroupVersion.Oldest)
-        {
-            extras.Add(Field,
-                System.Text.Encoding.ASCII.GetBytes(context.Version.ToString(CultureInfo.InvariantCulture)));
-            // Release 0.1.0 ignores the field above. This deliberately invalid field makes it reject the snapshot.
-            extras.Add(System.Text.Encoding.ASCII.GetString(RdbFile.OrderField),
-                RdbFile.OldVersionRejectionMarker.ToArray());
-        }
-    }
-
-    public void Restore(RdbExtras extras)
-    {
-        int version = extras.Find(Field) is { } text
-            ? int.Parse(text, CultureInfo.InvariantCulture) : GroupVersion.Oldest;
-        context.Version = version <= GroupVersion.Newest
-            ? version
-            : throw new FormatException($"the cluster runs version {version} of its entries, and this release knows them up to {GroupVersion.Newest}: start a newer one");
-    }
 }

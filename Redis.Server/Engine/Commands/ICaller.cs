@@ -20,3 +20,24 @@ internal interface ICaller
     /// </summary>
     string? CheckScriptCall(Command command, CommandArgs args);
 }
+
+/// <summary>
+/// Why the ACL denied a request. If several selectors deny it, the reason with the highest value is reported, because
+/// the selector with that reason came closest to allowing the request.
+/// </summary>
+internal enum AclReason
+{
+    None = 0,
+    Command = 1,
+    Key = 2,
+    Auth = 3,
+    Channel = 4,
+}
+
+/// <summary>The context in which a command was denied.</summary>
+internal enum AclContext
+{
+    TopLevel,
+    Multi,
+    Lua,
+}

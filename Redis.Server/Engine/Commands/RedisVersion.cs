@@ -22,7 +22,7 @@ internal static class RedisVersion
     /// members.
     /// </summary>
     public static string ForScripts(int groupVersion) =>
-        groupVersion < GroupVersion.Streams ? Redis70Text : ForClients(groupVersion);
+        groupVersion < GroupVersion.NewerScriptReplies ? Redis70Text : ForClients(groupVersion);
 
     /// <summary>Whether scripts get the features that Redis and Valkey added after 7.0.</summary>
     public static bool IsPast70(string text) => text != Redis70Text;

@@ -107,19 +107,14 @@ internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
         if (_watches.Count == 0)
             return;
 
-        using MemoryStream bytes = new();
-        using BinaryWriter writer = new(bytes);
+        ByteBuilder writer = new();
         foreach ((long index, (long deadline, WatchSet watches)) in _watches)
         {
             byte[] keys = watches.EncodeKeys();
-            writer.Write(index);
-            writer.Write(deadline);
-            writer.Write(keys.Length);
-            writer.Write(keys);
+            writer.Put(index).Put(deadline).PutWord(keys);
         }
 
-        writer.Flush();
-        extras.Add(Field, bytes.ToArray());
+        extras.Add(Field, writer.ToArray());
     }
 
     public void Restore(RdbExtras extras)
@@ -128,7 +123,7 @@ internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
             Remove(index);
 
         _changed.Clear();
-        PayloadReader reader = new(new ReadOnlySpan<byte>(extras.Find(Field)), 0);
+        ByteReader reader = new(new ReadOnlySpan<byte>(extras.Find(Field)), 0);
         while (!reader.IsAtEnd)
             Add(reader.Long(), reader.Long(), reader.Take(reader.Int()));
     }

@@ -12,7 +12,7 @@ internal enum ElementSource : byte
     ConsumerGroup = 3,
 }
 
-/// <summary>The elements that a <see cref="Reservation"/> has taken from one key, and how they are put back.</summary>
+/// <summary>The elements that a <see cref="Reservation"/> has taken from one key.</summary>
 /// <param name="Source">Where they were.</param>
 /// <param name="Key">The key.</param>
 /// <param name="Expiry">The expiry that the key had, or -1.</param>
@@ -62,68 +62,9 @@ internal sealed record TakenElements(ElementSource Source, byte[] Key, long Expi
         return new TakenElements(ElementSource.ConsumerGroup, key.ToArray(), Expiry: -1, words);
     }
 
-    /// <summary>
-    /// Puts the elements back with ordinary commands, so that waiters, watches, notifications and Redis replicas see an
-    /// ordinary write. They are dropped if their key has expired or has another type by now, as they would have been
-    /// had they stayed.
-    /// </summary>
-    public void PutBack(CommandContext context, int database)
-    {
-        (int selected, RespWriter reply) = (context.Keyspace.Number, context.Reply);
-        using RespWriter ignored = context.Reply = new RespWriter();
-        context.Select(database);
-        if (Source == ElementSource.ConsumerGroup)
-            RewindGroup(context);
-        else
-            Push(context);
+    public static byte[] Word(string text) => Encoding.ASCII.GetBytes(text);
 
-        context.Select(selected);
-        context.Reply = reply;
-    }
+    public static byte[] Word(long number) => Word(number.ToString(CultureInfo.InvariantCulture));
 
-    private static byte[] Word(string text) => Encoding.ASCII.GetBytes(text);
-
-    private static byte[] Word(long number) => Word(number.ToString(CultureInfo.InvariantCulture));
-
-    private static byte[] Word(StreamId id) => Word(id.ToString());
-
-    private static void Run(CommandContext context, byte[][] words)
-    {
-        byte[] frame = FrameRewriting.Build(words, default, 0);
-        RequestParser parser = new() { MaxBulkLength = int.MaxValue };
-        parser.Parse(frame, out _);
-        CommandArgs args = parser.Args(frame);
-        context.Run(context.Table.Lookup(args)!, args);
-    }
-
-    private void Push(CommandContext context)
-    {
-        bool restoresExpiry = Expiry >= 0 && context.Keyspace.Peek(Key).IsNone;
-        if (restoresExpiry && Expiry <= context.Now)
-            return;
-
-        // NX keeps the score of a member that was added again meanwhile.
-        Run(context, Source == ElementSource.SortedSet ? [Word("ZADD"), Key, Word("NX"), .. Words]
-            : [Word(Source == ElementSource.ListHead ? "LPUSH" : "RPUSH"), Key, .. Enumerable.Reverse(Words)]);
-        if (restoresExpiry)
-            Run(context, [Word("PEXPIREAT"), Key, Word(Expiry)]);
-    }
-
-    /// <summary>
-    /// If the group has read on, rewinding it would deliver later entries twice. The entries then become pending, as
-    /// after a read without NOACK.
-    /// </summary>
-    private void RewindGroup(CommandContext context)
-    {
-        if (Words is not [var name, var consumer, var previousId, var previousCount, .. var ids]
-            || (context.Keyspace.Peek(Key).Object as StreamValue)?.FindGroup(name) is not { } group)
-        {
-            return;
-        }
-
-        Run(context, Word(group.LastDeliveredId).AsSpan().SequenceEqual(Words[^1])
-            ? [Word("XGROUP"), Word("SETID"), Key, name, previousId, Word("ENTRIESREAD"), previousCount]
-            : [Word("XCLAIM"), Key, name, consumer, Word(0), .. ids, Word("FORCE"), Word("JUSTID")]);
-        context.Databases.Blocked.SignalKeyAsReady(context.Keyspace.Number, Key);
-    }
+    public static byte[] Word(StreamId id) => Word(id.ToString());
 }

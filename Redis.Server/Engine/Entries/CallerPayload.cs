@@ -16,7 +16,7 @@ internal static class CallerPayload
     public static byte[] Build(ReadOnlySpan<byte> user, ReadOnlySpan<byte> payload)
     {
         byte[] built = new byte[HeaderSize + user.Length + payload.Length];
-        new PayloadWriter(built).Put(EntryPayload.OnBehalf).Put(user.Length).Put(user).Put(payload);
+        new ByteWriter(built).Put(EntryPayload.OnBehalf).Put(user.Length).Put(user).Put(payload);
         return built;
     }
 
@@ -29,7 +29,7 @@ internal static class CallerPayload
         if (payload[0] != EntryPayload.OnBehalf)
             return false;
 
-        user = payload.Slice(HeaderSize, new PayloadReader(payload, 1).Int());
+        user = payload.Slice(HeaderSize, new ByteReader(payload, 1).Int());
         payload = payload[(HeaderSize + user.Length)..];
         return true;
     }

@@ -13,7 +13,7 @@ internal static class ClaimPayload
     public static byte[] Build(long term, List<(EntryPosition Waiter, bool IsClaimed)> items)
     {
         byte[] payload = new byte[HeaderSize + (items.Count * ItemSize)];
-        PayloadWriter writer = new PayloadWriter(payload).Put(EntryPayload.Claim).Put(term);
+        ByteWriter writer = new ByteWriter(payload).Put(EntryPayload.Claim).Put(term);
         foreach ((EntryPosition waiter, bool isClaimed) in items)
             writer = writer.Put(waiter).Put(isClaimed ? (byte)1 : (byte)0);
 
@@ -26,7 +26,7 @@ internal static class ClaimPayload
     /// </summary>
     public static void Apply(ReadOnlySpan<byte> payload, CommandContext context)
     {
-        PayloadReader reader = new(payload, 1);
+        ByteReader reader = new(payload, 1);
         bool isCurrent = reader.Long() == context.Step.Entry.Term;
         while (!reader.IsAtEnd)
         {

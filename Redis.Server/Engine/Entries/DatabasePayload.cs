@@ -46,8 +46,8 @@ internal static class DatabasePayload
     public static void Write(Span<byte> to, int database, ReadOnlySpan<byte> payload)
     {
         int digits = Numbers.FormatInteger(payload.Length, to[LengthAt..]);
-        new PayloadWriter(to).Put(Begin).Put(database).Put(Middle);
-        new PayloadWriter(to[(LengthAt + digits)..]).Put(End).Put(payload).Put(End);
+        new ByteWriter(to).Put(Begin).Put(database).Put(Middle);
+        new ByteWriter(to[(LengthAt + digits)..]).Put(End).Put(payload).Put(End);
     }
 
     /// <summary>Strips the wrapper and returns the database number; 0 if there is no wrapper.</summary>
@@ -56,7 +56,7 @@ internal static class DatabasePayload
         if (!Is(payload))
             return 0;
 
-        int database = new PayloadReader(payload, Begin.Length).Int();
+        int database = new ByteReader(payload, Begin.Length).Int();
 
         // The inner payload lies between the CRLF that ends its length and the final CRLF.
         payload = payload[(LengthAt + payload[LengthAt..].IndexOf(End) + End.Length)..^End.Length];

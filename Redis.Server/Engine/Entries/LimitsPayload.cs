@@ -16,7 +16,7 @@ internal static class LimitsPayload
             return payload;
 
         byte[] wrapped = new byte[HeaderSize + payload.Length];
-        new PayloadWriter(wrapped).Put(EntryPayload.Limits).Put(limits.IsOutOfMemory ? (byte)1 : (byte)0)
+        new ByteWriter(wrapped).Put(EntryPayload.Limits).Put(limits.IsOutOfMemory ? (byte)1 : (byte)0)
             .Put(limits.Instructions).Put(limits.Memory).Put(payload.Span);
         return wrapped;
     }
@@ -29,7 +29,7 @@ internal static class LimitsPayload
         if (payload[0] != EntryPayload.Limits)
             return ScriptLimits.Default;
 
-        PayloadReader reader = new(payload, 2);
+        ByteReader reader = new(payload, 2);
         ScriptLimits limits = new(reader.Long(), reader.Long(), payload[1] != 0);
         payload = payload[HeaderSize..];
         return limits;

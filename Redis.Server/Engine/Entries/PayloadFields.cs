@@ -1,79 +1,58 @@
+using System.Buffers;
 using System.Buffers.Binary;
+using System.Numerics;
 
 namespace Redis.Server.Engine;
 
-/// <summary>Reads the little-endian fields of an entry's payload, beginning at an offset.</summary>
-/// <exception cref="FormatException">The payload is truncated.</exception>
-internal ref struct PayloadReader(ReadOnlySpan<byte> payload, int from)
+/// <summary>Writes fields for <see cref="ByteReader"/> when their total length is not known in advance.</summary>
+internal sealed class ByteBuilder
 {
-    private ReadOnlySpan<byte> _rest = from <= payload.Length ? payload[from..] : throw Truncated();
+    private readonly ArrayBufferWriter<byte> _bytes = new();
 
-    public readonly bool IsAtEnd => _rest.IsEmpty;
+    public byte[] ToArray() => _bytes.WrittenSpan.ToArray();
 
-    public readonly int Remaining => _rest.Length;
+    public ByteBuilder Put<T>(T value)
+        where T : IBinaryInteger<T>
+    {
+        _ = value.TryWriteLittleEndian(_bytes.GetSpan(value.GetByteCount()), out int length);
+        _bytes.Advance(length);
+        return this;
+    }
 
-    public byte Byte() => Take(1)[0];
+    public ByteBuilder PutFlag(bool value) => Put(value ? (byte)1 : (byte)0);
 
-    public int Int() => BinaryPrimitives.ReadInt32LittleEndian(Take(sizeof(int)));
+    public ByteBuilder PutRaw(ReadOnlySpan<byte> bytes)
+    {
+        _bytes.Write(bytes);
+        return this;
+    }
 
-    public long Long() => BinaryPrimitives.ReadInt64LittleEndian(Take(sizeof(long)));
+    /// <summary>Writes a 4-byte length and the bytes.</summary>
+    public ByteBuilder PutWord(ReadOnlySpan<byte> word) => Put(word.Length).PutRaw(word);
+
+    public ByteBuilder PutWords(IReadOnlyCollection<byte[]> words) =>
+        words.Aggregate(Put(words.Count), static (builder, word) => builder.PutWord(word));
+}
+
+internal ref partial struct ByteReader
+{
+    public short Short() => BinaryPrimitives.ReadInt16LittleEndian(Take(sizeof(short)));
 
     public EntryPosition Position() => new(Long(), Long());
 
-    /// <summary>Reads a count, and checks that the rest can hold as many items of at least the given size.</summary>
-    public int Count(int itemSize) => Int() is >= 0 and int count && (long)count * itemSize <= _rest.Length
-        ? count : throw new FormatException("The entry has an invalid item count.");
+    public byte[] Word() => Take(Int()).ToArray();
 
-    public ReadOnlySpan<byte> Take(int length)
+    public List<byte[]> Words()
     {
-        if ((uint)length > (uint)_rest.Length)
-            throw Truncated();
+        List<byte[]> words = [];
+        for (int left = Count(sizeof(int)); left > 0; left--)
+            words.Add(Word());
 
-        ReadOnlySpan<byte> field = _rest[..length];
-        _rest = _rest[length..];
-        return field;
+        return words;
     }
-
-    private static FormatException Truncated() => new("The entry is truncated.");
 }
 
-/// <summary>
-/// Writes fields for <see cref="PayloadReader"/>. Each call returns a writer for the remaining space.
-/// </summary>
-internal readonly ref struct PayloadWriter(Span<byte> space)
+internal readonly ref partial struct ByteWriter
 {
-    private readonly Span<byte> _space = space;
-
-    public PayloadWriter Put(byte value)
-    {
-        _space[0] = value;
-        return new PayloadWriter(_space[1..]);
-    }
-
-    public PayloadWriter Put(int value)
-    {
-        BinaryPrimitives.WriteInt32LittleEndian(_space, value);
-        return new PayloadWriter(_space[sizeof(int)..]);
-    }
-
-    public PayloadWriter Put(long value)
-    {
-        BinaryPrimitives.WriteInt64LittleEndian(_space, value);
-        return new PayloadWriter(_space[sizeof(long)..]);
-    }
-
-    public PayloadWriter Put(EntryPosition position) => Put(position.Term).Put(position.Index);
-
-    public PayloadWriter Put(ReadOnlySpan<byte> bytes)
-    {
-        bytes.CopyTo(_space);
-        return new PayloadWriter(_space[bytes.Length..]);
-    }
-
-    /// <summary>Asserts that the payload is full, which shows that its length was computed correctly.</summary>
-    public void End()
-    {
-        if (!_space.IsEmpty)
-            throw new InvalidOperationException($"The payload is {_space.Length} bytes too long.");
-    }
+    public ByteWriter Put(EntryPosition position) => Put(position.Term).Put(position.Index);
 }

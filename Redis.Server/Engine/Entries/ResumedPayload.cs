@@ -34,13 +34,13 @@ internal static class ResumedPayload
         if (waiter.Once is { Fingerprint: var fingerprint } && groupVersion >= GroupVersion.StrictTokens)
         {
             byte[] withFingerprint = new byte[HeaderSize + sizeof(long) + payload.Length];
-            new PayloadWriter(withFingerprint).Put(EntryPayload.ResumedWithToken).Put(waiter.Deadline)
+            new ByteWriter(withFingerprint).Put(EntryPayload.ResumedWithToken).Put(waiter.Deadline)
                 .Put((long)fingerprint).Put(payload.Span);
             return withFingerprint;
         }
 
         byte[] resumed = new byte[HeaderSize + payload.Length];
-        new PayloadWriter(resumed).Put(EntryPayload.Resumed).Put(waiter.Deadline).Put(payload.Span);
+        new ByteWriter(resumed).Put(EntryPayload.Resumed).Put(waiter.Deadline).Put(payload.Span);
         return resumed;
     }
 
@@ -51,7 +51,7 @@ internal static class ResumedPayload
         if (payload[0] is not (EntryPayload.Resumed or EntryPayload.ResumedWithToken))
             return 0;
 
-        PayloadReader reader = new(payload, 1);
+        ByteReader reader = new(payload, 1);
         long deadline = reader.Long();
         fingerprint = payload[0] == EntryPayload.ResumedWithToken ? (ulong)reader.Long() : null;
         payload = payload[(fingerprint is null ? HeaderSize : HeaderSize + sizeof(long))..];

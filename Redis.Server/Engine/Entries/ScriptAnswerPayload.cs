@@ -21,7 +21,7 @@ internal static class ScriptAnswerPayload
     public static byte[] Build(long scriptIndex, int queryNumber, ScriptVerdict verdict, ReadOnlySpan<byte> reply)
     {
         byte[] payload = new byte[HeaderSize + reply.Length];
-        new PayloadWriter(payload).Put(EntryPayload.ScriptAnswer).Put(scriptIndex).Put(queryNumber)
+        new ByteWriter(payload).Put(EntryPayload.ScriptAnswer).Put(scriptIndex).Put(queryNumber)
             .Put((byte)Verdicts.IndexOf(verdict)).Put(reply);
         return payload;
     }
@@ -29,7 +29,7 @@ internal static class ScriptAnswerPayload
     /// <summary>Returns the script's log index, the query's sequence number and the verdict.</summary>
     public static (long Entry, int Number, ScriptVerdict Verdict) Read(ReadOnlySpan<byte> payload)
     {
-        PayloadReader reader = new(payload, 1);
+        ByteReader reader = new(payload, 1);
         return (reader.Long(), reader.Int(), Verdicts[reader.Byte()]);
     }
 

@@ -16,13 +16,13 @@ internal static class SessionEndedPayload
     public static byte[] Build(int node, long currentSession)
     {
         byte[] payload = new byte[1 + sizeof(int) + sizeof(long)];
-        new PayloadWriter(payload).Put(EntryPayload.SessionEnded).Put(node).Put(currentSession);
+        new ByteWriter(payload).Put(EntryPayload.SessionEnded).Put(node).Put(currentSession);
         return payload;
     }
 
     public static (int Node, long Except) Read(ReadOnlySpan<byte> payload)
     {
-        PayloadReader reader = new(payload, 1);
+        ByteReader reader = new(payload, 1);
         return (reader.Int(), reader.Long());
     }
 }

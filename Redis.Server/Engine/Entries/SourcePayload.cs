@@ -45,7 +45,7 @@ internal static class SourcePayload
     public static byte[] Build(SourceStep step, long source, long offset, ReadOnlySpan<byte> bytes)
     {
         byte[] payload = GC.AllocateUninitializedArray<byte>(HeaderSize + bytes.Length);
-        new PayloadWriter(payload).Put(EntryPayload.Source).Put((byte)step).Put(source).Put(offset).Put(bytes);
+        new ByteWriter(payload).Put(EntryPayload.Source).Put((byte)step).Put(source).Put(offset).Put(bytes);
         return payload;
     }
 
@@ -53,7 +53,7 @@ internal static class SourcePayload
 
     public static (long Source, long Offset) PositionOf(ReadOnlySpan<byte> payload)
     {
-        PayloadReader reader = new(payload, 2);
+        ByteReader reader = new(payload, 2);
         return (reader.Long(), reader.Long());
     }
 }

@@ -39,7 +39,7 @@ internal static class SubscribersPayload
     public static byte[] Build(ReportKind kind, ReportId id, List<(Topic Topic, int Count)> counts)
     {
         byte[] payload = new byte[HeaderSize + counts.Sum(static one => TopicOverhead + one.Topic.Name.Length)];
-        PayloadWriter writer = new PayloadWriter(payload).Put(EntryPayload.Subscribers).Put((byte)kind)
+        ByteWriter writer = new ByteWriter(payload).Put(EntryPayload.Subscribers).Put((byte)kind)
             .Put(id.Node).Put(id.Session).Put(id.Number);
         foreach ((Topic topic, int count) in counts)
             writer = writer.Put((byte)topic.Kind).Put(count).Put(topic.Name.Length).Put(topic.Name);
@@ -48,13 +48,13 @@ internal static class SubscribersPayload
         return payload;
     }
 
-    public static (ReportKind Kind, ReportId Id) ReadHeader(ref PayloadReader reader) =>
+    public static (ReportKind Kind, ReportId Id) ReadHeader(ref ByteReader reader) =>
         (ReportKind)reader.Byte() is <= ReportKind.Dropped and var kind
             ? (kind, new ReportId(reader.Int(), reader.Long(), reader.Long()))
             : throw new FormatException("A report of subscribers has an unknown kind.");
 
     /// <summary>Reads the next topic's <see cref="SubscriptionKind"/> and count, and returns its name.</summary>
-    public static ReadOnlySpan<byte> ReadCount(scoped ref PayloadReader reader, out int kind, out int count)
+    public static ReadOnlySpan<byte> ReadCount(scoped ref ByteReader reader, out int kind, out int count)
     {
         (kind, count) = (reader.Byte(), reader.Int());
         return kind <= (int)SubscriptionKind.ShardChannel && count >= 0

@@ -17,7 +17,7 @@ internal static class TransactionPayload
     public static byte[] Build(IReadOnlyCollection<byte[]> frames, ReadOnlySpan<byte> exec = default)
     {
         byte[] payload = new byte[HeaderSize + exec.Length + frames.Sum(frame => frame.Length)];
-        PayloadWriter writer = new PayloadWriter(payload).Put(EntryPayload.Transaction).Put(frames.Count).Put(exec);
+        ByteWriter writer = new ByteWriter(payload).Put(EntryPayload.Transaction).Put(frames.Count).Put(exec);
         foreach (byte[] frame in frames)
             writer = writer.Put(frame);
 
@@ -26,5 +26,5 @@ internal static class TransactionPayload
 
     /// <summary>Returns the number of queued commands, and the offset of the first RESP array.</summary>
     public static (int Count, int FramesAt) Read(ReadOnlySpan<byte> payload) =>
-        (new PayloadReader(payload, 1).Int(), HeaderSize);
+        (new ByteReader(payload, 1).Int(), HeaderSize);
 }

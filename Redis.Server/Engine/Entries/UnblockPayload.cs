@@ -27,13 +27,13 @@ internal static class UnblockPayload
     {
         byte[] payload = new byte[Size + error.Length];
         Encoding.Latin1.GetBytes(error, payload.AsSpan(Size));
-        new PayloadWriter(payload).Put(EntryPayload.Unblock).Put(waiter).Put((byte)reason);
+        new ByteWriter(payload).Put(EntryPayload.Unblock).Put(waiter).Put((byte)reason);
         return payload;
     }
 
     public static (EntryPosition Waiter, UnblockReason Reason) Read(ReadOnlySpan<byte> payload)
     {
-        PayloadReader reader = new(payload, 1);
+        ByteReader reader = new(payload, 1);
         return (reader.Position(), (UnblockReason)reader.Byte());
     }
 }

@@ -59,7 +59,7 @@ internal static class UserPayload
 
         byte[] name = AclText.Bytes(user);
         byte[] header = new byte[NameAt + name.Length];
-        new PayloadWriter(header).Put(EntryPayload.User).Put(revision).Put((byte)(isShared ? 1 : 0)).Put(name.Length)
+        new ByteWriter(header).Put(EntryPayload.User).Put(revision).Put((byte)(isShared ? 1 : 0)).Put(name.Length)
             .Put(name);
         return header;
     }
@@ -67,7 +67,7 @@ internal static class UserPayload
     public static byte[] AnonymousHeader(long revision, long admittedAt)
     {
         byte[] header = new byte[AnonymousSize];
-        new PayloadWriter(header).Put(EntryPayload.Anonymous).Put(revision).Put(admittedAt);
+        new ByteWriter(header).Put(EntryPayload.Anonymous).Put(revision).Put(admittedAt);
         return header;
     }
 
@@ -88,7 +88,7 @@ internal static class UserPayload
 
         if (payload[0] == EntryPayload.Anonymous)
         {
-            PayloadReader fields = new(payload, 1);
+            ByteReader fields = new(payload, 1);
             user = new RequestUser(fields.Long(), isShared: false, "default"u8) { AdmittedAt = fields.Long() };
             payload = payload[AnonymousSize..];
             return true;
@@ -97,7 +97,7 @@ internal static class UserPayload
         if (payload[0] != EntryPayload.User)
             return false;
 
-        PayloadReader reader = new(payload, 1);
+        ByteReader reader = new(payload, 1);
         (long revision, bool isShared, int length) = (reader.Long(), reader.Byte() != 0, reader.Int());
         user = new RequestUser(revision, isShared, payload.Slice(NameAt, length));
         payload = payload[(NameAt + length)..];

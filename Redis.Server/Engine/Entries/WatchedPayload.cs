@@ -21,7 +21,7 @@ internal static class WatchedPayload
     {
         byte[] keys = watches.EncodeKeys();
         byte[] header = new byte[KeysAt + keys.Length];
-        new PayloadWriter(header).Put(EntryPayload.Watched).Put((byte)0).Put(applied).Put(watches.EarliestExpiry)
+        new ByteWriter(header).Put(EntryPayload.Watched).Put((byte)0).Put(applied).Put(watches.EarliestExpiry)
             .Put(keys.Length).Put(keys);
         return header;
     }
@@ -33,7 +33,7 @@ internal static class WatchedPayload
     public static byte[] NextAttempt(ReadOnlySpan<byte> payload, long index)
     {
         byte[] next = payload.ToArray();
-        new PayloadWriter(next).Put(EntryPayload.Watched).Put((byte)(payload[1] + 1)).Put(index);
+        new ByteWriter(next).Put(EntryPayload.Watched).Put((byte)(payload[1] + 1)).Put(index);
         return next;
     }
 
@@ -43,14 +43,14 @@ internal static class WatchedPayload
         if (payload[0] != EntryPayload.Watched)
             return default;
 
-        ReadOnlySpan<byte> header = payload[..(KeysAt + new PayloadReader(payload, KeysAt - 4).Int())];
+        ReadOnlySpan<byte> header = payload[..(KeysAt + new ByteReader(payload, KeysAt - 4).Int())];
         payload = payload[header.Length..];
         return header;
     }
 
     public static WatchClause Read(ReadOnlyMemory<byte> header)
     {
-        PayloadReader reader = new(header.Span, 1);
+        ByteReader reader = new(header.Span, 1);
         return new WatchClause(reader.Byte(), reader.Long(), reader.Long(), header[KeysAt..]);
     }
 }

@@ -39,7 +39,7 @@ internal static class ScanCommands
         long steps = options.Count > long.MaxValue / 10 ? long.MaxValue : options.Count * 10;
         do
         {
-            // While some members run release 0.1.0, scripts get that release's reply format and cursors. A script can
+            // In log entries of release 0.1.0, scripts get that release's reply format and cursors. A script can
             // store a cursor, so the cursors must be the same on all replicas.
             cursor = context.Reply.UsesRedis70Format
                 ? keyspace.ScanBuckets(cursor, found)

@@ -4,7 +4,7 @@ namespace Redis.Server.Engine;
 /// Implements notify-keyspace-events. Each node publishes key events to its own subscribers as it applies the change.
 /// See https://redis.io/docs/latest/develop/use/keyspace-notifications/
 /// </summary>
-internal sealed class KeyspaceNotifications(Channels channels, Func<KeyspaceEventClasses> classes) : IKeyspaceObserver
+internal sealed class KeyspaceNotifications(Channels channels, Func<EventClass> classes) : IKeyspaceObserver
 {
     private static ReadOnlySpan<byte> PrefixEnd => "__:"u8;
 
@@ -16,7 +16,7 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<KeyspaceEven
 
     public void OnEvent(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
     {
-        KeyspaceEventClasses wanted = classes();
+        EventClass wanted = classes();
         // OnFieldChanged collects fields only if hash events are enabled and have subscribers, so this branch need not
         // check those conditions again.
         if (kind == EventClass.Hash && _fields.Count > 0)
@@ -27,7 +27,7 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<KeyspaceEven
             return;
         }
 
-        if ((wanted & (KeyspaceEventClasses)kind) == 0 || channels.IsEmpty)
+        if ((wanted & kind) == 0 || channels.IsEmpty)
             return;
         if (_isReading && kind == EventClass.KeyMiss)
         {
@@ -40,8 +40,8 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<KeyspaceEven
 
     public void OnFieldChanged(ReadOnlySpan<byte> field)
     {
-        KeyspaceEventClasses wanted = classes();
-        if ((wanted & KeyspaceEventClasses.SubkeyChannels) != 0 && (wanted & KeyspaceEventClasses.Hash) != 0
+        EventClass wanted = classes();
+        if ((wanted & EventClass.SubkeyChannels) != 0 && (wanted & EventClass.Hash) != 0
             && !channels.IsEmpty)
         {
             _fields.Add(field.ToArray());
@@ -77,11 +77,11 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<KeyspaceEven
     {
     }
 
-    private void Publish(KeyspaceEventClasses enabled, int database, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
+    private void Publish(EventClass enabled, int database, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
     {
-        if ((enabled & KeyspaceEventClasses.Keyspace) != 0)
+        if ((enabled & EventClass.Keyspace) != 0)
             channels.Publish(Channel("__keyspace@"u8, database, key), name);
-        if ((enabled & KeyspaceEventClasses.Keyevent) != 0)
+        if ((enabled & EventClass.Keyevent) != 0)
             channels.Publish(Channel("__keyevent@"u8, database, name), key);
     }
 
@@ -89,7 +89,7 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<KeyspaceEven
     /// Publishes hash field events. Keys and fields may contain any byte, so they are length-prefixed: "3:red,4:blue".
     /// </summary>
     private void PublishFields(
-        KeyspaceEventClasses enabled, int database, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
+        EventClass enabled, int database, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
     {
         const byte Bar = (byte)'|', NewLine = (byte)'\n';
         List<byte> fields = [];
@@ -100,17 +100,17 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<KeyspaceEven
             fields.AddRange(WithLength(field));
         }
 
-        if ((enabled & KeyspaceEventClasses.Subkeyspace) != 0)
+        if ((enabled & EventClass.Subkeyspace) != 0)
             channels.Publish(Channel("__subkeyspace@"u8, database, key), [.. name, Bar, .. fields]);
-        if ((enabled & KeyspaceEventClasses.Subkeyevent) != 0)
+        if ((enabled & EventClass.Subkeyevent) != 0)
             channels.Publish(Channel("__subkeyevent@"u8, database, name), [.. WithLength(key), Bar, .. fields]);
-        if ((enabled & KeyspaceEventClasses.SubkeyspaceItem) != 0 && !key.Contains(NewLine))
+        if ((enabled & EventClass.SubkeyspaceItem) != 0 && !key.Contains(NewLine))
         {
             foreach (byte[] field in _fields)
                 channels.Publish(Channel("__subkeyspaceitem@"u8, database, [.. key, NewLine, .. field]), name);
         }
 
-        if ((enabled & KeyspaceEventClasses.SubkeyspaceEvent) != 0)
+        if ((enabled & EventClass.SubkeyspaceEvent) != 0)
             channels.Publish(Channel("__subkeyspaceevent@"u8, database, [.. name, Bar, .. key]), [.. fields]);
 
         static byte[] WithLength(ReadOnlySpan<byte> text)

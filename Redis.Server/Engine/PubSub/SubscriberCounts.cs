@@ -59,7 +59,7 @@ internal sealed class SubscriberCounts : ISnapshotPart
     /// <summary>Applies a <see cref="SubscribersPayload"/>, unless it is out of order.</summary>
     public void Apply(ReadOnlySpan<byte> payload)
     {
-        PayloadReader reader = new(payload, 1);
+        ByteReader reader = new(payload, 1);
         (ReportKind kind, ReportId id) = SubscribersPayload.ReadHeader(ref reader);
         ReportId? last = LastOf(id.Node);
         bool isInOrder = kind switch
@@ -104,7 +104,7 @@ internal sealed class SubscriberCounts : ISnapshotPart
         if (extras.Find(Field) is not { } saved)
             return;
 
-        PayloadReader reader = new(saved, 0);
+        ByteReader reader = new(saved, 0);
         if (reader.Byte() != Format)
             throw new FormatException("the counts of subscribers have an unknown format");
 
@@ -136,7 +136,7 @@ internal sealed class SubscriberCounts : ISnapshotPart
         byte[][] reports = [.. _nodes.Values.Select(
             static counts => SubscribersPayload.Build(ReportKind.Complete, counts.Last, counts.ToList()))];
         byte[] saved = new byte[1 + reports.Sum(static report => sizeof(int) + report.Length)];
-        PayloadWriter writer = new PayloadWriter(saved).Put(Format);
+        ByteWriter writer = new ByteWriter(saved).Put(Format);
         foreach (byte[] report in reports)
             writer = writer.Put(report.Length).Put(report);
 

@@ -1,5 +1,3 @@
-using System.Buffers.Binary;
-
 namespace Redis.Server.Engine;
 
 /// <summary>
@@ -32,150 +30,82 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
 
     public void Save(RdbExtras extras)
     {
-        using MemoryStream bytes = new();
-        using BinaryWriter writer = new(bytes);
-        writer.Write(clients.Count);
+        ByteBuilder main = new ByteBuilder().Put(clients.Count);
         foreach (BlockedClient client in clients.InArrivalOrder)
         {
-            writer.Write(client.Id.Term);
-            writer.Write(client.Id.Index);
-            writer.Write(client.Deadline);
-            writer.Write((byte)client.Type);
-            writer.Write(client.Keys.Length);
-            foreach (byte[] key in client.Keys)
-            {
-                writer.Write(key.Length);
-                writer.Write(key);
-            }
-
-            writer.Write(client.Frame.Length);
-            writer.Write(client.Frame);
+            main.Put(client.Id.Term).Put(client.Id.Index).Put(client.Deadline).Put((byte)client.Type);
+            main.PutWords(client.Keys).PutWord(client.Frame);
         }
 
-        writer.Flush();
-        extras.Add(MainField, bytes.ToArray());
-        SaveErrors(extras);
-        SaveTokens(extras);
-        SaveIncarnations(extras);
-        if (clients.InArrivalOrder.Any(static client => client.IsSuspended))
-            extras.Add(SuspendedField, [.. clients.InArrivalOrder.Select(static c => (byte)(c.IsSuspended ? 1 : 0))]);
-        if (!clients.InArrivalOrder.Any(static client => client.Database > 0))
-            return;
-        byte[] databases = new byte[clients.Count * sizeof(int)];
-        int index = 0;
-        foreach (BlockedClient client in clients.InArrivalOrder)
-            BinaryPrimitives.WriteInt32LittleEndian(databases.AsSpan(index++ * sizeof(int)), client.Database);
-        extras.Add(DatabasesField, databases);
+        extras.Add(MainField, main.ToArray());
+        Add(ErrorsField, client => client.PendingError.Length > 0, (to, client) => to.PutWord(client.PendingError));
+        Add(TokensField, client => client.Once is not null, (to, client) =>
+        {
+            OnceWaiter once = client.Once ?? new OnceWaiter([], 0, 0, 0);
+            return to.Put((byte)once.Version).Put((short)once.Slot).Put(once.Fingerprint).PutWord(once.Token);
+        });
+        Add(IncarnationsField, client => client.IncarnationId != 0, (to, client) => to.Put(client.IncarnationId));
+        Add(SuspendedField, client => client.IsSuspended, (to, client) => to.PutFlag(client.IsSuspended));
+        Add(DatabasesField, client => client.Database > 0, (to, client) => to.Put(client.Database));
+
+        void Add(string name, Func<BlockedClient, bool> needsIt, Func<ByteBuilder, BlockedClient, ByteBuilder> put)
+        {
+            if (clients.InArrivalOrder.Any(needsIt))
+                extras.Add(name, clients.InArrivalOrder.Aggregate(new ByteBuilder(), put).ToArray());
+        }
     }
 
     public void Restore(RdbExtras extras)
     {
         clients.Clear();
-        if (extras.Find(MainField) is not { } bytes)
+        if (!TryOpen(extras, MainField, out ByteReader main))
             return;
-        using BinaryReader reader = new(new MemoryStream(bytes));
-        byte[]? databases = extras.Find(DatabasesField);
-        byte[]? incarnations = extras.Find(IncarnationsField);
-        byte[]? suspended = extras.Find(SuspendedField);
-        using BinaryReader? errorReader = extras.Find(ErrorsField) is { } errors
-            ? new BinaryReader(new MemoryStream(errors)) : null;
+        bool hasDatabases = TryOpen(extras, DatabasesField, out ByteReader databases);
+        bool hasErrors = TryOpen(extras, ErrorsField, out ByteReader errors);
+        bool hasIncarnations = TryOpen(extras, IncarnationsField, out ByteReader incarnations);
+        bool hasSuspended = TryOpen(extras, SuspendedField, out ByteReader suspended);
         try
         {
-            int count = reader.ReadInt32();
-            for (int i = 0; i < count; i++)
+            for (int left = main.Int(); left > 0; left--)
             {
-                clients.Add(Read(reader) with
+                (EntryPosition id, long deadline, byte type) = (main.Position(), main.Long(), main.Byte());
+                (List<byte[]> keys, byte[] frame) = (main.Words(), main.Word());
+                clients.Add(new BlockedClient(id, deadline, (RedisType)type, [.. keys], frame)
                 {
-                    Database = databases is null
-                        ? 0 : BinaryPrimitives.ReadInt32LittleEndian(databases.AsSpan(i * sizeof(int))),
-                    PendingError = errorReader?.ReadBytes(ReadLength(errorReader)) ?? [],
-                    IncarnationId = incarnations is null
-                        ? 0
-                        : BinaryPrimitives.ReadInt64LittleEndian(incarnations.AsSpan(i * sizeof(long))),
-                    IsSuspended = suspended is not null && suspended.AsSpan(i, 1)[0] != 0,
+                    WritesSecondKey = IsMove(frame),
+                    Database = hasDatabases ? databases.Int() : 0,
+                    PendingError = hasErrors ? errors.Word() : [],
+                    IncarnationId = hasIncarnations ? incarnations.Long() : 0,
+                    IsSuspended = hasSuspended && suspended.Byte() != 0,
                 });
             }
 
             RestoreTokens(extras);
         }
-        catch (Exception exception) when (exception is EndOfStreamException or ArgumentException)
+        catch (Exception exception) when (exception is FormatException or ArgumentException)
         {
             throw new FormatException("the waiting commands cannot be read", exception);
         }
     }
 
-    private void SaveErrors(RdbExtras extras)
-    {
-        if (!clients.InArrivalOrder.Any(static client => client.PendingError.Length > 0))
-            return;
-        using MemoryStream bytes = new();
-        using BinaryWriter writer = new(bytes);
-        foreach (BlockedClient client in clients.InArrivalOrder)
-        {
-            writer.Write(client.PendingError.Length);
-            writer.Write(client.PendingError);
-        }
-
-        writer.Flush();
-        extras.Add(ErrorsField, bytes.ToArray());
-    }
-
-    private void SaveTokens(RdbExtras extras)
-    {
-        if (!clients.InArrivalOrder.Any(static client => client.Once is not null))
-            return;
-        using MemoryStream bytes = new();
-        using BinaryWriter writer = new(bytes);
-        foreach (BlockedClient client in clients.InArrivalOrder)
-        {
-            OnceWaiter once = client.Once ?? new OnceWaiter([], 0, 0, 0);
-            writer.Write((byte)once.Version);
-            writer.Write((short)once.Slot);
-            writer.Write(once.Fingerprint);
-            writer.Write(once.Token.Length);
-            writer.Write(once.Token);
-        }
-
-        writer.Flush();
-        extras.Add(TokensField, bytes.ToArray());
-    }
-
     private void RestoreTokens(RdbExtras extras)
     {
-        if (extras.Find(TokensField) is not { } bytes)
+        if (!TryOpen(extras, TokensField, out ByteReader reader))
             return;
-        using BinaryReader reader = new(new MemoryStream(bytes));
         foreach (BlockedClient client in clients.InArrivalOrder)
         {
-            (byte version, short slot, ulong fingerprint) =
-                (reader.ReadByte(), reader.ReadInt16(), reader.ReadUInt64());
-            byte[] token = reader.ReadBytes(ReadLength(reader));
+            (byte version, short slot, ulong fingerprint) = (reader.Byte(), reader.Short(), (ulong)reader.Long());
+            byte[] token = reader.Word();
             if (version > 0)
                 clients.AttachToken(client.Id, new OnceWaiter(token, fingerprint, slot, version));
         }
     }
 
-    private void SaveIncarnations(RdbExtras extras)
+    private static bool TryOpen(RdbExtras extras, string name, out ByteReader reader)
     {
-        if (!clients.InArrivalOrder.Any(static client => client.IncarnationId != 0))
-            return;
-        byte[] incarnations = new byte[clients.Count * sizeof(long)];
-        int index = 0;
-        foreach (BlockedClient client in clients.InArrivalOrder)
-            BinaryPrimitives.WriteInt64LittleEndian(incarnations.AsSpan(index++ * sizeof(long)), client.IncarnationId);
-        extras.Add(IncarnationsField, incarnations);
-    }
-
-    private static BlockedClient Read(BinaryReader reader)
-    {
-        EntryPosition id = new(reader.ReadInt64(), reader.ReadInt64());
-        long deadline = reader.ReadInt64();
-        RedisType type = (RedisType)reader.ReadByte();
-        byte[][] keys = new byte[ReadLength(reader)][];
-        for (int i = 0; i < keys.Length; i++)
-            keys[i] = reader.ReadBytes(ReadLength(reader));
-        byte[] frame = reader.ReadBytes(ReadLength(reader));
-        return new BlockedClient(id, deadline, type, keys, frame) { WritesSecondKey = IsMove(frame) };
+        byte[]? bytes = extras.Find(name);
+        reader = new ByteReader(bytes.AsSpan(), 0);
+        return bytes is not null;
     }
 
     private static bool IsMove(byte[] frame)
@@ -183,13 +113,5 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
         RequestParser parser = new() { MaxBulkLength = int.MaxValue };
         return parser.Parse(frame, out _) == ParseStatus.Complete && parser.Count > 0
             && (parser.Args(frame).Is(0, "blmove"u8) || parser.Args(frame).Is(0, "brpoplpush"u8));
-    }
-
-    /// <summary>Reads a length and checks that it does not exceed the remaining bytes.</summary>
-    private static int ReadLength(BinaryReader reader)
-    {
-        int length = reader.ReadInt32();
-        return length >= 0 && length <= reader.BaseStream.Length - reader.BaseStream.Position
-            ? length : throw new EndOfStreamException();
     }
 }

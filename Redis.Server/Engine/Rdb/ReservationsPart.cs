@@ -13,25 +13,19 @@ internal sealed class ReservationsPart(CommandContext context) : ISnapshotPart
         if (Reservations.Count == 0)
             return;
 
-        using MemoryStream bytes = new();
-        using BinaryWriter writer = new(bytes);
-        writer.Write(Format);
+        ByteBuilder writer = new();
+        writer.Put(Format);
         foreach (Reservation reservation in Reservations.NewestFirst())
         {
             WriteWaiter(writer, reservation.Waiter);
-            WriteBytes(writer, reservation.TokenReply);
-            writer.Write(reservation.Taken.Count);
+            writer.PutWord(reservation.TokenReply).Put(reservation.Taken.Count);
             foreach (TakenElements taken in reservation.Taken)
             {
-                writer.Write((byte)taken.Source);
-                WriteBytes(writer, taken.Key);
-                writer.Write(taken.Expiry);
-                WriteWords(writer, taken.Words);
+                writer.Put((byte)taken.Source).PutWord(taken.Key).Put(taken.Expiry).PutWords(taken.Words);
             }
         }
 
-        writer.Flush();
-        extras.Add(Field, bytes.ToArray());
+        extras.Add(Field, writer.ToArray());
     }
 
     public void Restore(RdbExtras extras)
@@ -57,17 +51,17 @@ internal sealed class ReservationsPart(CommandContext context) : ISnapshotPart
         if (extras.Find(Field) is not { } bytes)
             return reservations;
 
-        PayloadReader reader = new(bytes, 0);
+        ByteReader reader = new(bytes, 0);
         if (reader.Byte() != Format)
             throw new FormatException("the reserved elements have an unknown format");
 
         while (!reader.IsAtEnd)
         {
-            Reservation reservation = new(ReadWaiter(ref reader)) { TokenReply = ReadBytes(ref reader) };
+            Reservation reservation = new(ReadWaiter(ref reader)) { TokenReply = reader.Word() };
             for (int left = reader.Count(itemSize: 1); left > 0; left--)
             {
                 reservation.Taken.Add(new TakenElements(
-                    (ElementSource)reader.Byte(), ReadBytes(ref reader), reader.Long(), ReadWords(ref reader)));
+                    (ElementSource)reader.Byte(), reader.Word(), reader.Long(), reader.Words()));
             }
 
             reservations.Add(reservation);
@@ -76,59 +70,26 @@ internal sealed class ReservationsPart(CommandContext context) : ISnapshotPart
         return reservations;
     }
 
-    private static void WriteWaiter(BinaryWriter writer, BlockedClient waiter)
+    private static void WriteWaiter(ByteBuilder writer, BlockedClient waiter)
     {
-        writer.Write(waiter.Id.Term);
-        writer.Write(waiter.Id.Index);
-        writer.Write(waiter.Deadline);
-        writer.Write((byte)waiter.Type);
-        WriteWords(writer, waiter.Keys);
-        WriteBytes(writer, waiter.Frame);
-        writer.Write(waiter.Database);
-        writer.Write(waiter.IncarnationId);
-        writer.Write(waiter.Once is not null);
+        writer.Put(waiter.Id.Term).Put(waiter.Id.Index).Put(waiter.Deadline).Put((byte)waiter.Type);
+        writer.PutWords(waiter.Keys).PutWord(waiter.Frame).Put(waiter.Database).Put(waiter.IncarnationId);
+        writer.PutFlag(waiter.Once is not null);
         if (waiter.Once is { } once)
         {
-            WriteBytes(writer, once.Token);
-            writer.Write(once.Fingerprint);
-            writer.Write(once.Slot);
-            writer.Write(once.Version);
+            writer.PutWord(once.Token).Put(once.Fingerprint).Put(once.Slot).Put(once.Version);
         }
     }
 
-    private static BlockedClient ReadWaiter(ref PayloadReader reader)
+    private static BlockedClient ReadWaiter(ref ByteReader reader)
     {
         (EntryPosition id, long deadline, byte type) = (reader.Position(), reader.Long(), reader.Byte());
-        byte[][] keys = [.. ReadWords(ref reader)];
-        return new BlockedClient(id, deadline, (RedisType)type, keys, ReadBytes(ref reader), reader.Int())
+        byte[][] keys = [.. reader.Words()];
+        return new BlockedClient(id, deadline, (RedisType)type, keys, reader.Word(), reader.Int())
         {
             IncarnationId = reader.Long(),
             Once = reader.Byte() == 0 ? null
-                : new OnceWaiter(ReadBytes(ref reader), (ulong)reader.Long(), reader.Int(), reader.Int()),
+                : new OnceWaiter(reader.Word(), (ulong)reader.Long(), reader.Int(), reader.Int()),
         };
     }
-
-    private static void WriteWords(BinaryWriter writer, IReadOnlyList<byte[]> words)
-    {
-        writer.Write(words.Count);
-        foreach (byte[] word in words)
-            WriteBytes(writer, word);
-    }
-
-    private static List<byte[]> ReadWords(ref PayloadReader reader)
-    {
-        List<byte[]> words = [];
-        for (int left = reader.Count(sizeof(int)); left > 0; left--)
-            words.Add(ReadBytes(ref reader));
-
-        return words;
-    }
-
-    private static void WriteBytes(BinaryWriter writer, byte[] bytes)
-    {
-        writer.Write(bytes.Length);
-        writer.Write(bytes);
-    }
-
-    private static byte[] ReadBytes(ref PayloadReader reader) => reader.Take(reader.Int()).ToArray();
 }

@@ -249,9 +249,9 @@ internal sealed class ScriptEngine : IDisposable
     {
         SetRedisVersion(RedisVersion.ForScripts(_context.Version));
         _machine.Begin();
-        // Release 0.1.0 has no limit on result size, so a script in a log entry is limited only once all members
-        // enforce the limit.
-        _machine.LimitsResultLength = !_context.Step.IsApplying || _context.Version >= GroupVersion.Streams;
+        // Release 0.1.0 has no limit on result size, so a script in a log entry is limited only from a later group
+        // version on.
+        _machine.LimitsResultLength = !_context.Step.IsApplying || _context.Version >= GroupVersion.ScriptResultLimit;
         _redis.Begin(run);
         _json.Begin();
         _math.Begin();

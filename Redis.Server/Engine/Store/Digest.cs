@@ -20,40 +20,6 @@ internal struct Digest : IEquatable<Digest>
 
     public readonly UInt128 Value => new(_a, _b);
 
-    /// <summary>Computes the digest of all databases. Replicas with the same data get the same digest.</summary>
-    public static Digest Of(Databases databases)
-    {
-        Digest all = default;
-        foreach (Keyspace keyspace in databases.Used)
-        {
-            Digest one = Of(keyspace);
-
-            // Include the database number, so that it matters in which database a key is. Empty databases add nothing.
-            if (keyspace.Number > 0 && keyspace.Count > 0)
-                one.Add(keyspace.Number);
-            all.AddUnordered(one);
-        }
-
-        databases.StoredReplies.AddTo(ref all, databases.Now);
-        return all;
-    }
-
-    /// <summary>The digest of keys, values and expiry times, independent of order and encodings.</summary>
-    public static Digest Of(Keyspace keyspace)
-    {
-        Digest all = default;
-        for (int i = 0; i < keyspace.Count; i++)
-        {
-            Digest one = default;
-            one.Add(keyspace.KeyAt(i));
-            keyspace.ValueAt(i).AddTo(ref one);
-            one.Add(keyspace.ExpiryAt(i));
-            all.AddUnordered(one);
-        }
-
-        return all;
-    }
-
     /// <summary>Adds bytes to the sequence; the order of calls matters.</summary>
     public void Add(ReadOnlySpan<byte> part)
     {

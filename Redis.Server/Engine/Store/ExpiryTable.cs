@@ -97,3 +97,9 @@ internal sealed class ExpiryTable
         return clone;
     }
 }
+
+/// <summary>Is told of each expired field before a hash removes it.</summary>
+internal interface IFieldExpiryObserver
+{
+    void OnFieldExpiring(ReadOnlySpan<byte> key, ReadOnlySpan<byte> field);
+}

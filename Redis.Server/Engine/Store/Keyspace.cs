@@ -9,7 +9,7 @@ namespace Redis.Server.Engine;
 /// <see cref="FindForWrite(ReadOnlySpan{byte})"/>, <see cref="Set"/>, <see cref="Store"/>, <see cref="Remove"/> or an
 /// expiry method, so that a snapshot in progress can save the old value first.
 /// </summary>
-internal sealed class Keyspace
+internal sealed class Keyspace : IFieldExpiryObserver
 {
     private readonly Databases _databases;
     private KeyTable _keys = new();

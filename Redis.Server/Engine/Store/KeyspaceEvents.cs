@@ -1,50 +1,40 @@
 namespace Redis.Server.Engine;
 
-/// <summary>
-/// Classes of keyspace notifications, each with its letter in notify-keyspace-events. The option's enum,
-/// KeyspaceEventClasses, uses the same bit values.
-/// </summary>
+/// <summary>Classes of keyspace notifications; the letters are those of Redis's notify-keyspace-events.</summary>
 [Flags]
 internal enum EventClass
 {
-    /// <summary>g: commands that apply to any type (DEL, EXPIRE, RENAME, …).</summary>
-    Generic = 1 << 2,
+    None = 0,
+    Keyspace = 1 << 0,   // K
+    Keyevent = 1 << 1,   // E
+    Generic = 1 << 2,    // g
+    String = 1 << 3,     // $
+    List = 1 << 4,       // l
+    Set = 1 << 5,        // s
+    Hash = 1 << 6,       // h
+    SortedSet = 1 << 7,  // z
+    Expired = 1 << 8,    // x
+    Evicted = 1 << 9,    // e
+    Stream = 1 << 10,    // t
+    KeyMiss = 1 << 11,   // m
+    Module = 1 << 12,    // d
+    New = 1 << 13,       // n
+    Overwritten = 1 << 14,      // o
+    TypeChanged = 1 << 15,      // c
+    Array = 1 << 16,            // a: accepted, but this server lacks Redis's array type
+    Subkeyspace = 1 << 17,      // S
+    Subkeyevent = 1 << 18,      // T
+    SubkeyspaceItem = 1 << 19,  // I
+    SubkeyspaceEvent = 1 << 20, // V
 
-    /// <summary>$: string commands.</summary>
-    String = 1 << 3,
+    /// <summary>"A": all event classes except key misses and the new, overwritten and type-changed events.</summary>
+    All = Generic | String | List | Set | Hash | SortedSet | Expired | Evicted | Stream | Module | Array,
 
-    /// <summary>l: list commands.</summary>
-    List = 1 << 4,
+    /// <summary>The channels whose messages include hash field names.</summary>
+    SubkeyChannels = Subkeyspace | Subkeyevent | SubkeyspaceItem | SubkeyspaceEvent,
 
-    /// <summary>s: set commands.</summary>
-    Set = 1 << 5,
-
-    /// <summary>h: hash commands.</summary>
-    Hash = 1 << 6,
-
-    /// <summary>z: sorted set commands.</summary>
-    SortedSet = 1 << 7,
-
-    /// <summary>x: a key expired.</summary>
-    Expired = 1 << 8,
-
-    /// <summary>e: a key was evicted.</summary>
-    Evicted = 1 << 9,
-
-    /// <summary>t: stream commands.</summary>
-    Stream = 1 << 10,
-
-    /// <summary>m: a read did not find its key.</summary>
-    KeyMiss = 1 << 11,
-
-    /// <summary>n: a key was created.</summary>
-    New = 1 << 13,
-
-    /// <summary>o: a key's whole value was replaced.</summary>
-    Overwritten = 1 << 14,
-
-    /// <summary>c: a key's value was replaced by one of another type.</summary>
-    TypeChanged = 1 << 15,
+    /// <summary>All channel kinds. Nothing is published unless at least one is enabled.</summary>
+    Channels = Keyspace | Keyevent | SubkeyChannels,
 }
 
 /// <summary>

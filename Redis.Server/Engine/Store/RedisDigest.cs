@@ -16,38 +16,6 @@ internal sealed class RedisDigest
 
     private readonly byte[] _bytes = new byte[Size];
 
-    /// <summary>Computes the digest of all databases.</summary>
-    public static RedisDigest Of(Databases databases)
-    {
-        RedisDigest all = new();
-        foreach (Keyspace keyspace in databases.Used)
-        {
-            if (keyspace.Count > 0)
-                all.Append(keyspace.Number);
-
-            for (int i = 0; i < keyspace.Count; i++)
-            {
-                RedisDigest one = new();
-                one.Append(keyspace.KeyAt(i));
-                one.Append(keyspace.ValueAt(i), keyspace.ExpiryAt(i) >= 0);
-                all.Add(one);
-            }
-        }
-
-        return all;
-    }
-
-    /// <summary>Computes the digest of one key's value; all zeros if the key is absent.</summary>
-    public static RedisDigest Of(Keyspace keyspace, ReadOnlySpan<byte> key)
-    {
-        RedisDigest digest = new();
-        RedisValue value = keyspace.Peek(key);
-        if (!value.IsNone)
-            digest.Append(value, keyspace.ExpiryOf(key) >= 0);
-
-        return digest;
-    }
-
     public override string ToString() => Convert.ToHexStringLower(_bytes);
 
     /// <summary>Mixes in a type or database number.</summary>
@@ -77,7 +45,7 @@ internal sealed class RedisDigest
     /// <inheritdoc cref="Add(ReadOnlySpan{byte})"/>
     public void Add(RedisDigest part) => Add(part._bytes);
 
-    private void Append(in RedisValue value, bool expires)
+    public void Append(in RedisValue value, bool expires)
     {
         if (value.Object is { } collection)
         {

@@ -62,28 +62,23 @@ internal sealed class WatchSet(Action? onChange = null)
     /// </summary>
     public byte[] EncodeKeys()
     {
-        using MemoryStream bytes = new();
-        using BinaryWriter writer = new(bytes);
+        ByteBuilder writer = new();
         foreach (WatchedKeys keys in _databases)
         {
             for (int i = 0; i < keys.Keys.Count; i++)
             {
-                writer.Write(keys.Database);
-                writer.Write(keys.Keys.ValueAt(i));
-                writer.Write(keys.Keys.KeyAt(i).Length);
-                writer.Write(keys.Keys.KeyAt(i));
+                writer.Put(keys.Database).PutFlag(keys.Keys.ValueAt(i)).PutWord(keys.Keys.KeyAt(i));
             }
         }
 
-        writer.Flush();
-        return bytes.ToArray();
+        return writer.ToArray();
     }
 
     /// <summary>Watches the keys that <see cref="EncodeKeys"/> encoded.</summary>
     /// <exception cref="FormatException">The encoded bytes are corrupt.</exception>
     public void AddEncodedKeys(ReadOnlySpan<byte> encoded, Databases databases)
     {
-        PayloadReader reader = new(encoded, 0);
+        ByteReader reader = new(encoded, 0);
         while (!reader.IsAtEnd)
         {
             int database = reader.Int();

@@ -63,7 +63,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
 
         void Apply()
         {
-            bool wanted = (options.Data.NotifyKeyspaceEvents & KeyspaceEventClasses.Channels) != 0;
+            bool wanted = (options.Data.NotifyKeyspaceEvents & EventClass.Channels) != 0;
             if (wanted && channels.Notifications is null)
                 databases.AddObserver(notifications);
             else if (!wanted && channels.Notifications is not null)

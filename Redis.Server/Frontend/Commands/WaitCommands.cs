@@ -17,13 +17,13 @@ internal sealed class WaitCommands(Consensus consensus, ServerApplyLoop applyLoo
         {
             Role = LocalRole.Wait,
             InTransaction = self => self.WaitInTransaction,
-            InScriptsSince = GroupVersion.Streams,
+            InScriptsSince = GroupVersion.BlockingInScripts,
         },
         new LocalCommand<WaitCommands>("waitaof", 4, CommandFlags.Blocking, AclCategories.Connection, self => self.Wait)
         {
             Role = LocalRole.Wait,
             InTransaction = self => self.WaitInTransaction,
-            InScriptsSince = GroupVersion.Streams,
+            InScriptsSince = GroupVersion.BlockingInScripts,
         },
     ];
 

@@ -28,7 +28,7 @@ internal sealed class DataSection(OptionTable table)
     private readonly KeyspaceEventsOption _notifyKeyspaceEvents = table.Add(new KeyspaceEventsOption(
         "notify-keyspace-events", Group, "Classes of keyspace notifications that are published."));
 
-    public KeyspaceEventClasses NotifyKeyspaceEvents => _notifyKeyspaceEvents.Value;
+    public EventClass NotifyKeyspaceEvents => _notifyKeyspaceEvents.Value;
 
     private readonly IntegerOption _busyReplyThreshold = table.Add(new IntegerOption(
         "busy-reply-threshold", 5000, 0, long.MaxValue, "ms", Group,

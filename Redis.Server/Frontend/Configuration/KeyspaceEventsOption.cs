@@ -4,32 +4,32 @@ namespace Redis.Server.Frontend;
 
 /// <summary>notify-keyspace-events: a set of event classes, written as letters.</summary>
 internal sealed class KeyspaceEventsOption(string name, OptionFlags flags, string summary)
-    : Option<KeyspaceEventClasses>(name, KeyspaceEventClasses.None, flags, summary)
+    : Option<EventClass>(name, EventClass.None, flags, summary)
 {
     // Ordered as Redis prints them in CONFIG GET.
-    private static readonly (char Letter, KeyspaceEventClasses Class)[] Letters =
+    private static readonly (char Letter, EventClass Class)[] Letters =
     [
-        ('g', KeyspaceEventClasses.Generic),
-        ('$', KeyspaceEventClasses.String),
-        ('l', KeyspaceEventClasses.List),
-        ('s', KeyspaceEventClasses.Set),
-        ('h', KeyspaceEventClasses.Hash),
-        ('z', KeyspaceEventClasses.SortedSet),
-        ('x', KeyspaceEventClasses.Expired),
-        ('e', KeyspaceEventClasses.Evicted),
-        ('t', KeyspaceEventClasses.Stream),
-        ('d', KeyspaceEventClasses.Module),
-        ('a', KeyspaceEventClasses.Array),
-        ('n', KeyspaceEventClasses.New),
-        ('o', KeyspaceEventClasses.Overwritten),
-        ('c', KeyspaceEventClasses.TypeChanged),
-        ('K', KeyspaceEventClasses.Keyspace),
-        ('E', KeyspaceEventClasses.Keyevent),
-        ('m', KeyspaceEventClasses.KeyMiss),
-        ('S', KeyspaceEventClasses.Subkeyspace),
-        ('T', KeyspaceEventClasses.Subkeyevent),
-        ('I', KeyspaceEventClasses.SubkeyspaceItem),
-        ('V', KeyspaceEventClasses.SubkeyspaceEvent),
+        ('g', EventClass.Generic),
+        ('$', EventClass.String),
+        ('l', EventClass.List),
+        ('s', EventClass.Set),
+        ('h', EventClass.Hash),
+        ('z', EventClass.SortedSet),
+        ('x', EventClass.Expired),
+        ('e', EventClass.Evicted),
+        ('t', EventClass.Stream),
+        ('d', EventClass.Module),
+        ('a', EventClass.Array),
+        ('n', EventClass.New),
+        ('o', EventClass.Overwritten),
+        ('c', EventClass.TypeChanged),
+        ('K', EventClass.Keyspace),
+        ('E', EventClass.Keyevent),
+        ('m', EventClass.KeyMiss),
+        ('S', EventClass.Subkeyspace),
+        ('T', EventClass.Subkeyevent),
+        ('I', EventClass.SubkeyspaceItem),
+        ('V', EventClass.SubkeyspaceEvent),
     ];
 
     public override string Accepts => "letters of Ag$lshzxeKEtmdnocaSTIV";
@@ -38,16 +38,16 @@ internal sealed class KeyspaceEventsOption(string name, OptionFlags flags, strin
 
     public override IEnumerable<string> FileLines => [$"{Name} {ConfigTokenizer.Quote(FullText)}"];
 
-    protected override string? Parse(IReadOnlyList<string> words, out KeyspaceEventClasses value)
+    protected override string? Parse(IReadOnlyList<string> words, out EventClass value)
     {
-        value = KeyspaceEventClasses.None;
+        value = EventClass.None;
         if (words.Count != 1)
             return "wrong number of arguments";
         foreach (char letter in words[0])
         {
             int index = Array.FindIndex(Letters, l => l.Letter == letter);
             if (letter == 'A')
-                value |= KeyspaceEventClasses.All;
+                value |= EventClass.All;
             else if (index >= 0)
                 value |= Letters[index].Class;
             else
@@ -58,19 +58,19 @@ internal sealed class KeyspaceEventsOption(string name, OptionFlags flags, strin
 
     // When the class A is set, Redis omits the classes n, o and c from CONFIG GET. FileLines keeps them, so that a
     // rewrite loses nothing.
-    protected override string Format(KeyspaceEventClasses value) => LettersOf(value,
-        KeyspaceEventClasses.New | KeyspaceEventClasses.Overwritten | KeyspaceEventClasses.TypeChanged);
+    protected override string Format(EventClass value) => LettersOf(value,
+        EventClass.New | EventClass.Overwritten | EventClass.TypeChanged);
 
-    private static string LettersOf(KeyspaceEventClasses value, KeyspaceEventClasses omittedWithAll)
+    private static string LettersOf(EventClass value, EventClass omittedWithAll)
     {
         StringBuilder text = new();
-        if ((value & KeyspaceEventClasses.All) == KeyspaceEventClasses.All)
+        if ((value & EventClass.All) == EventClass.All)
         {
             text.Append('A');
-            value &= ~(KeyspaceEventClasses.All | omittedWithAll);
+            value &= ~(EventClass.All | omittedWithAll);
         }
 
-        foreach ((char letter, KeyspaceEventClasses bit) in Letters)
+        foreach ((char letter, EventClass bit) in Letters)
         {
             if ((value & bit) != 0)
                 text.Append(letter);

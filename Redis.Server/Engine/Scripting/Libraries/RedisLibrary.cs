@@ -89,7 +89,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     {
         RespWriter outer = context.Reply;
         _reply.Version = Version;
-        _reply.UsesRedis70Format = context.Version < GroupVersion.Streams;
+        _reply.UsesRedis70Format = context.Version < GroupVersion.NewerScriptReplies;
         _reply.UsesShortestDigits = context.Version < GroupVersion.Redis88;
         context.Reply = _reply;
         context.Request = context.Request with { RepliesToScript = true };
@@ -273,7 +273,11 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         if (!lua.TryNumber(1, out double level))
             return Fail(lua, "First argument must be a number (log level).");
         if (LuaNumbers.Truncate(level) is < 0 or > 3)
-            return Fail(lua, context.Version < GroupVersion.Streams ? "Invalid debug level." : "Invalid log level.");
+        {
+            return Fail(lua,
+                context.Version < GroupVersion.NewerScriptReplies ? "Invalid debug level." : "Invalid log level.");
+        }
+
         List<byte> text = [];
         for (int i = 2; i <= lua.Top; i++)
         {
@@ -306,7 +310,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     {
         if (lua.Top != 1)
         {
-            return Fail(lua, context.Version < GroupVersion.Streams
+            return Fail(lua, context.Version < GroupVersion.NewerScriptReplies
                 ? "redis.set_repl() requires two arguments." : "redis.set_repl() requires one argument.");
         }
 

@@ -72,9 +72,6 @@ internal static unsafe partial class LuaApi
     public static partial int lua_type(nint state, int index);
 
     [LibraryImport(Library), SuppressGCTransition]
-    public static partial int lua_isinteger(nint state, int index);
-
-    [LibraryImport(Library), SuppressGCTransition]
     public static partial double lua_tonumberx(nint state, int index, int* isNumber);
 
     [LibraryImport(Library), SuppressGCTransition]

@@ -53,7 +53,7 @@ internal static class BitmapCommands
 
     public static void BitCount(CommandContext context, CommandArgs args)
     {
-        // While the Raft group has members of release 0.1.0, a call from a script behaves as in Redis 7.0. Redis 7.0
+        // In log entries of release 0.1.0, a call from a script behaves as in Redis 7.0. Redis 7.0
         // checks for a missing key or a wrong type before it validates the other arguments.
         if (context.Reply.UsesRedis70Format
             && !(context.TryReadString(args[1], out RedisValue first) && !TryReplyIfAbsent(context, first, 0)))

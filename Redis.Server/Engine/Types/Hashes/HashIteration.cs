@@ -189,7 +189,7 @@ internal static class HashIteration
     private static void ScanTable(CommandContext context, HashValue hash, ScanOptions options)
     {
         ElementTable<byte> table = hash.ToTable();
-        // While the Raft group has members of release 0.1.0, scripts must get that release's cursors (ScanBuckets).
+        // In log entries of release 0.1.0, scripts must get that release's cursors (ScanBuckets).
         List<int> found = CollectionScan.Collect(
             options, context.Reply.UsesRedis70Format ? table.ScanBuckets : table.Scan, out ulong cursor);
         CollectionScan.ReplyCursor(context, cursor);

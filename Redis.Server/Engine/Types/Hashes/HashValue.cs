@@ -183,7 +183,7 @@ internal sealed class HashValue : RedisObject
     /// Removes at most <paramref name="budget"/> fields that have expired at <paramref name="now"/>, earliest first,
     /// and reports each to the keyspace. Returns their number.
     /// </summary>
-    public int RemoveExpired(long now, int budget, Keyspace keyspace, ReadOnlySpan<byte> key)
+    public int RemoveExpired(long now, int budget, IFieldExpiryObserver keyspace, ReadOnlySpan<byte> key)
     {
         int removed = 0;
         for (; removed < budget && _expiry != null && _expiry.Earliest < now; removed++)

@@ -4,7 +4,7 @@ namespace Redis.Server.Engine;
 /// <remarks>
 /// If no list has an element, <c>TryWait</c> blocks the command, which is run again when one of its lists gets an
 /// element. Inside MULTI and scripts <c>TryWait</c> returns false, and the command replies as on a timeout.
-/// <c>MayTake</c> is false only while the cluster has members of release 0.1.0. In that release, a woken command may
+/// <c>MayTake</c> is false only in log entries of release 0.1.0. In that release, a woken command may
 /// pop only from the key that woke it.
 /// </remarks>
 internal static class BlockingListCommands
@@ -15,14 +15,16 @@ internal static class BlockingListCommands
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("blpop", -3, CommandFlags.Write | CommandFlags.Blocking, AclCategories.List, BLPop,
-            Keys.Range(1, -2, SourceKeyFlags)) { InScriptsSince = GroupVersion.Streams },
+            Keys.Range(1, -2, SourceKeyFlags)) { InScriptsSince = GroupVersion.BlockingInScripts },
         new("brpop", -3, CommandFlags.Write | CommandFlags.Blocking, AclCategories.List, BRPop,
-            Keys.Range(1, -2, SourceKeyFlags)) { InScriptsSince = GroupVersion.Streams },
+            Keys.Range(1, -2, SourceKeyFlags)) { InScriptsSince = GroupVersion.BlockingInScripts },
         new("blmove", 6, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Blocking, AclCategories.List, BLMove,
-            Keys.At(1, SourceKeyFlags), Keys.At(2, DestinationKeyFlags)) { InScriptsSince = GroupVersion.Streams },
+            Keys.At(1, SourceKeyFlags), Keys.At(2, DestinationKeyFlags))
+        { InScriptsSince = GroupVersion.BlockingInScripts },
         new("brpoplpush", 4, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Blocking, AclCategories.List,
             BRPopLPush,
-            Keys.At(1, SourceKeyFlags), Keys.At(2, DestinationKeyFlags)) { InScriptsSince = GroupVersion.Streams },
+            Keys.At(1, SourceKeyFlags), Keys.At(2, DestinationKeyFlags))
+        { InScriptsSince = GroupVersion.BlockingInScripts },
         new("blmpop", -5, CommandFlags.Write | CommandFlags.Blocking | CommandFlags.MovableKeys, AclCategories.List,
             BLMPop,
             Keys.Counted(2, SourceKeyFlags)),

@@ -12,10 +12,10 @@ internal static class BlockingSortedSetCommands
     [
         new("bzpopmin", -3, CommandFlags.Write | CommandFlags.Blocking | CommandFlags.Fast, AclCategories.SortedSet,
             BZPopMin,
-            Keys.Range(1, -2, SourceKeyFlags)) { InScriptsSince = GroupVersion.Streams },
+            Keys.Range(1, -2, SourceKeyFlags)) { InScriptsSince = GroupVersion.BlockingInScripts },
         new("bzpopmax", -3, CommandFlags.Write | CommandFlags.Blocking | CommandFlags.Fast, AclCategories.SortedSet,
             BZPopMax,
-            Keys.Range(1, -2, SourceKeyFlags)) { InScriptsSince = GroupVersion.Streams },
+            Keys.Range(1, -2, SourceKeyFlags)) { InScriptsSince = GroupVersion.BlockingInScripts },
         new("bzmpop", -5, CommandFlags.Write | CommandFlags.Blocking | CommandFlags.MovableKeys,
             AclCategories.SortedSet, BZMPop,
             Keys.Counted(2, SourceKeyFlags)),

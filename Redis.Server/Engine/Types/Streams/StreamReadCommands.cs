@@ -18,6 +18,7 @@ internal static class StreamReadCommands
         {
             Since = GroupVersion.Streams, WaitsIf = StreamReadArguments.HasBlock,
             QuickIf = StreamReadArguments.IsSmallRead, KeyParser = StreamReadArguments.ParseKeys,
+            WakesAt = StreamClaimWait.NextTime,
         },
     ];
 

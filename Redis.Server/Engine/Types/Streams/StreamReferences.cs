@@ -1,18 +1,5 @@
 namespace Redis.Server.Engine;
 
-/// <summary>How deleting a stream entry affects the consumer groups in which it is pending.</summary>
-internal enum StreamReferences
-{
-    /// <summary>KEEPREF: the entry stays in the pending lists.</summary>
-    Keep,
-
-    /// <summary>DELREF: the entry is removed from the pending lists.</summary>
-    Delete,
-
-    /// <summary>ACKED: only entries that all groups have read and acknowledged are deleted.</summary>
-    Acknowledged,
-}
-
 /// <summary>
 /// Deletes stream entries according to a <see cref="StreamReferences"/> policy. It reports the changes to
 /// <c>context.Step.Effects</c>, which propagates them to Redis replicas if there are any.

@@ -24,3 +24,16 @@ internal readonly record struct StreamTrim
     public static StreamTrim ById(StreamId minId, bool isApproximate = false, long limit = 0) =>
         new() { MaxLength = -1, MinId = minId, IsApproximate = isApproximate, Limit = limit };
 }
+
+/// <summary>How deleting a stream entry affects the consumer groups in which it is pending.</summary>
+internal enum StreamReferences
+{
+    /// <summary>KEEPREF: the entry stays in the pending lists.</summary>
+    Keep,
+
+    /// <summary>DELREF: the entry is removed from the pending lists.</summary>
+    Delete,
+
+    /// <summary>ACKED: only entries that all groups have read and acknowledged are deleted.</summary>
+    Acknowledged,
+}

@@ -79,7 +79,7 @@ internal sealed class WaiterRights
     private void ProposeVerdict(EntryPosition waiter, string refusal)
     {
         // Older releases do not know this entry, so propose it only once all members support it.
-        if (_context.Version >= GroupVersion.Streams)
+        if (_context.Version >= GroupVersion.RefusedWaiters)
             _consensus.ProposeViaLeader(UnblockPayload.BuildRefusal(waiter, refusal), _ => { });
     }
 }

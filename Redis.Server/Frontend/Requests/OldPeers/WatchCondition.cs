@@ -44,7 +44,7 @@ internal sealed record WatchCondition(long AppliedIndex, bool HasBlockedMoves, W
 
     public void Write(Span<byte> destination)
     {
-        PayloadWriter writer = new PayloadWriter(destination)
+        ByteWriter writer = new ByteWriter(destination)
             .Put(AppliedIndex).Put((byte)(HasBlockedMoves ? 1 : 0)).Put(Watches.EarliestExpiry)
             .Put(Watches.Databases.Count);
         foreach (WatchedKeys keys in Watches.Databases)
@@ -58,7 +58,7 @@ internal sealed record WatchCondition(long AppliedIndex, bool HasBlockedMoves, W
     /// <exception cref="FormatException">The frame is damaged.</exception>
     public static WatchCondition Read(ReadOnlySpan<byte> bytes, out int length)
     {
-        PayloadReader reader = new(bytes, 0);
+        ByteReader reader = new(bytes, 0);
         (long applied, bool moves, long expiry) = (reader.Long(), reader.Byte() != 0, reader.Long());
         WatchSet watches = new();
 

@@ -15,11 +15,11 @@ internal static class FeedPayload
     public static byte[] Build(long until)
     {
         byte[] payload = new byte[ReplicationIdOffset + ReplicationIdSize];
-        new PayloadWriter(payload).Put(EntryPayload.Feed).Put(until);
+        new ByteWriter(payload).Put(EntryPayload.Feed).Put(until);
         System.Security.Cryptography.RandomNumberGenerator.Fill(payload.AsSpan(ReplicationIdOffset));
         return payload;
     }
 
     public static (long Until, string ReplicationId) Read(ReadOnlySpan<byte> payload) =>
-        (new PayloadReader(payload, 1).Long(), Convert.ToHexStringLower(payload[ReplicationIdOffset..]));
+        (new ByteReader(payload, 1).Long(), Convert.ToHexStringLower(payload[ReplicationIdOffset..]));
 }

@@ -30,7 +30,7 @@ internal sealed class Imports(CommandContext context, ShardState state)
             return bytes.ToArray();
 
         byte[] packed = new byte[ExpiryLength + bytes.Length];
-        new PayloadWriter(packed).Put(ExpiryMark).Put(expiry).Put(bytes);
+        new ByteWriter(packed).Put(ExpiryMark).Put(expiry).Put(bytes);
         return packed;
     }
 
@@ -159,7 +159,7 @@ internal sealed class Imports(CommandContext context, ShardState state)
 
         if (packed[0] == ExpiryMark && packed.Length > ExpiryLength)
         {
-            expiry = new PayloadReader(packed, 1).Long();
+            expiry = new ByteReader(packed, 1).Long();
             packed = packed[ExpiryLength..];
         }
 

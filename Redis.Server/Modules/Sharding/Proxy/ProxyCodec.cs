@@ -88,7 +88,7 @@ internal static class ProxyCodec
 
         queue.Append(length, (session, protocolVersion, name, requests), static (span, in f) =>
         {
-            PayloadWriter writer = Begin(span, ProxyFrame.Requests, span.Length).Put(f.session)
+            ByteWriter writer = Begin(span, ProxyFrame.Requests, span.Length).Put(f.session)
                 .Put((byte)f.protocolVersion).Put(f.name.Length).Put(f.name).Put(f.requests.Count);
             foreach (ProxiedRequest request in f.requests)
                 writer = writer.Put((byte)request.Traits).Put(request.Bytes.Length).Put(request.Bytes.Span);
@@ -104,7 +104,7 @@ internal static class ProxyCodec
     public static (long Session, int ProtocolVersion, string User) ReadRequests(
         ReadOnlyMemory<byte> frame, List<ProxiedRequest> requests)
     {
-        PayloadReader reader = new(frame.Span, HeaderSize);
+        ByteReader reader = new(frame.Span, HeaderSize);
         (long session, int version) = (reader.Long(), reader.Byte());
         string user = Encoding.UTF8.GetString(reader.Take(reader.Int()));
         requests.Clear();
@@ -134,7 +134,7 @@ internal static class ProxyCodec
 
     public static (long Session, long Number, ReadOnlyMemory<byte> Reply) ReadReply(ReadOnlyMemory<byte> frame)
     {
-        PayloadReader reader = new(frame.Span, HeaderSize);
+        ByteReader reader = new(frame.Span, HeaderSize);
         return (reader.Long(), reader.Long(), frame[^reader.Remaining..]);
     }
 
@@ -146,7 +146,7 @@ internal static class ProxyCodec
     public static void WriteProbe(SendQueue queue, long session) => queue.Append(
         HeaderSize + 8, session, static (span, in id) => Begin(span, ProxyFrame.Probe, span.Length).Put(id).End());
 
-    public static long ReadProbe(ReadOnlyMemory<byte> frame) => new PayloadReader(frame.Span, HeaderSize).Long();
+    public static long ReadProbe(ReadOnlyMemory<byte> frame) => new ByteReader(frame.Span, HeaderSize).Long();
 
     public static void WriteLogin(SendQueue queue, long session, RemoteLogin login)
     {
@@ -155,7 +155,7 @@ internal static class ProxyCodec
         queue.Append(HeaderSize + 8 + 1 + 8 + texts.Sum(text => 4 + text.Length), (session, texts),
             static (span, in n) =>
         {
-            PayloadWriter writer = Begin(span, ProxyFrame.Note, span.Length).Put(0L).Put((byte)ProxyNote.Login)
+            ByteWriter writer = Begin(span, ProxyFrame.Note, span.Length).Put(0L).Put((byte)ProxyNote.Login)
                 .Put(n.session);
             foreach (byte[] text in n.texts)
                 writer = writer.Put(text.Length).Put(text);
@@ -167,7 +167,7 @@ internal static class ProxyCodec
     /// <summary>Reads the fields of a login note that follow those of <see cref="ReadNote"/>.</summary>
     public static (long Session, RemoteLogin Login) ReadLogin(ReadOnlyMemory<byte> frame)
     {
-        PayloadReader reader = new(frame.Span, HeaderSize + 8 + 1);
+        ByteReader reader = new(frame.Span, HeaderSize + 8 + 1);
         long session = reader.Long();
         string user = Encoding.UTF8.GetString(reader.Take(reader.Int()));
         string password = Encoding.UTF8.GetString(reader.Take(reader.Int()));
@@ -176,10 +176,10 @@ internal static class ProxyCodec
 
     public static (long Session, ProxyNote Note) ReadNote(ReadOnlyMemory<byte> frame)
     {
-        PayloadReader reader = new(frame.Span, HeaderSize);
+        ByteReader reader = new(frame.Span, HeaderSize);
         return (reader.Long(), (ProxyNote)reader.Byte());
     }
 
-    private static PayloadWriter Begin(Span<byte> span, ProxyFrame kind, int frameLength) =>
-        new PayloadWriter(span).Put(frameLength - 4).Put((byte)kind);
+    private static ByteWriter Begin(Span<byte> span, ProxyFrame kind, int frameLength) =>
+        new ByteWriter(span).Put(frameLength - 4).Put((byte)kind);
 }

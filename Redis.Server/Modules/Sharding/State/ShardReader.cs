@@ -11,7 +11,7 @@ internal delegate T ShardReading<T>(ref ShardReader reader);
 /// <summary>Reads what <see cref="ShardWriter"/> has written.</summary>
 internal ref struct ShardReader(ReadOnlySpan<byte> bytes)
 {
-    private PayloadReader _reader = new(bytes, 0);
+    private ByteReader _reader = new(bytes, 0);
 
     /// <summary>Whether an exception from a reader means that its input is truncated or invalid.</summary>
     public static bool IsMalformed(Exception exception) =>
@@ -76,7 +76,7 @@ internal ref struct ShardReader(ReadOnlySpan<byte> bytes)
     public List<SharedItem> Items() => List(static (ref ShardReader r) =>
         new SharedItem((SharedItemKind)r.Byte(), r.Text(), r.Number(), r.Flag() ? r.Bytes().ToArray() : null));
 
-    public List<byte[]> Keys() => List(static (ref ShardReader r) => r.Bytes().ToArray());
+    public List<byte[]> Keys() => _reader.Words();
 
     public List<SlotRange> Ranges() =>
         List(static (ref ShardReader r) => new SlotRange(r.Count(), r.Count(), (SlotRole)r.Byte(), r.Number()));

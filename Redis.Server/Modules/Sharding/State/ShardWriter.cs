@@ -1,4 +1,3 @@
-using System.Buffers;
 using System.Numerics;
 using System.Text;
 using Raft.Core;
@@ -12,7 +11,7 @@ namespace Redis.Server.Modules.Sharding;
 /// </summary>
 internal sealed class ShardWriter
 {
-    private readonly ArrayBufferWriter<byte> _bytes = new();
+    private readonly ByteBuilder _bytes = new();
 
     public ShardWriter()
     {
@@ -22,12 +21,12 @@ internal sealed class ShardWriter
     public ShardWriter(ShardAction action) => Byte(EntryPayload.Shards).Byte((byte)action);
 
     /// <summary>Copies an entry that another group has written.</summary>
-    public ShardWriter(ReadOnlySpan<byte> entry) => _bytes.Write(entry);
+    public ShardWriter(ReadOnlySpan<byte> entry) => _bytes.PutRaw(entry);
 
-    public byte[] ToArray() => _bytes.WrittenSpan.ToArray();
+    public byte[] ToArray() => _bytes.ToArray();
 
     /// <summary>For use in a RESP reply, which <see cref="RespClient"/> reads as text.</summary>
-    public string ToBase64() => Convert.ToBase64String(_bytes.WrittenSpan);
+    public string ToBase64() => Convert.ToBase64String(ToArray());
 
     public ShardWriter Byte(byte value) => Integer(value);
 
@@ -41,8 +40,7 @@ internal sealed class ShardWriter
 
     public ShardWriter Bytes(ReadOnlySpan<byte> value)
     {
-        Count(value.Length);
-        _bytes.Write(value);
+        _bytes.PutWord(value);
         return this;
     }
 
@@ -101,8 +99,7 @@ internal sealed class ShardWriter
 
     private ShardWriter Integer<T>(T value) where T : IBinaryInteger<T>
     {
-        _ = value.TryWriteLittleEndian(_bytes.GetSpan(value.GetByteCount()), out int length);
-        _bytes.Advance(length);
+        _bytes.Put(value);
         return this;
     }
 

@@ -1,12 +1,17 @@
 using System.Buffers;
 
+// The server compiles this file too, into a project that must not reference Raft.
+#if REDIS_SERVER
+namespace Redis.Server.Protocol;
+#else
 namespace Raft.Storage;
+#endif
 
 /// <summary>
 /// Buffers for temporary use. Large ones are allocated and left to the garbage collector: the shared pool would round
 /// them up to a power of two and keep them for minutes.
 /// </summary>
-internal static class Buffers
+internal static class BufferPool
 {
     private const int LargestPooled = 4 * 1024 * 1024;
 

@@ -1,0 +1,67 @@
+using static Redis.Server.Engine.TakenElements;
+
+namespace Redis.Server.Engine;
+
+/// <summary>Returns reserved elements that no client has claimed.</summary>
+internal static class ElementReturn
+{
+    /// <summary>
+    /// Puts the elements back with ordinary commands, so that waiters, watches, notifications and Redis replicas see an
+    /// ordinary write. They are dropped if their key has expired or has another type by now, as they would have been
+    /// had they stayed.
+    /// </summary>
+    public static void PutBack(this TakenElements taken, CommandContext context, int database)
+    {
+        (int selected, RespWriter reply) = (context.Keyspace.Number, context.Reply);
+        using RespWriter ignored = context.Reply = new RespWriter();
+        context.Select(database);
+        if (taken.Source == ElementSource.ConsumerGroup)
+            RewindGroup(taken, context);
+        else
+            Push(taken, context);
+
+        context.Select(selected);
+        context.Reply = reply;
+    }
+
+    private static void Run(CommandContext context, byte[][] words)
+    {
+        byte[] frame = FrameRewriting.Build(words, default, 0);
+        RequestParser parser = new() { MaxBulkLength = int.MaxValue };
+        parser.Parse(frame, out _);
+        CommandArgs args = parser.Args(frame);
+        context.Run(context.Table.Lookup(args)!, args);
+    }
+
+    private static void Push(TakenElements taken, CommandContext context)
+    {
+        bool restoresExpiry = taken.Expiry >= 0 && context.Keyspace.Peek(taken.Key).IsNone;
+        if (restoresExpiry && taken.Expiry <= context.Now)
+            return;
+
+        // NX keeps the score of a member that was added again meanwhile.
+        string push = taken.Source == ElementSource.ListHead ? "LPUSH" : "RPUSH";
+        Run(context, taken.Source == ElementSource.SortedSet ? [Word("ZADD"), taken.Key, Word("NX"), .. taken.Words]
+            : [Word(push), taken.Key, .. Enumerable.Reverse(taken.Words)]);
+        if (restoresExpiry)
+            Run(context, [Word("PEXPIREAT"), taken.Key, Word(taken.Expiry)]);
+    }
+
+    /// <summary>
+    /// If the group has read on, rewinding it would deliver later entries twice. The entries then become pending, as
+    /// after a read without NOACK.
+    /// </summary>
+    private static void RewindGroup(TakenElements taken, CommandContext context)
+    {
+        if (taken.Words is not [var name, var consumer, var previousId, var previousCount, .. var ids]
+            || (context.Keyspace.Peek(taken.Key).Object as StreamValue)?.FindGroup(name) is not { } group)
+        {
+            return;
+        }
+
+        Run(context, Word(group.LastDeliveredId).AsSpan().SequenceEqual(taken.Words[^1])
+            ? [Word("XGROUP"), Word("SETID"), taken.Key, name, previousId, Word("ENTRIESREAD"), previousCount]
+            : [Word("XCLAIM"), taken.Key, name, consumer, Word(0), .. ids, Word("FORCE"), Word("JUSTID")]);
+        context.Databases.Blocked.SignalKeyAsReady(context.Keyspace.Number, taken.Key);
+    }
+}

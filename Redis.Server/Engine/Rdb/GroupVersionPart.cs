@@ -1,0 +1,33 @@
+using System.Globalization;
+
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Saves the group version in snapshots. A release that does not support the version refuses to load them.
+/// </summary>
+internal sealed class GroupVersionPart(CommandContext context) : ISnapshotPart
+{
+    private const string Field = "raft-group-version";
+
+    public void Save(RdbExtras extras)
+    {
+        if (context.Version > GroupVersion.Oldest)
+        {
+            extras.Add(Field,
+                System.Text.Encoding.ASCII.GetBytes(context.Version.ToString(CultureInfo.InvariantCulture)));
+            // Release 0.1.0 ignores the field above. This deliberately invalid field makes it reject the snapshot.
+            extras.Add(System.Text.Encoding.ASCII.GetString(RdbFile.OrderField),
+                RdbFile.OldVersionRejectionMarker.ToArray());
+        }
+    }
+
+    public void Restore(RdbExtras extras)
+    {
+        int version = extras.Find(Field) is { } text
+            ? int.Parse(text, CultureInfo.InvariantCulture) : GroupVersion.Oldest;
+        context.Version = version <= GroupVersion.Newest
+            ? version
+            : throw new FormatException($"the cluster runs version {version} of its entries, and this release "
+                + $"knows them up to {GroupVersion.Newest}: start a newer one");
+    }
+}
