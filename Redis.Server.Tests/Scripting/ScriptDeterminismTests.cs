@@ -1,6 +1,6 @@
 using NUnit.Framework;
+using Redis.Server.Engine;
 using Redis.Server.Engine.Scripting;
-using Digest = Redis.Server.Engine.Digest;
 
 namespace Redis.Server.Tests.Scripting;
 

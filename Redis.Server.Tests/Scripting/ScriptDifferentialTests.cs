@@ -6,7 +6,6 @@ using FsCheck.Fluent;
 using NUnit.Framework;
 using Redis.Server.Engine;
 using Redis.Server.Tests.Oracle.Families;
-using Digest = Redis.Server.Engine.Digest;
 
 namespace Redis.Server.Tests.Scripting;
 
