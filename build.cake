@@ -119,6 +119,16 @@ Task("StorageBenchmark")
     .IsDependentOn("Build")
     .Does(() => Benchmarks($"storage {PassedOn("keys", "rounds")}"));
 
+Task("LargeData")
+    .Description("Compares memory, pauses and bytes written with redis-server on large data; --gigabytes=N, --only=NAME.")
+    .IsDependentOn("Build")
+    .Does(() => Benchmarks($"large-data {PassedOn("gigabytes", "only")}"));
+
+Task("LargeCluster")
+    .Description("Takes three large nodes through failover, catch-up, backup, expiry and a join; --gigabytes=N.")
+    .IsDependentOn("Build")
+    .Does(() => Benchmarks($"large-cluster {PassedOn("gigabytes")}"));
+
 Task("MemoryBenchmark")
     .Description("Measures the memory used by a million small values in one node and in redis-server; --only=NAME, --keys=N, --wait=SECONDS.")
     .IsDependentOn("Build")

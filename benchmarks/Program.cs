@@ -5,6 +5,7 @@ using Benchmarks.ClusterBenchmark;
 using Benchmarks.EmbeddedBenchmark;
 using Benchmarks.Endurance;
 using Benchmarks.Growth;
+using Benchmarks.LargeData;
 using Benchmarks.MemoryBenchmark;
 using Benchmarks.StorageBenchmark;
 using Benchmarks.StreamBenchmark;
@@ -12,6 +13,7 @@ using Benchmarks.StreamBenchmark;
 // The first argument selects a benchmark: "cluster" (against redis-server), "budget" (cost per request), "growth"
 // (scaling), "embedded" (RaftNode), "storage" (snapshots and restarts), "memory" (small values), "streams", "tokens"
 // (RAFT.ONCE), "subscriptions", "endurance" (memory over an hour) or "sockets" (epoll against System.IO.Pipelines).
+// "large-data" and "large-cluster" measure gigabytes of data in one node and in three.
 // "bare-loop" and "embedded-node" are child processes of "cluster" and "embedded". Anything else goes to
 // BenchmarkDotNet (--filter '*Name*', --list flat).
 try
@@ -28,6 +30,10 @@ try
         return EnduranceBenchmark.Run(hours);
     if (args is ["growth", .. string[] curves])
         return GrowthBenchmark.Run(curves);
+    if (args is ["large-cluster", .. string[] size])
+        return LargeClusterBenchmark.Run(size);
+    if (args is ["large-data", .. string[] rows])
+        return LargeDataBenchmark.Run(rows);
     if (args is ["memory", .. string[] kinds])
         return MemoryBenchmark.Run(kinds);
     if (args is ["bare-loop", .. string[] node])

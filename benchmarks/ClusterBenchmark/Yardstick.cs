@@ -47,7 +47,7 @@ internal sealed class Yardstick : IDisposable
 
     public void Dispose()
     {
-        _process.Kill();
+        _process.Kill(entireProcessTree: true); // a child may be rewriting the append-only file
         _process.WaitForExit();
         _process.Dispose();
     }

@@ -2,7 +2,7 @@ using System.Globalization;
 
 namespace Benchmarks.Measuring;
 
-/// <summary>The resident memory of a Linux process, in bytes.</summary>
+/// <summary>The resident memory of a Linux process and what it has written, in bytes.</summary>
 internal static class ProcessMemory
 {
     public static long Resident(int process) => Field(process, "VmRSS:");
@@ -11,6 +11,11 @@ internal static class ProcessMemory
     public static long Peak(int process) => Field(process, "VmHWM:");
 
     public static void ResetPeak(int process) => File.WriteAllText($"/proc/{process}/clear_refs", "5");
+
+    /// <summary>The bytes that the process and its ended children have passed to write calls.</summary>
+    public static long Written(int process) => long.Parse(
+        File.ReadLines($"/proc/{process}/io").Select(line => line.Split(' ')).First(words => words[0] == "wchar:")[1],
+        CultureInfo.InvariantCulture);
 
     private static long Field(int process, string name)
     {

@@ -1,0 +1,37 @@
+using System.Globalization;
+using System.Security.Cryptography;
+using Benchmarks.Measuring;
+
+namespace Benchmarks.LargeData;
+
+/// <summary>The options of LargeData and LargeCluster.</summary>
+internal sealed record LargePlan
+{
+    /// <summary>The approximate size of a node's data.</summary>
+    public double Gigabytes { get; private init; } = 1;
+
+    /// <summary>For LargeData: a part of the names of the rows to measure.</summary>
+    public string Only { get; private init; } = "";
+
+    public string Server { get; private init; } =
+        Path.GetFullPath(Path.Combine("Redis.Server", "bin", "Release", "net10.0", "Redis.Server"));
+
+    /// <exception cref="ArgumentException">An argument is unknown or lacks its value.</exception>
+    public static LargePlan Parse(string benchmark, IReadOnlyList<string> arguments) =>
+        PlanArguments.Read(benchmark, new LargePlan(), arguments, With).Plan;
+
+    /// <summary>Text that does not compress.</summary>
+    public static string RandomText(int length) =>
+        Convert.ToBase64String(RandomNumberGenerator.GetBytes(length))[..length];
+
+    public int Scale(int countPerGigabyte) => (int)(countPerGigabyte * Gigabytes);
+
+    private static LargePlan? With(LargePlan plan, string option, Func<string> value) => option switch
+    {
+        "--gigabytes" when double.Parse(value(), CultureInfo.InvariantCulture) is >= 0.01 and <= 100 and var size =>
+            plan with { Gigabytes = size },
+        "--only" => plan with { Only = value() },
+        "--server" => plan with { Server = Path.GetFullPath(value()) },
+        _ => null,
+    };
+}
