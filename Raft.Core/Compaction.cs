@@ -46,6 +46,9 @@ internal sealed class Compaction(RaftState state)
     {
         long through = LimitToSnapshotsInTransfer(snapshotIndex);
         long lowest = Math.Max(state.Log.Base.Index, snapshotIndex - state.Options.KeptEntries);
+        if (state.Options.KeptBytes == long.MaxValue)
+            return Math.Min(through, lowest); // a walk over millions of entries would delay heartbeats
+
         long bytes = 0;
         while (through > lowest)
         {

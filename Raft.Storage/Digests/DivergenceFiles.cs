@@ -13,6 +13,9 @@ internal sealed class DivergenceFiles(RaftReplica replica)
     private const string StateName = "state-in-memory";
     private const int ChunkSize = 1024 * 1024;
     private const int SnapshotTimeoutMilliseconds = 60_000;
+
+    // The timeout grows with the data, so that it suffices at this speed.
+    private const int SlowestBytesPerMillisecond = 10_000;
     private const int PollMilliseconds = 10;
 
     // Copying requires free space of this many times the combined size of the snapshot and the log. The copies, the
@@ -73,7 +76,8 @@ internal sealed class DivergenceFiles(RaftReplica replica)
         }
 
         Disk.SyncDirectory(folder);
-        long deadline = Platform.TickCount + SnapshotTimeoutMilliseconds;
+        long deadline = Platform.TickCount + SnapshotTimeoutMilliseconds
+            + ((Files.Snapshots.Size + Files.Log.FileSize) / SlowestBytesPerMillisecond);
         WaitUntil(() => !replica.Snapshots.IsInProgress, deadline);
         Task<string?> export = replica.Snapshots.ExportAsync(Path.Combine(folder, StateName));
         WaitUntil(() => export.IsCompleted, deadline);

@@ -61,7 +61,10 @@ public sealed class DiskBudget
     /// entries written while that snapshot is taken. The available space excludes the reserve, and also the room for a
     /// second snapshot as large as the latest one. Thread-safe.
     /// </summary>
-    internal long LogLimit
+    internal long LogLimit => Math.Min(_maxLogBytes(), SpaceForLog);
+
+    /// <summary>The cap that the disk puts on <see cref="LogLimit"/>. Thread-safe.</summary>
+    internal long SpaceForLog
     {
         get
         {
@@ -69,7 +72,7 @@ public sealed class DiskBudget
             // A huge value means that the space is unlimited or unknown; adding to it could overflow.
             long available = free > long.MaxValue / 2 ? free
                 : free + _files!.Snapshots.UnfinishedBytes + Log.FileSize - _files.Snapshots.Size - Reserve;
-            return Math.Min(_maxLogBytes(), Math.Max(available / 3, Reserve / 2));
+            return Math.Max(available / 3, Reserve / 2);
         }
     }
 
@@ -204,21 +207,14 @@ public sealed class DiskBudget
     internal void SnapshotTaken(RaftServer server, SnapshotId id, bool keepsTail = true, long retained = 0)
     {
         RaftOptions options = server.Options;
+        long limit = LogLimit;
+        long tail = keepsTail ? Math.Min(options.KeptEntries, Log.CountWithin(limit / 4, id.Last.Index)) : 0;
+        retained = Math.Min(retained, Log.CountWithin(limit / 2, id.Last.Index));
         server.Options = options with
         {
-            KeptEntries = keepsTail ? options.KeptEntries : 0,
-            KeptBytes = Math.Min(options.KeptBytes, LogLimit / 4),
+            KeptEntries = int.CreateSaturating(Math.Max(tail, retained)),
+            KeptBytes = retained > 0 ? long.MaxValue : options.KeptBytes,
         };
-        long budget = (LogLimit / 2) - (retained * LogRecord.HeadSize);
-        if (retained > 0 && budget > 0)
-        {
-            server.Options = options with
-            {
-                KeptEntries = (int)Math.Clamp(retained, server.Options.KeptEntries, int.MaxValue),
-                KeptBytes = Math.Max(server.Options.KeptBytes, budget),
-            };
-        }
-
         server.SnapshotTaken(id);
         server.Options = options;
         Log.LookForRoom();

@@ -47,8 +47,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         Disk = new DiskBudget(() => format.MaxLogBytes, () => format.MaxSnapshotBytes, time, options.Logger);
         Clocks = new PeerClocks(
             options.WallClock ?? (() => time.GetUtcNow().ToUnixTimeMilliseconds()), time.Milliseconds);
-        Rotation = options.SnapshotInterval is null
-            ? null : new SnapshotRotation(() => NodeId, options.SnapshotSpacing, time);
+        Rotation = new SnapshotRotation(() => NodeId, options.SnapshotSpacing, time);
         Snapshots = new SnapshotManager(this, loop, format, options);
         Scrubber = new DiskScrubber(this, options.Logger);
         loop.Attach(this);
@@ -119,8 +118,8 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <summary>How often proposals or reads have timed out.</summary>
     internal abstract long Timeouts { get; }
 
-    /// <summary>Lets the members take their snapshots one after the other; null if they need not take turns.</summary>
-    internal SnapshotRotation? Rotation { get; }
+    /// <summary>Lets the members take their snapshots one after the other.</summary>
+    internal SnapshotRotation Rotation { get; }
 
     internal abstract RaftSteps Steps { get; }
 
@@ -385,7 +384,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     {
         Disk.Check(server, canSave: Snapshots.ConsecutiveFailures == 0);
         if (server.Role == RaftRole.Leader)
-            Rotation?.Decide(server);
+            Rotation.Decide(server);
 
         Housekeeping?.Invoke(server);
     }

@@ -45,12 +45,12 @@ public sealed record ReplicaOptions
 
     /// <summary>
     /// Given the size of the latest snapshot, returns by how many bytes the log may grow before the next snapshot is
-    /// due. If this function is set, the members also take their snapshots one after the other. That suits a state
-    /// machine that cannot serve requests while it is being saved.
+    /// due. If this function is set, a member waits for its turn until <see cref="ISnapshotFormat.MaxLogBytes"/>. That
+    /// suits a state machine that cannot serve requests while it is being saved.
     /// </summary>
     internal Func<long, long>? SnapshotInterval { get; init; }
 
-    /// <summary>With <see cref="SnapshotInterval"/>: the pause between the snapshots of two members.</summary>
+    /// <summary>The pause between the snapshots of two members.</summary>
     internal TimeSpan SnapshotSpacing { get; init; }
 
     /// <summary>Whether the clock uses <see cref="SharedThreads"/>, and sleeps while the cluster is idle.</summary>

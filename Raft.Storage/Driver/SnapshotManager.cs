@@ -50,6 +50,7 @@ public sealed class SnapshotManager
     private long _sizeAtFailure;
     private long _logSizeBefore;
     private long _capturedTime;
+    private long _receivedBeforeCapture;
 
     // Cached from the SnapshotStore, whose lock is held while it reads a chunk from disk. The apply loop must not wait
     // for that lock.
@@ -63,11 +64,24 @@ public sealed class SnapshotManager
         LastTakenAt = _time.GetUtcNow();
     }
 
+    private enum Urgency
+    {
+        None,
+        InTurn,
+        Immediate,
+    }
+
     /// <summary>The latest snapshot; the default value if there is none.</summary>
     public SnapshotId Latest => _replica.Files?.Snapshots.Id ?? default;
 
     /// <summary>Whether a snapshot is being taken.</summary>
     public bool IsInProgress => Volatile.Read(ref _isBusy) != 0;
+
+    /// <summary>
+    /// Whether the last attempt failed, or the log is over its limit although no snapshot runs or waits for its turn.
+    /// </summary>
+    public bool IsOverdue => ConsecutiveFailures > 0 || (!IsInProgress && !_replica.Rotation.IsRequesting
+        && _format.MaxLogBytes is > 0 and var limit && _replica.Read(static (_, log) => log.FileSize, 0L) > limit);
 
     /// <summary>The last entry of the snapshot that is being taken, or <see cref="EntryId.None"/>.</summary>
     public EntryId InProgress { get; private set; }
@@ -122,7 +136,13 @@ public sealed class SnapshotManager
     internal void TakeIfDue()
     {
         Affinity.Forbid(ThreadRole.Consensus);
-        if (IsDue())
+        if (IsInProgress)
+            return;
+
+        Urgency urgency = GetUrgency();
+        if (urgency == Urgency.None)
+            _replica.Rotation.Withdraw();
+        else if (_replica.Rotation.TryAcquire() || urgency == Urgency.Immediate)
             _ = Begin(keepsTail: true);
     }
 
@@ -166,49 +186,57 @@ public sealed class SnapshotManager
     /// <summary>Waits for the thread that loads a snapshot, which the program has cancelled.</summary>
     internal void JoinInstaller(TimeSpan timeout) => _installer?.Join(timeout);
 
-    private bool IsDue()
+    private Urgency GetUrgency()
     {
-        if (!_replica.IsStarted || IsInProgress || _loop.AppliedIndex <= Volatile.Read(ref _latestIndex))
-            return false;
+        if (!_replica.IsStarted || _loop.AppliedIndex <= Volatile.Read(ref _latestIndex))
+            return Urgency.None;
 
         if (_replica.Digests.IsDiverged)
-            return false; // this node's state has diverged, so keep the old snapshot and log, which may be right
+            return Urgency.None; // this node's state has diverged, so keep the old snapshot and log, which may be right
 
         long size = _replica.Files!.Log!.FileSize;
-        return _options.SnapshotInterval is { } interval
-            ? HasGrownBy(interval(Volatile.Read(ref _latestSize)), size)
-            : ExceedsLimit(size);
+        Urgency urgency = _options.SnapshotInterval is { } interval
+            ? UrgencyByGrowth(interval(Volatile.Read(ref _latestSize)), size)
+            : UrgencyBySize(size);
+        return urgency != Urgency.None && GetBlockedReason() is null ? urgency : Urgency.None;
     }
 
-    /// <summary>Whether a snapshot is due, for members that take their snapshots one after the other.</summary>
-    private bool HasGrownBy(long interval, long size)
+    /// <summary>Whether a snapshot is due, for members that have a snapshot interval.</summary>
+    private Urgency UrgencyByGrowth(long interval, long size)
     {
         _logSizeBefore = Math.Min(_logSizeBefore, size);
         long growth = size - _logSizeBefore;
         if ((growth < interval && !_replica.Disk.IsLimitedByDisk) || !MayRetry())
-            return false;
+            return Urgency.None;
 
         long limit = _replica.Disk.LogLimit;
 
         // If the log is over its limit and has grown by a quarter of that limit, take the snapshot at once. Otherwise
         // wait until the leader grants this member its turn (Rotation).
-        return (size > limit && growth > limit / 4) || (growth >= interval && _replica.Rotation!.TryAcquire());
+        return size > limit && growth > limit / 4 ? Urgency.Immediate
+            : growth >= interval ? Urgency.InTurn : Urgency.None;
     }
 
     /// <summary>
-    /// Whether a snapshot is due, for members that take snapshots independently. A new snapshot forces a follower that
+    /// Whether a snapshot is due, for members that limit the size of their log. A new snapshot forces a follower that
     /// is still receiving the previous one to start over. If writes are faster than its link, that follower would never
     /// finish. So during a transfer, the new snapshot is postponed until the log reaches a hard limit.
     /// </summary>
-    private bool ExceedsLimit(long size)
+    private Urgency UrgencyBySize(long size)
     {
         long limit = _replica.Disk.LogLimit;
+        if (size <= limit || !MayRetry())
+            return Urgency.None;
 
-        // If a shortage of disk space has lowered the limit below the configured one, the hard limit is only 25% above
-        // the lowered limit.
-        long hardLimit = limit < _format.MaxLogBytes ? limit + (limit / 4) : TransferLimitFactor * limit;
-        return size > limit && MayRetry()
-            && (size > hardLimit || !_replica.Read(server => server.IsSendingSnapshot || IsReaderLagging(), false));
+        // The hard limit is at most 25% above the log's share of the disk.
+        long space = _replica.Disk.SpaceForLog;
+        if (size > Math.Min(TransferLimitFactor * limit, space + (space / 4)))
+            return Urgency.Immediate;
+
+        if (_replica.Read(server => server.IsSendingSnapshot || IsReaderLagging(), false))
+            return Urgency.None;
+
+        return size > Math.Min(limit + (limit / 2), space) ? Urgency.Immediate : Urgency.InTurn;
     }
 
     /// <summary>
@@ -277,6 +305,7 @@ public sealed class SnapshotManager
         Store.IsLocalSnapshotObsolete = false;
         _logSizeBefore = _replica.Files!.Log!.FileSize;
         _capturedTime = _loop.ClusterTime;
+        _receivedBeforeCapture = ReceivedCount;
         SnapshotCapture capture = _format.Capture(last, _loop.ClusterTime, members);
         string? failure;
         if (!capture.IsConcurrent)
@@ -358,7 +387,8 @@ public sealed class SnapshotManager
         }
         catch (Exception exception) when (exception is IOException or StorageException or UnauthorizedAccessException)
         {
-            return exception.Message;
+            // A snapshot from the leader that was stored meanwhile holds all that this one would have held.
+            return _exportPath is null && ReceivedCount > _receivedBeforeCapture ? null : exception.Message;
         }
     }
 
@@ -387,7 +417,7 @@ public sealed class SnapshotManager
     private void End(Completion<string?> done, string? failure)
     {
         InProgress = EntryId.None;
-        _replica.Rotation?.Release();
+        _replica.Rotation.Release();
         Volatile.Write(ref _isBusy, 0);
         done.SetResult(failure);
     }

@@ -3,7 +3,7 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Lets members take their snapshots one after the other, because a member may be unable to answer requests while it
+/// Lets members take their snapshots one after the other, because a member answers slowly or not at all while it
 /// saves its state machine.
 /// </summary>
 /// <remarks>
@@ -56,13 +56,19 @@ internal sealed class SnapshotRotation(Func<int> self, TimeSpan heartbeat, TimeP
         _isRequesting = false;
     }
 
+    /// <summary>Ends a request that no snapshot will follow, so that it does not hold up the other members.</summary>
+    public void Withdraw() => _isRequesting = false;
+
     /// <summary>Records the flag in a follower's reply.</summary>
     public void Record(int node, bool isRequesting)
     {
         if (!isRequesting && _requests.Count == 0)
             return;
 
-        int place = _requests.FindIndex(one => one.Node == node);
+        int place = _requests.Count - 1;
+        while (place >= 0 && _requests[place].Node != node)
+            place--;
+
         if (!isRequesting && place >= 0)
         {
             _requests.RemoveAt(place);

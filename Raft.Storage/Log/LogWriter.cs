@@ -62,6 +62,17 @@ internal sealed class LogWriter
             return _fullSegments.FirstOrDefault(full => full.Segment == segment).Bytes;
     }
 
+    /// <summary>The bytes of the log from one position up to a later one, or else up to its end.</summary>
+    public long BytesBetween(LogPosition from, LogPosition? to)
+    {
+        lock (_gate)
+        {
+            LogPosition end = to ?? _next;
+            return _fullSegments.Where(full => full.Segment >= from.Segment && full.Segment < end.Segment)
+                .Sum(static full => full.Bytes) + end.Offset - from.Offset;
+        }
+    }
+
     public LogPosition Append(in LogEntry entry)
     {
         lock (_gate)

@@ -324,6 +324,24 @@ public sealed class RaftLog : IRaftLog, IDisposable
             : segment < durable.Segment ? _writer.BytesOfFullSegment(segment) : SegmentFile.HeaderSize;
     }
 
+    /// <summary>How many consecutive entries, ending at an index, fit in the given bytes on disk.</summary>
+    internal long CountWithin(long bytes, long last)
+    {
+        if (!_entries.Holds(last))
+            return 0;
+
+        LogPosition? end = last < Last.Index ? _entries.PositionAt(last + 1) : null;
+        (long fitting, long most) = (0, last - Base.Index);
+        while (fitting < most)
+        {
+            long count = (fitting + most + 1) / 2;
+            bool fits = _writer.BytesBetween(_entries.PositionAt(last - count + 1), end) <= bytes;
+            (fitting, most) = fits ? (count, most) : (fitting, count - 1);
+        }
+
+        return fitting;
+    }
+
     /// <summary>Ensures that all further records are written to segments after the given segment.</summary>
     /// <returns>The index up to which the log must be compacted before the given segment can be freed.</returns>
     internal long EndSegment(uint segment)

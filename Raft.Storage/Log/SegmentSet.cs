@@ -11,6 +11,7 @@ namespace Raft.Storage;
 internal sealed class SegmentSet : IDisposable
 {
     private const int MaxSpares = 6;
+    private const int DeletedBytesPerMillisecond = 1024 * 1024;
 
     private readonly DataDirectory _directory;
     private readonly RaftLogOptions _options;
@@ -92,15 +93,16 @@ internal sealed class SegmentSet : IDisposable
     }
 
     /// <summary>Removes the segments below a sequence number, oldest first, so that a crash leaves no gap.</summary>
+    /// <remarks>
+    /// Freeing gigabytes takes seconds. A sync that waited that long, for the disk or for its next segment, would make
+    /// a leader step down. So the lock is released after each file, and a pause lets the syncs through.
+    /// </remarks>
     public void RemoveBelow(uint sequence)
     {
-        lock (_creation)
+        while (TryRemoveOldest(sequence, out long deletedBytes))
         {
-            while (!_isDisposed && FirstBelow(sequence) is { } old)
-                Remove(old);
-
-            SyncSpares();
-            _freeSpace.Refresh();
+            if (_options.HasThread && !_freeSpace.IsLow)
+                Thread.Sleep((int)(deletedBytes / DeletedBytesPerMillisecond));
         }
     }
 
@@ -170,6 +172,25 @@ internal sealed class SegmentSet : IDisposable
             // header in a file with the old segment's name.
             _directory.Disk.SyncDirectory(_directory.Path);
             _hasUnsyncedSpares = false;
+        }
+    }
+
+    private bool TryRemoveOldest(uint below, out long deletedBytes)
+    {
+        deletedBytes = 0;
+        lock (_creation)
+        {
+            if (_isDisposed || FirstBelow(below) is not { } old)
+            {
+                SyncSpares();
+                return false;
+            }
+
+            int spares = _spares.Count;
+            Remove(old);
+            deletedBytes = _spares.Count > spares ? 0 : old.Length;
+            _freeSpace.Refresh();
+            return true;
         }
     }
 

@@ -93,7 +93,7 @@ public sealed record RaftNodeOptions
 
     /// <summary>
     /// The log growth in bytes that triggers a snapshot; at least 1. Nodes take snapshots one at a time, so the log may
-    /// grow further while a node waits. Low disk space triggers a snapshot earlier. Default: 64 MiB or a quarter of the
+    /// grow further while a node waits. Low disk space triggers a snapshot earlier. Default: 64 MiB or 1.5 times the
     /// latest snapshot, whichever is more, so that a large state is not rewritten for a few changes.
     /// </summary>
     public long SnapshotInterval
@@ -196,10 +196,10 @@ public sealed record RaftNodeOptions
     internal IDisk? Disk { get; init; }
 
     /// <summary>
-    /// The log growth that triggers the next snapshot, given the size of the latest one (thesis, 5.1.2). In
-    /// measurements, waiting until the log is as large as the snapshot wrote fewer bytes, but made pauses longer.
+    /// The log growth that triggers the next snapshot, given the size of the latest one (thesis, 5.1.2). Even if
+    /// every entry adds to the state, snapshots then write less than two bytes for each byte of log.
     /// </summary>
-    internal long IntervalAfter(long snapshot) => _snapshotInterval ?? Math.Max(MinSnapshotInterval, snapshot / 4);
+    internal long IntervalAfter(long snapshot) => _snapshotInterval ?? Math.Max(MinSnapshotInterval, snapshot / 2 * 3);
 
     /// <summary>The most that the log may grow while this node waits for its turn to take a snapshot.</summary>
     internal long MaxLogBytesAfter(long snapshot) => 10 * Math.Min(IntervalAfter(snapshot), long.MaxValue / 10);

@@ -25,7 +25,7 @@ public sealed class SnapshotStore : IDisposable
     // Temporary files: a snapshot that this node is taking, one from the leader, and a replaced one being deleted.
     private const string TakenSuffix = ".taken.tmp";
     private const string ReceivedSuffix = ".received.tmp";
-    private const string FormerSuffix = ".former" + TakenSuffix; // older releases clean up this suffix too
+    internal const string FormerSuffix = ".former" + TakenSuffix; // older releases clean up this suffix too
 
     private readonly DataDirectory _directory;
     private readonly Lock _replacing = new(); // held for the whole of a replacement

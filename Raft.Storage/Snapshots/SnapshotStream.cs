@@ -167,6 +167,9 @@ public sealed class SnapshotStream : Stream
     {
         if (disposing && _file is not null)
         {
+            // The consensus thread discards a partly received file, and must not wait until gigabytes are freed.
+            GradualRemoval? removal = !IsThrottled && PosixDisk.IsRealFile(_file)
+                ? GradualRemoval.Begin(_temporary, _temporary + SnapshotStore.FormerSuffix) : null;
             CloseFile();
             try
             {
@@ -176,6 +179,9 @@ public sealed class SnapshotStream : Stream
             {
                 // A leftover is harmless: the next start removes it.
             }
+
+            if (removal is not null)
+                ThreadPool.UnsafeQueueUserWorkItem(static file => file.End(), removal, preferLocal: false);
         }
 
         base.Dispose(disposing);

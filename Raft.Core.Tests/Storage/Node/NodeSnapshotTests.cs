@@ -56,10 +56,10 @@ public sealed class NodeSnapshotTests
     }
 
     [Test]
-    public async Task A_large_state_is_saved_when_the_log_has_a_quarter_of_its_size()
+    public async Task ALargeState_IsSavedWhenTheLogHasOutgrownIt()
     {
         using Archive archive = new();
-        long large = 60 * _kept.Length;
+        long large = 20 * _kept.Length;
         await using (RaftNode<long> node =
             await RaftNode.StartAsync(Alone() with { MinSnapshotInterval = _kept.Length }, archive))
         {
@@ -69,7 +69,7 @@ public sealed class NodeSnapshotTests
 
         long[] saved = [.. archive.SavedLengths.Where(length => length >= large)];
         Assert.That(saved, Has.Length.AtLeast(2));
-        Assert.That((double)saved[1] / saved[0], Is.GreaterThan(1.2));
+        Assert.That((double)saved[1] / saved[0], Is.GreaterThan(2.2));
     }
 
     [Test]
