@@ -13,7 +13,7 @@ internal sealed class HeapShareTests
     public void MaxMemory_IsWellBelowTheLimit_AndNotWrittenToTheFile()
     {
         ServerOptions options = Started();
-        Assert.That(options.Data.MaxMemory, Is.InRange(Limit / 4, Limit / 2));
+        Assert.That(options.Data.MaxMemory, Is.EqualTo(480L << 20));
         Assert.That(options.Raft.LogMaxCacheSize, Is.EqualTo(Limit / 24));
         Assert.That(ConfigRewrite.Rewrite("", options.Table), Does.Not.Contain("maxmemory").And.Not.Contain("cache"),
             "the container may be larger tomorrow");

@@ -67,6 +67,7 @@ internal sealed class GeneratedRun : IDisposable
                 + "--raft.digest-interval 20 --shutdown-timeout 2 "
                 + $"--raft.standalone {(seed % 5 == 0 ? "yes" : "no")} "
                 + $"--raft.log-max-file-size {(random.Next(2) == 0 ? "50kb" : "10mb")} "
+                + $"--raft.log-auto-min-size 20kb {(seed % 3 == 0 ? "--raft.log-max-file-size auto " : "")}"
                 + $"--raft.log-max-cache-size {(random.Next(2) == 0 ? "4kb" : "10mb")} "
                 + $"--raft.snapshot-req-max-size {(random.Next(2) == 0 ? "2kb" : "64kb")} "
                 + $"--raft.quorum-reads {(random.Next(5) == 0 ? "lease" : "yes")} "

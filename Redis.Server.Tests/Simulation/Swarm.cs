@@ -67,7 +67,7 @@ internal static class Swarm
     public static readonly string[][] Options = Array.ConvertAll<string, string[]>(
     [
         "raft.append-req-max-count 1 8", "raft.snapshot-req-max-count 1 4", "raft.log-max-cache-size 0 2kb",
-        "raft.log-max-file-size 20kb 1mb", "raft.digest-interval 0 5 500", "raft.follower-reads stale",
+        "raft.log-max-file-size 20kb 1mb auto", "raft.digest-interval 0 5 500", "raft.follower-reads stale",
         "raft.remove-dead-after 0", "raft.scan-size 1", "maxclients 200", "maxmemory 1gb", "maxmemory-clients 1gb",
         "timeout 3600", "client-query-buffer-limit 2mb", "tracking-table-max-keys 1 3", "once-retention 300 900",
         "notify-keyspace-events KEA Ex", "script-max-instructions 100000000", "hash-max-listpack-entries 0 2",

@@ -29,8 +29,9 @@ internal sealed class CoreOptions(ServerOptions options)
                 // LogDisableApply is for fault injection: a limit of 0 stops entries from being applied.
                 MaxUnappliedBytes = raft.Failures.LogDisableApply ? 0
                     : Math.Min(new RaftOptions().MaxUnappliedBytes, HeapBudget.Memory / UnappliedDivisor),
-                // The log tail that is kept after a snapshot may fill at most a quarter of the log.
-                KeptBytes = Math.Min(new RaftOptions().KeptBytes, raft.LogMaxFileSize / 4),
+                // The tail that is kept after a snapshot is limited only by DiskBudget, to a quarter of the log.
+                KeptEntries = int.MaxValue,
+                KeptBytes = long.MaxValue,
             };
         }
     }

@@ -65,6 +65,13 @@ internal sealed class ServerDigests(ServerApplyLoop applyLoop, CommandContext co
     /// <summary>Hashes the next slice. After the last slice, reports the digest and returns true.</summary>
     private bool Slice(Action<ComputedDigest?> done)
     {
+        if (applyLoop.IsInstallingSnapshot)
+        {
+            End(); // the view would keep the old keys in memory beside the new ones
+            done(null);
+            return true;
+        }
+
         long began = Platform.Timestamp;
         bool isComplete = _view!.Step(SliceBytes);
         _cost += Platform.ElapsedSince(began);

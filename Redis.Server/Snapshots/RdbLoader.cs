@@ -14,6 +14,7 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
     ILogger logger) : IDisposable
 {
     private const int ChecksumLength = 8;
+    private const long MinCollectedBytes = 8 << 20;
     private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(1);
 
     private readonly CancellationTokenSource _stop = new();
@@ -99,7 +100,7 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
         };
         Databases loaded = new() { Now = fields?.Time ?? Platform.UnixMilliseconds };
         Progress = new LoadingProgress(reader, file.Length);
-        applyLoop.Invoke(context.Databases.Flush);
+        FreeState();
         using (Platform.Time.CreateTimer(_ => Report(path), null, ReportInterval, ReportInterval))
             reader.Load(loaded, _stop.Token);
 
@@ -107,6 +108,22 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
         logger.LogInformation("Loaded {Keys} keys from {File} in {Milliseconds} ms", reader.KeysRead, path,
             Platform.UnixMilliseconds - Progress.StartedAt);
         return reader.Offset;
+    }
+
+    /// <summary>
+    /// Drops the keys, and collects them at once. By itself, the collector would let the heap double first. The pause
+    /// is short because hardly anything survives, and the node serves no data meanwhile.
+    /// </summary>
+    private void FreeState()
+    {
+        long bytes = context.Databases.UsedMemory + (DataReplacement.Of(context).Copy?.UsedMemory ?? 0);
+        applyLoop.Invoke(() =>
+        {
+            DataReplacement.Of(context).DropCopy();
+            context.Databases.Flush();
+        });
+        if (bytes >= MinCollectedBytes)
+            GC.Collect();
     }
 
     /// <summary>The options that a file's values were saved with. This node's may be older, or the defaults.</summary>

@@ -15,13 +15,17 @@ internal sealed class RdbSnapshots(
     // About a third of a millisecond of work, which is how long a request may have to wait for a slice.
     private const int SliceBytes = 64 * 1024;
 
+    // The snapshot in progress. It keeps the keys alive, so nothing else may refer to it. Apply thread only.
+    private SnapshotView? _view;
+    private long _latestBytes;
+
     /// <summary>
     /// The log size that triggers a snapshot. Every snapshot includes the replies stored for retries of idempotent
     /// requests (RAFT.ONCE), so a higher request rate makes snapshots larger. This limit therefore grows with the size
     /// of those replies. Larger snapshots are then taken less often, so their cost per request does not grow.
     /// </summary>
-    public long MaxLogBytes =>
-        long.CreateSaturating(options.Raft.LogMaxFileSize + (2 * (Int128)context.Databases.StoredReplies.MemoryBytes));
+    public long MaxLogBytes => long.CreateSaturating(options.Raft.LogLimitAfter(Volatile.Read(ref _latestBytes))
+        + (2 * (Int128)context.Databases.StoredReplies.MemoryBytes));
 
     /// <summary>
     /// An upper bound for the size of the next snapshot: the memory of the data or of its replacement, plus a quarter.
@@ -47,9 +51,9 @@ internal sealed class RdbSnapshots(
         long keys = context.Databases.Count;
         bool isForOldVersions = context.Version == GroupVersion.Oldest;
         RdbExtras extras = Extras(new SnapshotFields(last, time, self.ClusterId, members));
-        SnapshotView view = SnapshotView.Begin(context.Databases, extras, sink, compress: true, isForOldVersions);
+        _view = SnapshotView.Begin(context.Databases, extras, sink, compress: true, isForOldVersions);
         applyLoop.OnSnapshotCaptured();
-        return new SnapshotCapture(file => Write(view, sink, keys, file), IsConcurrent: true, Release: view.Dispose);
+        return new SnapshotCapture(file => Write(sink, keys, file), IsConcurrent: true, Release: ReleaseView);
     }
 
     /// <summary>Returns why a received snapshot is rejected, or null if it is accepted.</summary>
@@ -62,9 +66,22 @@ internal sealed class RdbSnapshots(
         return "raft.snapshot-disable-load is set";
     }
 
-    public RaftSnapshot Load(SnapshotStore store) => loader.Load(store, self.ClusterId)!;
+    public RaftSnapshot Load(SnapshotStore store)
+    {
+        // The file supersedes a snapshot in progress. A diverged state is different: it is being saved as evidence.
+        applyLoop.Invoke(() =>
+        {
+            if (!applyLoop.IsDiverged)
+                ReleaseView();
+        });
+        return loader.Load(store, self.ClusterId)!;
+    }
 
-    public void OnLoaded(RaftSnapshot snapshot) => applyLoop.OnSnapshotInstalled(snapshot);
+    public void OnLoaded(RaftSnapshot snapshot)
+    {
+        Volatile.Write(ref _latestBytes, snapshot.Id.Size);
+        applyLoop.OnSnapshotInstalled(snapshot);
+    }
 
     /// <summary>
     /// Called when the leader's snapshot has arrived. A running script may be waiting for the log entry that supplies
@@ -125,9 +142,15 @@ internal sealed class RdbSnapshots(
         return extras;
     }
 
-    private ulong Write(SnapshotView view, SnapshotSink sink, long keys, Stream file)
+    private void ReleaseView()
     {
-        BackgroundThread slices = BackgroundThread.Start("snapshot slices", () => Serialize(view, sink));
+        _view?.Dispose();
+        _view = null;
+    }
+
+    private ulong Write(SnapshotSink sink, long keys, Stream file)
+    {
+        BackgroundThread slices = BackgroundThread.Start("snapshot slices", () => Serialize(sink));
         ulong? checksum;
         try
         {
@@ -140,16 +163,18 @@ internal sealed class RdbSnapshots(
 
         Platform.Sleep(options.Raft.Failures.SnapshotDelay);
         DelayPerKey(keys);
-        return options.Raft.Failures.SnapshotFail
-            ? throw new IOException("raft.snapshot-fail is set")
-            : checksum ?? throw new IOException("it was abandoned");
+        if (options.Raft.Failures.SnapshotFail || checksum is null)
+            throw new IOException(checksum is null ? "it was abandoned" : "raft.snapshot-fail is set");
+
+        Volatile.Write(ref _latestBytes, file.Length);
+        return checksum.Value;
     }
 
-    private void Serialize(SnapshotView view, SnapshotSink sink)
+    private void Serialize(SnapshotSink sink)
     {
         try
         {
-            applyLoop.InvokeInSlices(() => sink.IsAborted || view.Step(SliceBytes), () => sink.IsFull);
+            applyLoop.InvokeInSlices(() => sink.IsAborted || _view!.Step(SliceBytes), () => sink.IsFull);
         }
         catch (OperationCanceledException)
         {

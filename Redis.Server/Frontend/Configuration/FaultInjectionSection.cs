@@ -22,6 +22,12 @@ internal sealed class FaultInjectionSection(OptionTable table)
 
     public bool LogDisableApply => _logDisableApply.Value;
 
+    private readonly MemoryOption _logAutoMinSize = table.Add(new MemoryOption(
+        "raft.log-auto-min-size", LogSizeOption.InitialBytes, 0, Hidden,
+        "The lowest limit with raft.log-max-file-size auto."));
+
+    public long LogAutoMinSize => _logAutoMinSize.Value;
+
     private readonly IntegerOption _snapshotDelay = table.Add(new IntegerOption(
         "raft.snapshot-delay", 0, 0, int.MaxValue, "s", Hidden, "Sleep before a snapshot is finished."));
 

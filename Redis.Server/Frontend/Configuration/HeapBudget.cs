@@ -34,9 +34,9 @@ internal static class HeapBudget
             return;
 
         options.HeapLimit = limit;
-        // Data gets half of the heap above the baseline, but at least an eighth of the limit. The other half is for
+        // Data gets two thirds of the heap above the baseline, but at least an eighth of the limit. The rest is for
         // garbage, requests and replies.
-        options.Data.SetDefaultMaxMemory(Math.Max(limit / 8, (limit - BaselineBytes) / 2));
+        options.Data.SetDefaultMaxMemory(Math.Max(limit / 8, (limit - BaselineBytes) / 3 * 2));
         options.Raft.CapDefaultLogMaxCacheSize(limit / LogCacheDivisor);
     }
 }

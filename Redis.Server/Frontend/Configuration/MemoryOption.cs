@@ -6,7 +6,7 @@ namespace Redis.Server.Frontend;
 /// An option for a size in bytes, with redis.conf's units. If percentages are allowed (maxmemory-clients 5%), they are
 /// stored as negative values.
 /// </summary>
-internal sealed class MemoryOption(string name, long initial, long min, OptionFlags flags, string summary)
+internal class MemoryOption(string name, long initial, long min, OptionFlags flags, string summary)
     : Option<long>(name, initial, flags, summary)
 {
     public bool AllowsPercent { get; init; }

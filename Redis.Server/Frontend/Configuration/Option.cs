@@ -31,7 +31,7 @@ internal abstract class Option(string name, OptionFlags flags, string summary)
 
     public abstract string DefaultText { get; }
 
-    public bool IsDefault => Text == DefaultText;
+    public virtual bool IsDefault => Text == DefaultText;
 
     /// <summary>Whether the configuration file or the command line has set the option.</summary>
     public bool IsConfigured { get; protected set; }
@@ -109,7 +109,7 @@ internal abstract class Option<T>(string name, T initial, OptionFlags flags, str
         return Parse(words, out T value) ?? Assign(value);
     }
 
-    public sealed override bool MatchesValue(IReadOnlyList<string> words) =>
+    public override bool MatchesValue(IReadOnlyList<string> words) =>
         Parse(words, out T value) is null && Format(value) == Text;
 
     public sealed override object? Capture() => Value;

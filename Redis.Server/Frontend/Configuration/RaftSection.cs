@@ -153,12 +153,25 @@ internal sealed class RaftSection(OptionTable table)
 
     public FollowerRole FollowerRole => _followerRole.Value;
 
-    private readonly MemoryOption _logMaxFileSize = table.Add(new MemoryOption(
-        "raft.log-max-file-size", 128_000_000, 0, OptionFlags.None,
+    private readonly LogSizeOption _logMaxFileSize = table.Add(new LogSizeOption(
+        "raft.log-max-file-size",
         "Size of the log at which a snapshot is taken and the log is compacted; "
-            + "twice the memory of stored RAFT.ONCE replies is added."));
+            + "twice the memory of stored RAFT.ONCE replies is added. "
+            + "auto: twice the latest snapshot, and at least 128000000, which CONFIG GET reports."));
 
-    public long LogMaxFileSize => _logMaxFileSize.Value;
+    /// <summary>The fixed limit of the log's size, or the lowest value of the automatic one.</summary>
+    public long LogMaxFileSize => _logMaxFileSize.IsDefault ? Failures.LogAutoMinSize : _logMaxFileSize.Value;
+
+    /// <summary>The bytes by which the automatic limit may rise, given the limit of open files.</summary>
+    public Func<long> MaxLogGrowth { get; set; } = static () => long.MaxValue;
+
+    /// <summary>
+    /// The limit of the log's size, given the latest snapshot's. Compaction keeps a quarter of it, so the automatic
+    /// limit lets 1.5 times the snapshot be logged before the next one. Even if all of that is new data, snapshots
+    /// write less than two bytes for each byte of log.
+    /// </summary>
+    public long LogLimitAfter(long snapshotBytes) => LogMaxFileSize
+        + (_logMaxFileSize.IsDefault ? Math.Clamp((2 * snapshotBytes) - LogMaxFileSize, 0, MaxLogGrowth()) : 0);
 
     private readonly MemoryOption _logMaxCacheSize = table.Add(new MemoryOption(
         "raft.log-max-cache-size", 64_000_000, 0, OptionFlags.None,

@@ -16,6 +16,9 @@ internal sealed class MaxClientsLimit
 
     private const string Name = "maxclients";
 
+    // Each segment of 16 MiB is an open file, and the log may reach four times its limit.
+    private const long LogBytesPerDescriptor = 4 << 20;
+
     private readonly long _maxClients;
 
     /// <param name="options">The options that hold maxclients.</param>
@@ -40,6 +43,8 @@ internal sealed class MaxClientsLimit
             options.Table.Set([(Name, $"{_maxClients}")]);
         }
 
+        options.Raft.MaxLogGrowth =
+            () => Math.Clamp(_maxClients - options.MaxClients, 0, int.MaxValue) * LogBytesPerDescriptor;
         options.Table.OnApply(option => option.Name == Name, _ => options.MaxClients > _maxClients
             ? $"The operating system is not able to handle the specified number of clients, try with {_maxClients}"
             : null);

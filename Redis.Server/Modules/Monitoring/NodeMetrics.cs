@@ -33,10 +33,6 @@ internal static class NodeMetrics
             : (Platform.UnixMilliseconds - node.Status.StartedAt) / 1000.0;
     }
 
-    public static bool IsSnapshotOverdue(ModuleContext node) => node.Consensus.Replica.Snapshots.ConsecutiveFailures > 0
-        || (!node.Consensus.Replica.Snapshots.IsInProgress && node.Options.Raft.LogMaxFileSize is > 0 and var limit
-            && node.Consensus.Read(static (_, log) => log.FileSize, 0L) > limit);
-
     private static void AddConsensus(ModuleContext node, MetricRegistry metrics)
     {
         Consensus consensus = node.Consensus;
@@ -84,7 +80,7 @@ internal static class NodeMetrics
             "Seconds since the latest snapshot was written, or since startup if there is none",
             () => SnapshotAge(node), "s");
         metrics.Gauge("raft.snapshot.overdue", "1 if the last snapshot failed, or one is due and has not begun",
-            () => IsSnapshotOverdue(node) ? 1 : 0);
+            () => node.Consensus.Replica.Snapshots.IsOverdue ? 1 : 0);
         metrics.Counter("raft.snapshots.taken", "Snapshots taken", () => node.Consensus.Replica.Snapshots.TakenCount);
         metrics.Counter("raft.snapshots.received", "Snapshots received from a leader",
             () => node.Consensus.Replica.Snapshots.ReceivedCount);

@@ -58,11 +58,12 @@ stopWaitSeconds: 600
 # One node per machine. Turn it off only to try the chart on a single machine.
 antiAffinity: true
 
-# maxmemory defaults to about a third of the memory limit.
+# maxmemory defaults to a little less than half of the memory limit: 480 MB of 1Gi.
 resources:
   requests: {cpu: 250m, memory: 256Mi}
   limits: {memory: 1Gi}
 storage:
+  # At least four times the data. Up to eight times makes snapshots rarer.
   size: 2Gi
   # Empty: the default class.
   className: ""

@@ -174,7 +174,7 @@ internal sealed record NodeReport
             Log = node.Consensus.Read(static (_, log) => log.FileSize, 0L),
             Snapshot = node.Consensus.Replica.Snapshots.Latest.Size,
             SnapshotAge = NodeMetrics.SnapshotAge(node),
-            IsSnapshotOverdue = NodeMetrics.IsSnapshotOverdue(node),
+            IsSnapshotOverdue = node.Consensus.Replica.Snapshots.IsOverdue,
             BackupAge = metrics.Read("raft.backup.age.seconds") ?? -1,
             BackupEvery = metrics.Read("raft.backup.interval.seconds") ?? 0,
             LastBackupAge = metrics.Read("raft.backup.last.age.seconds"),
