@@ -277,9 +277,13 @@ internal sealed class MetadataService : IDisposable
     /// </summary>
     private bool HasJoined(ShardTable table) => Coordination.IsGossiping
         ? _messengers.All(peer => peer.IsExempt || peer.Digest is { IsGossiping: true })
-        : Coordination.IsCoordinator || _messengers.Any(peer => peer is { IsFresh: true, Digest.Position: { } theirs }
+        : IsUndisputedCoordinator() || _messengers.Any(peer => peer is { IsFresh: true, Digest.Position: { } theirs }
             && theirs.Owner == peer.Group && Coordination.Position.Includes(theirs)
             && peer.Digest.GroupsWithSlots.Contains(table.Own.Id));
+
+    /// <summary>A coordinator that was removed while it was down does not know that another has taken over.</summary>
+    private bool IsUndisputedCoordinator() => Coordination.IsCoordinator && _messengers.All(peer => peer.IsExempt
+        || (peer.IsFresh && peer.Digest!.Position?.IsAfter(Coordination.Position) != true));
 
     private async Task<string?> AskLeaderToWaitAsync(MetadataPosition position)
     {
