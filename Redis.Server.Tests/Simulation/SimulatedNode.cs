@@ -71,6 +71,9 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     /// <summary>Whether the process has been asked to stop, or has been removed, and still runs.</summary>
     public bool IsStopping { get => field && IsUp; private set; }
 
+    /// <summary>When a script had last waited too long for the leader.</summary>
+    public TimeSpan? ScriptOverdueAt { get; private set; }
+
     public bool IsUp => _process is { IsAlive: true };
 
     /// <summary>Whether one of its threads is suspended in the middle of its work.</summary>
@@ -113,6 +116,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
             Store.Attach(_options);
             _server = new Node(_options, new NodeLogger(cluster, process), sink: null);
             _server.Host.Upgrade.Limit = cluster.VersionLimit;
+            _server.Host.ApplyLoop.ScriptAnswers.Overdue += () => ScriptOverdueAt = cluster.Now;
             _ = RunAsync(_server, process);
         }, "main");
     });

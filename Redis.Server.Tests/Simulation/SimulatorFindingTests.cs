@@ -8,6 +8,36 @@ namespace Redis.Server.Tests.Simulation;
 public sealed class SimulatorFindingTests
 {
     [Test]
+    public void AScriptThatLosesItsMajority_LetsNoClientWaitBeyondTheDeadline([Values(1, 60_000)] int busyThreshold)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(
+            new() { Options = $"--raft.proxy-response-timeout 2000 --busy-reply-threshold {busyThreshold}" });
+        SimulatedNode node = cluster[1];
+        using SimulatedClient caller = node.Connect(), writer = node.Connect(), reader = node.Connect();
+        using SimulatedClient worker = node.Connect(), subscriber = node.Connect();
+        worker.Send("BLPOP jobs 0");
+        subscriber.Call("SUBSCRIBE news");
+        cluster.RunFor(100);
+        long script = node.LastIndex + 1;
+        caller.Send("EVAL \"redis.call('incr', 'n') redis.call('info', 'keyspace') redis.call('incr', 'n')\" 0");
+        cluster.RunUntil(() => node.LastIndex > script); // the leader has proposed its answer
+        cluster.Network.Partition(1);
+        writer.Send("SET k v");
+        reader.Send("GET n");
+
+        cluster.RunFor(2500);
+
+        SimulatedClient[] waiting = [caller, writer, worker];
+        Assert.That(waiting.Select(client => client.Read(TimeSpan.Zero)), Has.All.StartsWith("-TIMEOUT not committed"));
+        Assert.That(waiting.Append(subscriber).Select(client => client.IsClosed), Has.All.True);
+        Assert.That(reader.Read(TimeSpan.Zero), Does.StartWith("-BUSY"));
+
+        cluster.Network.Heal();
+        cluster.RunFor(5000);
+        Assert.That(reader.Pipeline("GET n", "RPUSH jobs a", "LLEN jobs"), Is.EqualTo((string[])["2", "1", "1"]));
+    }
+
+    [Test]
     public void ANodeThatLoadsItsDataAcceptsTracking()
     {
         using SimulatedCluster cluster = SimulatedCluster.Start();

@@ -148,10 +148,13 @@ internal sealed class ScriptMonitor(CommandContext context)
     /// Once the script has run for busy-reply-threshold, lets the node answer other clients at intervals. They get
     /// BUSY, but can send SCRIPT KILL.
     /// </summary>
-    public void ServeOtherClients()
+    /// <param name="isOverdue">Whether to begin now, because the leader's answer has not come in time.</param>
+    public void ServeOtherClients(bool isOverdue = false)
     {
         long now = Milliseconds;
-        if (Host is null || now - _servedAt < ServeIntervalMilliseconds || now - _startedAt < Host.BusyThreshold)
+        bool isDue = now - _servedAt >= ServeIntervalMilliseconds
+            && (_busyError is not null || now - _startedAt >= Host?.BusyThreshold);
+        if (Host is null || !(isDue || isOverdue))
             return;
         _servedAt = now;
         bool isFirst = _busyError is null;

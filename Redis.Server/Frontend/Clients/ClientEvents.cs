@@ -15,6 +15,11 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     {
         users.Deleted += user => applyLoop.Post(() => DisconnectClientsOf(user));
         users.Changed += (user, _) => applyLoop.Post(() => DisconnectSubscribersOf(user));
+        applyLoop.ScriptAnswers.Overdue += () =>
+        {
+            foreach (ClientConnection client in clients.All)
+                client.ApplySide.OnScriptOverdue();
+        };
         invalidations.FindClient = id => clients.Find(id)?.ApplySide;
         invalidations.EnforceLimit(options.TrackingTableMaxKeys);
         options.Table.Changed += _ => applyLoop.Post(() => invalidations.EnforceLimit(options.TrackingTableMaxKeys));

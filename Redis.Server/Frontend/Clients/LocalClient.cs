@@ -10,6 +10,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
 {
     private readonly OutputLimitTracker _outputLimitTracker = new();
     private bool _closesWhenIdle;
+    private bool _isDismissed;
 
     public string Address => connection.Session.Address;
 
@@ -135,9 +136,32 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         }
     }
 
+    /// <summary>
+    /// Called when a script has waited too long for the leader. A request that cannot get BUSY gets TIMEOUT. Its
+    /// connection ends, because the request keeps its slot until the script continues. Subscribers and caching clients
+    /// are disconnected too, since they would miss messages.
+    /// </summary>
+    public void OnScriptOverdue()
+    {
+        bool waits = Requests.Head is { WasRelayed: true }
+            or { State: not (RequestState.Confirming or RequestState.Ready or RequestState.Resolved) };
+        if (_isDismissed || !(waits || Subscriptions.Total > 0 || Requests.Tracking is not null))
+            return;
+
+        if (waits && !Requests.WantsNoReply)
+            connection.Output.Append([(byte)'-', .. Errors.NotCommitted, .. "\r\n"u8]);
+
+        _isDismissed = true;
+        Requests.DropsReplies = true;
+        connection.Output.Flush();
+        CloseAfterPending();
+    }
+
     public void Respond(RespWriter reply)
     {
         Affinity.Require(ThreadRole.Apply);
+        if (_isDismissed)
+            return; // the script's own reply was begun before, so it is not muted
 
         // A MOVED or ASK reply may need a different port for this client.
         Refusal? refusal = reply.Head is [(byte)'-', ..] ? Refusal.Parse(reply.Head) : null;

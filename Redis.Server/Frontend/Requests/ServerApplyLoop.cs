@@ -30,7 +30,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         _meter = meter;
         _responder = new Responder(this, runner, meter, consensus, hooks);
         Blocked = new BlockedRequests(this, _context, _responder, users, consensus, hooks, options.Raft);
-        ScriptAnswers = new ScriptAnswers(Scripts.Of(_context).Monitor, consensus);
+        ScriptAnswers = new ScriptAnswers(Scripts.Of(_context).Monitor, consensus, options.Raft);
         Scripts.Of(_context).Monitor.Host =
             new ScriptHost(this, runner, _responder, ScriptAnswers, meter, consensus, options.Data);
         Observers.CallMeter = meter;

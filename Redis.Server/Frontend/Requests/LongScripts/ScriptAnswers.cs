@@ -14,7 +14,7 @@ namespace Redis.Server.Frontend;
 /// answer is therefore read as soon as it is committed, while the apply thread waits in the middle of the script. A
 /// question is identified by the index of the script's entry and its number within the script.
 /// </remarks>
-internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, Consensus consensus)
+internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, Consensus consensus, RaftSection options)
 {
     // In milliseconds.
     private const int WaitInterval = 10;
@@ -23,6 +23,12 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, Consensus conse
     private readonly object _lock = new();
     private readonly Dictionary<(long Entry, int Number), Answer> _answers = [];
     private bool _isAbandoned;
+
+    /// <summary>
+    /// Raised on the apply thread each time a script has waited for raft.proxy-response-timeout. The script cannot end
+    /// without its answer, but no client may wait with it.
+    /// </summary>
+    public event Action? Overdue;
 
     /// <summary>
     /// Whether a script was abandoned halfway, so that the state is unusable until a snapshot replaces it. Apply thread
@@ -62,6 +68,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, Consensus conse
     {
         long proposedAt = long.MinValue / 2; // long ago, so that the first proposal is made at once
         bool isLifted = false;
+        StallTimer? timer = null;
         Answer? answer;
         while ((answer = Find(entry, number)) is null)
         {
@@ -86,7 +93,11 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, Consensus conse
             lock (_lock)
                 Platform.Wait(_lock, () => Find(entry, number) is not null, WaitInterval);
 
-            scriptMonitor.ServeOtherClients();
+            timer ??= new StallTimer(Platform.Time);
+            bool isOverdue = timer.HasExpired(1, options.ProxyResponseTimeout);
+            scriptMonitor.ServeOtherClients(isOverdue);
+            if (isOverdue)
+                Overdue?.Invoke();
         }
 
         if (isLifted)
