@@ -32,7 +32,7 @@ internal sealed class NameCache(Func<string, Task<IPAddress[]>> lookUp, TimeProv
     /// The cache of this process. A lookup blocks its thread, so it gets its own: a few slow ones would otherwise
     /// starve the thread pool.
     /// </summary>
-    public static NameCache Shared { get; } = new(
+    public static NameCache Shared { get => Platform.Simulation?.Names ?? field; } = new(
         static host => Task.Factory.StartNew(() => Dns.GetHostAddresses(host), CancellationToken.None,
             TaskCreationOptions.LongRunning | TaskCreationOptions.RunContinuationsAsynchronously,
             TaskScheduler.Default),
@@ -52,7 +52,9 @@ internal sealed class NameCache(Func<string, Task<IPAddress[]>> lookUp, TimeProv
             if (age >= LookupTimeout)
                 throw new SocketException((int)SocketError.TryAgain);
 
-            await ((Task)lookup).WaitAsync(age < StaleAfter ? StaleAfter - age : StaleAfter, time, cancellation)
+            // A wait of less than a millisecond would end at once, and this loop would spin.
+            double wait = Math.Ceiling((age < StaleAfter ? StaleAfter - age : StaleAfter).TotalMilliseconds);
+            await ((Task)lookup).WaitAsync(TimeSpan.FromMilliseconds(wait), time, cancellation)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             cancellation.ThrowIfCancellationRequested();
         }
@@ -62,7 +64,7 @@ internal sealed class NameCache(Func<string, Task<IPAddress[]>> lookUp, TimeProv
 
     /// <summary>Returns the current addresses, however long the name servers take.</summary>
     /// <exception cref="SocketException">The lookup failed.</exception>
-    public Task<IPAddress[]> LookUpAsync(string host) => Begin(host).Lookup;
+    public Task<IPAddress[]> LookUpAsync(string host) => Platform.Share(Begin(host).Lookup);
 
     /// <summary>
     /// If a name without known addresses is being looked up, waits for that and returns whether it has succeeded.
@@ -100,7 +102,8 @@ internal sealed class NameCache(Func<string, Task<IPAddress[]>> lookUp, TimeProv
 
                 // All callers may have left by the time that it fails.
                 _ = name.Lookup.ContinueWith(static failed => failed.Exception, CancellationToken.None,
-                    TaskContinuationOptions.OnlyOnFaulted, TaskScheduler.Default);
+                    TaskContinuationOptions.OnlyOnFaulted | TaskContinuationOptions.ExecuteSynchronously,
+                    TaskScheduler.Default);
             }
 
             return (name, name.Lookup, name.StartedAt);

@@ -31,14 +31,17 @@ public static class TcpDialer
     public static async Task<Transport> ConnectAsync(string host, int port, TimeSpan timeout,
         SslClientAuthenticationOptions? tls, CancellationToken cancellation, bool avoidsSocketLoop = false)
     {
-        if (Platform.Simulation is { } simulation)
-            return await simulation.ConnectAsync(host, port, timeout, cancellation).ConfigureAwait(false);
-
         Socket? socket = null;
         try
         {
             IPAddress[] addresses = IPAddress.TryParse(host, out IPAddress? literal)
                 ? [literal] : await NameCache.Shared.ResolveAsync(host, cancellation).ConfigureAwait(false);
+            if (Platform.Simulation is { } simulation)
+            {
+                return await simulation.ConnectAsync(addresses[0].ToString(), port, timeout, cancellation)
+                    .ConfigureAwait(false);
+            }
+
             using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
             limit.CancelAfter(timeout);
             socket = await ConnectToAnyAsync(addresses, port, limit.Token).ConfigureAwait(false);

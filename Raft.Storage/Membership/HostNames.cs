@@ -12,10 +12,6 @@ internal static class HostNames
     /// </summary>
     public static async Task<IReadOnlyList<string>> ResolveAsync(string address, CancellationToken cancellation)
     {
-        // A simulated host has one address, which is its name.
-        if (Platform.IsSimulated)
-            return [address];
-
         (string host, int port) = HostPort.Parse(address);
         try
         {

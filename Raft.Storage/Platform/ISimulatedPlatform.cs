@@ -15,6 +15,9 @@ internal interface ISimulatedPlatform
 
     IDisk Disk { get; }
 
+    /// <summary>The process's cache of the simulated name servers' answers.</summary>
+    NameCache Names { get; }
+
     /// <summary>The size from which an append uses a link's second connection; null for the usual size.</summary>
     int? LongAppendBytes => null;
 

@@ -58,6 +58,9 @@ internal sealed class ClientHistory
     /// <summary>The last moment at which it received a reply, or could not have received one.</summary>
     public TimeSpan ProgressAt { get; set; }
 
+    /// <summary>The request with which it has subscribed to the news, once that is confirmed.</summary>
+    public Operation? Subscription { get; private set; }
+
     /// <summary>The messages of its subscription.</summary>
     public List<string> Messages { get; } = [];
 
@@ -105,10 +108,16 @@ internal sealed class ClientHistory
             _answered++;
             (operation.Reply, operation.Answered) = (reply, _now(Node));
             ProgressAt = operation.Answered.Time;
+            if (Name[0] == Workload.Subscriber && reply.Elements is [_, { AsString: "news" }, _])
+                Subscription = operation;
+
             if (Name[0] == Workload.Tracker && operation.Name == "get" && reply.Kind != '-')
                 Cached[Encoding.Latin1.GetString(operation.Request.Args[1])] = operation;
 
-            if (NeedsLogin && operation.Name == "auth" && reply.Kind == '-')
+            // Nor can a client cache without tracking.
+            bool isNeeded =
+                operation.Name == "auth" ? NeedsLogin : Name[0] == Workload.Tracker && operation.Name != "get";
+            if (isNeeded && reply.Kind == '-')
                 Close();
         }
     }

@@ -1,5 +1,18 @@
 namespace Redis.Server.Tests.Simulation;
 
+/// <summary>How the nodes find each other.</summary>
+internal enum Formation
+{
+    /// <summary>raft.bootstrap lists the first nodes.</summary>
+    SeedList,
+
+    /// <summary>raft.bootstrap is one name of all nodes.</summary>
+    SeedName,
+
+    /// <summary>An operator sends RAFT.CLUSTER INIT and JOIN.</summary>
+    ByHand,
+}
+
 /// <summary>What a <see cref="SimulatedCluster"/> consists of. Each latency is random, up to the given time.</summary>
 internal sealed record ClusterSettings
 {
@@ -31,6 +44,14 @@ internal sealed record ClusterSettings
 
     /// <summary>The size from which an append uses a link's second connection; null for the usual size.</summary>
     public int? LongAppendBytes { get; init; }
+
+    /// <summary>The size at which the queues of entries are full; null for the usual sizes.</summary>
+    public int? QueueBytes { get; init; }
+
+    public Formation Formation { get; init; }
+
+    /// <summary>Whether raft.addr is a host name.</summary>
+    public bool UsesNames { get; init; }
 
     /// <summary>Receives the nodes' logs, the faults and the clients' traffic.</summary>
     public Action<string>? Trace { get; init; }

@@ -32,6 +32,13 @@ internal static class EntryKeys
         ReadOnlySpan<byte> frames = isTransaction ? request[TransactionPayload.Read(request).FramesAt..] : request;
         parser.Parse(frames, out int length);
         CommandArgs args = parser.Args(frames[..length]);
+        if (isTransaction && args.Is(0, "exec"u8))
+        {
+            frames = frames[length..]; // the conditions
+            parser.Parse(frames, out length);
+            args = parser.Args(frames[..length]);
+        }
+
         return isTransaction ? Encoding.Latin1.GetString(args[args.Count - 1])
             : args.Is(0, "raft.once"u8) ? OfToken(Encoding.Latin1.GetString(args[1]))
             : args.Is(0, "raft.setuser"u8) || args.Is(0, "raft.deluser"u8) || args.Is(0, "raft.backup"u8) ? null

@@ -1,7 +1,5 @@
 using System.Globalization;
-using Raft.Core;
 using Raft.Core.Tests.Harness;
-using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -11,7 +9,18 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
     private readonly HashSet<SimulatedNode> _stalled = [];
 
     /// <summary>Whether a fault has been injected since the last <c>heal</c>.</summary>
-    public bool IsAnyActive { get; private set; }
+    public bool IsAnyActive { get => field || IsChangingMembers; private set; }
+
+    /// <summary>Whether a procedure changes the members. That counts as a fault which no <c>heal</c> ends.</summary>
+    public bool IsChangingMembers
+    {
+        get;
+        set
+        {
+            field = value;
+            OnFault(isFailure: true);
+        }
+    }
 
     private bool IsFailing => history.Failures is [.., var last] && last.To == TimeSpan.MaxValue;
 
@@ -33,6 +42,16 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
         if (step.Verb == "heal")
         {
             Heal();
+            return;
+        }
+
+        if (step.Verb == "name-servers")
+        {
+            // A heal revives them, but leaves them slow: the cluster has to work like that.
+            cluster.NameServers.AreDown = step.Words[0] == "dead";
+            cluster.NameServers.Latency = Milliseconds(step.Words[1]);
+            IsAnyActive = true;
+            OnFault(isFailure: true);
             return;
         }
 
@@ -60,7 +79,6 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
                 break;
             default:
                 IsAnyActive = true;
-                history.FirstFaultAt = history.FirstFaultAt < cluster.Now ? history.FirstFaultAt : cluster.Now;
                 Inject(step.Verb, node, step.Words);
                 break;
         }
@@ -69,11 +87,12 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
     public void Heal()
     {
         IsAnyActive = false;
-        if (IsFailing)
-            history.Failures[^1] = (history.Failures[^1].From, cluster.Now);
+        if (IsFailing && !IsChangingMembers)
+            history.Failures[^1] = (history.Failures[^1].From, cluster.Now + cluster.NameServers.Latency);
 
         cluster.Network.Heal();
         cluster.Store.Heal();
+        cluster.NameServers.AreDown = false;
         foreach (SimulatedNode node in cluster.Nodes)
         {
             (node.Disk.CutAt, node.Disk.FailAt, node.SyncDelay) = (0, 0, TimeSpan.Zero);
@@ -98,6 +117,13 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
     private string CommandOf(string[] words) =>
         string.Join(' ', words[1..].Select(word => word[0] == '#' ? $"{NodeOf(word[1..]).MemberId}" : word));
 
+    private void OnFault(bool isFailure)
+    {
+        history.FirstFaultAt = history.FirstFaultAt < cluster.Now ? history.FirstFaultAt : cluster.Now;
+        if (isFailure && !IsFailing)
+            history.Failures.Add((cluster.Now, TimeSpan.MaxValue));
+    }
+
     private void Inject(string verb, SimulatedNode node, string[] words)
     {
         int Other() => NodeOf(words[1]).Id;
@@ -107,9 +133,7 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
             history.EverStalled.Add(node);
         }
 
-        if (!IsFailing && (verb != "stop" || cluster.Members.Any(member => !member.IsUp || member.IsStopping)))
-            history.Failures.Add((cluster.Now, TimeSpan.MaxValue));
-
+        OnFault(isFailure: verb != "stop" || cluster.Members.Any(member => !member.KnowsLeader || member.IsStopping));
         if (verb == "crash")
             history.Crashes.Add((node, cluster.Now));
 
@@ -133,10 +157,10 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
             "hold" => () => cluster.Network.Hold(node.Id, Other()),
             "reset" => () => cluster.Network.Reset(node.Id, Other()),
             "reconnect" => cluster.Network.Heal,
-            "transfer" => () => AtLeader(server => _ = node.MemberId > 0 && server.TransferLeadership(node.MemberId)),
+            "transfer" => () => operators.Send(NodeOf("leader"), $"RAFT.TRANSFER_LEADER {node.MemberId}"),
             "command" => () => operators.Send(node, CommandOf(words)),
             "add-node" => () => cluster.AddNode().Start(),
-            "remove" => () => AtLeader(server => Remove(server, node.MemberId)),
+            "remove" => () => Remove(node),
             _ => throw new FormatException($"Not a step: {verb}"),
         };
         inject();
@@ -145,23 +169,14 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
     /// <summary>A node that joined later would archive its files and rejoin, which needs a real process.</summary>
     private void FlipBit(SimulatedNode node, DamagedFile file, int place)
     {
-        if (node.Id <= cluster.Settings.Nodes && node is { IsUp: true, IsInstallingSnapshot: false }
-            && node.Server.Host.Status.State == NodeState.Up)
-        {
+        if (node.Id <= cluster.Settings.Nodes && node is { IsLoaded: true, IsInstallingSnapshot: false })
             node.Damage.Flip(file, place);
-        }
     }
 
     /// <summary>An operator keeps three voters.</summary>
-    private static void Remove(RaftServer server, int id)
+    private void Remove(SimulatedNode node)
     {
-        if (id > 0 && server.Configuration.Members.Count(member => member.IsVoter) > 3)
-            server.RemoveMember(id, out _);
-    }
-
-    private void AtLeader(Action<RaftServer> input)
-    {
-        if (cluster.CurrentLeader is { } leader)
-            leader.Post(() => leader.Server.Host.Consensus.Step(input));
+        if (cluster.CurrentLeader is { Voters: > 3 } leader)
+            operators.Send(leader, $"RAFT.NODE REMOVE {node.MemberId}");
     }
 }

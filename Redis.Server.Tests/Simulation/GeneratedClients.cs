@@ -10,8 +10,6 @@ namespace Redis.Server.Tests.Simulation;
 /// </summary>
 internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory history) : IDisposable
 {
-    private static readonly Request Login = Request.Parse(Swarm.Login);
-
     private readonly Dictionary<string, ClientHistory> _current = [];
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     private readonly RespWriter _frame = new();
@@ -23,6 +21,8 @@ internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory hist
     public long RequestsSent { get; private set; }
 
     public IEnumerable<ClientHistory> Open => _current.Values.Where(client => !client.Connection.IsClosed);
+
+    private Request Login => Request.Parse(history.Login);
 
     public ClientHistory? Find(string name) => _current.GetValueOrDefault(name);
 

@@ -32,6 +32,8 @@ internal sealed class GeneratedRun : IDisposable
     private readonly GeneratedClients _clients;
     private readonly Faults _faults;
     private readonly DataFeatures _data;
+    private readonly Procedures _procedures;
+    private readonly Dictionary<ClientHistory, TimeSpan> _inContactAt = [];
     private readonly Dictionary<int, (Node? Server, long Snapshots, long Index)> _sampled = [];
     private TimeSpan _disturbedAt;
     private long _term;
@@ -44,6 +46,7 @@ internal sealed class GeneratedRun : IDisposable
         _clients = new GeneratedClients(_cluster, _history);
         _faults = new Faults(_cluster, _history, _operators);
         _data = new DataFeatures(_cluster, _history, _operators, _faults);
+        _procedures = new Procedures(_cluster, _history, _operators, _faults);
         _cluster.Stepped += Observe;
     }
 
@@ -106,7 +109,7 @@ internal sealed class GeneratedRun : IDisposable
         if (steps is [{ Verb: "archive" } first, ..])
             Execute(first); // the nodes then have the archive from their first start
 
-        _cluster.Form();
+        _procedures.Form();
         _data.Begin(steps);
         _cluster.Scheduler.After(TimeSpan.Zero, null, Monitor);
         TimeSpan at = TimeSpan.Zero;
@@ -130,11 +133,13 @@ internal sealed class GeneratedRun : IDisposable
             CheckNothingRemains(node);
 
         CheckAllServe();
+        CheckOptionsAndPasswords();
     }
 
     /// <summary>Once clients have left, a node has no connection, subscription or tracking of theirs.</summary>
     private void CheckNothingRemains(SimulatedNode node)
     {
+        _cluster.RunFor(MonitorInterval); // CLIENT LIST may cover the group, and so the previous check's client
         using SimulatedClient client = _operators.LogIn(node);
         string info = client.Call("INFO clients"), list = client.Call("CLIENT LIST");
         string[] counts = ["blocked", "tracking", "pubsub", "watching"];
@@ -175,6 +180,44 @@ internal sealed class GeneratedRun : IDisposable
         }
     }
 
+    /// <summary>At rest, every node reports the subscribers that the clients know themselves to be.</summary>
+    private void CheckSubscribersAreVisible()
+    {
+        foreach (SimulatedNode node in _cluster.Members)
+        {
+            using SimulatedClient client = _operators.LogIn(node);
+            string reply = client.Call("PUBSUB NUMSUB news");
+            int count = _clients.Open.Count(one => one.Subscription?.Name == "subscribe");
+            if (reply != $"[news, {count}]")
+                throw new SimulationException("subscribers", $"n{node.Id} reports {reply} for {count} subscribers");
+        }
+    }
+
+    /// <summary>At rest, applications see the same options at every node, and a revoked password at none.</summary>
+    private void CheckOptionsAndPasswords()
+    {
+        HashSet<string> seen = [];
+        foreach (SimulatedNode node in _cluster.Members)
+        {
+            using SimulatedClient client = _operators.LogIn(node);
+            seen.Add(client.Call("CONFIG GET notify-keyspace-events timeout"));
+            if (_history.Login != Swarm.Login && client.Call(Swarm.Login) == "OK")
+                throw new SimulationException("permission", $"n{node.Id} still accepts the old password");
+        }
+
+        if (seen.Count > 1)
+            throw new SimulationException("options differ", string.Join(" and ", seen));
+    }
+
+    /// <summary>A subscriber waits for messages as others do for replies, so the same deadline applies.</summary>
+    private void CheckContact(ClientHistory client)
+    {
+        if (client.Node.KnowsLeader || !client.Node.IsUp || client.IsReadingPaused || _faults.IsStalled(client.Node))
+            _inContactAt.Remove(client);
+        else if (!_inContactAt.TryAdd(client, _cluster.Now) && _cluster.Now - _inContactAt[client] > ReplyDeadline)
+            throw new SimulationException("messages", $"{client.Subscription} stays at a node without a leader");
+    }
+
     private void CheckNoFalseDamage()
     {
         foreach (SimulatedNode node in _cluster.Nodes.Where(node => !node.Damage.HasOccurred && !node.MayFailOnDisk))
@@ -200,8 +243,11 @@ internal sealed class GeneratedRun : IDisposable
             case "archive" or "backups" or "source" or "groups":
                 _data.Execute(step);
                 break;
+            case "procedure":
+                _procedures.Add(step.Words[0], step.Words[1]);
+                break;
             case "upgrade":
-                _cluster.VersionLimit = GroupVersion.Newest;
+                _cluster.VersionLimit = Math.Min(_cluster.VersionLimit + 1, GroupVersion.Newest);
                 break;
             case "about":
                 _operators.SendAbout(
@@ -240,8 +286,9 @@ internal sealed class GeneratedRun : IDisposable
         {
             if (_cluster.Now > deadline)
             {
-                throw new SimulationException(
-                    "no rest", $"the log still grows, has no leader or is not repaired, at {_history.Log.Count}");
+                throw new SimulationException("no rest", _procedures.Current is { } procedure
+                    ? $"the procedure {procedure} does not end"
+                    : $"the log still grows, has no leader or is not repaired, at {_history.Log.Count}");
             }
 
             committed = _history.Log.Count;
@@ -249,10 +296,12 @@ internal sealed class GeneratedRun : IDisposable
             _cluster.RunFor(3 * ElectionTimeout);
         }
         while (_history.Log.Count > committed || _cluster.Now - _disturbedAt < 3 * ElectionTimeout
+            || _procedures.Current is not null
             || _cluster.Members.Any(node => node.AppliedIndex < committed || node.Damage.IsPresent)
             || _clients.Open.Any(client => client.Pending is { MayBlockForever: false }));
 
         CheckSubscriberCounts();
+        CheckSubscribersAreVisible();
         _history.SettledIndex = committed;
         _history.OpenWhenSettled.AddRange(_clients.Open);
         foreach (ClientHistory client in _history.OpenWhenSettled)
@@ -300,7 +349,7 @@ internal sealed class GeneratedRun : IDisposable
         (Node?, long, long) sample = (node.Server, host.Snapshots.ReceivedCount, node.AppliedIndex / DigestInterval);
         if (sample != _sampled.GetValueOrDefault(node.Id) && node.AppliedIndex > 0
             && host.Status.State == NodeState.Up
-            && !node.HasBlockedThread)
+            && !node.HasBlockedThread && node.Server.Context.Databases.Now == host.ApplyLoop.ClusterTime)
         {
             _sampled[node.Id] = sample;
             _history.Digests.Add((node.AppliedIndex, node.Id, StateDigest.Of(node.Server.Context)));
@@ -330,7 +379,7 @@ internal sealed class GeneratedRun : IDisposable
         TimeSpan now = _cluster.Now;
         SimulatedNode? leader = _cluster.CurrentLeader;
         if (_faults.IsAnyActive || leader?.Term != _term || _cluster.Members.Any(node => node.IsStopping)
-            || _cluster.Members.Any(node => !node.IsUp || node.Server.Host.Status.State != NodeState.Up))
+            || _cluster.Members.Any(node => !node.IsLoaded || !node.KnowsLeader))
         {
             if (now - _disturbedAt > ElectionTimeout)
                 _history.DisturbedSince = now - MonitorInterval;
@@ -343,6 +392,9 @@ internal sealed class GeneratedRun : IDisposable
 
         foreach (ClientHistory client in _clients.Open)
         {
+            if (client.Subscription is not null)
+                CheckContact(client);
+
             if (client.IsReadingPaused || _faults.IsStalled(client.Node)
                 || client.Pending is not { MayBlockForever: false })
             {

@@ -20,9 +20,8 @@ public sealed class GeneratorCoverageTests
         ("It reads the real process's memory or processor time, so a run would not repeat",
             "memory|doctor memory|malloc-stats memory|purge memory|stats hotkeys|*"),
         ("It is for debugging, and may change one node alone", "debug raft.debug pfdebug pfselftest"),
-        ("Generated clusters form with raft.bootstrap", "raft.cluster raft.answers"),
+        ("It carries the tokens of a moved slot, and the slots that move have none", "raft.answers"),
         ("It uses no state", "lolwut"),
-        ("The generator has no step for it yet", "sentinel|* cluster|replicas cluster|slaves raft.nodeshutdown"),
     ];
 
     private static readonly (string Reason, string Names)[] ExcludedOptions =
@@ -41,10 +40,7 @@ public sealed class GeneratorCoverageTests
         ("It is only reported", "save appendonly appendfsync maxmemory-policy"),
         ("It gives up a guarantee that the rules check", "raft.log-fsync raft.ignored-commands"),
         ("It unlocks commands that are not generated", "enable-debug-command enable-protected-configs"),
-        ("The model of a client expects the default",
-            "raft.follower-proxy raft.follower-role databases client-output-buffer-limit busy-reply-threshold"),
-        ("The generator has no step for it yet", "raft.cluster-name raft.cluster-user raft.cluster-password "
-            + "raft.join-timeout raft.preferred-leader raft.client-scope"),
+        ("The model of a client expects the default", "raft.follower-proxy raft.follower-role databases"),
     ];
 
     [Test]
@@ -54,7 +50,7 @@ public sealed class GeneratorCoverageTests
         IEnumerable<Request> sent = Enumerable.Range(0, 40)
             .SelectMany(seed => ServerScheduleGenerator.Generate(seed, Features.All & ~Features.Groups).Steps)
             .SelectMany(RequestsOf)
-            .Concat(Operators.Harmless.Append(Swarm.Login).Select(Request.Parse));
+            .Concat(Operators.Harmless.Append(Swarm.Login).Append(Procedures.Init).Select(Request.Parse));
 
         // Refusals and help texts are constant replies.
         IEnumerable<Command> rows = Workload.Table.Commands
@@ -70,6 +66,7 @@ public sealed class GeneratorCoverageTests
     public void EveryOption_IsGeneratedOrExcluded()
     {
         IEnumerable<string> common = Swarm.Adjust(GeneratedRun.SettingsOf(0), Features.All).Options.Split(' ')
+            .Concat(Swarm.NodeUserOptions(Swarm.Password).Split(' '))
             .Where(word => word.StartsWith("--", StringComparison.Ordinal)).Select(word => word[2..]);
 
         // The others have no effect, or inject faults into real processes.

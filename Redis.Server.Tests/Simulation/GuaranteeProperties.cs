@@ -41,7 +41,8 @@ public sealed class GuaranteeProperties
     public void SubscribersAndCaches_MissNothing() => Check("messages", "subscribers", "stale cache");
 
     [Test]
-    public void ReplicasAndTheArchive_EqualTheHistory() => Check("replicas differ", "archive", "backup");
+    public void ReplicasAndTheArchive_EqualTheHistory() =>
+        Check("replicas differ", "options differ", "archive", "backup");
 
     [Test]
     public void RestoredFollowedAndMovedData_ArrivesWhole() => Check("restore", "source", "groups");

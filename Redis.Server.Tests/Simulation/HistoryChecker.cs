@@ -1,5 +1,6 @@
 using System.Text;
 using Raft.Core;
+using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -38,6 +39,10 @@ internal sealed class HistoryChecker
         operation.Reply is { } reply && !Replies.IsRefusal(reply.Raw) && !Replies.IsUnknown(reply.Raw)
         && !reply.Raw.AsSpan().StartsWith("-OOM"u8); // also of a script, before its first write
 
+    /// <summary>Whether the request's node had not yet reached a group version.</summary>
+    private bool Precedes(Operation operation, int version) =>
+        operation.Sent.Applied < _history.IndexOfVersion(version);
+
     private void Run()
     {
         List<Action> afterReplay =
@@ -55,13 +60,14 @@ internal sealed class HistoryChecker
         }
 
         foreach (IGrouping<string?, Operation> sameToken in _history.Operations
-            .Where(operation => operation is { Token: not null, Session: not null } && IsResult(operation))
-            .GroupBy(operation => operation.Token))
+            .Where(operation => operation.Token is not null).GroupBy(operation => operation.Token))
         {
-            CheckToken([.. sameToken]);
+            CheckToken([.. sameToken.Where(one => one.Session is not null && IsResult(one))],
+                sameToken.MinBy(one => one.Sent.Time)!);
         }
 
-        CheckSubscribers();
+        CheckSubscribers("publish", "subscribe", "psubscribe");
+        CheckSubscribers("spublish", "ssubscribe");
     }
 
     /// <summary>A write takes effect at most once, and not at all if its reply says so.</summary>
@@ -86,7 +92,9 @@ internal sealed class HistoryChecker
         if (operation.Reply is not { } reply)
             return;
 
-        if (Replies.IsUnavailable(reply.Raw) && operation.Answered.Time < _history.FirstFaultAt)
+        // A BUSY node does not answer another's question about its clients.
+        bool mayMeetBusyNode = operation.Name == "client" && _history.Features.HasFlag(Features.BusyScripts);
+        if (Replies.IsUnavailable(reply.Raw) && operation.Answered.Time < _history.FirstFaultAt && !mayMeetBusyNode)
             throw new SimulationException("needless error", $"{operation} before any fault");
 
         if ((reply.Raw.AsSpan().StartsWith("-READONLY"u8) && !_history.Features.HasFlag(Features.ReplicaOf))
@@ -104,7 +112,8 @@ internal sealed class HistoryChecker
         }
 
         if (operation is { NeedsOracle: true, Session.User: Workload.RestrictedUser } && reply.Kind != '-'
-            && operation.Request.Args[^1].AsSpan().SequenceEqual("forbidden"u8))
+            && operation.Request.Args[^1].AsSpan().SequenceEqual("forbidden"u8)
+            && !Precedes(operation, GroupVersion.ParsedKeys))
         {
             throw new SimulationException("permission", $"{operation} wrote a key that its user may not write");
         }
@@ -129,7 +138,7 @@ internal sealed class HistoryChecker
             && push.Client.Node == waiter.Client.Node && push.Sent.Time > knownAt && push.Sent.Applied >= served.Index;
         bool isLaterTerm = Enumerable.Range((int)served.Index, (int)(served.RepliedAt - served.Index))
             .Any(i => _history.Log[i].Type == EntryType.Noop && _history.CommitTimes[i] > knownAt);
-        if (isLaterPush || isLaterTerm)
+        if (isLaterPush || (isLaterTerm && !Precedes(waiter, GroupVersion.SuspendedWaits)))
         {
             throw new SimulationException("lost element", $"{waiter}, left at {leftAt.TotalMilliseconds:0.000} ms, waits "
                 + $"from entry {served.Index} and is served in {served.RepliedAt} (later push: {isLaterPush})");
@@ -150,7 +159,8 @@ internal sealed class HistoryChecker
             [.. watches.Select(watch => Probe(watch, Math.Min(watch.Answered.Committed, firstEntry - 1)))];
         return () =>
         {
-            bool mayAbort = watches.Length < exec.Watches.Count
+            bool mayAbort = watches.Length < exec.Watches.Count || exec.IsConditional
+                || (watches.Length > 0 && Precedes(exec, GroupVersion.ReplicatedWatches))
                 || watches.Any(watch => watch.Sent.Snapshots != exec.Answered.Snapshots || watch.Sent.Snapshots < 0)
                 || early.Any(probe => probe.ChangedAt <= end || probe.ExpiresAt <= _replay.LatestTime(exec.Answered));
             if (exec.Reply!.IsNull && !mayAbort)
@@ -189,44 +199,54 @@ internal sealed class HistoryChecker
     }
 
     /// <summary>A user's retries get the first reply. The workload makes replies differ between executions.</summary>
-    private static void CheckToken(Operation[] attempts)
+    private void CheckToken(Operation[] attempts, Operation earliest)
     {
-        Operation first = attempts[0];
+        long retention = _history.Features.HasFlag(Features.TokenExpiry) ? Swarm.ShortRetention : long.MaxValue;
         foreach (Operation retry in attempts.Skip(1))
         {
+            Operation first = attempts[0];
+            bool isRetained = Math.Max(_history.TimeAt(first.Answered), _history.TimeAt(retry.Answered))
+                - _history.TimeAt(earliest.Sent) < retention;
             bool isSameUser = retry.Session!.User == first.Session!.User;
             bool isSameRequest = retry.Frame.AsSpan().SequenceEqual(first.Frame);
             bool isSameReply = SimulatedClient.Format(retry.Reply!) == SimulatedClient.Format(first.Reply!);
-            if (isSameUser && isSameRequest && retry.Session.Database == first.Session.Database && !isSameReply)
-                throw new SimulationException("token runs twice", $"{first}, then {retry}");
-
-            if (isSameReply && first.Name == "eval" && !(isSameUser && isSameRequest)
-                && first.Reply!.AsString.StartsWith("unique", StringComparison.Ordinal))
+            bool isStrict = !attempts.Append(earliest).Any(one => Precedes(one, GroupVersion.StrictTokens));
+            if (isSameUser && isSameRequest && retry.Session.Database == first.Session.Database && !isSameReply
+                && isRetained && (isStrict || first.Reply!.Kind != '-'))
             {
-                throw new SimulationException("token of another", $"{first}, then {retry}");
+                throw new SimulationException("token runs twice", $"{first}, then {retry}");
             }
+
+            if (!isSameReply || first.Name != "eval"
+                || !first.Reply!.AsString.StartsWith("unique", StringComparison.Ordinal))
+            {
+                continue;
+            }
+
+            if (!(isSameUser && isSameRequest) && isStrict)
+                throw new SimulationException("token of another", $"{first}, then {retry}");
+
+            if (_history.TimeAt(retry.Sent) - _history.TimeAt(first.Answered) > retention)
+                throw new SimulationException("leak", $"an expired token is still answered: {first}, then {retry}");
         }
     }
 
     /// <summary>
     /// A subscriber receives the published messages in log order, from its subscription on, without a gap.
     /// </summary>
-    private void CheckSubscribers()
+    private void CheckSubscribers(string publish, params string[] kinds)
     {
         List<(int Index, string Message)> published =
         [
             .. from entry in _replay.Requests.Index()
-               where entry.Item?.Name == "publish" && entry.Item.Inner.Args[1].AsSpan().SequenceEqual("news"u8)
+               where entry.Item?.Name == publish && entry.Item.Inner.Args[1].AsSpan().SequenceEqual("news"u8)
                    && entry.Item.Outcomes.Exists(one => one.Index == entry.Index && TookEffect(entry.Item, one))
                select (entry.Index, Encoding.Latin1.GetString(entry.Item!.Inner.Args[2])),
         ];
         foreach (ClientHistory client in _history.Clients)
         {
-            if (client.Operations.Find(one => one.Name != "auth")
-                is not { Name: "subscribe", Reply.Kind: '*' } subscribe)
-            {
+            if (client.Subscription is not { } subscribe || !kinds.Contains(subscribe.Name))
                 continue;
-            }
 
             int due = published.Count(one => one.Index <= subscribe.Answered.Committed);
             int start = client.Messages.Count == 0

@@ -1,5 +1,4 @@
 using System.Text;
-using Raft.Core;
 using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Simulation;
@@ -32,8 +31,7 @@ internal sealed class JobChecker : IKeyspaceObserver
             throw new SimulationException("lost job", "elements are still reserved after all clients have left");
 
         // A group of an earlier version reserves nothing.
-        _reservesAfter = 1 + _history.Log.FindIndex(entry => entry.Type == EntryType.Application
-            && entry.Payload.Span is [EntryPayload.Version, >= GroupVersion.Reservations]);
+        _reservesAfter = _history.IndexOfVersion(GroupVersion.Reservations);
         Operation[] pops = [.. _history.Operations.Where(one => one.Name is "blpop" or "blmpop" or "lmpop")];
         foreach (Operation push in _history.Operations)
         {
@@ -98,7 +96,7 @@ internal sealed class JobChecker : IKeyspaceObserver
         }
 
         TimeSpan? end = pop.Reply is null ? worker.ClosedAt : pop.Answered.Time;
-        return (worker.HasLeft && pop.Reply is null)
+        return ((worker.HasLeft || worker.MayBeKilled || worker.HasPausedReading) && pop.Reply is null)
             || _history.Failures.Exists(failure => failure.From <= end && failure.To >= pop.Sent.Time - RecoveryTime);
     }
 }

@@ -104,7 +104,7 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
         {
             Operation operation = operations[cursor.Position];
             if (!operation.NeedsOracle || operation.Session is null || Replies.IsRefusal(reply.Raw)
-                || Replies.IsUnknown(reply.Raw) || (operation.Queued is not null && reply.IsNull))
+                || Replies.IsUnknown(reply.Raw) || (operation.Watches.Count > 0 && reply.IsNull))
             {
                 continue;
             }
@@ -178,7 +178,10 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
         Command command => !command.EntersLog || command is ScriptCommand,
     };
 
-    private bool IsAllowed(Operation operation) => operation.Queued is { } queued
+    private bool IsAllowed(Operation operation) => HasRights(operation)
+        || operation.Sent.Applied < history.IndexOfVersion(GroupVersion.OrderedRights);
+
+    private bool HasRights(Operation operation) => operation.Queued is { } queued
         ? queued.Index().All(one => operation.Reply!.Elements.ElementAtOrDefault(one.Index) is not { Kind: not '-' }
             || engine.Allows(operation.Session!.User, one.Item))
         : operation.Reply!.Kind == '-' || engine.Allows(operation.Session!.User, operation);

@@ -64,6 +64,9 @@ internal sealed class Operation(ClientHistory client, Request request, Command? 
     /// <summary>Of EXEC: the requests that were queued.</summary>
     public IReadOnlyList<Operation>? Queued { get; set; }
 
+    /// <summary>Whether it is an EXEC with conditions, such as IFEQ.</summary>
+    public bool IsConditional => Name == "exec" && Inner.Args.Length > 1;
+
     /// <summary>Of EXEC: the WATCH requests that it depends on.</summary>
     public IReadOnlyList<Operation> Watches { get; set; } = [];
 

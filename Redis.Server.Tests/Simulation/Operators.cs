@@ -20,32 +20,47 @@ internal sealed class Operators(SimulatedCluster cluster, RunHistory history)
         "LATENCY HISTOGRAM", "LATENCY HISTORY command", "LATENCY LATEST", "LATENCY RESET", "MONITOR",
         "PSUBSCRIBE *", "PUBSUB NUMPAT", "PUBSUB NUMSUB news other", "PUBSUB SHARDCHANNELS", "PUBSUB SHARDNUMSUB other",
         "QUIT", "RAFT.COMPARE", "RAFT.CONFIG GET id", "RAFT.HEALTH", "RAFT.SCAN 0 0:16383", "READONLY", "READWRITE",
-        "SCRIPT EXISTS a", "SLOWLOG GET", "SLOWLOG RESET", "WAITAOF 1 1 10",
+        "SCRIPT EXISTS a", "SLOWLOG GET", "SLOWLOG RESET", "WAITAOF 1 1 10", "CLUSTER REPLICAS a", "CLUSTER SLAVES a",
+        "RAFT.NODESHUTDOWN 1", "SENTINEL MASTERS", "SENTINEL MYID", "SENTINEL MASTER mymaster",
+        "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster", "SENTINEL REPLICAS mymaster", "SENTINEL SLAVES mymaster",
+        "SENTINEL SENTINELS mymaster", "SENTINEL CKQUORUM mymaster",
     ];
 
     /// <summary>How long an operator stays connected.</summary>
     public static readonly TimeSpan Patience = 2 * GeneratedRun.ElectionTimeout;
+
+    /// <summary>During a rotation, operators try both passwords.</summary>
+    private string[] Logins => history.Features.HasFlag(Features.Password)
+        ? [.. ((string[])[Swarm.Login, history.Login]).Distinct()] : [];
 
     /// <summary>Opens a connection that has logged in. Time passes until then.</summary>
     public SimulatedClient LogIn(SimulatedNode node)
     {
         SimulatedClient client = node.Connect();
         if (history.Features.HasFlag(Features.Password))
-            client.Call(Swarm.Login);
+            client.Call(history.Login);
 
         return client;
     }
 
     /// <summary>Sends a command. No time passes.</summary>
-    public SimulatedClient Send(SimulatedNode node, string line)
+    public SimulatedClient Send(SimulatedNode node, string line, TimeSpan? timeout = null)
     {
         SimulatedClient client = node.Connect();
-        if (history.Features.HasFlag(Features.Password))
-            client.Send(Swarm.Login);
-
-        client.Send(line);
-        cluster.Scheduler.After(Patience, null, client.Dispose);
+        client.Send(Logins.Append(line));
+        cluster.Scheduler.After(timeout ?? Patience, null, client.Dispose);
         return client;
+    }
+
+    /// <summary>Sends a command, and reports if it is answered with OK. No time passes.</summary>
+    public void Send(SimulatedNode node, string line, Action succeeded)
+    {
+        int skipped = Logins.Length;
+        Send(node, line).Received = reply =>
+        {
+            if (skipped-- == 0 && reply.Kind == '+')
+                succeeded();
+        };
     }
 
     /// <summary>Looks a client up at its own node, and sends a command to another, with its id in place of #.</summary>

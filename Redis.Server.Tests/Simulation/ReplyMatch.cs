@@ -11,7 +11,7 @@ internal static class ReplyMatch
     private static readonly HashSet<string> NodeDependent =
     [
         "srandmember", "hrandfield", "zrandmember", "randomkey", "ttl", "pttl", "httl", "hpttl", "xinfo", "xpending",
-        "object", "memory", "dump", "publish",
+        "object", "memory", "dump", "publish", "spublish",
     ];
 
     public static bool Matches(Operation operation, byte[] expected)
@@ -20,8 +20,11 @@ internal static class ReplyMatch
         if (reply.Raw.AsSpan().SequenceEqual(expected))
             return true;
 
-        if (operation.Queued is not { } queued || reply.Kind != '*' || expected is not [(byte)'*', not (byte)'-', ..])
+        if (operation.Queued is not { } queued || reply.Kind != '*' || reply.IsNull
+            || expected is not [(byte)'*', not (byte)'-', ..])
+        {
             return IsAlike(operation, reply, Reply.TryRead(expected, out _));
+        }
 
         // The oracle leaves out the replies of commands that only the client's node runs.
         int at = Array.IndexOf(expected, (byte)'\n') + 1;
@@ -47,7 +50,7 @@ internal static class ReplyMatch
     private static bool IsAlike(Operation operation, Reply reply, Reply? expected) => expected is not null
         && (reply.Raw.AsSpan().SequenceEqual(expected.Raw)
             || (NodeDependent.Contains(operation.Name) && reply.Kind == expected.Kind && reply.Kind != '-'
-                && reply.IsNull == expected.IsNull
+                && operation.Token is null && reply.IsNull == expected.IsNull
                 && (reply.Kind != ':' || (reply.Text[0] == '-') == (expected.Text[0] == '-'))
                 && (reply.Elements.Length == expected.Elements.Length || operation.Name == "xpending")));
 }

@@ -16,6 +16,9 @@ internal sealed class RunHistory
 {
     public Features Features { get; init; }
 
+    /// <summary>What clients send first, if they need a password.</summary>
+    public string Login { get; set; } = Swarm.Login;
+
     /// <summary>The data before the first entry, if there was any.</summary>
     public byte[]? ImportedFile { get; set; }
 
@@ -69,4 +72,15 @@ internal sealed class RunHistory
     public List<ClientHistory> OpenWhenSettled { get; } = [];
 
     public IEnumerable<Operation> Operations => Clients.SelectMany(client => client.Operations);
+
+    /// <summary>The last committed configuration.</summary>
+    public ClusterConfiguration Configuration =>
+        ClusterConfiguration.Decode(Log.FindLast(entry => entry.Type == EntryType.Configuration).Payload.Span);
+
+    /// <summary>The entry that raised the group to a version. Rules that need the version hold only after it.</summary>
+    public long IndexOfVersion(int version) => 1 + Log.FindIndex(entry => entry.Type == EntryType.Application
+        && entry.Payload.Span is [EntryPayload.Version, byte raised] && raised >= version);
+
+    /// <summary>The cluster time of the last entry that was committed at a moment.</summary>
+    public long TimeAt(Moment moment) => Log[(int)moment.Committed - 1].Time;
 }

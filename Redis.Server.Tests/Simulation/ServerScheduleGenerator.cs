@@ -41,11 +41,12 @@ internal sealed class ServerScheduleGenerator
 
     public static ServerSchedule Generate(int seed) => Generate(seed, Swarm.FeaturesOf(seed));
 
-    public static ServerSchedule Generate(int seed, Features features) =>
-        new(seed, DataFeatures.AddTo(new ServerScheduleGenerator(seed, features).Generate(), seed, features))
-        {
-            Features = features,
-        };
+    public static ServerSchedule Generate(int seed, Features features)
+    {
+        features = Swarm.Supported(features);
+        List<ServerStep> steps = new ServerScheduleGenerator(seed, features).Generate();
+        return new ServerSchedule(seed, DataFeatures.AddTo(steps, seed, features)) { Features = features };
+    }
 
     private List<ServerStep> Generate()
     {
@@ -73,6 +74,9 @@ internal sealed class ServerScheduleGenerator
         if (Has(Features.Administration))
             chosen = [.. chosen, Administer];
 
+        if (Has(Features.Replacements))
+            chosen = [.. chosen, ReplaceNode];
+
         for (int count = _random.Next(4, 10); count > 0; count--)
         {
             Pick(chosen)();
@@ -87,7 +91,18 @@ internal sealed class ServerScheduleGenerator
             DamageDisks(Pick(chosen));
 
         if (Has(Features.Upgrade))
-            _steps.Insert(_random.Next(_steps.Count), new ServerStep("upgrade"));
+        {
+            // Two steps at one place skip a version.
+            int place = _random.Next(_steps.Count);
+            _steps.Insert(place, new ServerStep("upgrade"));
+            _steps.Insert(Pick(place, _random.Next(_steps.Count)), new ServerStep("upgrade"));
+        }
+
+        if (Has(Features.Rotation) && (Has(Features.Password) || Has(Features.NodeUser)))
+            InsertAnywhere("procedure rotate leader");
+
+        for (int count = Has(Features.Names) ? _random.Next(4) : 0; count > 0; count--)
+            InsertAnywhere($"name-servers {Pick("slow", "dead")} {Pick(0, 100, 700, 1500)}");
 
         return _steps;
     }
@@ -97,6 +112,8 @@ internal sealed class ServerScheduleGenerator
     private T Pick<T>(params T[] choices) => choices[_random.Next(choices.Length)];
 
     private void Add(string line) => _steps.Add(ServerStep.Parse(line));
+
+    private void InsertAnywhere(string line) => _steps.Insert(_random.Next(_steps.Count), ServerStep.Parse(line));
 
     private string AnyNode() => $"{_random.Next(_nodes) + 1}";
 
@@ -141,6 +158,9 @@ internal sealed class ServerScheduleGenerator
 
         if (Has(Features.MixedOptions) && _random.Next(20) == 0)
             Add($"config-set {AnyNode()} {Swarm.DrawOption(_random)}");
+
+        if (Has(Features.BusyScripts) && _random.Next(3) == 0)
+            Add($"inspect {Victim()} SCRIPT KILL");
 
         if (Has(Features.ClientControl) && _random.Next(5) == 0)
         {
@@ -306,7 +326,8 @@ internal sealed class ServerScheduleGenerator
     /// <summary>Leadership moves, or a voter becomes a learner and votes again, perhaps in another's place.</summary>
     private void Administer()
     {
-        if (_random.Next(2) == 0)
+        // Procedures rely on being the only changes of members.
+        if (Has(Features.Replacements) || _random.Next(2) == 0)
         {
             Add(Pick("command leader RAFT.TRANSFER_LEADER", $"command leader RAFT.TRANSFER_LEADER #{Follower()}",
                 $"command {Follower()} RAFT.TIMEOUT_NOW", $"command {Victim()} SHUTDOWN{Pick("", " NOW")}"));
@@ -347,6 +368,16 @@ internal sealed class ServerScheduleGenerator
 
     private void ReplaceNode()
     {
+        if (Has(Features.Replacements))
+        {
+            // One of the first nodes stays, since raft.bootstrap lists them.
+            bool adds = _random.Next(3) > 0 && _added++ < 2;
+            string name = adds ? Pick("replace", "lose-disk", "lose-machine") : Pick("move", "demote");
+            Add($"procedure {name} {Victim()}");
+            Traffic(_random.Next(4 * Election), 40);
+            return;
+        }
+
         if (_added++ < 2)
             Add("add-node leader");
 

@@ -20,6 +20,7 @@ internal sealed class SimulatedCluster : IDisposable
         Settings = settings;
         Random = new Random(settings.Seed);
         Network = new SimulatedNetwork(this);
+        NameServers = new SimulatedNameServers(this);
         for (int id = 1; id <= settings.Nodes; id++)
             _nodes.Add(new SimulatedNode(this, id));
     }
@@ -32,6 +33,11 @@ internal sealed class SimulatedCluster : IDisposable
     public Scheduler Scheduler { get; } = new();
 
     public SimulatedNetwork Network { get; }
+
+    public SimulatedNameServers NameServers { get; }
+
+    /// <summary>Added to the command line of every node at its next start.</summary>
+    public string Options { get; set; } = "";
 
     /// <summary>What backup-to stands for, on nodes without a store of their own.</summary>
     public SimulatedStore Store { get; } = new();

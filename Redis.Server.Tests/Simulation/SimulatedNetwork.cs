@@ -90,7 +90,7 @@ internal sealed class SimulatedNetwork
     {
         TaskCompletionSource<Transport> connected = new();
         int self = from.Node.Id;
-        int to = _cluster.Nodes.Concat(_cluster.Outsiders).FirstOrDefault(node => node.Host == host)?.Id ?? -1;
+        int to = _cluster.Nodes.Concat(_cluster.Outsiders).LastOrDefault(node => node.Host == host)?.Id ?? -1;
         TimeSpan deadline = _cluster.Now + timeout;
         _cluster.Scheduler.After(Latency(self, to) + Latency(to, self), from, Attempt);
         return connected.Task;

@@ -31,7 +31,13 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
 
     public int Id => id;
 
-    public string Host => $"10.0.0.{id}";
+    /// <summary>Its IP address. Change it only while the node is down.</summary>
+    public string Host { get; set; } = $"10.0.0.{id}";
+
+    public string Name { get; set; } = SimulatedNameServers.NameOf(id);
+
+    /// <summary>Its raft.addr.</summary>
+    public string Address => $"{(cluster.Settings.UsesNames ? Name : Host)}:{Port}";
 
     public FaultyDisk Disk { get; private set; } = new();
 
@@ -84,6 +90,14 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
 
     public bool IsLeader => IsUp && Server.Host.Consensus.State.Role == RaftRole.Leader;
 
+    public bool KnowsLeader => IsUp && Server.Host.Consensus.State.Leader != 0;
+
+    /// <summary>Whether it runs, belongs to a cluster and has loaded its data.</summary>
+    public bool IsLoaded => IsUp && Server.Host.Status.State == NodeState.Up;
+
+    /// <summary>Whether it runs, and neither belongs to a cluster nor joins one.</summary>
+    public bool IsUninitialized => IsUp && Server.Host.Status.State == NodeState.Uninitialized;
+
     public long Term => Server.Host.Consensus.State.Term;
 
     public long AppliedIndex => Server.Host.ApplyLoop.AppliedIndex;
@@ -113,6 +127,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
         {
             _stopRequested = new Completion();
             _options = CommandLine.Parse(ModuleList.All, CommandLineOf(), TextReader.Null);
+            _options.Raft.QueueBytes = cluster.Settings.QueueBytes;
             Store.Attach(_options);
             _server = new Node(_options, new NodeLogger(cluster, process), sink: null);
             _server.Host.Upgrade.Limit = cluster.VersionLimit;
@@ -142,6 +157,13 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     public void Stop() => Post(() => _stopRequested.TrySetResult());
 
     public void Dispose() => Crash();
+
+    /// <summary>The machine and its disk are lost for good.</summary>
+    public void Destroy()
+    {
+        Crash(CrashKind.Lost);
+        IsRemoved = true;
+    }
 
     public void Restart(CrashKind kind = CrashKind.Killed)
     {
@@ -203,14 +225,10 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     }
 
     /// <summary>Takes a snapshot and drops the log before it. Time passes until that is done.</summary>
-    public void Compact()
-    {
-        Task<string?>? taken = null;
-        Post(() => taken = Server.Host.Snapshots.TakeAsync(keepsTail: false, waits: true));
-        cluster.RunUntil(() => taken is { IsCompleted: true });
-        if (taken!.Result is { } failure)
-            throw new SimulationException("snapshot", failure);
-    }
+    public void Compact() => WaitForSnapshot(() => Server.Host.Snapshots.TakeAsync(keepsTail: false, waits: true));
+
+    /// <summary>Applies its whole log alone and takes a snapshot, as <c>recover</c> does. Time passes.</summary>
+    public void RecoverAlone() => WaitForSnapshot(Server.Host.RecoverAloneAsync);
 
     /// <summary>
     /// Lets other files take all but so many bytes. Below 1 MB a leader refuses data, below 256 kB every entry, and
@@ -260,16 +278,30 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
         cluster.OnStepped(this);
     }
 
+    private void WaitForSnapshot(Func<Task<string?>> take)
+    {
+        Task<string?>? taken = null;
+        Post(() => taken = take());
+        cluster.RunUntil(() => taken is { IsCompleted: true });
+        if (taken!.Result is { } failure)
+            throw new SimulationException("snapshot", failure);
+    }
+
     private string[] CommandLineOf()
     {
         long election = (long)cluster.Settings.ElectionTimeout.TotalMilliseconds;
-        IEnumerable<string> founders = cluster.Nodes.Take(cluster.Settings.Nodes).Select(node => $"{node.Host}:{Port}");
-        string line = $"--bind {Host} --protected-mode no --raft.addr {Host}:{Port} "
+        IEnumerable<string> founders = cluster.Settings.Formation switch
+        {
+            Formation.SeedList => cluster.Nodes.Take(cluster.Settings.Nodes).Select(node => node.Address),
+            Formation.SeedName => [$"{SimulatedNameServers.AllNodes}:{Port}/{cluster.Settings.Nodes}"],
+            _ => [],
+        };
+        string line = $"--bind {Host} --protected-mode no --raft.addr {Address} "
             + $"--raft.id {(id <= cluster.Settings.Nodes ? id : 0)} "
             + (founders.Any() ? $"--raft.bootstrap {string.Join(',', founders)} " : "")
             + $"--raft.election-timeout {election} "
             + $"--raft.request-timeout {election / 5} --raft.periodic-interval {election / 10} "
-            + $"{cluster.Settings.Options} {Options}";
+            + $"{cluster.Settings.Options} {cluster.Options} {Options}";
         return ["--dir", EmptyDirectory, .. line.Split(' ', StringSplitOptions.RemoveEmptyEntries), .. Arguments];
     }
 

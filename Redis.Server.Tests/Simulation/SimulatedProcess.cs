@@ -25,6 +25,7 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
         (_cluster, _scheduler, Node) = (cluster, cluster.Scheduler, node);
         Time = new SimulatedTime(_scheduler, this);
         Disk = new ProcessDisk(this, node.Disk);
+        Names = new NameCache(name => cluster.NameServers.LookUpAsync(this, name), Time);
     }
 
     public SimulatedNode Node { get; }
@@ -47,6 +48,8 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
     public Random Random => _cluster.Random;
 
     public IDisk Disk { get; }
+
+    public NameCache Names { get; }
 
     public int? LongAppendBytes => _cluster.Settings.LongAppendBytes;
 

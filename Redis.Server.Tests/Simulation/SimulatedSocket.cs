@@ -33,7 +33,7 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
     private SimulatedSocket(SimulatedCluster cluster, SimulatedProcess? process, int port)
     {
         (_cluster, Process) = (cluster, process);
-        _local = new IPEndPoint(new IPAddress([10, 0, 0, (byte)(process?.Node.Id ?? 100)]), port);
+        _local = new IPEndPoint(IPAddress.Parse(process?.Node.Host ?? "10.0.0.100"), port);
         (_arrive, _wake) = (Arrive, Wake);
     }
 

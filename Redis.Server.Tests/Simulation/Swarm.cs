@@ -1,4 +1,5 @@
 using System.Text;
+using Raft.Core.Tests.Harness;
 using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Simulation;
@@ -21,7 +22,7 @@ internal enum Features
     /// <summary>The first node starts with the file of a Redis.</summary>
     Import = 8,
 
-    /// <summary>The group has the previous version until the step <c>upgrade</c>.</summary>
+    /// <summary>The group has the version of an earlier release until the step <c>upgrade</c>.</summary>
     Upgrade = 16,
 
     /// <summary>There are several subscribers, most of which begin at one node.</summary>
@@ -53,7 +54,34 @@ internal enum Features
     /// <summary>There are other groups, and slots move between all of them.</summary>
     Groups = 1 << 14,
 
-    All = (2 * Groups) - 1,
+    /// <summary>Operators form the cluster with INIT and JOIN.</summary>
+    ByHand = 1 << 15,
+
+    /// <summary>Nodes find each other by name, and name servers are slow or dead.</summary>
+    Names = 1 << 16,
+
+    /// <summary>The first node is the survivor of a cluster that has lost its majority.</summary>
+    Recovery = 1 << 17,
+
+    /// <summary>Nodes log in to each other as a user of their own.</summary>
+    NodeUser = 1 << 18,
+
+    /// <summary>The passwords of clients and nodes change, if there are any.</summary>
+    Rotation = 1 << 19,
+
+    /// <summary>Machines move, lose their disks and are replaced: see <see cref="Procedures"/>.</summary>
+    Replacements = 1 << 20,
+
+    /// <summary>Tokens expire after <see cref="Swarm.ShortRetention"/>.</summary>
+    TokenExpiry = 1 << 21,
+
+    /// <summary>A few requests fill the queues of entries, and a few messages that of a subscriber.</summary>
+    FullQueues = 1 << 22,
+
+    /// <summary>A script that waits for the leader makes its node BUSY, and operators kill it.</summary>
+    BusyScripts = 1 << 23,
+
+    All = (2 * BusyScripts) - 1,
 }
 
 /// <summary>Draws the features of a seed, and configures a cluster for them.</summary>
@@ -63,13 +91,23 @@ internal static class Swarm
 
     public const string Login = $"AUTH default {Password}";
 
+    public const string NewPassword = "rotated";
+
+    public const string NodeUser = "nodes";
+
+    /// <summary>In milliseconds.</summary>
+    public const int ShortRetention = 1000;
+
+    private static readonly string[] FirstKeys = ["imported", "n1", "w1", "x1"];
+    private static readonly long FirstExpiry = SimulatedTime.Start.ToUnixTimeMilliseconds() + 5000;
+
     /// <summary>Options on which no rule depends. Each row is a name and the values to draw from.</summary>
     public static readonly string[][] Options = Array.ConvertAll<string, string[]>(
     [
         "raft.append-req-max-count 1 8", "raft.snapshot-req-max-count 1 4", "raft.log-max-cache-size 0 2kb",
         "raft.log-max-file-size 20kb 1mb auto", "raft.digest-interval 0 5 500", "raft.follower-reads stale",
         "raft.remove-dead-after 0", "raft.scan-size 1", "maxclients 200", "maxmemory 1gb", "maxmemory-clients 1gb",
-        "timeout 3600", "client-query-buffer-limit 2mb", "tracking-table-max-keys 1 3", "once-retention 300 900",
+        "timeout 3600", "client-query-buffer-limit 2mb", "tracking-table-max-keys 1 3", "raft.join-timeout 3000",
         "notify-keyspace-events KEA Ex", "script-max-instructions 100000000", "hash-max-listpack-entries 0 2",
         "hash-max-listpack-value 1 8", "list-max-listpack-size 1 3", "set-max-intset-entries 0 2",
         "set-max-listpack-entries 0 2", "set-max-listpack-value 1 8", "zset-max-listpack-entries 0 2",
@@ -77,7 +115,7 @@ internal static class Swarm
         "stream-node-max-entries 1 3", "stream-idmp-duration 1", "stream-idmp-maxsize 1", "acllog-max-len 0 1",
         "acl-pubsub-default allchannels", "slowlog-log-slower-than -1 0", "slowlog-max-len 0 2",
         "slowlog-entry-max-argc 2", "slowlog-entry-max-string-len 1", "latency-monitor-threshold 1",
-        "latency-tracking no", "latency-tracking-info-percentiles 10",
+        "latency-tracking no", "latency-tracking-info-percentiles 10", "raft.client-scope group",
     ], row => row.Split(' '));
 
     /// <summary>Each feature of <see cref="Features"/> alone.</summary>
@@ -94,6 +132,10 @@ internal static class Swarm
             .Aggregate(Features.None, (all, one) => all | one);
     }
 
+    /// <summary>Leaves out what the simulated operators can do only with a single group.</summary>
+    public static Features Supported(Features features) => !features.HasFlag(Features.Groups) ? features : features
+        & ~(Features.Names | Features.Recovery | Features.NodeUser | Features.Rotation | Features.Replacements);
+
     /// <summary>The name of one of <see cref="Options"/>, a blank and a value.</summary>
     public static string DrawOption(Random random)
     {
@@ -104,10 +146,22 @@ internal static class Swarm
     public static ClusterSettings Adjust(ClusterSettings settings, Features features) => settings with
     {
         LongAppendBytes = features.HasFlag(Features.TinyLimits) ? 200 << (settings.Seed % 5) : null,
-        Options = settings.Options + (features.HasFlag(Features.Password) ? $" --requirepass {Password}" : "")
-            + DataFeatures.OptionsOf(features)
-            + (features.HasFlag(Features.TinyLimits) ? " --script-max-memory 1mb" : ""),
+        QueueBytes = features.HasFlag(Features.FullQueues) ? 500 << (settings.Seed % 4) : null,
+        UsesNames = features.HasFlag(Features.Names),
+
+        // Under one name, any node may bootstrap the cluster, so none can bring data.
+        Formation = features.HasFlag(Features.ByHand) ? Formation.ByHand
+            : (features & (Features.Names | Features.Import | Features.Recovery)) == Features.Names ? Formation.SeedName
+            : Formation.SeedList,
+        Options = string.Join(' ',
+            [settings.Options, .. Each.Select(one => OptionsOf(one & features, features, settings.Seed))])
+            + DataFeatures.OptionsOf(features),
     };
+
+    /// <summary>The options with which nodes log in as <see cref="NodeUser"/>.</summary>
+    public static string NodeUserOptions(string password) =>
+        $"--user {NodeUser} on >{password} -@all +raft.peer +raft.node +raft.nodeshutdown "
+        + $"--raft.cluster-user {NodeUser} --raft.cluster-password {password}";
 
     /// <summary>Prepares the nodes for their first start.</summary>
     public static void Prepare(SimulatedCluster cluster, RunHistory history)
@@ -119,11 +173,70 @@ internal static class Swarm
                 node.Options = string.Join(' ', Enumerable.Range(0, 8).Select(_ => $"--{DrawOption(random)}"));
         }
 
-        if (history.Features.HasFlag(Features.Import))
-            cluster[1].ReplaceDisk(history.ImportedFile = CreateRedisFile(history.Features));
+        if (history.Features.HasFlag(Features.NodeUser))
+            cluster.Options = NodeUserOptions($"{NodeUser}-{Password}");
 
         if (history.Features.HasFlag(Features.Upgrade))
-            cluster.VersionLimit = GroupVersion.Newest - 1;
+        {
+            cluster.VersionLimit = history.Features.HasFlag(Features.Groups) ? GroupVersion.OrderedMetadata
+                : RandomOf(cluster.Settings.Seed, purpose: 3).Next(GroupVersion.OldestPeer, GroupVersion.Newest);
+        }
+
+        if (history.Features.HasFlag(Features.Recovery))
+            cluster[1].ReplaceDisk(history.ImportedFile = RecoverPredecessorOf(cluster));
+        else if (history.Features.HasFlag(Features.Import))
+            cluster[1].ReplaceDisk(history.ImportedFile = CreateRedisFile(history.Features));
+    }
+
+    private static string OptionsOf(Features feature, Features all, int seed) => feature switch
+    {
+        Features.Password => $"--requirepass {Password}",
+        Features.TinyLimits => "--script-max-memory 1mb",
+        Features.ByHand => $"--raft.standalone {(seed % 5 == 0 ? "member" : "no")}",
+        Features.Names => "--raft.cluster-name swarm",
+        Features.Replacements => "--raft.remove-dead-after 500",
+        Features.TokenExpiry => $"--once-retention {ShortRetention / 1000}",
+        Features.FullQueues => "--client-output-buffer-limit pubsub 1000 0 0",
+        Features.BusyScripts => "--busy-reply-threshold 1 --script-max-memory 1mb",
+        Features.Administration when seed % 4 == 0 => "--raft.preferred-leader "
+            + $"{(all.HasFlag(Features.Names) ? SimulatedNameServers.NameOf(2) : "10.0.0.2")}:{SimulatedNode.Port}",
+        _ => "",
+    };
+
+    /// <summary>
+    /// The snapshot from which <c>recover</c> bootstraps. The lost cluster had the keys of the Redis file, and clients
+    /// of which nothing may remain.
+    /// </summary>
+    private static byte[] RecoverPredecessorOf(SimulatedCluster cluster)
+    {
+        using SimulatedCluster lost =
+            new(new ClusterSettings { Seed = ~cluster.Settings.Seed, ElectionTimeout = GeneratedRun.ElectionTimeout });
+        lost.VersionLimit = cluster.VersionLimit;
+        lost.Form();
+        SimulatedNode survivor = lost[lost.Random.Next(3) + 1];
+        using SimulatedClient writer = survivor.Connect(), worker = lost[1].Connect(), subscriber = lost[2].Connect();
+        worker.Send("BLPOP q1 0");
+        subscriber.Call("SUBSCRIBE news");
+        for (int database = 0; database < 2; database++)
+        {
+            if (lost.Random.Next(2) == 0)
+                survivor.Compact();
+
+            writer.Pipeline(
+                [$"SELECT {database}", .. FirstKeys.Select(key => $"SET {key} 1000"), $"PEXPIREAT x1 {FirstExpiry}"]);
+        }
+
+        lost.RunFor(10); // until the survivor has written them too
+        foreach (SimulatedNode node in lost.Nodes)
+            node.Crash(CrashKind.Lost);
+
+        survivor.Start();
+        lost.RunUntil(() => survivor.IsLoaded);
+        survivor.RecoverAlone();
+        using OracleEngine expected = new([], CreateRedisFile(Features.None));
+        using OracleEngine recovered = new([], survivor.ReadSnapshot());
+        return StateDigest.Of(recovered.Context).Data.Equals(StateDigest.Of(expected.Context).Data)
+            ? survivor.ReadSnapshot() : throw new SimulationException("replicas differ", "recover has changed data");
     }
 
     /// <summary>The numbers of <see cref="Random"/> are correlated for nearby seeds, so the seed is hashed.</summary>
@@ -137,10 +250,10 @@ internal static class Swarm
         for (int database = 0; database < (features.HasFlag(Features.Groups) ? 1 : 2); database++)
         {
             RdbFile.WriteDatabase(output, database);
-            foreach (string key in (string[])["imported", "n1", "w1", "x1"])
+            foreach (string key in FirstKeys)
             {
                 RdbFile.WriteKey(output, Encoding.ASCII.GetBytes(key), RdbType.String,
-                    expiry: key == "x1" ? SimulatedTime.Start.ToUnixTimeMilliseconds() + 5000 : -1);
+                    expiry: key == "x1" ? FirstExpiry : -1);
                 output.String("1000"u8);
             }
         }

@@ -80,6 +80,7 @@ internal sealed class Workload
             () => [FromFamily()], () => [FromFamily()],
             Counters, Expiring, Cardinality, Transaction, Optimistic, Queues,
             Scripts, Functions, Tokens, Session, Mistakes, Publishing, AnyCommand, Introspection, ConsumerGroups,
+            Conditional, Jobs,
         ];
         _mix = [Counters, .. kinds.SelectMany(kind => Enumerable.Repeat(kind, random.Next(2) * random.Next(1, 5)))];
         if (features.HasFlag(Features.Subscribers))
@@ -93,6 +94,12 @@ internal sealed class Workload
 
         if (features.HasFlag(Features.ClientControl))
             _mix = [.. _mix, Queues];
+
+        if (features.HasFlag(Features.TokenExpiry))
+            _mix = [.. _mix, Tokens];
+
+        if (features.HasFlag(Features.BusyScripts))
+            _mix = [.. _mix, BeyondTinyLimits];
     }
 
     /// <summary>What every run begins with.</summary>
@@ -102,7 +109,13 @@ internal sealed class Workload
     public static Request[] Greeting(string client) => client[0] switch
     {
         Restricted => Lines($"AUTH {RestrictedUser} pw"),
-        Subscriber => Lines("SUBSCRIBE news"),
+        Subscriber => client[^1] switch
+        {
+            '3' => Lines("PSUBSCRIBE news"),
+            '4' => Lines("SSUBSCRIBE news"),
+            '5' => Lines("HELLO 3", "SUBSCRIBE news"),
+            _ => Lines("SUBSCRIBE news"),
+        },
         Tracker => Lines("HELLO 3", "CLIENT TRACKING ON"),
         _ => [],
     };
@@ -111,7 +124,8 @@ internal sealed class Workload
     public Request[] Next(string client) => client[0] switch
     {
         Subscriber => Lines([.. Enumerable.Range(0, _random.Next(3)).Select(_ => Pick("SUBSCRIBE other",
-            "UNSUBSCRIBE other", "PSUBSCRIBE o*", "PUNSUBSCRIBE", "SSUBSCRIBE other", "SUNSUBSCRIBE"))]),
+            "UNSUBSCRIBE other", "PSUBSCRIBE o*", "PUNSUBSCRIBE o*", "SSUBSCRIBE other", "SUNSUBSCRIBE other",
+            "SUBSCRIBE __keyspace@0__:n1"))]),
         Tracker => Lines($"GET {Key()}"),
         Administrator => Lines(Pick(Grant, Grant, Grant, $"{Grant} -@write",
             $"{Grant} -get -incr -blpop", $"ACL DELUSER {RestrictedUser}")),
@@ -217,6 +231,7 @@ internal sealed class Workload
         0 => [new("EVAL", "return redis.call('incrby', KEYS[1], redis.call(ARGV[1], 'other', ARGV[2]))", "1", "n1",
             Pick("publish", "spublish"), $"m{++_counter}")],
         1 => Lines($"RAFT.ONCE k{++_counter} PUBLISH other m"),
+        2 => Lines($"SPUBLISH news m{++_counter}"),
         _ => Lines($"PUBLISH news m{++_counter}"),
     };
 
@@ -230,6 +245,10 @@ internal sealed class Workload
         10 => $"LRANGE {Queue()} 0 3",
         _ => $"LPOP {Queue()} 5",
     });
+
+    /// <summary>Nothing else touches this queue, so <see cref="JobChecker"/> can account for each element.</summary>
+    private Request[] Jobs() => Lines(Pick(
+        $"RPUSH {JobChecker.QueuePrefix}all <{++_counter}>", $"BLPOP {JobChecker.QueuePrefix}all {WaitTime()}"));
 
     private string WaitTime() => _random.Next(6) == 0 ? "0" : $"0.{_random.Next(1, Pick(20, 20, 400)):000}";
 
@@ -280,6 +299,12 @@ internal sealed class Workload
         4 or 5 => Expiring(),
         _ => Counters(),
     };
+
+    private Request[] Conditional() =>
+    [
+        .. Lines($"SET lk {Pick("a", "b")} PX {Pick(5, 3000)}"), .. Pick(Transaction, Transaction, Optimistic)()[..^1],
+        .. Lines($"EXEC {Pick("IFEQ lk a", "IFNE lk a", "NX x1", "XX lk", "IFEQ lk b XX n1", "IFEQ q1 a")}"),
+    ];
 
     private Request[] Optimistic()
     {

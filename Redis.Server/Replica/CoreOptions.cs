@@ -28,7 +28,9 @@ internal sealed class CoreOptions(ServerOptions options)
                 MaxSnapshotChunkBytes = raft.SnapshotReqMaxSize,
                 // LogDisableApply is for fault injection: a limit of 0 stops entries from being applied.
                 MaxUnappliedBytes = raft.Failures.LogDisableApply ? 0
-                    : Math.Min(new RaftOptions().MaxUnappliedBytes, HeapBudget.Memory / UnappliedDivisor),
+                    : raft.QueueBytes
+                        ?? Math.Min(new RaftOptions().MaxUnappliedBytes, HeapBudget.Memory / UnappliedDivisor),
+                MaxUncommittedBytes = (4 * raft.QueueBytes) ?? new RaftOptions().MaxUncommittedBytes,
                 // The tail that is kept after a snapshot is limited only by DiskBudget, to a quarter of the log.
                 KeptEntries = int.MaxValue,
                 KeptBytes = long.MaxValue,

@@ -116,6 +116,9 @@ internal sealed class RaftSection(OptionTable table)
 
     public TimeSpan ProxyResponseTimeout => TimeSpan.FromMilliseconds(_proxyResponseTimeout.Value);
 
+    /// <summary>Replaces the sizes at which the queues of entries are full. Only the simulator sets it.</summary>
+    public long? QueueBytes { get; set; }
+
     private readonly IntegerOption _reconnectInterval = table.Add(Milliseconds(
         "raft.reconnect-interval", 100, "Pause between attempts to reach another node."));
 

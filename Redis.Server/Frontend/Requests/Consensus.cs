@@ -39,7 +39,7 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
         _clock = new ClusterClock(() => Replica.Clocks.MajorityTime, Platform.Time.Milliseconds);
         Self = new NodeIdentity(options, () => Replica.Files, () => GroupVersion);
         ElectionPause = new ElectionPause(_options);
-        Backpressure = new WriteBackpressure(() => _options.ProxyResponseTimeout, Platform.Time);
+        Backpressure = new WriteBackpressure(() => _options.ProxyResponseTimeout, Platform.Time, _options.QueueBytes);
         ApplyLoop = new ServerApplyLoop(this, engine, meter, users, hooks, options);
     }
 

@@ -11,11 +11,10 @@ namespace Redis.Server.Frontend;
 /// The wait has a deadline. If the backlog has not shrunk for raft.proxy-response-timeout, the server resumes reading
 /// from clients but refuses their writes, so that read commands and administrative commands get through.
 /// </remarks>
-internal sealed class WriteBackpressure(Func<TimeSpan> timeout, TimeProvider time)
+internal sealed class WriteBackpressure(Func<TimeSpan> timeout, TimeProvider time, long? highWatermark = null)
 {
     // Far below the backlog at which Raft refuses proposals (RaftOptions.MaxUncommittedBytes).
-    private const long HighWatermark = 256L << 20;
-    private const long LowWatermark = HighWatermark / 2;
+    private readonly long _highWatermark = highWatermark ?? 256L << 20;
 
     // Non-null while clients are paused; completed to resume them.
     private volatile Completion? _resumed;
@@ -29,6 +28,8 @@ internal sealed class WriteBackpressure(Func<TimeSpan> timeout, TimeProvider tim
 
     /// <summary>Whether the deadline has passed, so that writes must be refused.</summary>
     public bool IsOverdue { get; private set; }
+
+    private long LowWatermark => _highWatermark / 2;
 
     /// <summary>Completes when clients may be read from.</summary>
     public Task WaitForCapacityAsync() => _resumed is { } capacity ? capacity.Task : Task.CompletedTask;
@@ -46,7 +47,7 @@ internal sealed class WriteBackpressure(Func<TimeSpan> timeout, TimeProvider tim
         _largestWrite = backlog > LowWatermark ? _largestWrite : 0;
         if (_resumed is null && !IsOverdue)
         {
-            if (backlog > HighWatermark + _largestWrite)
+            if (backlog > _highWatermark + _largestWrite)
             {
                 Volatile.Write(ref _holdCount, _holdCount + 1);
                 _shrankAt = time.GetTimestamp();

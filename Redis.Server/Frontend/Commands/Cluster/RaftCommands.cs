@@ -131,7 +131,7 @@ internal sealed class RaftCommands(ServerOptions options, Consensus consensus, N
         {
             if (client.Requests.HasInputEnded)
             {
-                await disconnected.CancelAsync().ConfigureAwait(false);
+                disconnected.Cancel();
                 break;
             }
         }
