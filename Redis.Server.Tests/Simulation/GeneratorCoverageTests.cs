@@ -84,6 +84,7 @@ public sealed class GeneratorCoverageTests
         "inspect" or "command" => [new(step.Words[1..])],
         "about" => [new(step.Words[2..])],
         "source" when step.Words is ["follow" or "leave", _, string command] => [new(command)],
+        "procedure" when step.Words[0] == "replace" => [new("RAFT.NODE", "REPLACE")],
         "config-set" => [new("CONFIG", "SET")],
         _ => step.Requests,
     };

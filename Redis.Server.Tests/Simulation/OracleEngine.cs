@@ -105,7 +105,8 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
     public byte[]? Read(Operation operation, long clusterTime, long now, bool isDueByNow = false)
     {
         ReadOnlyMemory<byte> request = operation.Queued is { } queued
-            ? TransactionPayload.Build([.. queued.Select(one => one.Frame)], operation.IsConditional ? operation.Frame : [])
+            ? TransactionPayload.Build(
+                [.. queued.Select(one => one.Frame)], operation.IsConditional ? operation.Frame : [])
             : operation.Frame;
         if (_state.Users.Find(operation.Session!.User) is { Rights.IsUnrestricted: false } user)
             request = CallerPayload.Build(CallerCache.Serialize(user, Context.Version), request.Span);

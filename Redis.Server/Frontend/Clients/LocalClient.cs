@@ -143,6 +143,10 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     /// </summary>
     public void OnScriptOverdue()
     {
+        // Only clients with queued work get BUSY, and a read without a leader has none.
+        if (Requests.Head is { State: RequestState.Confirming })
+            node.Consensus.ApplyLoop.Add(Work.Advance(Requests));
+
         bool waits = Requests.Head is { WasRelayed: true }
             or { State: not (RequestState.Confirming or RequestState.Ready or RequestState.Resolved) };
         if (_isDismissed || !(waits || Subscriptions.Total > 0 || Requests.Tracking is not null))
