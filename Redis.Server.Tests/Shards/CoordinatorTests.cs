@@ -319,6 +319,29 @@ internal sealed class CoordinatorTests
     }
 
     [Test]
+    public void ARemovedCoordinator_CatchesUpBeforeItServesAgain()
+    {
+        Start("0", "1:16383");
+        (SimulatedShard removed, SimulatedShard staying) = (_shards[0], _shards[1]);
+        _shards.Reshard([0], to: 1, isInterrupted: () => removed.State.Table!.PlaceOf(0) == SlotPlace.Migrating);
+        _shards.Cluster.RunFor(500);
+        _shards.Cut(0, 1);
+        removed.Nodes[0].Restart(); // it forgets the other group's digest, and so cannot hand over its role
+        Assert.That(staying.Call(Replace((1, "0 16383"))), Is.EqualTo("OK"));
+        Assert.That(staying.Call("ACL DELUSER bob"), Is.EqualTo("1"));
+
+        _shards.Reshard([SlotOfB], to: 0,
+            isInterrupted: () => removed.State.Table!.PlaceOf(SlotOfB) == SlotPlace.Importing);
+        _shards.Cluster.RunFor(1000);
+
+        Assert.That(removed.State.Coordination.IsCoordinator);
+        Assert.That(removed.Nodes[0].Connect().Pipeline("ASKING", "GET b")[1], Is.EqualTo("-TRYAGAIN"));
+        _shards.Cluster.Network.Heal();
+        Assert.That(_shards.Reshard([SlotOfB], to: 0));
+        Assert.That(Logins(), Is.All.StartWith("-WRONGPASS"));
+    }
+
+    [Test]
     public void ARemovedGroupThatServedAloneDoesNotOutrankItsCluster()
     {
         Start("0:16382", "16383");
