@@ -152,7 +152,8 @@ internal sealed class PlantedBugRunner
                 ?? "it crashed or hung");
         }
 
-        return HuntByTests("FullyQualifiedName~Tests.Requests|FullyQualifiedName~Simulated", ServerTests)
+        return HuntByTests("(FullyQualifiedName~Frontend.Requests&TestCategory!=Long)|FullyQualifiedName~Simulated",
+                ServerTests)
             ?? HuntByTests("TestCategory!=Long", ServerTests);
     }
 
@@ -208,7 +209,7 @@ internal sealed class PlantedBugRunner
     }
 
     /// <summary>The driver's own tests come first, because they take seconds and the others minutes.</summary>
-    private static string? HuntInStorage() => HuntByTests($"FullyQualifiedName~{nameof(Storage.Node.RaftDriverTests)}")
+    private static string? HuntInStorage() => HuntByTests($"FullyQualifiedName~{nameof(Storage.Driver.RaftDriverTests)}")
         ?? HuntByTests("FullyQualifiedName~Tests.Storage");
 
     private static string? HuntByTests(string filter, string? tests = null)

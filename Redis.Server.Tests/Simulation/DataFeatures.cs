@@ -165,7 +165,7 @@ internal sealed class DataFeatures(SimulatedCluster cluster, RunHistory history,
                 throw new SimulationException(rule, failure());
 
             cluster.Nodes.ToList().ForEach(node => node.Start());
-            cluster.RunFor(Operators.Patience);
+            cluster.RunFor(Operators.MaxWait);
         }
         while (!condition());
     }

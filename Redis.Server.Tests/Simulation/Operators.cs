@@ -27,7 +27,7 @@ internal sealed class Operators(SimulatedCluster cluster, RunHistory history)
     ];
 
     /// <summary>How long an operator stays connected.</summary>
-    public static readonly TimeSpan Patience = 2 * GeneratedRun.ElectionTimeout;
+    public static readonly TimeSpan MaxWait = 2 * GeneratedRun.ElectionTimeout;
 
     /// <summary>During a rotation, operators try both passwords.</summary>
     private string[] Logins => history.Features.HasFlag(Features.Password)
@@ -48,7 +48,7 @@ internal sealed class Operators(SimulatedCluster cluster, RunHistory history)
     {
         SimulatedClient client = node.Connect();
         client.Send(Logins.Append(line));
-        cluster.Scheduler.After(timeout ?? Patience, null, client.Dispose);
+        cluster.Scheduler.After(timeout ?? MaxWait, null, client.Dispose);
         return client;
     }
 

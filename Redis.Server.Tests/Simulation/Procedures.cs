@@ -71,7 +71,7 @@ internal sealed class Procedures(SimulatedCluster cluster, RunHistory history, O
             _joining.Add(operators.Send(node, $"RAFT.CLUSTER JOIN {string.Join(' ', others)}", JoinTimeout));
         }
 
-        cluster.Scheduler.After(Operators.Patience, null, JoinNewNodes);
+        cluster.Scheduler.After(Operators.MaxWait, null, JoinNewNodes);
     }
 
     /// <summary>Adds the new password, uses it, and removes the old one.</summary>
@@ -126,7 +126,7 @@ internal sealed class Procedures(SimulatedCluster cluster, RunHistory history, O
     private IEnumerable<Func<bool>> DemoteAndPromote(int id)
     {
         yield return Repeat($"RAFT.NODE ROLE {id} LEARNER", () => Find(id) is not { IsVoter: true });
-        yield return Wait(Operators.Patience);
+        yield return Wait(Operators.MaxWait);
         yield return Repeat($"RAFT.NODE ROLE {id} VOTER", () => Find(id) is not { IsVoter: false });
     }
 
@@ -158,7 +158,7 @@ internal sealed class Procedures(SimulatedCluster cluster, RunHistory history, O
         Func<bool> remove = Repeat($"RAFT.NODE REMOVE {id}", () => Find(id) is null);
         history.Crashes.Add((lost, cluster.Now));
         lost.Destroy();
-        yield return cluster.Random.Next(3) == 0 ? remove : Wait(cluster.RandomTime(2 * Operators.Patience));
+        yield return cluster.Random.Next(3) == 0 ? remove : Wait(cluster.RandomTime(2 * Operators.MaxWait));
 
         SimulatedNode successor = cluster.AddNode();
         if (keepsAddress)
@@ -166,7 +166,7 @@ internal sealed class Procedures(SimulatedCluster cluster, RunHistory history, O
 
         successor.Start();
         yield return () => successor.IsRemoved || Find(successor.MemberId) is { IsVoter: true };
-        yield return Wait(cluster.RandomTime(4 * Operators.Patience));
+        yield return Wait(cluster.RandomTime(4 * Operators.MaxWait));
         yield return remove;
     }
 
@@ -190,7 +190,7 @@ internal sealed class Procedures(SimulatedCluster cluster, RunHistory history, O
             // A stalled node could run a command long after the operator has gone on.
             if (cluster.Now >= nextAt && (at ?? cluster.CurrentLeader) is { } node && !faults.IsStalled(node))
             {
-                (_lastCommand, nextAt) = (line, cluster.Now + Operators.Patience);
+                (_lastCommand, nextAt) = (line, cluster.Now + Operators.MaxWait);
                 operators.Send(node, line, () => hasSucceeded = true);
             }
 

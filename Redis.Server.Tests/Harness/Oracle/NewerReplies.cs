@@ -8,7 +8,7 @@ namespace Redis.Server.Tests.Harness;
 
 /// <summary>
 /// The cases in which our replies follow a newer Redis than the reference redis-server 7.0, with reasons. The expected
-/// replies are in Wire/Conversations. Requests are given as lines, replies as <see cref="ReplyText"/>.
+/// replies are in Frontend/Commands/Conversations. Requests are given as lines, replies as <see cref="ReplyText"/>.
 /// </summary>
 internal static class NewerReplies
 {

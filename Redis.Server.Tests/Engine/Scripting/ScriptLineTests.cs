@@ -12,7 +12,7 @@ namespace Redis.Server.Tests.Scripting;
 internal sealed class ScriptLineTests
 {
     private static string[] Lines { get; } =
-        File.ReadAllLines(Path.Combine(AppContext.BaseDirectory, "Scripting", "lines.txt"));
+        File.ReadAllLines(Path.Combine(AppContext.BaseDirectory, "Engine", "Scripting", "lines.txt"));
 
     [TestCase(2)]
     [TestCase(3)]

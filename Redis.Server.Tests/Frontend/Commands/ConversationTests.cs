@@ -10,7 +10,7 @@ namespace Redis.Server.Tests.Wire;
 [TestFixture]
 internal sealed class ConversationTests : SingleNode
 {
-    private static string Folder => SourceTree.PathOf("Redis.Server.Tests", "Wire", "Conversations");
+    private static string Folder => SourceTree.PathOf("Redis.Server.Tests", "Frontend", "Commands", "Conversations");
 
     private static IEnumerable<string> Subjects =>
         Directory.GetFiles(Folder, "*.txt", SearchOption.AllDirectories)

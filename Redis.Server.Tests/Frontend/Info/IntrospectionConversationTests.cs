@@ -13,14 +13,14 @@ namespace Redis.Server.Tests.Server;
 internal sealed partial class IntrospectionConversationTests() : SingleNode("--enable-debug-command", "yes")
 {
     private static IEnumerable<string> Files =>
-        Directory.GetFiles(SourceTree.PathOf("Redis.Server.Tests", "Server", "Conversations"), "*.txt")
+        Directory.GetFiles(SourceTree.PathOf("Redis.Server.Tests", "Frontend", "Info", "Conversations"), "*.txt")
             .Select(path => Path.GetFileName(path)).Order(StringComparer.Ordinal);
 
     [TestCaseSource(nameof(Files))]
     public async Task Every_line_is_answered_as_by_Redis(string file)
     {
         string text = await File.ReadAllTextAsync(
-            SourceTree.PathOf("Redis.Server.Tests", "Server", "Conversations", file));
+            SourceTree.PathOf("Redis.Server.Tests", "Frontend", "Info", "Conversations", file));
         foreach (string block in text.Split("\n\n"))
         {
             NewerReplies.AssertAlike(await HeardFromAsync(Node.Port, block),

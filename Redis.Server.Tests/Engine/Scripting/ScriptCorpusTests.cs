@@ -11,7 +11,7 @@ internal sealed class ScriptCorpusTests
 {
     private static IEnumerable<TestCaseData> Cases()
     {
-        string text = File.ReadAllText(Path.Combine(AppContext.BaseDirectory, "Scripting", "corpus.txt"));
+        string text = File.ReadAllText(Path.Combine(AppContext.BaseDirectory, "Engine", "Scripting", "corpus.txt"));
         foreach (string part in $"\n{text}".Split("\n== ", StringSplitOptions.RemoveEmptyEntries))
         {
             string[] lines = part.TrimEnd('\n').Split('\n');

@@ -24,7 +24,7 @@ internal sealed class WaitingDifferentialTests()
     private static readonly Gen<byte[][]> End = Words.OneOf("LEFT", "RIGHT");
 
     // Each client blocks on one key. With several keys, a newer Redis serves a different one
-    // (Wire/Conversations/waiters.txt).
+    // (Frontend/Commands/Conversations/waiters.txt).
     private static readonly Gen<Request> Requests = Gen.OneOf(
         Words.Command("BLPOP", Key, Words.Text("0")),
         Words.Command("BRPOP", Key, Words.Text("0")),
