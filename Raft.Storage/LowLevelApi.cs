@@ -1,4 +1,4 @@
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage;
 
 /// <summary>Constants of the low-level API, which may still change between releases.</summary>
 internal static class LowLevelApi

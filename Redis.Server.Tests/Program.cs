@@ -16,7 +16,7 @@ internal static class Program
                 return ServerSoak.Run(first, TimeSpan.FromSeconds(Number(seconds)), mostFailures, Console.Out) == 0
                     ? 0 : 1;
             case ["simulate-groups", string seconds, string seed]:
-                return Shards.ShardedScheduleTests.Soak(
+                return Redis.Server.Tests.Modules.Sharding.ShardedScheduleTests.Soak(
                     Number(seed), TimeSpan.FromSeconds(Number(seconds)), Console.Out) ? 0 : 1;
             case ["shrink", string source]:
                 Console.WriteLine(ServerSoak.Shrink(ScheduleOf(source)));

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Logging.Abstractions;
 using Raft.Storage;
-using Redis.Server.Tools;
+using Redis.Server.Replica;
+using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server;
 

@@ -1,8 +1,8 @@
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using Raft.Core;
-using Raft.Storage;
-using Redis.Server.Engine.Scripting;
+using Redis.Server.Replica;
+using Redis.Server.Runtime;
 
 namespace Redis.Server;
 

@@ -1,8 +1,10 @@
 using System.Globalization;
 using Microsoft.Extensions.Logging;
-using Raft.Storage;
 using Redis.Server.Engine.Scripting.Lua;
+using Redis.Server.Runtime;
 using Redis.Server.Tools;
+using Redis.Server.Tools.Log;
+using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server;
 

@@ -1,5 +1,5 @@
 using BenchmarkDotNet.Attributes;
-using Raft.Core.Tests.Performance;
+using Raft.Core.Tests.Core;
 
 namespace Benchmarks;
 

@@ -1,6 +1,7 @@
 using BenchmarkDotNet.Attributes;
 using Raft.Core;
 using Raft.Storage;
+using Raft.Storage.Links;
 
 namespace Benchmarks;
 

@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Raft.Core.Tests.Performance;
+namespace Raft.Core.Tests.Core;
 
 /// <summary>In the steady state Raft allocates nothing, neither per entry nor per batch.</summary>
 public sealed class AllocationTests

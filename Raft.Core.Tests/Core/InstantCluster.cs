@@ -1,4 +1,4 @@
-namespace Raft.Core.Tests.Performance;
+namespace Raft.Core.Tests.Core;
 
 /// <summary>
 /// A cluster in memory whose messages arrive and whose disks sync at once, so that nothing but Raft itself is measured.

@@ -3,6 +3,7 @@ using Embedding;
 using NUnit.Framework;
 using Raft.Core.Tests.Packages;
 using Raft.Storage;
+using Raft.Storage.Node;
 
 namespace Raft.Core.Tests.Embedding;
 

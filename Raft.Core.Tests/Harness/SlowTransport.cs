@@ -1,6 +1,5 @@
 using System.Runtime.InteropServices;
 using NUnit.Framework;
-using Raft.Storage;
 
 namespace Raft.Core.Tests.Harness;
 

@@ -6,7 +6,7 @@ using System.Text.RegularExpressions;
 using NUnit.Framework;
 using Raft.Storage;
 
-namespace Raft.Core.Tests.Tidy;
+namespace Raft.Core.Tests.Packages;
 
 /// <summary>Keeps the API small. The PublicApi analyzer guards it against accidental changes.</summary>
 public sealed class PublicApiTests

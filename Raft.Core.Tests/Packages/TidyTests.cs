@@ -1,7 +1,7 @@
 using System.Xml.Linq;
 using NUnit.Framework;
 
-namespace Raft.Core.Tests.Tidy;
+namespace Raft.Core.Tests.Packages;
 
 /// <summary>Project conventions that the compiler does not enforce.</summary>
 public sealed class TidyTests

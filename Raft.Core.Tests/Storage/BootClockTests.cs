@@ -1,6 +1,5 @@
 using System.Globalization;
 using NUnit.Framework;
-using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage;
 

@@ -2,7 +2,7 @@ using System.Buffers.Binary;
 
 // The server compiles this file too, into a project that must not reference Raft.
 #if REDIS_SERVER
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Formats;
 #else
 namespace Raft.Storage;
 #endif

@@ -1,4 +1,6 @@
-namespace Raft.Storage.LowLevel;
+using Raft.Storage.Links;
+
+namespace Raft.Storage.Digests;
 
 /// <summary>
 /// Encodes and decodes the messages with which members compare digests of their states (<see cref="StateDigests"/>).

@@ -1,6 +1,7 @@
 using Raft.Core;
+using Raft.Storage.Links;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Digests;
 
 /// <summary>
 /// The leader's side of the check that all members have the same state (<see cref="StateDigests"/>). In a comparison,

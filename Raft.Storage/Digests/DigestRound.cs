@@ -1,6 +1,6 @@
 using Raft.Core;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Digests;
 
 /// <summary>The result of a <see cref="DigestRound"/>, which the leader sends to all members.</summary>
 /// <param name="Comparison">The members that agree with the majority, and those that differ.</param>

@@ -1,4 +1,6 @@
-namespace Raft.Storage.LowLevel;
+using Raft.Storage.Disk;
+
+namespace Raft.Storage.Digests;
 
 /// <summary>
 /// The files that a member writes when it finds that its state differs from the majority's. An empty marker file keeps

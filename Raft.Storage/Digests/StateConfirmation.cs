@@ -1,7 +1,7 @@
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Digests;
 
 /// <summary>
 /// Whether this member's digest counts against other members. A fault in the transfer of the state gives all new

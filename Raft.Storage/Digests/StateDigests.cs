@@ -2,6 +2,8 @@ using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
+using Raft.Storage.Digests;
+using Raft.Storage.Links;
 
 namespace Raft.Storage.LowLevel;
 

@@ -1,4 +1,4 @@
-namespace Raft.Storage;
+namespace Raft.Storage.Disk;
 
 /// <summary>A read-only, seekable stream over a file. Disposing the stream closes the file.</summary>
 internal sealed class DiskFileStream(IDiskFile file) : StreamBase

@@ -1,4 +1,4 @@
-namespace Raft.Storage;
+namespace Raft.Storage.Disk;
 
 /// <summary>Damage that was found in a file of a running node. Each finding is a separate instance.</summary>
 internal sealed class FileDamage(string path, string description)

@@ -1,6 +1,6 @@
 using Microsoft.Win32.SafeHandles;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Disk;
 
 /// <summary>
 /// Deletes a large file by truncating it in steps. On a file system mounted with the discard option, freeing the whole

@@ -1,6 +1,6 @@
 using Raft.Core;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Driver;
 
 /// <summary>
 /// On the leader: sends the commit index to all members when no further AppendEntries is about to carry it. A

@@ -1,6 +1,7 @@
 using Raft.Core;
+using Raft.Storage.Links;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Driver;
 
 /// <summary>
 /// On the leader: appends the proposals that followers forward, and sends those followers the commit index at once,

@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
+using Raft.Storage.Links;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Driver;
 
 /// <summary>A proposal in a frame to the leader.</summary>
 /// <param name="Payload">The payload, including the header that holds its proposal id.</param>

@@ -1,6 +1,7 @@
 using Raft.Core;
+using Raft.Storage.Links;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Driver;
 
 /// <summary>
 /// The callbacks from a <see cref="RaftDriver{TWaiter}"/>, which connects the Raft server to its log and peers, to the

@@ -1,4 +1,4 @@
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Driver;
 
 /// <summary>
 /// A follower's estimate of the leader's wall clock: the time in the latest read-index reply, plus the monotonic time

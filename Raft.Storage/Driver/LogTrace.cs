@@ -1,6 +1,6 @@
 using Raft.Core;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Driver;
 
 /// <summary>
 /// Writes debug trace lines when the Raft log grows, is compacted or is synced. Not thread-safe: the caller holds the

@@ -1,4 +1,4 @@
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Driver;
 
 /// <summary>
 /// A timer that fires once each time it is set. It is not thread-safe: callers hold the consensus lock, which guards

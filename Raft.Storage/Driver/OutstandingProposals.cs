@@ -1,6 +1,6 @@
 using Raft.Core;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Driver;
 
 /// <summary>A proposal whose outcome is not known yet.</summary>
 /// <param name="Sequence">Its sequence number; 0 before it is sent.</param>

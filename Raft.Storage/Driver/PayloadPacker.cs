@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using Raft.Core;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Driver;
 
 /// <summary>
 /// Copies entry payloads out of the network's reused buffers, once, into reference-counted blocks. The log, the disk

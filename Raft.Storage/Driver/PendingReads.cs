@@ -1,6 +1,6 @@
 using Raft.Core;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Driver;
 
 /// <summary>
 /// The reads that wait for a read index (Raft thesis, 6.4), on a leader or a follower. If the leader is lost, the index

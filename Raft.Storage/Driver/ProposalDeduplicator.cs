@@ -1,4 +1,4 @@
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Driver;
 
 /// <summary>
 /// Remembers which forwarded proposals the leader has appended or refused in its term. Followers resend after a broken

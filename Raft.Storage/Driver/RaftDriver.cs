@@ -1,7 +1,8 @@
 using Microsoft.Extensions.Logging;
 using Raft.Core;
+using Raft.Storage.Links;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Driver;
 
 /// <summary>The dependencies of a <see cref="RaftDriver{TWaiter}"/>.</summary>
 internal sealed record DriverParts(

@@ -2,6 +2,8 @@ using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Runtime.InteropServices;
 using Raft.Core;
+using Raft.Storage.Driver;
+using Raft.Storage.Links;
 
 namespace Raft.Storage.LowLevel;
 

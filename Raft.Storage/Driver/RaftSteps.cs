@@ -1,6 +1,6 @@
 using Raft.Core;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Driver;
 
 /// <summary>What <see cref="RaftSteps"/> needs from its owner.</summary>
 internal interface IStepHost

@@ -1,4 +1,4 @@
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Driver;
 
 /// <summary>
 /// Runs a drain function, which processes all pending work, on one thread at a time. A thread that signals an idle

@@ -1,6 +1,7 @@
 using Raft.Core;
+using Raft.Storage.Links;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Driver;
 
 /// <summary>
 /// The status that members attach to Raft's messages: their wall clock, whether their disk is full, and which of them

@@ -1,6 +1,6 @@
 using Raft.Core;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Driver;
 
 /// <summary>
 /// Reduces the heartbeats that confirm reads (ReadIndex) under heavy load. While heartbeat rounds are less than a

@@ -1,6 +1,6 @@
 using Microsoft.Extensions.Hosting;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Hosting;
 
 /// <summary>Starts and stops a Raft node with the .NET generic host, and stops the host if the node fails.</summary>
 /// <remarks>

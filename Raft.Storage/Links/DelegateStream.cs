@@ -1,4 +1,4 @@
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Links;
 
 /// <summary>
 /// Adapts a connection's receive and send functions to an asynchronous Stream, so that a PipeReader and PipeWriter can

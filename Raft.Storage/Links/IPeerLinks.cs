@@ -1,6 +1,6 @@
 using Raft.Core;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Links;
 
 /// <summary>
 /// The network links through which Raft sends to the other members. All methods except Flush must be called under the

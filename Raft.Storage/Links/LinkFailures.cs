@@ -1,6 +1,6 @@
 using System.Net.Sockets;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Links;
 
 /// <summary>Distinguishes the expected failures of peer connections from bugs.</summary>
 internal static class LinkFailures

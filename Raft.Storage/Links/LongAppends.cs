@@ -1,6 +1,6 @@
 using Raft.Core;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Links;
 
 /// <summary>
 /// Sends large appends over a second connection (a lane), so that they do not delay heartbeats, votes and read

@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Links;
 
 /// <summary>
 /// Remembers the addresses of host names, so that nodes can reconnect while name servers are slow or down. Thread-safe.

@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Links;
 
 /// <summary>
 /// Lists the addresses to try when connecting to another member. The Raft configuration has each member's last known

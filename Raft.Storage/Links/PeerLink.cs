@@ -1,6 +1,7 @@
 using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
+using Raft.Storage.Links;
 
 namespace Raft.Storage.LowLevel;
 

@@ -1,6 +1,6 @@
 using Raft.Core;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Links;
 
 /// <summary>
 /// Connects a <see cref="RaftServer"/> to the wire format: encodes its outgoing messages into the peers' queues, and

@@ -3,6 +3,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
+using Raft.Storage.Links;
 
 namespace Raft.Storage.LowLevel;
 

@@ -1,4 +1,4 @@
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Links;
 
 /// <summary>
 /// The status that a follower reports with each append reply. The values are part of the wire format.

@@ -1,7 +1,7 @@
 using System.IO.Pipelines;
 using System.Runtime.CompilerServices;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Links;
 
 /// <summary>
 /// A connection over an <see cref="IDuplexPipe"/> from the application's own <see cref="RaftTransport"/>.

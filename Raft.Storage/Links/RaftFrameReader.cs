@@ -1,4 +1,5 @@
 using Raft.Core;
+using Raft.Storage.Links;
 
 namespace Raft.Storage;
 

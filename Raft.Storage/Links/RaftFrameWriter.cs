@@ -1,5 +1,6 @@
 using System.Buffers;
 using Raft.Core;
+using Raft.Storage.Links;
 
 namespace Raft.Storage;
 

@@ -1,6 +1,6 @@
 using System.Threading.Tasks.Sources;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Links;
 
 /// <summary>
 /// An allocation-free event that says whether a socket operation may make progress. It has one waiter at a time; any

@@ -1,6 +1,6 @@
 using Microsoft.Extensions.Logging;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Links;
 
 /// <summary>
 /// Reconnects to a peer whenever the connection fails or ends. The loop ends when it is cancelled, or when this node

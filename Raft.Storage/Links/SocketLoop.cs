@@ -3,6 +3,7 @@ using System.Diagnostics;
 using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.Net.Sockets;
+using Raft.Storage.Links;
 
 namespace Raft.Storage.LowLevel;
 

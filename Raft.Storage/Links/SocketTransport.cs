@@ -2,7 +2,7 @@ using System.IO.Pipelines;
 using System.Net;
 using System.Net.Sockets;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Links;
 
 /// <summary>
 /// A connection over a TCP or Unix socket, using System.IO.Pipelines. It works on every operating system, and is the

@@ -3,6 +3,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
+using Raft.Storage.Links;
 
 namespace Raft.Storage.LowLevel;
 

@@ -1,4 +1,4 @@
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Links;
 
 /// <summary>
 /// Limits how long one connection keeps the thread that serves all connections. Without it, a connection that always

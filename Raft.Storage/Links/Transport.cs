@@ -4,6 +4,7 @@ using System.IO.Pipelines;
 using System.Net;
 using System.Net.Sockets;
 using System.Runtime.CompilerServices;
+using Raft.Storage.Links;
 
 namespace Raft.Storage.LowLevel;
 

@@ -1,6 +1,7 @@
 using Raft.Core;
+using Raft.Storage.Disk;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Log;
 
 /// <summary>
 /// Reads log entries that are no longer cached in memory from the log's segment files. It reads a window of consecutive

@@ -1,6 +1,6 @@
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Log;
 
 /// <summary>
 /// The in-memory index of the log: each entry's term and file position, and a cache of the newest entries. It is stored

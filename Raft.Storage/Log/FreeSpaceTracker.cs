@@ -1,4 +1,4 @@
-namespace Raft.Storage;
+namespace Raft.Storage.Log;
 
 /// <summary>
 /// Tracks the free disk space available to the log. The file system is queried only occasionally; in between, the

@@ -1,4 +1,4 @@
-namespace Raft.Storage;
+namespace Raft.Storage.Log;
 
 /// <summary>
 /// A position in the log's files: a segment number and a byte offset. Segment files are recycled, but their numbers are

@@ -1,7 +1,7 @@
 using System.Buffers.Binary;
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Log;
 
 /// <summary>The kind of a record in a segment file. The values are stored on disk; never change them.</summary>
 internal enum RecordKind : byte

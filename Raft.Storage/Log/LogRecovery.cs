@@ -1,6 +1,6 @@
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Log;
 
 /// <summary>
 /// Recovers the log at startup: replays the segments' records, finds the end of the log, and prepares the files for

@@ -1,6 +1,6 @@
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Log;
 
 /// <summary>
 /// The thread that writes and syncs the log in batches (group commit): all records that are appended during one sync

@@ -1,6 +1,6 @@
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Log;
 
 /// <summary>
 /// Buffers log records between the Raft code, which appends them, and <see cref="LogSyncer"/>, the thread that writes

@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Text;
+using Raft.Storage.Disk;
 
 namespace Raft.Storage;
 

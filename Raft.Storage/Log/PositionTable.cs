@@ -1,4 +1,4 @@
-namespace Raft.Storage;
+namespace Raft.Storage.Log;
 
 /// <summary>
 /// The file positions of consecutive log entries, in little more than two bytes each: a position is stored as a 16-bit

@@ -1,4 +1,5 @@
 using Raft.Core;
+using Raft.Storage.Log;
 
 namespace Raft.Storage;
 

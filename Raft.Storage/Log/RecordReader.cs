@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Log;
 
 /// <summary>
 /// Reads and validates the records of one log segment file through a fixed-size buffer (the window). Each record header

@@ -1,7 +1,8 @@
 using System.Buffers.Binary;
 using System.Text;
+using Raft.Storage.Disk;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Log;
 
 /// <summary>
 /// One file of the log: a header page with the cluster id, node id and sequence number, then records.

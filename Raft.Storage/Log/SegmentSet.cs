@@ -1,4 +1,6 @@
-namespace Raft.Storage;
+using Raft.Storage.Disk;
+
+namespace Raft.Storage.Log;
 
 /// <summary>
 /// The open segment files of the Raft log, by sequence number. The log's sync thread writes and removes the files. The

@@ -1,4 +1,4 @@
-namespace Raft.Storage;
+namespace Raft.Storage.Log;
 
 /// <summary>
 /// Encoded log records that wait to be written to disk, in order. <see cref="LogWriter"/> fills a batch, and

@@ -1,4 +1,6 @@
-namespace Raft.Storage.LowLevel;
+using Raft.Storage.Links;
+
+namespace Raft.Storage.Membership;
 
 /// <summary>
 /// Verifies which node is at an address, before the address enters the configuration. A member is recognized by its

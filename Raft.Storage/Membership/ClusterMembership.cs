@@ -2,6 +2,7 @@ using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
+using Raft.Storage.Membership;
 
 namespace Raft.Storage.LowLevel;
 

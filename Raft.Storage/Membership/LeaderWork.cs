@@ -1,6 +1,6 @@
 using Microsoft.Extensions.Logging;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Membership;
 
 /// <summary>
 /// Tracks the work that a program does only on the leader. A leader that plans to step down pauses the work first, so

@@ -1,6 +1,6 @@
 using Raft.Core;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Membership;
 
 /// <summary>Starts a leadership transfer (thesis, section 3.10), and waits for the result of the election.</summary>
 internal sealed class LeadershipTransfer(MembershipContext context)

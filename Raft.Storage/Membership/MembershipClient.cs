@@ -1,4 +1,4 @@
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Membership;
 
 /// <summary>
 /// Sends one <see cref="MembershipRequest"/> to the leader, which it finds by following redirects. The request is

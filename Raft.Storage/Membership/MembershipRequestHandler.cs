@@ -1,6 +1,6 @@
 using Raft.Core;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Membership;
 
 /// <summary>
 /// The leader's side of a <see cref="MembershipRequest"/>: checks it, appends a configuration entry, and replies when

@@ -1,6 +1,6 @@
 using Raft.Core;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Membership;
 
 /// <summary>
 /// Checks on the leader that a voter can safely be removed or demoted. A majority of the remaining voters must respond;

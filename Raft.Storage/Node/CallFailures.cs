@@ -1,6 +1,6 @@
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>Creates the exceptions of a <see cref="RaftNode{TResult}"/>'s calls, which name the likely cause.</summary>
 internal sealed class CallFailures<TResult>(

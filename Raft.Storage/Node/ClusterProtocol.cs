@@ -1,7 +1,8 @@
 using Microsoft.Extensions.Logging;
 using Raft.Core;
+using Raft.Storage.Links;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>
 /// Decides which protocol version (<see cref="NodeCodec.Version"/>) a node must speak to take part in the cluster. A

@@ -1,4 +1,4 @@
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>
 /// The deadline of an administrative call, shared by all its attempts. The methods return false when the deadline

@@ -1,6 +1,6 @@
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>
 /// A state machine that has its own methods for proposing and reading. It therefore needs a reference to the node that

@@ -1,4 +1,4 @@
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>The callbacks through which connections reach their <see cref="RaftNode{TResult}"/>. Thread-safe.</summary>
 internal interface INodeHost : IPeerReceiver

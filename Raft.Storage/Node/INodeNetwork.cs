@@ -1,6 +1,7 @@
 using Raft.Core;
+using Raft.Storage.Links;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>
 /// The connections from a Raft node (<see cref="NodeMember"/>) to its peers, over real sockets or a simulated network.

@@ -1,6 +1,6 @@
 using Microsoft.Extensions.Logging;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>Serves an incoming connection until it ends.</summary>
 /// <param name="remote">The remote address, for log messages.</param>

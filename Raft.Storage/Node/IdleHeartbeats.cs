@@ -1,6 +1,6 @@
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>
 /// Turns on <see cref="RaftOptions.IdleHeartbeatInterval"/> once a process runs many nodes. With few nodes, heartbeats

@@ -1,7 +1,7 @@
 using System.Runtime.CompilerServices;
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>
 /// Warms up the JIT compiler by running one failover on an in-memory cluster when the process starts. Otherwise the

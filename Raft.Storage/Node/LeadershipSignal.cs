@@ -1,4 +1,6 @@
-namespace Raft.Storage;
+using Raft.Storage.Membership;
+
+namespace Raft.Storage.Node;
 
 /// <summary>
 /// Signals to a program when its node becomes the leader, and when it stops being the leader. Thread-safe.

@@ -1,6 +1,7 @@
 using Raft.Core;
+using Raft.Storage.Membership;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>Runs the calls of a <see cref="RaftNode{TResult}"/> that change the members or the leader.</summary>
 internal sealed class MembershipCalls<TResult>(

@@ -1,8 +1,9 @@
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
+using Raft.Storage.Links;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>
 /// The inbound side of the <see cref="RaftNode{TResult}"/> handshake: answers a membership request, or admits a peer

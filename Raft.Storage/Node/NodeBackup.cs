@@ -1,7 +1,7 @@
 using System.IO.Pipelines;
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>
 /// Writes and restores the backups of a <see cref="RaftNode{TResult}"/>. A backup is a snapshot. This class adapts the

@@ -1,7 +1,7 @@
 using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>Explains, in terms of <see cref="RaftNodeOptions"/>, why a peer's certificate is refused.</summary>
 internal static class NodeCertificates

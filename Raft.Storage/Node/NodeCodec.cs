@@ -1,7 +1,8 @@
 using System.Text;
 using Raft.Core;
+using Raft.Storage.Links;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>The first frame of a connection between members.</summary>
 /// <param name="ClusterId">The sender's cluster.</param>
@@ -88,7 +89,7 @@ internal static class NodeCodec
     /// <summary>Release 0.3.0: <see cref="PeerFrame.ChangeRequest"/>, and with it learners and witnesses.</summary>
     public const int RolesVersion = 3;
 
-    /// <summary>Release 0.4.0: new kinds of <see cref="TypedEntry"/>, and <see cref="RestoredTerms"/>.</summary>
+    /// <summary>Release 0.4.0: new kinds of <see cref="Typed.TypedEntry"/>, and <see cref="RestoredTerms"/>.</summary>
     public const int TypedVersion = 4;
 
     // The magic number "RFNODE01", which tells this protocol from others.

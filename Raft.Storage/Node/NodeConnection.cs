@@ -1,6 +1,7 @@
 using System.Net.Sockets;
+using Raft.Storage.Links;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>An inbound or outbound connection between two nodes, with the operations of its handshake.</summary>
 internal sealed class NodeConnection(Transport transport) : IDisposable

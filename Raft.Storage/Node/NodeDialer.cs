@@ -1,6 +1,7 @@
 using Raft.Core;
+using Raft.Storage.Links;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>
 /// The outbound side of the <see cref="RaftNode{TResult}"/> handshake: opens links to members, and sends single

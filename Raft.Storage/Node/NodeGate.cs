@@ -1,4 +1,4 @@
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>
 /// The receiving side of the handshake between two members of a <see cref="RaftNode{TResult}"/> cluster.

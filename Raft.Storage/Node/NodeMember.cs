@@ -1,7 +1,10 @@
 using Microsoft.Extensions.Logging;
 using Raft.Core;
+using Raft.Storage.Driver;
+using Raft.Storage.Links;
+using Raft.Storage.Membership;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>
 /// Hosts the replica of a <see cref="RaftNode{TResult}"/>. It passes committed entries and confirmed reads to the apply

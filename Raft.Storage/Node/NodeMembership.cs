@@ -1,7 +1,7 @@
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>
 /// Adapts a RaftNode to <see cref="ClusterMembership"/>, which bootstraps, joins and changes a cluster. This class

@@ -1,6 +1,8 @@
 using Raft.Core;
+using Raft.Storage.Links;
+using Raft.Storage.Membership;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>
 /// The wire protocol for a RaftNode's membership requests, such as joining and removal. It sends the requests of this

@@ -2,7 +2,7 @@ using System.Diagnostics;
 using System.Diagnostics.Metrics;
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>
 /// Publishes a node's metrics in the meter <c>Raft.Storage</c>; the tag <c>raft.node</c> identifies the node. Calls

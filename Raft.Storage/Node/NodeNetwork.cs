@@ -1,7 +1,8 @@
 using Microsoft.Extensions.Logging;
 using Raft.Core;
+using Raft.Storage.Links;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>The connections of a <see cref="RaftNode{TResult}"/>: its outbound links and its listener.</summary>
 internal sealed class NodeNetwork : INodeNetwork

@@ -3,7 +3,7 @@ using System.Security.Cryptography;
 using System.Text;
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>
 /// The file format of a <see cref="RaftNode{TResult}"/>'s snapshots. Raft's metadata, the state and a checksum share

@@ -1,3 +1,5 @@
+using Raft.Storage.Membership;
+
 namespace Raft.Storage;
 
 /// <summary>One period in which a node is the leader.</summary>

@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using Raft.Core;
+using Raft.Storage.Node;
 
 namespace Raft.Storage;
 

@@ -1,5 +1,7 @@
 using System.IO.Pipelines;
 using Microsoft.Extensions.Logging;
+using Raft.Storage.Links;
+using Raft.Storage.Node;
 
 namespace Raft.Storage;
 

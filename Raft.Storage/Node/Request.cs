@@ -1,7 +1,7 @@
 using System.Runtime.CompilerServices;
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>The outcome of one attempt of a <see cref="Request"/>.</summary>
 internal enum Verdict

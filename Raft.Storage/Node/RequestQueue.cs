@@ -1,6 +1,6 @@
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>
 /// Carries the proposals and reads of a <see cref="RaftNode{TResult}"/> from the call to the answer: batching, order,
@@ -16,7 +16,7 @@ namespace Raft.Storage;
 /// <para>
 /// Order: a proposal that the node cannot accept yet (it has no cluster, or too much is uncommitted) stays at the head
 /// of the queue, so that later proposals cannot overtake it. Reads do not wait for it. An accepted proposal keeps its
-/// place in the <see cref="ProposalForwarder{TWaiter}"/> through outages and elections, until its deadline.
+/// place in the <see cref="Driver.ProposalForwarder{TWaiter}"/> through outages and elections, until its deadline.
 /// </para>
 /// <para>
 /// Deadlines: all requests have the same timeout, so they expire in the order of arrival, and one timer serves them

@@ -1,4 +1,4 @@
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>Keeps the terms and dictionary versions of a restored or recovered cluster above the lost ones.</summary>
 /// <remarks>

@@ -1,6 +1,6 @@
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>A node's state as of one log entry, ready to be written to a snapshot or a backup.</summary>
 /// <param name="Last">The last entry in the state.</param>

@@ -2,7 +2,7 @@ using System.Runtime.CompilerServices;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>
 /// An item in the queue of a <see cref="StateMachineLoop{TResult}"/>. It is one of three things: a committed entry, a

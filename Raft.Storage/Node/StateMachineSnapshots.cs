@@ -1,7 +1,7 @@
 using System.Buffers.Binary;
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>
 /// Writes and reads the content of a <see cref="RaftNode{TResult}"/>'s snapshots and backups: the ids of the applied

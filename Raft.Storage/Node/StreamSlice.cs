@@ -1,4 +1,4 @@
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>A read-only view of a range of a seekable stream, which it does not own.</summary>
 internal sealed class StreamSlice(Stream whole, long start, long length) : StreamBase

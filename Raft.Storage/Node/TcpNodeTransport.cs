@@ -3,8 +3,9 @@ using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Cryptography.X509Certificates;
 using Microsoft.Extensions.Logging;
+using Raft.Storage.Links;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>Connects nodes over TCP, optionally with mutual TLS.</summary>
 internal sealed class TcpNodeTransport(RaftNodeOptions options) : INodeTransport

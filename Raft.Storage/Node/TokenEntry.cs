@@ -1,4 +1,4 @@
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>
 /// Encodes log entries that carry an idempotency token, a client-chosen id by which retries are recognized. Such an

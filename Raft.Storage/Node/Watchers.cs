@@ -1,7 +1,7 @@
 using System.Threading.Channels;
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>Streams applied entries to the subscribers of <see cref="RaftNode{TResult}.Watch"/>.</summary>
 /// <param name="maxPendingBytes">Payload bytes that a subscriber may lag behind.</param>

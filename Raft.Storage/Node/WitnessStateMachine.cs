@@ -1,6 +1,6 @@
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>
 /// The no-op state machine of a witness: a member that votes but stores no data, and receives entries without their

@@ -1,3 +1,5 @@
+using Raft.Storage.Links;
+
 namespace Raft.Storage.LowLevel;
 
 /// <summary>

@@ -1,7 +1,9 @@
 using Microsoft.Extensions.Logging;
 using Raft.Core;
+using Raft.Storage.Disk;
+using Raft.Storage.Log;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Scrubbing;
 
 /// <summary>Replaces a running replica's damaged files from its memory. Used only by the tick thread.</summary>
 /// <remarks>

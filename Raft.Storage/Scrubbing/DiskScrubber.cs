@@ -1,6 +1,9 @@
 using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
+using Raft.Storage.Disk;
+using Raft.Storage.Log;
+using Raft.Storage.Scrubbing;
 
 namespace Raft.Storage.LowLevel;
 

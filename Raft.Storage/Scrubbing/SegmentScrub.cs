@@ -1,4 +1,7 @@
-namespace Raft.Storage;
+using Raft.Storage.Disk;
+using Raft.Storage.Log;
+
+namespace Raft.Storage.Scrubbing;
 
 /// <summary>
 /// Reads one log segment back from disk for the <see cref="DiskScrubber"/>, to find corruption before a restart needs

@@ -1,4 +1,6 @@
-namespace Raft.Storage;
+using Raft.Storage.Disk;
+
+namespace Raft.Storage.Snapshots;
 
 /// <summary>
 /// The length and CRC-32C that a snapshot file had when it was stored. They are kept in memory to detect later damage

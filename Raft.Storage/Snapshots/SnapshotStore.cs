@@ -1,5 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
+using Raft.Storage.Disk;
+using Raft.Storage.Snapshots;
 
 namespace Raft.Storage;
 

@@ -1,5 +1,6 @@
 using System.ComponentModel;
 using Raft.Core;
+using Raft.Storage.Disk;
 
 namespace Raft.Storage;
 

@@ -1,6 +1,7 @@
 using Raft.Core;
+using Raft.Storage.Node;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Testing;
 
 /// <summary>
 /// Checks that a state machine is deterministic, after a <see cref="RaftTestCluster{TResult}"/> has stopped. The state

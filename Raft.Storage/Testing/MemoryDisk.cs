@@ -1,4 +1,4 @@
-namespace Raft.Storage;
+namespace Raft.Storage.Testing;
 
 /// <summary>In-memory files, which outlive the node that wrote them. Thread-safe.</summary>
 internal sealed class MemoryDisk : IDisk

@@ -1,7 +1,7 @@
 using System.IO.Pipelines;
 using System.Net.Sockets;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Testing;
 
 /// <summary>Connects the nodes of one process through pipes, and can partition them. Thread-safe.</summary>
 internal sealed class MemoryNetwork

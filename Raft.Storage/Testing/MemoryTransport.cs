@@ -1,6 +1,6 @@
 using System.IO.Pipelines;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Testing;
 
 /// <summary>One end of an in-memory connection between two nodes of a <see cref="MemoryNetwork"/>.</summary>
 internal sealed record MemoryTransport(PipeReader Input, PipeWriter Output) : IDuplexPipe

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Raft.Core;
+using Raft.Storage.Testing;
 
 namespace Raft.Storage;
 

@@ -1,6 +1,9 @@
 using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
+using Raft.Storage.Disk;
+using Raft.Storage.Log;
+using Raft.Storage.Node;
 
 namespace Raft.Storage;
 

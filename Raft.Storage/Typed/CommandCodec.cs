@@ -1,7 +1,8 @@
 using System.Runtime.Serialization;
 using Microsoft.Extensions.Logging;
+using Raft.Storage.Node;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Typed;
 
 /// <summary>The first byte of an entry of a <see cref="RaftStateMachine{TState, TCommand, TResult}"/>.</summary>
 internal static class TypedEntry

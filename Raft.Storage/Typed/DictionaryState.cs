@@ -1,7 +1,8 @@
 using System.Buffers.Binary;
 using System.Collections.Immutable;
+using Raft.Storage.Node;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Typed;
 
 /// <summary>
 /// One change of a key: its new serialized value (null for a removal), and the dictionary's version after the change.

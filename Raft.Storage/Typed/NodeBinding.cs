@@ -1,4 +1,4 @@
-namespace Raft.Storage;
+namespace Raft.Storage.Typed;
 
 /// <summary>Checks that a typed state machine has exactly one node.</summary>
 internal static class NodeBinding

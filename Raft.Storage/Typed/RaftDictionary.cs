@@ -2,6 +2,8 @@ using System.Runtime.CompilerServices;
 using System.Runtime.Serialization;
 using System.Text.Json;
 using Raft.Core;
+using Raft.Storage.Node;
+using Raft.Storage.Typed;
 
 namespace Raft.Storage;
 

@@ -3,6 +3,8 @@ using System.Text.Json;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using Raft.Core;
+using Raft.Storage.Node;
+using Raft.Storage.Typed;
 
 namespace Raft.Storage;
 

@@ -1,6 +1,7 @@
 using System.Text;
+using Raft.Storage.Node;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Typed;
 
 /// <summary>The timers of a <see cref="RaftStateMachine{TState, TCommand, TResult}"/>. Thread-safe.</summary>
 /// <remarks>

@@ -3,7 +3,7 @@ using System.Runtime.CompilerServices;
 using System.Text;
 using Microsoft.Extensions.Logging;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Typed;
 
 /// <summary>
 /// Copies results for their callers, and stores them for retries. The command has been applied by then, so a result

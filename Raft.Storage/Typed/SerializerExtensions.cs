@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Typed;
 
 /// <summary>Applies an <see cref="IRaftSerializer"/> to bytes in memory.</summary>
 internal static class SerializerExtensions

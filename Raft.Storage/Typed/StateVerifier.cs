@@ -2,7 +2,7 @@ using System.Numerics;
 using System.Text.Json;
 using Microsoft.Extensions.Logging;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Typed;
 
 /// <summary>
 /// Writes a typed state only if it can be restored, so that the log is never compacted behind a snapshot that loses

@@ -1,6 +1,6 @@
 using System.Text;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Typed;
 
 /// <summary>
 /// UTF-8 that throws an <see cref="ArgumentException"/> for invalid text, instead of substituting a replacement

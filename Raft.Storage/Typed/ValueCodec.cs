@@ -1,7 +1,7 @@
 using System.Runtime.Serialization;
 using Microsoft.Extensions.Logging;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Typed;
 
 /// <summary>
 /// Serializes values of one type, and reads each back before it is used. With JSON the copy must equal the value. With

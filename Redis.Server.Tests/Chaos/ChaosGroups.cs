@@ -1,6 +1,7 @@
-using Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Modules.Sharding;
 using Redis.Server.Tools;
+using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Tests.Chaos;
 

@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Text;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Tests.Chaos.Workloads;
 
 namespace Redis.Server.Tests.Chaos;

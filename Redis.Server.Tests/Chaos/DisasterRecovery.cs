@@ -1,6 +1,6 @@
 using System.Text;
-using Redis.Server.Engine;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Modules.Backups;
 using Redis.Server.Modules.Sharding;
 

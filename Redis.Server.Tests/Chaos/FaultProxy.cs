@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Peers;
 
 namespace Redis.Server.Tests.Chaos;
 

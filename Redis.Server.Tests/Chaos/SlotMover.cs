@@ -1,5 +1,5 @@
-using Redis.Server.Engine;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Tests.Chaos;

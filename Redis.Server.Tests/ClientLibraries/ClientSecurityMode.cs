@@ -22,7 +22,7 @@ internal sealed class ClientSecurityMode : IDisposable
             .. Authority.ServerOptions("node"), "--tls-cluster", "yes", "--tls-auth-clients", "no",
             "--requirepass", AdminPassword, "--raft.cluster-password", AdminPassword,
             "--user", User,
-            "on", $"#{Redis.Server.Engine.AclPassword.Hash(System.Text.Encoding.UTF8.GetBytes(Password))}", "~*",
+            "on", $"#{Redis.Server.Engine.Acl.AclPassword.Hash(System.Text.Encoding.UTF8.GetBytes(Password))}", "~*",
             "&*", "+@all",
         ];
     }

@@ -1,7 +1,9 @@
 using System.Diagnostics;
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Rdb;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Tests.ClientLibraries;
 

@@ -1,5 +1,5 @@
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Cluster;
 
 namespace Redis.Server.Tests.Cluster;
 

@@ -1,7 +1,7 @@
 using System.Runtime.Versioning;
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Operations;
+namespace Redis.Server.Tests.Deployment;
 
 /// <summary>
 /// The program published for linux-arm64, under qemu, in a cluster with this build. The Arm64 target runs this.

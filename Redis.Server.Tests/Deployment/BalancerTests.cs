@@ -2,7 +2,7 @@ using System.Net.Sockets;
 using System.Text.RegularExpressions;
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Operations;
+namespace Redis.Server.Tests.Deployment;
 
 /// <summary>docs/deploy/haproxy.cfg in front of three nodes.</summary>
 [TestFixture]

@@ -4,10 +4,10 @@ using System.Runtime.Versioning;
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Tools;
 
-namespace Redis.Server.Tests.Operations;
+namespace Redis.Server.Tests.Deployment;
 
 /// <summary>The image's contents and the files that start it, tested without a container engine.</summary>
 [TestFixture]

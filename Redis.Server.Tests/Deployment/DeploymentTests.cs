@@ -1,7 +1,7 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
 
-namespace Redis.Server.Tests.Operations;
+namespace Redis.Server.Tests.Deployment;
 
 /// <summary>The statements of docs/deployment.md other than its steps, which DeploymentWalkTests covers.</summary>
 [TestFixture]

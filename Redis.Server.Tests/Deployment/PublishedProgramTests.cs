@@ -1,8 +1,8 @@
 using System.Diagnostics;
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Tests.Operations;
+namespace Redis.Server.Tests.Deployment;
 
 /// <summary>
 /// Requirements for the distributed program. The PublishCheck target runs these with the published file instead of the

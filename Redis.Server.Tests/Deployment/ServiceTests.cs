@@ -3,10 +3,11 @@ using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Runtime;
 using Redis.Server.Tests.Documents.Walks;
 
-namespace Redis.Server.Tests.Operations;
+namespace Redis.Server.Tests.Deployment;
 
 /// <summary>The node as a systemd service: its notifications to systemd, and the unit file.</summary>
 [TestFixture]

@@ -3,7 +3,7 @@ using System.Net.Sockets;
 using NUnit.Framework;
 using Raft.Core.Tests.Packages;
 
-namespace Redis.Server.Tests.Operations;
+namespace Redis.Server.Tests.Deployment;
 
 /// <summary>The server as a .NET tool, from a feed that has nothing but its package.</summary>
 [Category("Long")]

@@ -1,7 +1,7 @@
 using System.Runtime.Versioning;
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Operations;
+namespace Redis.Server.Tests.Deployment;
 
 /// <summary>
 /// The program published for Windows, under Wine, which enforces Windows's rules for open files. The Wine target

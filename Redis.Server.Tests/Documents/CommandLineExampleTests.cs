@@ -1,8 +1,8 @@
 using System.Text;
 using System.Text.RegularExpressions;
 using NUnit.Framework;
-using Redis.Server.Engine;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Documents;

@@ -1,7 +1,8 @@
 using System.Text;
 using System.Text.Json;
-using Redis.Server.Engine;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Frontend.Commands;
+using Redis.Server.Frontend.Requests;
 
 namespace Redis.Server.Tests.Documents;
 

@@ -1,8 +1,11 @@
 using System.Reflection;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Execution;
+using Redis.Server.Engine.Formats;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine;
 
 /// <summary>The engine needs no node: entries go in, and replies come out.</summary>
 public sealed class EngineAloneTests

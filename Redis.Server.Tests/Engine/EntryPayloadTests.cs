@@ -3,9 +3,10 @@ using FsCheck;
 using FsCheck.Fluent;
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Entries;
 
-namespace Redis.Server.Tests.Member;
+namespace Redis.Server.Tests.Engine;
 
 [TestFixture]
 internal sealed class EntryPayloadTests

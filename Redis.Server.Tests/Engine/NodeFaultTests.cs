@@ -1,13 +1,20 @@
 using NUnit.Framework;
 using Raft.Core;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Execution;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Scripting;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Loading;
+using Redis.Server.Frontend.Requests;
 using Redis.Server.Modules.RedisReplication;
 using Redis.Server.Protocol;
 using Redis.Server.Tests.Simulation;
 
-namespace Redis.Server.Tests.Member;
+namespace Redis.Server.Tests.Engine;
 
 /// <summary>
 /// A command failure that occurs on only one node stops that node, wherever the command runs, so that it never

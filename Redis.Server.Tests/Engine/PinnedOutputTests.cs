@@ -1,9 +1,10 @@
 using System.Security.Cryptography;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Types;
 using Redis.Server.Protocol;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine;
 
 /// <summary>
 /// Scripts can store these results, so logs replay correctly only while they stay the same. Each test hashes the

@@ -1,8 +1,9 @@
 using System.Buffers.Binary;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Arithmetic;
+using Redis.Server.Engine.Formats;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine;
 
 /// <summary>The functions that entries use are accurate, and their bits depend on nothing but the arguments.</summary>
 [TestFixture]

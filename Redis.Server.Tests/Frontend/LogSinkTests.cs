@@ -2,9 +2,10 @@ using System.Net.Sockets;
 using System.Text;
 using Microsoft.Extensions.Logging;
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Logging;
 
-namespace Redis.Server.Tests.Server;
+namespace Redis.Server.Tests.Frontend;
 
 internal sealed class LogSinkTests
 {

@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Server;
+namespace Redis.Server.Tests.Modules;
 
 /// <summary>The harmless DEBUG subcommands, compared with redis-server's, and those that are refused.</summary>
 [TestFixture]

@@ -1,7 +1,9 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Engine;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Execution;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Frontend.Commands;
 using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Oracle;

@@ -1,7 +1,7 @@
 using FsCheck;
 using FsCheck.Fluent;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Values;
 using Redis.Server.Tests.Oracle.Families;
 
 namespace Redis.Server.Tests.Oracle;

@@ -1,5 +1,5 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
 
 namespace Redis.Server.Tests.Oracle;
 

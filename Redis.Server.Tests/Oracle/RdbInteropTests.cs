@@ -1,7 +1,9 @@
 using System.Diagnostics;
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Rdb;
+using Redis.Server.Engine.Values;
+using Redis.Server.Snapshots;
 
 namespace Redis.Server.Tests.Oracle;
 

@@ -1,7 +1,9 @@
 using System.Globalization;
 using NUnit.Framework;
-using Redis.Server.Engine;
-using Redis.Server.Tests.Data;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Rdb;
+using Redis.Server.Engine.Values;
+using Redis.Server.Tests.Engine.Types.Streams;
 
 namespace Redis.Server.Tests.Oracle;
 

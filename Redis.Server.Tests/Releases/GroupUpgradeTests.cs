@@ -1,5 +1,5 @@
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Modules.Sharding;
 
 namespace Redis.Server.Tests.Releases;

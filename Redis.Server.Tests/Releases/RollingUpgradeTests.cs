@@ -1,5 +1,6 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
 
 namespace Redis.Server.Tests.Releases;
 

@@ -1,7 +1,8 @@
 using System.Text;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
 using Redis.Server.Modules.Backups;
-using Redis.Server.Tools;
+using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Tests.Simulation;
 

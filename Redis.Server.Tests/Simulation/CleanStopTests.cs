@@ -1,5 +1,5 @@
 using NUnit.Framework;
-using Redis.Server.Tests.Shards;
+using Redis.Server.Tests.Modules.Sharding;
 
 namespace Redis.Server.Tests.Simulation;
 

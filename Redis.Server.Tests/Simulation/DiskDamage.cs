@@ -1,5 +1,6 @@
 using Raft.Core.Tests.Harness;
 using Raft.Storage;
+using Raft.Storage.Log;
 
 namespace Redis.Server.Tests.Simulation;
 

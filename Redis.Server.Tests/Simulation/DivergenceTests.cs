@@ -2,7 +2,7 @@ using System.Text;
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
 using Raft.Storage;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Cluster;
 
 namespace Redis.Server.Tests.Simulation;
 

@@ -1,5 +1,5 @@
 using System.Text;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Entries;
 using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Simulation;

@@ -1,6 +1,6 @@
 using System.Text;
-using Redis.Server.Engine;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Frontend.Requests;
 using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Simulation;

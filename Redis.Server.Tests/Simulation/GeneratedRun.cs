@@ -1,7 +1,10 @@
 using System.Globalization;
 using Raft.Core;
-using Redis.Server.Engine;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.PubSub;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Replica;
 
 namespace Redis.Server.Tests.Simulation;
 

@@ -1,6 +1,7 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Frontend.Commands;
+using Redis.Server.Frontend.Configuration;
 
 namespace Redis.Server.Tests.Simulation;
 

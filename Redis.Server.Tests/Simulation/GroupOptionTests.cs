@@ -1,5 +1,6 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Replica;
 
 namespace Redis.Server.Tests.Simulation;
 

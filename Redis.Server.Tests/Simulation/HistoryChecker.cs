@@ -1,6 +1,6 @@
 using System.Text;
 using Raft.Core;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
 
 namespace Redis.Server.Tests.Simulation;
 

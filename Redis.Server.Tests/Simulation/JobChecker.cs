@@ -1,5 +1,7 @@
 using System.Text;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Tests.Simulation;
 

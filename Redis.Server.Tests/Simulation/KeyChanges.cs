@@ -1,4 +1,4 @@
-using Redis.Server.Engine;
+using Redis.Server.Engine.Store;
 
 namespace Redis.Server.Tests.Simulation;
 

@@ -1,7 +1,9 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Engine;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Frontend.Peers;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Replica;
 using Redis.Server.Tests.Oracle.Families;
 
 namespace Redis.Server.Tests.Simulation;

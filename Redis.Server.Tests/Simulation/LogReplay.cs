@@ -1,9 +1,11 @@
 using System.Globalization;
 using System.Text;
 using Raft.Core;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Scripting;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Requests;
 using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Simulation;

@@ -1,5 +1,5 @@
 using Raft.Core;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Scripting;
 
 namespace Redis.Server.Tests.Simulation;

@@ -1,4 +1,4 @@
-using Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
 
 namespace Redis.Server.Tests.Simulation;
 

@@ -1,8 +1,17 @@
 using Raft.Core;
-using Raft.Storage;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Acl;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Execution;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Rdb;
 using Redis.Server.Engine.Scripting;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Loading;
+using Redis.Server.Frontend.Requests;
 using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Simulation;

@@ -1,8 +1,8 @@
 using System.Globalization;
 using System.Text;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Modules.Sharding;
-using Redis.Server.Tools;
+using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Tests.Simulation;
 

@@ -1,4 +1,4 @@
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Requests;
 
 namespace Redis.Server.Tests.Simulation;
 

@@ -1,7 +1,12 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Engine;
-using Redis.Server.Tests.Shards;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Effects;
+using Redis.Server.Engine.Execution;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Rdb;
+using Redis.Server.Engine.Values;
+using Redis.Server.Tests.Modules.Sharding;
 
 namespace Redis.Server.Tests.Simulation;
 

@@ -1,6 +1,9 @@
 using Raft.Core;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Scripting;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Tests.Simulation;
 

@@ -1,6 +1,5 @@
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
-using Raft.Storage;
 
 namespace Redis.Server.Tests.Simulation;
 

@@ -1,6 +1,6 @@
 using System.Globalization;
 using System.Text;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Requests;
 
 namespace Redis.Server.Tests.Simulation;
 

@@ -53,7 +53,7 @@ internal sealed class SimulatedCluster : IDisposable
             field = value;
             _nodes.FindAll(node => node.IsUp).ForEach(node => node.Server.Host.Upgrade.Limit = value);
         }
-    } = Redis.Server.Engine.GroupVersion.Newest;
+    } = Redis.Server.Engine.Formats.GroupVersion.Newest;
 
     public TimeSpan Now => Scheduler.Now;
 

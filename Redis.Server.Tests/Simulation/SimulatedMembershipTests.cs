@@ -1,5 +1,10 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Acl;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Execution;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Rdb;
 
 namespace Redis.Server.Tests.Simulation;
 

@@ -1,5 +1,4 @@
 using System.Net.Sockets;
-using Raft.Storage;
 
 namespace Redis.Server.Tests.Simulation;
 

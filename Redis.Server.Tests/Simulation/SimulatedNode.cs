@@ -2,9 +2,11 @@ using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Core.Tests.Harness;
 using Raft.Storage;
-using Redis.Server.Engine;
 using Redis.Server.Engine.Scripting;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Configuration;
 using Timeout = System.Threading.Timeout;
 
 namespace Redis.Server.Tests.Simulation;

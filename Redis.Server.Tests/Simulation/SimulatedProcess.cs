@@ -1,5 +1,6 @@
 using Raft.Storage;
-using Redis.Server.Frontend;
+using Raft.Storage.Links;
+using Redis.Server.Frontend.Loading;
 using Redis.Server.Modules.Backups;
 
 namespace Redis.Server.Tests.Simulation;

@@ -1,7 +1,7 @@
 using System.IO.Pipelines;
 using System.Net;
 using System.Threading.Tasks.Sources;
-using Raft.Storage;
+using Raft.Storage.Links;
 
 namespace Redis.Server.Tests.Simulation;
 

@@ -1,6 +1,9 @@
 using System.Globalization;
 using System.Text;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Rdb;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
 using Redis.Server.Modules.RedisReplication;
 using Redis.Server.Protocol;
 

@@ -1,5 +1,5 @@
 using Raft.Core;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Modules.Backups;
 
 namespace Redis.Server.Tests.Simulation;

@@ -1,5 +1,5 @@
 using Redis.Server.Modules.Sharding;
-using Redis.Server.Tools;
+using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Tests.Simulation;
 

@@ -1,6 +1,8 @@
 using NUnit.Framework;
 using Raft.Core;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Formats;
 
 namespace Redis.Server.Tests.Simulation;
 

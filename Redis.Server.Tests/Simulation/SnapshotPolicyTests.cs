@@ -1,6 +1,6 @@
 using NUnit.Framework;
 using Raft.Storage.LowLevel;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 
 namespace Redis.Server.Tests.Simulation;
 

@@ -1,6 +1,7 @@
 using System.Text;
 using Raft.Core.Tests.Harness;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Tests.Simulation;
 

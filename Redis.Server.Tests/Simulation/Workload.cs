@@ -3,8 +3,8 @@ using System.Globalization;
 using System.Text;
 using FsCheck;
 using FsCheck.Fluent;
-using Redis.Server.Engine;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Frontend.Requests;
 using Redis.Server.Tests.Oracle.Families;
 
 namespace Redis.Server.Tests.Simulation;

@@ -1,8 +1,7 @@
 using NUnit.Framework;
-using Redis.Server.Frontend;
-using Redis.Server.Tools;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Tests.Operations;
+namespace Redis.Server.Tests.Tools;
 
 /// <summary>
 /// status shows only what each member reports about itself. Its exit code says whether there is a leader.

@@ -1,10 +1,11 @@
 using System.Net;
 using System.Net.Sockets;
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Tools;
+using Redis.Server.Tools.Subcommands;
 
-namespace Redis.Server.Tests.Operations;
+namespace Redis.Server.Tests.Tools;
 
 internal sealed class LocalClusterPlanTests
 {

@@ -2,11 +2,12 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Text.RegularExpressions;
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Peers;
 using Redis.Server.Protocol;
 using Redis.Server.Tools;
 
-namespace Redis.Server.Tests.Operations;
+namespace Redis.Server.Tests.Tools;
 
 /// <summary>local-cluster as a newcomer runs it: real processes on real ports.</summary>
 [NonParallelizable]

@@ -1,9 +1,9 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Frontend;
-using Redis.Server.Tools;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Tools.Log;
 
-namespace Redis.Server.Tests.Operations;
+namespace Redis.Server.Tests.Tools;
 
 /// <summary>"log show" and "log verify", on copies of the directory that one node has left.</summary>
 [Category("Long")]

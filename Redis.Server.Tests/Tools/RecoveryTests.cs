@@ -1,7 +1,7 @@
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Tests.Operations;
+namespace Redis.Server.Tests.Tools;
 
 /// <summary>recover asks for confirmation first, and never modifies the survivor's files.</summary>
 [TestFixture]

@@ -1,8 +1,8 @@
 using NUnit.Framework;
-using Redis.Server.Frontend;
-using Redis.Server.Tools;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Tools.Subcommands;
 
-namespace Redis.Server.Tests.Operations;
+namespace Redis.Server.Tests.Tools;
 
 /// <summary>How the arguments of subcommands are parsed, rejected and described.</summary>
 [TestFixture]

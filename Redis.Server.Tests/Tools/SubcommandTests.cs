@@ -1,8 +1,8 @@
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Tools;
 
-namespace Redis.Server.Tests.Operations;
+namespace Redis.Server.Tests.Tools;
 
 /// <summary>The help of RAFT.*, and how subcommands report a refusal.</summary>
 [TestFixture]

@@ -1,8 +1,6 @@
 using Microsoft.Extensions.Logging;
-using Raft.Storage;
-using Redis.Server.Engine.Scripting;
 
-namespace Redis.Server;
+namespace Redis.Server.Replica;
 
 /// <summary>
 /// The steps of a planned stop: answer the requests in flight, hand over leadership, and only then close. Together they

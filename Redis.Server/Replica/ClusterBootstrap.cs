@@ -1,7 +1,7 @@
 using Raft.Core;
 using Raft.Storage;
 
-namespace Redis.Server;
+namespace Redis.Server.Replica;
 
 /// <summary>
 /// Bootstraps a cluster with this node as its only member; an interrupted bootstrap is resumed after the restart. Data

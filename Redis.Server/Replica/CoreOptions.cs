@@ -1,6 +1,6 @@
 using Raft.Core;
 
-namespace Redis.Server;
+namespace Redis.Server.Replica;
 
 /// <summary>Translates the server's raft.* options into the <see cref="RaftOptions"/> of Raft.Core.</summary>
 internal sealed class CoreOptions(ServerOptions options)

@@ -1,7 +1,7 @@
 using System.Text;
 using OptionValues = System.Collections.Immutable.ImmutableSortedDictionary<string, string>;
 
-namespace Redis.Server;
+namespace Redis.Server.Replica;
 
 /// <summary>
 /// The replicated values of the options that hold for the whole group (<see cref="OptionFlags.Group"/>). A value of

@@ -1,9 +1,8 @@
 using Microsoft.Extensions.Logging;
 using Raft.Core;
-using Raft.Storage;
 using OptionValues = System.Collections.Immutable.ImmutableSortedDictionary<string, string>;
 
-namespace Redis.Server;
+namespace Redis.Server.Replica;
 
 /// <summary>
 /// Keeps this node's option table and the <see cref="GroupOptionState"/> in line. CONFIG SET changes the table first,

@@ -1,7 +1,6 @@
 using Raft.Core;
-using Raft.Storage;
 
-namespace Redis.Server;
+namespace Redis.Server.Replica;
 
 /// <summary>
 /// Completes a rolling upgrade. New behavior stays disabled until the group version (the feature level that all members

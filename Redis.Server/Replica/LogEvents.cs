@@ -1,7 +1,7 @@
 using Microsoft.Extensions.Logging;
 using Raft.Storage;
 
-namespace Redis.Server;
+namespace Redis.Server.Replica;
 
 /// <summary>Handles the completed and failed fsyncs of the Raft log, on the thread that writes the log.</summary>
 internal sealed class LogEvents(

@@ -1,7 +1,6 @@
 using Raft.Core;
-using Raft.Storage;
 
-namespace Redis.Server;
+namespace Redis.Server.Replica;
 
 /// <summary>
 /// Connects Raft.Storage's <see cref="ClusterMembership"/>, which bootstraps and joins clusters, to the server's

@@ -1,8 +1,9 @@
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Storage;
+using Redis.Server.Snapshots;
 
-namespace Redis.Server;
+namespace Redis.Server.Replica;
 
 /// <summary>
 /// Takes a node through its <see cref="NodeState"/>s: it recovers the data directory, bootstraps a cluster, or starts

@@ -1,9 +1,9 @@
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Storage;
-using Redis.Server.Engine.Scripting;
+using Redis.Server.Snapshots;
 
-namespace Redis.Server;
+namespace Redis.Server.Replica;
 
 /// <summary>
 /// Connects the Redis state machine to a <see cref="RaftReplica"/>: creates the components that link the two, and runs

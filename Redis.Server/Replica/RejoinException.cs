@@ -1,6 +1,6 @@
 using Raft.Storage;
 
-namespace Redis.Server;
+namespace Redis.Server.Replica;
 
 /// <summary>
 /// Stops a node whose files are damaged while its cluster is healthy. The node's state may be partly loaded, so the

@@ -1,6 +1,6 @@
 using System.Text;
 
-namespace Redis.Server;
+namespace Redis.Server.Replica;
 
 /// <summary>
 /// Computes the hash of the replicated state that members compare to detect divergence. The work runs in short slices

@@ -1,6 +1,6 @@
 using Raft.Core;
 
-namespace Redis.Server;
+namespace Redis.Server.Replica;
 
 /// <summary>
 /// Replicates the options that affect data, such as encoding thresholds, so that all nodes apply entries alike. The

@@ -1,4 +1,4 @@
-namespace Redis.Server;
+namespace Redis.Server.Runtime;
 
 /// <summary>
 /// Recovers command-line bytes that are not valid UTF-8. The runtime replaces them, but they may be part of a password.

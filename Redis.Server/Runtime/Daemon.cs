@@ -4,7 +4,7 @@ using System.Text;
 using Microsoft.Win32.SafeHandles;
 using Redis.Server.Tools;
 
-namespace Redis.Server;
+namespace Redis.Server.Runtime;
 
 /// <summary>
 /// Implements the daemonize option. The runtime cannot fork, so a launcher starts a detached child that reads the

@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 
-namespace Redis.Server;
+namespace Redis.Server.Runtime;
 
 /// <summary>
 /// Handles SIGTERM and SIGINT until the node installs its own handlers. There is nothing to save yet, so the process

@@ -1,4 +1,4 @@
-namespace Redis.Server;
+namespace Redis.Server.Runtime;
 
 /// <summary>The garbage-collected heap, as <see cref="IdleCompaction"/> observes and compacts it.</summary>
 internal interface IManagedHeap

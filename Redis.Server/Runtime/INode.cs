@@ -1,4 +1,4 @@
-namespace Redis.Server;
+namespace Redis.Server.Runtime;
 
 /// <summary>A node, as <see cref="NodeProcess"/> starts and stops it.</summary>
 internal interface INode : IAsyncDisposable

@@ -3,7 +3,7 @@ using System.Runtime.InteropServices;
 using Microsoft.Win32.SafeHandles;
 using Redis.Server.Engine.Scripting.Lua;
 
-namespace Redis.Server;
+namespace Redis.Server.Runtime;
 
 /// <summary>
 /// Loads the native Lua library from an embedded resource when the server is published as a single file. The library is

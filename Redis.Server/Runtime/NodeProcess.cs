@@ -3,9 +3,11 @@ using System.Runtime.InteropServices;
 using System.Text;
 using Microsoft.Extensions.Logging;
 using Raft.Storage;
+using Redis.Server.Replica;
+using Redis.Server.Snapshots;
 using Redis.Server.Tools;
 
-namespace Redis.Server;
+namespace Redis.Server.Runtime;
 
 /// <summary>The process around one node: its log, pid file, signals and exit code.</summary>
 internal sealed class NodeProcess(

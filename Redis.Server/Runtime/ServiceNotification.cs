@@ -1,7 +1,7 @@
 using System.Net.Sockets;
 using System.Text;
 
-namespace Redis.Server;
+namespace Redis.Server.Runtime;
 
 /// <summary>
 /// Notifies systemd of the node's state (sd_notify(3), Type=notify). Does nothing unless NOTIFY_SOCKET is set.

@@ -1,6 +1,4 @@
-using Raft.Storage;
-
-namespace Redis.Server;
+namespace Redis.Server.Snapshots;
 
 /// <summary>
 /// Implements Redis's testing option key-load-delay, which slows the loading of a snapshot by <c>delay</c> microseconds

@@ -3,7 +3,7 @@ using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Storage;
 
-namespace Redis.Server;
+namespace Redis.Server.Snapshots;
 
 /// <summary>
 /// Loads an RDB file, at startup or when the leader has sent one. A background thread reads it into a second set of
@@ -201,7 +201,7 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
     private static SnapshotFields? ReadFields(SnapshotStore store, string clusterId, bool mayImport)
     {
         using Stream file = store.OpenRead();
-        RdbReader reader = new(file, new Engine.DataOptions());
+        RdbReader reader = new(file, new Redis.Server.Engine.Values.DataOptions());
         reader.ReadFields();
         SnapshotFields? fields = SnapshotFields.Read(reader.Extras);
         if (fields?.ClusterId == clusterId)

@@ -1,7 +1,7 @@
 using Raft.Core;
 using Raft.Storage;
 
-namespace Redis.Server;
+namespace Redis.Server.Snapshots;
 
 /// <summary>
 /// Writes and reads the server's snapshots, which are RDB files, while the node keeps serving. The keyspace is

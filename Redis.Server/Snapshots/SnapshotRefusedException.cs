@@ -1,6 +1,6 @@
 using Raft.Storage;
 
-namespace Redis.Server;
+namespace Redis.Server.Snapshots;
 
 /// <summary>
 /// A snapshot file cannot be loaded, and the cause is not a fault of this node's disk. The message names the cause and

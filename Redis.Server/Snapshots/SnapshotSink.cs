@@ -1,7 +1,6 @@
 using System.Buffers.Binary;
-using Raft.Storage;
 
-namespace Redis.Server;
+namespace Redis.Server.Snapshots;
 
 /// <summary>
 /// A queue of pooled buffers from the thread that serializes a snapshot to the one that writes it. The writer computes

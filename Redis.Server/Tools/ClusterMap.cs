@@ -1,3 +1,5 @@
+using Redis.Server.Tools.Subcommands;
+
 namespace Redis.Server.Tools;
 
 /// <summary>A shard group (one Raft cluster that serves some hash slots) as CLUSTER NODES shows it.</summary>

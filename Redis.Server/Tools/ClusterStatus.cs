@@ -1,6 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
-using Raft.Storage;
+using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Tools;
 

@@ -1,3 +1,5 @@
+using Redis.Server.Tools.Subcommands;
+
 namespace Redis.Server.Tools;
 
 /// <summary>

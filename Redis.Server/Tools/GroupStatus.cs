@@ -1,5 +1,5 @@
 using System.Globalization;
-using Raft.Storage;
+using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Tools;
 

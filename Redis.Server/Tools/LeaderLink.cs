@@ -1,4 +1,4 @@
-using Raft.Storage;
+using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Tools;
 

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Net;
 using System.Net.Sockets;
+using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Tools;
 

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Tools;
 

@@ -1,6 +1,7 @@
 using System.Globalization;
 using Raft.Core;
 using Raft.Storage;
+using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Tools;
 

@@ -1,6 +1,6 @@
 using Benchmarks.Measuring;
 using Benchmarks.StorageBenchmark;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Peers;
 using Redis.Server.Protocol;
 
 namespace Benchmarks.ClusterBenchmark;

@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Peers;
 using Redis.Server.Protocol;
 
 namespace Benchmarks.ClusterBenchmark;

@@ -1,5 +1,5 @@
 using System.Diagnostics;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Peers;
 using Redis.Server.Protocol;
 using Redis.Server.Tools;
 

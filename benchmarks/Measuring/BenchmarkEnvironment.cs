@@ -1,6 +1,6 @@
 using System.Globalization;
 using System.Runtime.InteropServices;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 
 namespace Benchmarks.Measuring;
 

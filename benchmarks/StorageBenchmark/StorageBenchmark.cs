@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
 using Benchmarks.Measuring;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Peers;
 using Redis.Server.Protocol;
 using Redis.Server.Tools;
 

@@ -1,4 +1,5 @@
 using Raft.Storage;
+using Raft.Storage.Log;
 
 namespace Raft.Core.Tests.Harness;
 

@@ -1,5 +1,3 @@
-using Raft.Storage;
-
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>

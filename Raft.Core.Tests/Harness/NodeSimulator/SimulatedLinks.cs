@@ -1,4 +1,5 @@
-using Raft.Storage;
+using Raft.Storage.Links;
+using Raft.Storage.Node;
 
 namespace Raft.Core.Tests.Harness;
 

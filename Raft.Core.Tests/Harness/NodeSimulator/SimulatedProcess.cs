@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using Raft.Storage;
+using Raft.Storage.Node;
 
 namespace Raft.Core.Tests.Harness;
 

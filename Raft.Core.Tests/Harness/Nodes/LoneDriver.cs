@@ -1,6 +1,8 @@
 using System.Text;
 using Microsoft.Extensions.Logging.Abstractions;
 using Raft.Storage;
+using Raft.Storage.Driver;
+using Raft.Storage.Links;
 
 namespace Raft.Core.Tests.Harness;
 

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Raft.Storage;
+using Raft.Storage.Typed;
 
 namespace Raft.Core.Tests.Harness;
 

@@ -2,8 +2,10 @@ using System.Text;
 using System.Text.Json;
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Node;
+using Raft.Storage.Typed;
 
-namespace Raft.Core.Tests.Storage.Node;
+namespace Raft.Core.Tests.Storage.Digests;
 
 public sealed class StateComparisonTests
 {

@@ -1,7 +1,6 @@
 using NUnit.Framework;
-using Raft.Storage;
 
-namespace Raft.Core.Tests.Storage;
+namespace Raft.Core.Tests.Storage.Disk;
 
 [TestFixture]
 internal sealed class FileSyncTests

@@ -1,8 +1,9 @@
 using System.Diagnostics;
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Disk;
 
-namespace Raft.Core.Tests.Storage;
+namespace Raft.Core.Tests.Storage.Disk;
 
 /// <summary>A replaced snapshot is freed in steps, unless it can still be read.</summary>
 [Platform("Linux")]

@@ -2,7 +2,7 @@ using System.Runtime.InteropServices;
 using NUnit.Framework;
 using Raft.Storage;
 
-namespace Raft.Core.Tests.Storage;
+namespace Raft.Core.Tests.Storage.Disk;
 
 /// <summary>Any process can receive signals, and a system call that one interrupts has not failed.</summary>
 [TestFixture]

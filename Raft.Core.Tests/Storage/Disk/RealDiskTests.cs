@@ -1,7 +1,7 @@
 using NUnit.Framework;
 using Raft.Storage;
 
-namespace Raft.Core.Tests.Storage;
+namespace Raft.Core.Tests.Storage.Disk;
 
 /// <summary>The log with its own thread, on the operating system's files.</summary>
 [TestFixture]

@@ -1,7 +1,7 @@
 using NUnit.Framework;
 using Raft.Storage;
 
-namespace Raft.Core.Tests.Storage.Node;
+namespace Raft.Core.Tests.Storage.Driver;
 
 /// <summary>
 /// The low-level node of one member, through its public API. A waiter is a number, and so is its entry.

@@ -1,7 +1,7 @@
 using NUnit.Framework;
-using Raft.Storage;
+using Raft.Storage.Links;
 
-namespace Raft.Core.Tests.Storage.Node;
+namespace Raft.Core.Tests.Storage.Driver;
 
 /// <summary>A long append uses a separate connection, and must not block later appends forever.</summary>
 public sealed class LongAppendsTests

@@ -1,7 +1,7 @@
 using NUnit.Framework;
-using Raft.Storage;
+using Raft.Storage.Driver;
 
-namespace Raft.Core.Tests.Storage.Node;
+namespace Raft.Core.Tests.Storage.Driver;
 
 /// <summary>
 /// Every waiter is completed once, in order and without needless delay. In tests of complete nodes, a timeout or the

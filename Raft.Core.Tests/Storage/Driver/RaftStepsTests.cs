@@ -1,8 +1,8 @@
 using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
-using Raft.Storage;
+using Raft.Storage.Driver;
 
-namespace Raft.Core.Tests.Storage.Node;
+namespace Raft.Core.Tests.Storage.Driver;
 
 internal sealed class RaftStepsTests
 {

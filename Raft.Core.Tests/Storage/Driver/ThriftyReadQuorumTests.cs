@@ -1,7 +1,7 @@
 using NUnit.Framework;
-using Raft.Storage;
+using Raft.Storage.Driver;
 
-namespace Raft.Core.Tests.Storage.Node;
+namespace Raft.Core.Tests.Storage.Driver;
 
 /// <summary>Round 1 went to nodes 2 and 3, and the answer of node 2 has confirmed reads.</summary>
 public sealed class ThriftyReadQuorumTests

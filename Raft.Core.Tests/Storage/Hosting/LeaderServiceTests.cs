@@ -1,6 +1,7 @@
 using System.Threading.Channels;
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Membership;
 
 namespace Raft.Core.Tests.Storage.Hosting;
 

@@ -2,7 +2,6 @@ using System.Net;
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
-using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage.Links;
 

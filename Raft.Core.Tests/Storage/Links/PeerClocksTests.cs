@@ -1,5 +1,4 @@
 using NUnit.Framework;
-using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage.Links;
 

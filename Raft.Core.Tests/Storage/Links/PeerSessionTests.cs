@@ -3,7 +3,7 @@ using System.IO.Pipelines;
 using System.Runtime.InteropServices;
 using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
-using Raft.Storage;
+using Raft.Storage.Links;
 
 namespace Raft.Core.Tests.Storage.Links;
 

@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using NUnit.Framework;
-using Raft.Storage;
+using Raft.Storage.Links;
 
 namespace Raft.Core.Tests.Storage.Links;
 

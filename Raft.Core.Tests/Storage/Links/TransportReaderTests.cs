@@ -4,7 +4,8 @@ using System.Net;
 using System.Net.Sockets;
 using System.Runtime.InteropServices;
 using NUnit.Framework;
-using Raft.Storage;
+using Raft.Storage.Links;
+using Raft.Storage.Testing;
 
 namespace Raft.Core.Tests.Storage.Links;
 

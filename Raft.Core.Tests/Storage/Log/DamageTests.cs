@@ -2,8 +2,9 @@ using FsCheck;
 using FsCheck.Fluent;
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Log;
 
-namespace Raft.Core.Tests.Storage;
+namespace Raft.Core.Tests.Storage.Log;
 
 /// <summary>Corruption that no crash explains must prevent startup; a torn tail must not.</summary>
 [TestFixture]

@@ -1,7 +1,7 @@
 using NUnit.Framework;
 using Raft.Storage;
 
-namespace Raft.Core.Tests.Storage;
+namespace Raft.Core.Tests.Storage.Log;
 
 /// <summary>
 /// Fails a write or sync at each step. The failure is permanent: nothing more is acknowledged, and no retry is trusted.

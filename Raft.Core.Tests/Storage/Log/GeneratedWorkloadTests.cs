@@ -2,7 +2,7 @@ using FsCheck;
 using FsCheck.Fluent;
 using NUnit.Framework;
 
-namespace Raft.Core.Tests.Storage;
+namespace Raft.Core.Tests.Storage.Log;
 
 /// <summary>Random workloads with a power cut at a random step.</summary>
 [TestFixture]

@@ -1,7 +1,7 @@
 using NUnit.Framework;
 using Raft.Storage;
 
-namespace Raft.Core.Tests.Storage;
+namespace Raft.Core.Tests.Storage.Log;
 
 /// <summary>Tests term and vote without a log, whose syncs of the same directory would mask a missing one.</summary>
 [TestFixture]

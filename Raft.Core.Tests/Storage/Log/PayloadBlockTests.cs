@@ -2,7 +2,7 @@ using System.Runtime.InteropServices;
 using NUnit.Framework;
 using Raft.Storage;
 
-namespace Raft.Core.Tests.Storage;
+namespace Raft.Core.Tests.Storage.Log;
 
 [TestFixture]
 internal sealed class PayloadBlockTests

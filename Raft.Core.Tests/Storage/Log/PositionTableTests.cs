@@ -1,7 +1,7 @@
 using NUnit.Framework;
-using Raft.Storage;
+using Raft.Storage.Log;
 
-namespace Raft.Core.Tests.Storage;
+namespace Raft.Core.Tests.Storage.Log;
 
 /// <summary>The compact table of the entries' file positions.</summary>
 public sealed class PositionTableTests

@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Raft.Core.Tests.Storage;
+namespace Raft.Core.Tests.Storage.Log;
 
 /// <summary>The power is cut at every step of scripted workloads, and again at every step of the recovery.</summary>
 [TestFixture]

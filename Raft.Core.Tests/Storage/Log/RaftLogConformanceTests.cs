@@ -1,7 +1,7 @@
 using NUnit.Framework;
 using Raft.Storage;
 
-namespace Raft.Core.Tests.Storage;
+namespace Raft.Core.Tests.Storage.Log;
 
 /// <summary>This repository's logs satisfy the contract, and the conformance check detects logs that do not.</summary>
 public sealed class RaftLogConformanceTests

@@ -2,8 +2,9 @@ using FsCheck;
 using FsCheck.Fluent;
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Log;
 
-namespace Raft.Core.Tests.Storage;
+namespace Raft.Core.Tests.Storage.Log;
 
 /// <summary>The log as Raft uses it, compared with a list as the model.</summary>
 [TestFixture]

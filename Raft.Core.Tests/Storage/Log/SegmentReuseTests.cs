@@ -1,8 +1,9 @@
 using System.Buffers.Binary;
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Log;
 
-namespace Raft.Core.Tests.Storage;
+namespace Raft.Core.Tests.Storage.Log;
 
 /// <summary>Obsolete segment files are reused, and their stale content is ignored.</summary>
 [TestFixture]

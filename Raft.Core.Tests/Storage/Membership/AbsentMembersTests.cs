@@ -1,4 +1,5 @@
 using NUnit.Framework;
+using Raft.Storage.Membership;
 
 namespace Raft.Core.Tests.Storage.Membership;
 

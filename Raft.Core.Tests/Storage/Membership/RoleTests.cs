@@ -2,6 +2,7 @@ using Embedding;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Node;
 
 namespace Raft.Core.Tests.Storage.Membership;
 

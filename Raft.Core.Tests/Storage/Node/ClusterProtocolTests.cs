@@ -1,5 +1,7 @@
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Node;
+using Raft.Storage.Testing;
 
 namespace Raft.Core.Tests.Storage.Node;
 

@@ -1,6 +1,8 @@
 using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Membership;
+using Raft.Storage.Node;
 
 namespace Raft.Core.Tests.Storage.Node;
 

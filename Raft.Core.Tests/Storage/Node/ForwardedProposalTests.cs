@@ -1,5 +1,7 @@
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Driver;
+using Raft.Storage.Links;
 
 namespace Raft.Core.Tests.Storage.Node;
 

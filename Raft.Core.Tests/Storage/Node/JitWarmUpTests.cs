@@ -1,6 +1,6 @@
 using System.Diagnostics.Metrics;
 using NUnit.Framework;
-using Raft.Storage;
+using Raft.Storage.Node;
 
 namespace Raft.Core.Tests.Storage.Node;
 

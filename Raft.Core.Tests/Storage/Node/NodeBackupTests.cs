@@ -1,6 +1,7 @@
 using System.IO.Pipelines;
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Testing;
 
 namespace Raft.Core.Tests.Storage.Node;
 

@@ -1,6 +1,8 @@
 using System.Net;
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Node;
+using Raft.Storage.Testing;
 
 namespace Raft.Core.Tests.Storage.Node;
 

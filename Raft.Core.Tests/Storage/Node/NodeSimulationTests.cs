@@ -1,5 +1,5 @@
 using NUnit.Framework;
-using Raft.Storage;
+using Raft.Storage.Node;
 
 namespace Raft.Core.Tests.Storage.Node;
 

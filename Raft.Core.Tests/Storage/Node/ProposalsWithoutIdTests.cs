@@ -1,6 +1,9 @@
 using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Links;
+using Raft.Storage.Node;
+using Raft.Storage.Testing;
 
 namespace Raft.Core.Tests.Storage.Node;
 

@@ -2,6 +2,7 @@ using System.IO.Pipelines;
 using System.Net;
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Testing;
 
 namespace Raft.Core.Tests.Storage.Node;
 

@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Node;
 
 namespace Raft.Core.Tests.Storage.Node;
 

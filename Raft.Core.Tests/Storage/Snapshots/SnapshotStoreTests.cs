@@ -1,7 +1,7 @@
 using NUnit.Framework;
 using Raft.Storage;
 
-namespace Raft.Core.Tests.Storage;
+namespace Raft.Core.Tests.Storage.Snapshots;
 
 [TestFixture]
 internal sealed class SnapshotStoreTests

@@ -1,7 +1,9 @@
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Node;
+using Raft.Storage.Testing;
 
-namespace Raft.Core.Tests.Storage.Node;
+namespace Raft.Core.Tests.Storage.Testing;
 
 /// <summary>The test cluster that the library offers to applications.</summary>
 public sealed class TestClusterTests

@@ -1,7 +1,8 @@
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Log;
 
-namespace Raft.Core.Tests.Storage;
+namespace Raft.Core.Tests.Storage.Tools;
 
 [TestFixture]
 internal sealed class LogToolTests

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Typed;
 using Item = Raft.Storage.RaftDictionaryItem<int>;
 
 namespace Raft.Core.Tests.Storage.Typed;

@@ -2,6 +2,8 @@ using System.Runtime.Serialization;
 using System.Text.Json;
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Node;
+using Raft.Storage.Typed;
 using static Raft.Core.Tests.Storage.Typed.Shapes;
 
 namespace Raft.Core.Tests.Storage.Typed;

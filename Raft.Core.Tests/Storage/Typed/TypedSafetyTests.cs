@@ -7,6 +7,8 @@ using Microsoft.Extensions.Hosting;
 using NUnit.Framework;
 using NUnit.Framework.Constraints;
 using Raft.Storage;
+using Raft.Storage.Node;
+using Raft.Storage.Testing;
 using static Raft.Core.Tests.Storage.Typed.Shapes;
 using Counter = Raft.Core.Tests.Harness.TypedMachine<int, int, int>;
 

@@ -3,6 +3,7 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Testing;
 
 namespace Raft.Core.Tests.Storage.Typed;
 

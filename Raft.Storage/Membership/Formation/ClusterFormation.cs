@@ -1,7 +1,7 @@
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Membership;
 
 /// <summary>
 /// Forms one cluster out of nodes that were started with the same seeds: a list of addresses, or one DNS name for all

@@ -1,6 +1,6 @@
 using Microsoft.Extensions.Logging;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Membership;
 
 /// <summary>
 /// Joins an existing cluster: asks its members until the leader assigns this node an id, all of them refuse, or

@@ -1,4 +1,4 @@
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Membership;
 
 /// <summary>Messages about a <see cref="MembershipOptions.ClusterName"/> that differs between two nodes.</summary>
 internal static class ClusterNames

@@ -1,6 +1,6 @@
 using Microsoft.Extensions.Logging;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Membership;
 
 /// <summary>
 /// Tracks other clusters that were recently seen at this cluster's addresses, to warn the operator. For example, a

@@ -1,4 +1,4 @@
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Membership;
 
 /// <summary>Decides which nodes form a new cluster (the seeds), and which one of them bootstraps it.</summary>
 internal interface IBootstrapPolicy

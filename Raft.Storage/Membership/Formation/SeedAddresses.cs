@@ -1,4 +1,4 @@
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Membership;
 
 /// <summary>
 /// Caches the DNS resolution of the seeds (the configured addresses of the cluster's nodes). It is used to find members

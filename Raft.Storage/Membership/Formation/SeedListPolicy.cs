@@ -1,4 +1,4 @@
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Membership;
 
 /// <summary>
 /// Decides when to bootstrap a cluster from a configured list of addresses, the seeds. Only the first seed bootstraps,

@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Membership;
 
 /// <summary>
 /// Decides which node bootstraps a cluster when one DNS name resolves to all nodes. The node with the lowest instance

@@ -1,6 +1,6 @@
 using Raft.Core;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Membership;
 
 /// <summary>
 /// Finds unreachable members that have been replaced and can therefore be removed. A member is replaced once it has a

@@ -1,6 +1,6 @@
 using Microsoft.Extensions.Logging;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Membership;
 
 /// <summary>
 /// Monitors the leader's wall clock. If it differs from the majority's, the leader logs a warning and transfers

@@ -1,7 +1,7 @@
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Membership;
 
 /// <summary>
 /// On the leader, removes a dead member from the configuration. A member counts as dead if it has been unreachable for

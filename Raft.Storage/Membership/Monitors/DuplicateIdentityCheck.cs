@@ -1,4 +1,4 @@
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Membership;
 
 /// <summary>
 /// Detects a copied data directory. Two processes with one identity could vote twice in a term, and the directory's

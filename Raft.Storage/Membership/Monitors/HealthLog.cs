@@ -1,7 +1,7 @@
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 
-namespace Raft.Storage.LowLevel;
+namespace Raft.Storage.Membership;
 
 /// <summary>
 /// Logs problems that an operator can act on: a slow or nearly full disk, an outdated data directory, and members that

@@ -1,6 +1,7 @@
 using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
+using Raft.Storage.Membership;
 
 namespace Raft.Storage.LowLevel;
 

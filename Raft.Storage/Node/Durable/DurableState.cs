@@ -1,7 +1,7 @@
 using System.Globalization;
 using Raft.Core;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>
 /// Connects the log to a state machine that has its own on-disk database (<see cref="IDurableStateMachine{TResult}"/>),

@@ -1,3 +1,5 @@
+using Raft.Storage.Node;
+
 namespace Raft.Storage;
 
 /// <summary>

@@ -1,6 +1,6 @@
 using System.Formats.Tar;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Node;
 
 /// <summary>A temporary directory for the files of one snapshot. The snapshot stores them as a tar archive.</summary>
 internal sealed class StagingDirectory : IDisposable

@@ -5,7 +5,7 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using System.Text.Json.Serialization.Metadata;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Typed;
 
 /// <summary>
 /// Extends the program's JSON contract by what System.Text.Json drops: fields, get-only properties, comparers and the

@@ -6,7 +6,7 @@ using System.Text.Json.Serialization;
 using System.Text.Json.Serialization.Metadata;
 using Microsoft.Extensions.Logging;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Typed;
 
 /// <summary>Serializes one type with the extended <see cref="JsonContract"/>, and compares its values.</summary>
 internal sealed class JsonFormat : IRaftSerializer

@@ -3,7 +3,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
 using System.Runtime.CompilerServices;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Typed;
 
 /// <summary>What reflection tells about the types of a program.</summary>
 [UnconditionalSuppressMessage("Trimming", "IL2067", Justification = Trimmed)]

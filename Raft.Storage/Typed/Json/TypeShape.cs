@@ -1,7 +1,7 @@
 using System.Reflection;
 using System.Text.Json.Serialization.Metadata;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Typed;
 
 /// <summary>How a field or property gets through serialization.</summary>
 internal enum MemberKind

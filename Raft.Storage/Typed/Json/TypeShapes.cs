@@ -5,7 +5,7 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using System.Text.Json.Serialization.Metadata;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Typed;
 
 /// <summary>Decides how each member of the types below one root type is stored. Thread-safe.</summary>
 /// <remarks>

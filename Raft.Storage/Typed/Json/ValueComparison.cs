@@ -6,7 +6,7 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.Json.Serialization.Metadata;
 
-namespace Raft.Storage;
+namespace Raft.Storage.Typed;
 
 /// <summary>What a <see cref="ValueComparison"/> checks beyond types and public contents.</summary>
 [Flags]

@@ -1,4 +1,4 @@
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 
 namespace Redis.Server.Tests.Chaos.Faults;
 

@@ -1,8 +1,8 @@
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Tools;
 
-namespace Redis.Server.Tests.Crashes;
+namespace Redis.Server.Tests.Cluster.Crashes;
 
 /// <summary>
 /// When the disk fills up, the log is compacted and then writes are refused. When it is read-only or gone, the node

@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Crashes;
+namespace Redis.Server.Tests.Cluster.Crashes;
 
 /// <summary>
 /// Kills one node after another with kill -9 under load, while all take snapshots and some can catch up only through

@@ -1,7 +1,7 @@
 using System.Globalization;
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Crashes;
+namespace Redis.Server.Tests.Cluster.Crashes;
 
 /// <summary>
 /// Operator mistakes that silently endanger data. Each is detected and reported, and no data is lost.

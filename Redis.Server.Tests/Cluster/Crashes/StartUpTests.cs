@@ -2,9 +2,9 @@ using System.Buffers.Binary;
 using System.Security.Cryptography;
 using NUnit.Framework;
 using Raft.Storage;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Tests.Crashes;
+namespace Redis.Server.Tests.Cluster.Crashes;
 
 /// <summary>
 /// Validation of a node's files at startup: each defect stops the node with a specific message and changes nothing.

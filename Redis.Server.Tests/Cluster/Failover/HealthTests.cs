@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Cluster.Failover;
 
 /// <summary>RAFT.HEALTH, by which load balancers and probes judge a node.</summary>
 [TestFixture]

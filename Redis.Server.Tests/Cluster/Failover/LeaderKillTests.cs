@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Cluster.Failover;
 
 /// <summary>Acknowledged writes survive repeated kill -9 of the leader, and kill -9 of all nodes at once.</summary>
 [Category("Long")]

@@ -1,8 +1,8 @@
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Requests;
 using Redis.Server.Tools;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Cluster.Failover;
 
 /// <summary>Leadership, its transfer, and the replies of nodes that redirect clients to the leader.</summary>
 [TestFixture]

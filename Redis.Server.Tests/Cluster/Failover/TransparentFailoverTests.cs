@@ -1,7 +1,7 @@
 using System.Net.Sockets;
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Cluster.Failover;
 
 /// <summary>
 /// Leaders die, hang and transfer leadership while clients use all nodes. A client of a surviving node sees only a

@@ -2,7 +2,7 @@ using System.Diagnostics;
 using NUnit.Framework;
 using Redis.Server.Tools;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Cluster.Lifecycle;
 
 /// <summary>
 /// The options that deliberately slow down or break parts of a node, and commands that bypass or go through the log.

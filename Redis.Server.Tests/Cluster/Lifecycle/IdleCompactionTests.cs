@@ -1,6 +1,7 @@
 using NUnit.Framework;
+using Redis.Server.Runtime;
 
-namespace Redis.Server.Tests.Operations;
+namespace Redis.Server.Tests.Cluster.Lifecycle;
 
 /// <summary>When an idle process compacts its heap. The clock, load and heap are simulated.</summary>
 internal sealed class IdleCompactionTests

@@ -3,7 +3,7 @@ using System.Net.Sockets;
 using NUnit.Framework;
 using Redis.Server.Tools;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Cluster.Lifecycle;
 
 /// <summary>A node's replies while it loads its snapshot, slowed down by key-load-delay.</summary>
 [TestFixture]

@@ -1,7 +1,7 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
 
-namespace Redis.Server.Tests.Operations;
+namespace Redis.Server.Tests.Cluster.Lifecycle;
 
 /// <summary>Another server's file seeds a cluster, or the operator is told why it cannot.</summary>
 [TestFixture]

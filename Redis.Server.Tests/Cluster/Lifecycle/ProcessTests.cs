@@ -1,8 +1,8 @@
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Tools;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Cluster.Lifecycle;
 
 /// <summary>The life of the process: exit codes, the data directory's lock, restarts, damage.</summary>
 [Category("Long")]

@@ -1,7 +1,7 @@
 using NUnit.Framework;
 using Redis.Server.Tools;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Cluster.Lifecycle;
 
 /// <summary>
 /// A new node receives the snapshot over a link that stops halfway. However the transfer resumes, no byte is sent

@@ -1,10 +1,10 @@
 using System.Diagnostics;
 using System.Globalization;
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Tools;
 
-namespace Redis.Server.Tests.Operations;
+namespace Redis.Server.Tests.Cluster.Lifecycle;
 
 /// <summary>What does and does not prevent a node from starting, and the messages that it prints.</summary>
 [TestFixture]

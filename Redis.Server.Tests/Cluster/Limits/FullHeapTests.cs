@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Cluster.Limits;
 
 /// <summary>The default maxmemory of a container leaves enough of the heap, whatever the kind of data.</summary>
 [Category("Long")]

@@ -1,13 +1,15 @@
 using NUnit.Framework;
 using Raft.Core;
 using Raft.Storage;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Protocol;
-using Redis.Server.Tests.Replication;
+using Redis.Server.Tests.Modules.RedisReplication;
 using Redis.Server.Tests.Simulation;
 using Redis.Server.Tools;
+using Redis.Server.Tools.Subcommands;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Cluster.Limits;
 
 /// <summary>Data that does not fit is refused on every way in, and the cluster keeps its own.</summary>
 [TestFixture]

@@ -2,7 +2,7 @@ using System.Net.Sockets;
 using NUnit.Framework;
 using Redis.Server.Tools;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Cluster.Limits;
 
 /// <summary>A long-running command blocks access to the data, but not consensus.</summary>
 [TestFixture]

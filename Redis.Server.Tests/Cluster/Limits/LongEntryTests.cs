@@ -1,7 +1,7 @@
 using NUnit.Framework;
 using Redis.Server.Tools;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Cluster.Limits;
 
 /// <summary>An entry whose transfer to a follower takes longer than the election timeout.</summary>
 [Category("Long")]

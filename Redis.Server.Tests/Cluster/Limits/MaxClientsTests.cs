@@ -2,7 +2,7 @@ using System.Net.Sockets;
 using System.Text;
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Cluster.Limits;
 
 /// <summary>Nodes that have reached maxclients.</summary>
 [TestFixture]

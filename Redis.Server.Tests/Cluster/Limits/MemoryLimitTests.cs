@@ -2,7 +2,7 @@ using System.Globalization;
 using System.Net.Sockets;
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Cluster.Limits;
 
 /// <summary>
 /// maxmemory rejects writes either before they enter the log or based on replicated state, so a node's own setting

@@ -3,10 +3,10 @@ using System.Net;
 using System.Net.Sockets;
 using Benchmarks.Measuring;
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Modules.Monitoring;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Cluster.Limits;
 
 /// <summary>
 /// A process with a low open-file limit (ulimit -n): clients get only the descriptors that the node does not need.

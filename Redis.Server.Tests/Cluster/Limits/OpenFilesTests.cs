@@ -1,8 +1,8 @@
 using System.Diagnostics;
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Connections;
 
-namespace Redis.Server.Tests.Operations;
+namespace Redis.Server.Tests.Cluster.Limits;
 
 [Platform("Linux")]
 internal sealed class OpenFilesTests

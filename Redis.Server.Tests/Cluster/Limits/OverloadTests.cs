@@ -2,7 +2,7 @@ using System.Diagnostics;
 using Benchmarks.Measuring;
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Cluster.Limits;
 
 /// <summary>One slow member, or overload of all members, causes backpressure, and memory stays bounded.</summary>
 [TestFixture]

@@ -1,7 +1,7 @@
 using NUnit.Framework;
-using Raft.Storage;
+using Raft.Storage.Links;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Cluster.Membership;
 
 /// <summary>The addresses that members advertise, and how other nodes use them.</summary>
 [Category("Long")]
@@ -104,7 +104,7 @@ internal sealed class AddressTests
         await StartAsync(node);
         using (TestClient client = await node.ConnectAsync())
         {
-            await client.SendAsync(TestClient.Encode(new Harness.Request("RAFT.CLUSTER", "JOIN", leader.Address)));
+            await client.SendAsync(TestClient.Encode(new Redis.Server.Tests.Harness.Request("RAFT.CLUSTER", "JOIN", leader.Address)));
             await Eventually.TrueAsync("the node to be a member", async () => (await node.InfoAsync()).State == "up");
         }
 

@@ -1,7 +1,7 @@
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Cluster.Membership;
 
 /// <summary>The syntax of raft.bootstrap NAME:PORT/N.</summary>
 [TestFixture]

@@ -2,7 +2,7 @@ using NUnit.Framework;
 using Raft.Storage;
 using Redis.Server.Tools;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Cluster.Membership;
 
 /// <summary>raft.bootstrap: identically configured nodes form one cluster, and never two.</summary>
 [Category("Long")]

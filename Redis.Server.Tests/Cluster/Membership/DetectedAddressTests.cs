@@ -2,7 +2,7 @@ using System.Runtime.Versioning;
 using NUnit.Framework;
 using Redis.Server.Tests.Documents.Walks;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Cluster.Membership;
 
 /// <summary>Members without raft.addr whose port and addresses change while they run.</summary>
 [TestFixture]

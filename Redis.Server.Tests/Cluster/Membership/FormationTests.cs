@@ -1,8 +1,8 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Tools;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Cluster.Membership;
 
 /// <summary>From a node on its own to a cluster: RAFT.CLUSTER INIT and JOIN, and INFO raft on the way.</summary>
 [TestFixture]

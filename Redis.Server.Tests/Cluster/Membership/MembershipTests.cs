@@ -1,7 +1,7 @@
 using NUnit.Framework;
 using Redis.Server.Tools;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Cluster.Membership;
 
 /// <summary>RAFT.NODE ADD and REMOVE.</summary>
 [Category("Long")]

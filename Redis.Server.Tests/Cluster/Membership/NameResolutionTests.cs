@@ -2,7 +2,7 @@ using System.Runtime.Versioning;
 using NUnit.Framework;
 using Redis.Server.Tests.Documents.Walks;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Cluster.Membership;
 
 /// <summary>Names with several addresses, on machines that have a network and a hosts file of their own.</summary>
 [Category("Long")]

@@ -1,7 +1,7 @@
 using NUnit.Framework;
 using Redis.Server.Tools;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Cluster.Membership;
 
 /// <summary>RedisRaft's commands as its users and their scripts know them: arity, error texts, replies.</summary>
 [TestFixture]

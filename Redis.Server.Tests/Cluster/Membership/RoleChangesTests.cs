@@ -1,7 +1,7 @@
 using NUnit.Framework;
 using Redis.Server.Tools;
 
-namespace Redis.Server.Tests.Operations;
+namespace Redis.Server.Tests.Cluster.Membership;
 
 internal sealed class RoleChangesTests
 {

@@ -3,7 +3,7 @@ using System.Text;
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 using NUnit.Framework;
-using Redis.Server.Tests.Operations;
+using Redis.Server.Tests.Deployment;
 
 namespace Redis.Server.Tests.Documents.Walks;
 

@@ -1,10 +1,13 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Engine;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Execution;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Statistics;
 using Redis.Server.Protocol;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Commands;
 
 /// <summary>The hot path, from the bytes of a request to those of its reply, allocates nothing.</summary>
 [NonParallelizable]

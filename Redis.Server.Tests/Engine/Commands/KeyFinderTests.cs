@@ -1,10 +1,12 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Execution;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Modules.Sharding;
 using Redis.Server.Protocol;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Commands;
 
 /// <summary>ACLs, slots and tracking rely on the extracted keys, so a handler must not access any others.</summary>
 internal sealed class KeyFinderTests

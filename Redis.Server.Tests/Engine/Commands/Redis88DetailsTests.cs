@@ -1,8 +1,11 @@
 using System.Buffers.Binary;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Rdb;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Commands;
 
 /// <summary>
 /// Results that changed with <see cref="GroupVersion.Redis88Details"/>, and what older groups still do.

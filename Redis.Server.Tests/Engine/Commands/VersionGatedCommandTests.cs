@@ -1,7 +1,9 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Commands;
 
 /// <summary>
 /// While a group has members of an earlier release, all members reject the command forms that those do not know, and

@@ -1,9 +1,10 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Protocol;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Commands;
 
 /// <summary>
 /// The ways in which a blocking command ends other than by a push, which is compared with Redis elsewhere.

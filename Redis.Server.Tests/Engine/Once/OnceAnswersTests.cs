@@ -1,9 +1,10 @@
 using System.Globalization;
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Once;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Once;
 
 /// <summary>Tests the stored replies to requests with a token against a dictionary model.</summary>
 internal sealed class OnceAnswersTests

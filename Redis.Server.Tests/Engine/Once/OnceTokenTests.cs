@@ -1,8 +1,12 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Execution;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Rdb;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Once;
 
 /// <summary>What entries with a token (RAFT.ONCE) do to the replicated state.</summary>
 internal sealed class OnceTokenTests
@@ -99,7 +103,7 @@ internal sealed class OnceTokenTests
     [TestCase("EXEC NX k;SELECT 3", "*-1\r\n", ExpectedResult = 1)]
     [TestCase("SELECT 3", "", ExpectedResult = 1)]
     public int ARepeatedTransaction_SelectsOnlyWhatItSelectedFirst(string commands, string answer) =>
-        new PayloadCommands(new CommandTable([.. ReplicatedCommands.Rows, .. Frontend.ConnectionCommands.Rows]))
+        new PayloadCommands(new CommandTable([.. ReplicatedCommands.Rows, .. Redis.Server.Frontend.Commands.ConnectionCommands.Rows]))
             .DatabaseAfter(
                 TransactionPayload.Build([.. commands.Split(';').Select(line => TestClient.Encode(Request.Parse(line)))]),
                 Encoding.ASCII.GetBytes(answer), before: 1);

@@ -1,7 +1,6 @@
 using NUnit.Framework;
-using Redis.Server.Tests.Wire;
 
-namespace Redis.Server.Tests.PubSub;
+namespace Redis.Server.Tests.Engine.PubSub;
 
 /// <summary>
 /// Whole conversations of several clients, word for word as with a real redis-server 7.0. With three nodes, each client

@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.PubSub;
+namespace Redis.Server.Tests.Engine.PubSub;
 
 /// <summary>Notifications about fields of hashes, and about overwritten keys, are those of Redis 8.8.</summary>
 [TestFixture]

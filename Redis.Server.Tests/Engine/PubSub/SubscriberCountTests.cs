@@ -1,8 +1,10 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.PubSub;
 using Redis.Server.Tests.Simulation;
 
-namespace Redis.Server.Tests.PubSub;
+namespace Redis.Server.Tests.Engine.PubSub;
 
 /// <summary>Every node counts the subscribers of the whole group.</summary>
 internal sealed class SubscriberCountTests

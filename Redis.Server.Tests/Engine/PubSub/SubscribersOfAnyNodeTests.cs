@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.PubSub;
+namespace Redis.Server.Tests.Engine.PubSub;
 
 /// <summary>Subscribers of any node receive every published message once and in order, whichever node leads.</summary>
 [TestFixture]

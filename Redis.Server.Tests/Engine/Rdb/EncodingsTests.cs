@@ -1,9 +1,9 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Engine;
-using static Redis.Server.Tests.Data.ZipListBuilder;
+using Redis.Server.Engine.Formats;
+using static Redis.Server.Tests.Engine.Rdb.ZipListBuilder;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Rdb;
 
 /// <summary>
 /// Every value encoding written by redis-server 6.2 to 7.4 or older, built by hand from the format's description.

@@ -1,7 +1,12 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Rdb;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+using Redis.Server.Snapshots;
+using Redis.Server.Tests.Engine.Types.Streams;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Rdb;
 
 /// <summary>
 /// For any input, the reader terminates, reports the error, and uses memory in proportion to the input.

@@ -1,7 +1,7 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Rdb;
 
 [NonParallelizable]
 internal sealed class RdbPrimitivesTests

@@ -2,10 +2,15 @@ using System.Text;
 using FsCheck;
 using FsCheck.Fluent;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Rdb;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+using Redis.Server.Snapshots;
+using Redis.Server.Tests.Engine.Store;
 using Redis.Server.Tests.Oracle;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Rdb;
 
 /// <summary>A snapshot holds the keyspace as of its start, whatever is written while it is in progress.</summary>
 [NonParallelizable]
@@ -244,7 +249,7 @@ internal sealed class SnapshotViewTests
         return databases.Used.ToArray().All(CanBeChanged);
     }
 
-    private static bool CanBeChanged(Redis.Server.Engine.Keyspace keyspace)
+    private static bool CanBeChanged(Redis.Server.Engine.Store.Keyspace keyspace)
     {
         while (keyspace.RemoveExpired(10) > 0)
         {

@@ -2,7 +2,7 @@ using System.Buffers.Binary;
 using System.Globalization;
 using System.Text;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Rdb;
 
 /// <summary>
 /// Ziplists and zipmaps as redis-server wrote them before 7.0, from the comments at the head of its ziplist.c and

@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Scripting;
+namespace Redis.Server.Tests.Engine.Scripting;
 
 /// <summary>
 /// Long-running scripts on three nodes: other clients get BUSY, and a kill stops the script identically on all nodes.

@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Scripting;
+namespace Redis.Server.Tests.Engine.Scripting;
 
 /// <summary>
 /// Function libraries against a real redis-server: loading and its errors, calls, LIST, DUMP and RESTORE both ways.

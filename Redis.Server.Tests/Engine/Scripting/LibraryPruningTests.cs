@@ -1,8 +1,8 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Scripting.Language;
 
-namespace Redis.Server.Tests.Scripting;
+namespace Redis.Server.Tests.Engine.Scripting;
 
 /// <summary>
 /// A function call runs only the parts of its library that it needs, and sees the same state as if the whole library

@@ -1,8 +1,10 @@
 using System.Globalization;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Arithmetic;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Types;
 
-namespace Redis.Server.Tests.Scripting;
+namespace Redis.Server.Tests.Engine.Scripting;
 
 /// <summary>From group version 4 on, what scripts and GEO compute does not depend on processor or C library.</summary>
 [TestFixture]

@@ -3,7 +3,7 @@ using NUnit.Framework;
 using Redis.Server.Engine.Scripting;
 using Redis.Server.Engine.Scripting.Language;
 
-namespace Redis.Server.Tests.Scripting;
+namespace Redis.Server.Tests.Engine.Scripting;
 
 /// <summary>A script whose text shows that it only reads runs on one node, as a read does, from its second call on.</summary>
 [TestFixture]

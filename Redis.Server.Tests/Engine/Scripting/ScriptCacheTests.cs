@@ -1,9 +1,9 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Scripting;
 
-namespace Redis.Server.Tests.Scripting;
+namespace Redis.Server.Tests.Engine.Scripting;
 
 /// <summary>
 /// Which scripts EVALSHA finds: all from SCRIPT LOAD and the most recently used from EVAL, identically on every node.

@@ -1,7 +1,7 @@
 using System.Globalization;
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Scripting;
+namespace Redis.Server.Tests.Engine.Scripting;
 
 /// <summary>
 /// Scripts on three nodes: data, script cache and functions are the same everywhere, also after failovers, restarts and

@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Scripting;
+namespace Redis.Server.Tests.Engine.Scripting;
 
 /// <summary>
 /// Scripts of the kind that people use (corpus.txt): a title, a script, commands (!), and its calls (&gt;). Each case

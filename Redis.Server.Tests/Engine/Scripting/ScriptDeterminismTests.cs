@@ -1,8 +1,9 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
 using Redis.Server.Engine.Scripting;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Tests.Scripting;
+namespace Redis.Server.Tests.Engine.Scripting;
 
 /// <summary>
 /// A script's effect depends only on its entry and the data, not on what ran on the node before: a new node and one

@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Scripting;
+namespace Redis.Server.Tests.Engine.Scripting;
 
 /// <summary>An endless script is stopped whatever it does to prevent that, and the next script is unaffected.</summary>
 [TestFixture]

@@ -1,8 +1,8 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
 
-namespace Redis.Server.Tests.Scripting;
+namespace Redis.Server.Tests.Engine.Scripting;
 
 /// <summary>
 /// Hundreds of scripts of one line (lines.txt): libraries, conversions, errors. Each gives the same reply as on a real

@@ -1,7 +1,7 @@
 using System.Text.RegularExpressions;
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Scripting;
+namespace Redis.Server.Tests.Engine.Scripting;
 
 /// <summary>What redis.log writes, at which loglevel, as in the file of a real redis-server 7.0.</summary>
 [TestFixture]

@@ -1,7 +1,7 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
 
-namespace Redis.Server.Tests.Scripting;
+namespace Redis.Server.Tests.Engine.Scripting;
 
 /// <summary>Numbers that a script passes to commands are stored as a user would write them.</summary>
 [TestFixture]

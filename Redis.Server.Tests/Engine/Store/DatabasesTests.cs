@@ -2,9 +2,9 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Store;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Store;
 
 internal sealed class DatabasesTests
 {
@@ -15,7 +15,7 @@ internal sealed class DatabasesTests
         Databases databases = new() { Now = 100 };
         foreach (ushort operation in operations)
         {
-            Redis.Server.Engine.Keyspace keyspace = databases[operation / 8 % 11];
+            Redis.Server.Engine.Store.Keyspace keyspace = databases[operation / 8 % 11];
             byte[] key = Encoding.ASCII.GetBytes(
                 (operation / 88 % 5).ToString(CultureInfo.InvariantCulture));
             switch (operation % 8)

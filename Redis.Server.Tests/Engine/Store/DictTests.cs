@@ -1,9 +1,9 @@
 using System.Runtime.CompilerServices;
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Store;
 
 internal sealed class DictTests
 {

@@ -1,11 +1,13 @@
 using System.Diagnostics;
 using System.Runtime.CompilerServices;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
 using Redis.Server.Protocol;
+using Redis.Server.Tests.Engine.Rdb;
 using Redis.Server.Tests.Oracle;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Store;
 
 /// <summary><see cref="SnapshotViewTests"/> runs digests beside random writes and snapshots.</summary>
 internal sealed class DigestViewTests

@@ -1,8 +1,8 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Store;
 
 /// <summary>The tables of large collections, and the flat form of small ones, against simple models.</summary>
 internal sealed class ElementTableTests

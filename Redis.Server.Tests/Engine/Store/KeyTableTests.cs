@@ -1,8 +1,9 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Store;
 
 /// <summary>The storage of keys and values under arbitrary changes.</summary>
 internal sealed class KeyTableTests

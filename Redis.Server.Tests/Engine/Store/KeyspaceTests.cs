@@ -1,8 +1,9 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Store;
 
 internal sealed class KeyspaceTests
 {
@@ -10,7 +11,7 @@ internal sealed class KeyspaceTests
     public void An_expired_key_is_absent_to_readers_and_stays_until_an_entry_removes_it()
     {
         Databases databases = new() { Now = 1000 };
-        Redis.Server.Engine.Keyspace keyspace = databases[0];
+        Redis.Server.Engine.Store.Keyspace keyspace = databases[0];
         keyspace.SetString("a"u8, "x"u8);
         keyspace.SetExpiry("a"u8, 1500);
         Digest before = Digest.Of(keyspace);
@@ -33,7 +34,7 @@ internal sealed class KeyspaceTests
     {
         (int Key, long At)[] keys = [.. times.Select((time, index) => (index, 100 + time % 16L))];
         Databases databases = new() { Now = 108 };
-        Redis.Server.Engine.Keyspace one = Fill(keys, databases[0]), other = Fill(Shuffled(keys, seed), databases[1]);
+        Redis.Server.Engine.Store.Keyspace one = Fill(keys, databases[0]), other = Fill(Shuffled(keys, seed), databases[1]);
         int expected = Math.Min(budget % 8, keys.Count(key => key.At < 108));
         return one.RemoveExpired(budget % 8) == expected
             && other.RemoveExpired(budget % 8) == expected
@@ -45,7 +46,7 @@ internal sealed class KeyspaceTests
     [FsCheck.NUnit.Property(MaxTest = 200)]
     public bool The_heap_knows_the_earliest_expiry_whatever_happens(short[] operations)
     {
-        Redis.Server.Engine.Keyspace keyspace = new Databases()[0];
+        Redis.Server.Engine.Store.Keyspace keyspace = new Databases()[0];
         Dictionary<int, long> model = [];
         foreach (short operation in operations)
         {
@@ -81,7 +82,7 @@ internal sealed class KeyspaceTests
     public bool The_digest_ignores_order_and_sees_every_change(byte[] values, int seed)
     {
         (int Key, long At)[] keys = [.. values.Select((value, index) => (index, 1000L + value))];
-        Redis.Server.Engine.Keyspace one = Fill(keys, new Databases()[0]),
+        Redis.Server.Engine.Store.Keyspace one = Fill(keys, new Databases()[0]),
             other = Fill(Shuffled(keys, seed), new Databases()[0]);
         if (!Digest.Of(one).Equals(Digest.Of(other)))
             return false;
@@ -97,7 +98,7 @@ internal sealed class KeyspaceTests
     [Test]
     public void Accounted_memory_returns_to_that_of_the_empty_tables()
     {
-        Redis.Server.Engine.Keyspace keyspace = new Databases()[0];
+        Redis.Server.Engine.Store.Keyspace keyspace = new Databases()[0];
         long empty = keyspace.UsedMemory;
         for (int i = 0; i < 5000; i++)
         {
@@ -115,8 +116,8 @@ internal sealed class KeyspaceTests
         Assert.That(keyspace.UsedMemory, Is.EqualTo(empty));
     }
 
-    private static Redis.Server.Engine.Keyspace Fill(IEnumerable<(int Key, long At)> keys,
-        Redis.Server.Engine.Keyspace keyspace)
+    private static Redis.Server.Engine.Store.Keyspace Fill(IEnumerable<(int Key, long At)> keys,
+        Redis.Server.Engine.Store.Keyspace keyspace)
     {
         foreach ((int key, long at) in keys)
         {

@@ -1,6 +1,6 @@
-using Redis.Server.Engine;
+using Redis.Server.Engine.Types;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Types;
 
 internal sealed class BitmapTests
 {

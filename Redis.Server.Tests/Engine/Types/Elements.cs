@@ -1,8 +1,8 @@
 using System.Globalization;
 using System.Text;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Types;
 
 /// <summary>
 /// Elements derived from numbers: integers of every width, and strings near every length at which the encoding changes.

@@ -1,7 +1,10 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Types;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Types;
 
 /// <summary>Writes to a hash in which more fields have expired than one write removes.</summary>
 internal sealed class HashExpiryBacklogTests

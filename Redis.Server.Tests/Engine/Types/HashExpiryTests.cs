@@ -1,7 +1,8 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Types;
 
 /// <summary>
 /// HEXPIRE and related commands are newer than the reference redis-server, so these tests use examples from their

@@ -1,8 +1,8 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Types;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Types;
 
 internal sealed class HyperLogLogTests
 {

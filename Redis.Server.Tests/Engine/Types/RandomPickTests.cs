@@ -1,8 +1,9 @@
 using System.Globalization;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Types;
 
 /// <summary>
 /// SPOP, SRANDMEMBER, HRANDFIELD, ZRANDMEMBER and RANDOMKEY pick existing elements, uniformly, and identically on every

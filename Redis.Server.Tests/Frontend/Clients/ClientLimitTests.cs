@@ -3,7 +3,7 @@ using System.Globalization;
 using System.Text;
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Wire;
+namespace Redis.Server.Tests.Frontend.Clients;
 
 /// <summary>Clients that are too many, too slow, or unwanted.</summary>
 [TestFixture]

@@ -2,7 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Wire;
+namespace Redis.Server.Tests.Frontend.Clients;
 
 /// <summary>The node's own management of clients, and how it closes their connections.</summary>
 [TestFixture]

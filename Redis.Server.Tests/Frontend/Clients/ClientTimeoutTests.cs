@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Wire;
+namespace Redis.Server.Tests.Frontend.Clients;
 
 /// <summary>
 /// timeout and client-query-buffer-limit: a client that is idle, or sends too much at once, is disconnected.

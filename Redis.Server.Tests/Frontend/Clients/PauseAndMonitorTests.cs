@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Wire;
+namespace Redis.Server.Tests.Frontend.Clients;
 
 /// <summary>CLIENT PAUSE, MONITOR, and the idle time-out.</summary>
 [TestFixture]

@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Wire;
+namespace Redis.Server.Tests.Frontend.Commands;
 
 /// <summary>
 /// Recorded replies of redis-server 7.4 to 8.0, which is not available for live comparison: Conversations/**/*.txt. In

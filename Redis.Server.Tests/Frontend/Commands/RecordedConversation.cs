@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Text.RegularExpressions;
 
-namespace Redis.Server.Tests.Wire;
+namespace Redis.Server.Tests.Frontend.Commands;
 
 /// <summary>
 /// Replays a recorded conversation. A request line is "&gt; " and a redis-cli command, or "1&gt; " for client 1. The

@@ -1,8 +1,8 @@
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Protocol;
 
-namespace Redis.Server.Tests.Configuration;
+namespace Redis.Server.Tests.Frontend.Configuration;
 
 internal sealed class ConfigRewriteTests
 {

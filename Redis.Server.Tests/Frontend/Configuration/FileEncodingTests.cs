@@ -1,9 +1,11 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Engine;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Execution;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Security;
 
-namespace Redis.Server.Tests.Configuration;
+namespace Redis.Server.Tests.Frontend.Configuration;
 
 /// <summary>A file means the same whatever encoding and line endings an editor saves it with.</summary>
 internal sealed class FileEncodingTests

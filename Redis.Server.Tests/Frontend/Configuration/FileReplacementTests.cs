@@ -1,9 +1,9 @@
 using System.Diagnostics;
 using System.Runtime.Versioning;
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Tests.Configuration;
+namespace Redis.Server.Tests.Frontend.Configuration;
 
 /// <summary>When the server rewrites a user's file, the file keeps its permissions, owner and links.</summary>
 [Platform(Exclude = "Win")]

@@ -2,7 +2,7 @@ using System.Globalization;
 using System.Net.Sockets;
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Configuration;
+namespace Redis.Server.Tests.Frontend.Configuration;
 
 /// <summary>
 /// CONFIG SET port and bind: the node changes its listeners and keeps its clients. An address that cannot be bound is

@@ -1,7 +1,7 @@
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Tests.Configuration;
+namespace Redis.Server.Tests.Frontend.Configuration;
 
 internal sealed class MemorySizeTests
 {

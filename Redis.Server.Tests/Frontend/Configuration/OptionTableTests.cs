@@ -1,9 +1,9 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Store;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Protocol;
 
-namespace Redis.Server.Tests.Configuration;
+namespace Redis.Server.Tests.Frontend.Configuration;
 
 internal sealed class OptionTableTests
 {

@@ -1,9 +1,9 @@
 using System.Text;
 using System.Text.RegularExpressions;
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Tests.Configuration;
+namespace Redis.Server.Tests.Frontend.Configuration;
 
 /// <summary>Compares the whole option table with those of Redis 8.8 and Valkey 9.</summary>
 [TestFixture]

@@ -4,7 +4,7 @@ using NUnit.Framework;
 using Raft.Core.Tests.Harness;
 using Redis.Server.Protocol;
 
-namespace Redis.Server.Tests.Configuration;
+namespace Redis.Server.Tests.Frontend.Configuration;
 
 internal sealed class WordsTests
 {

@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Wire;
+namespace Redis.Server.Tests.Frontend.Connections;
 
 /// <summary>However much one client pipelines, other clients are served in between.</summary>
 [TestFixture]

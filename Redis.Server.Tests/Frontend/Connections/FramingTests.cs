@@ -1,7 +1,7 @@
 using System.Text.RegularExpressions;
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Wire;
+namespace Redis.Server.Tests.Frontend.Connections;
 
 /// <summary>Fragmented, numerous and very large requests are all answered, in order.</summary>
 [TestFixture]

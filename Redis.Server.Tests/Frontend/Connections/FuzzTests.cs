@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Wire;
+namespace Redis.Server.Tests.Frontend.Connections;
 
 /// <summary>No input makes the node crash, hang, or use more memory than it was sent.</summary>
 [TestFixture]

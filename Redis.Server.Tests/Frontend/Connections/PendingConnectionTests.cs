@@ -1,9 +1,10 @@
 using System.IO.Pipelines;
 using NUnit.Framework;
-using Raft.Storage;
-using Redis.Server.Frontend;
+using Raft.Storage.Links;
+using Raft.Storage.Testing;
+using Redis.Server.Frontend.Peers;
 
-namespace Redis.Server.Tests.Links;
+namespace Redis.Server.Tests.Frontend.Connections;
 
 /// <summary>
 /// A request abandoned while its connection is being established must never be sent. Otherwise a client is told that

@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Links;
+namespace Redis.Server.Tests.Frontend.Connections;
 
 /// <summary>Plain sockets on System.IO.Pipelines, which Linux otherwise bypasses with its epoll loop.</summary>
 [Category("Long")]

@@ -2,7 +2,7 @@ using System.Net.Sockets;
 using System.Text;
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Wire;
+namespace Redis.Server.Tests.Frontend.Connections;
 
 /// <summary>
 /// Unusual and malformed requests get the same bytes as from a real redis-server, and the connection is closed in the

@@ -1,7 +1,7 @@
 using NUnit.Framework;
 using Redis.Server.Tests.Oracle;
 
-namespace Redis.Server.Tests.Wire;
+namespace Redis.Server.Tests.Frontend.Connections;
 
 /// <summary>RESP2, RESP3, and switching between them.</summary>
 [TestFixture]

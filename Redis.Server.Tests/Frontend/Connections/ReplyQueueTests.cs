@@ -1,10 +1,9 @@
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
-using Raft.Storage;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Clients;
 using Redis.Server.Protocol;
 
-namespace Redis.Server.Tests.Links;
+namespace Redis.Server.Tests.Frontend.Connections;
 
 internal sealed class ReplyQueueTests
 {

@@ -3,7 +3,7 @@ using System.Runtime.InteropServices;
 using System.Text;
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Server;
+namespace Redis.Server.Tests.Frontend.Info;
 
 /// <summary>INFO has redis-server 7.0's sections and fields, and its numbers are correct.</summary>
 [TestFixture]

@@ -1,7 +1,7 @@
 using System.Text.RegularExpressions;
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Server;
+namespace Redis.Server.Tests.Frontend.Info;
 
 /// <summary>
 /// Introspection and configuration commands, and data whose options change meanwhile. Conversations/*.txt holds blocks

@@ -1,7 +1,7 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Acl;
 
-namespace Redis.Server.Tests.Server;
+namespace Redis.Server.Tests.Frontend.Info;
 
 /// <summary>The server describes its commands, clients and state as Redis 8.8 does.</summary>
 [TestFixture]

@@ -1,7 +1,7 @@
 using NUnit.Framework;
 using Redis.Server.Tests.Simulation;
 
-namespace Redis.Server.Tests.Server;
+namespace Redis.Server.Tests.Frontend.Info;
 
 internal sealed class ReplicationInfoTests
 {

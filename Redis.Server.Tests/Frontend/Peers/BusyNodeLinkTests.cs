@@ -1,7 +1,7 @@
 using NUnit.Framework;
 using Redis.Server.Tests.Simulation;
 
-namespace Redis.Server.Tests.Links;
+namespace Redis.Server.Tests.Frontend.Peers;
 
 /// <summary>Consensus never waits for the apply loop, or for anything else that holds clients back.</summary>
 internal sealed class BusyNodeLinkTests

@@ -1,11 +1,12 @@
 using System.IO.Pipelines;
 using System.Text;
 using NUnit.Framework;
-using Raft.Storage;
-using Redis.Server.Engine;
-using Redis.Server.Frontend;
+using Raft.Storage.Links;
+using Raft.Storage.Testing;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Frontend.Peers;
 
-namespace Redis.Server.Tests.Links;
+namespace Redis.Server.Tests.Frontend.Peers;
 
 /// <summary>The dialling side of the handshake, against a peer with scripted replies.</summary>
 internal sealed class PeerHandshakeTests

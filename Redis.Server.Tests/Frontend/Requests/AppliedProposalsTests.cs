@@ -1,9 +1,8 @@
 using NUnit.Framework;
-using Raft.Storage;
-using Redis.Server.Engine;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Frontend.Cluster;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Frontend.Requests;
 
 [TestFixture]
 internal sealed class AppliedProposalsTests

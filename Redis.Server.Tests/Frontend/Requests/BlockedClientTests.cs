@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Wire;
+namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>
 /// Blocked clients: other clients keep running, and no element is lost when a blocked client disconnects.

@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>Blocking commands and WATCH, when nodes are restored from snapshots and leadership changes.</summary>
 [TestFixture]

@@ -2,7 +2,7 @@ using System.Globalization;
 using NUnit.Framework;
 using Redis.Server.Tools;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>CLUSTER shows the group as one shard with every slot, so that cluster clients find the leader.</summary>
 [TestFixture]

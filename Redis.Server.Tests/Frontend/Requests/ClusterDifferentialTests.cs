@@ -5,7 +5,7 @@ using FsCheck.Fluent;
 using NUnit.Framework;
 using Redis.Server.Tests.Oracle.Families;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>
 /// Generated commands of all families on real nodes, in RESP2 and RESP3. The replies and the dataset match those of a

@@ -2,7 +2,7 @@ using System.Diagnostics;
 using System.Text.RegularExpressions;
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>
 /// CLUSTER replies have the form of those of a redis-server in cluster mode, to the last byte: clients parse them.

@@ -1,7 +1,7 @@
 using NUnit.Framework;
 using Redis.Server.Tests.Simulation;
 
-namespace Redis.Server.Tests.Requests;
+namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>When a connection ends, and that nothing of it runs or stays registered afterwards.</summary>
 internal sealed class ConnectionEndTests

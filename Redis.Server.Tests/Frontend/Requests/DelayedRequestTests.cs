@@ -1,11 +1,12 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Engine;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
 using Redis.Server.Modules.Sharding;
 using Redis.Server.Tests.Simulation;
 
-namespace Redis.Server.Tests.Requests;
+namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>Requests that are decided later than they arrived, or by a node that is behind.</summary>
 [TestFixture]

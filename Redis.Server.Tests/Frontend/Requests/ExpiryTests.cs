@@ -2,7 +2,7 @@ using System.Globalization;
 using NUnit.Framework;
 using Redis.Server.Tests.Simulation;
 
-namespace Redis.Server.Tests.Wire;
+namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>
 /// A key that has expired by the wall clock is gone for the next read on the leader, although only log entries advance

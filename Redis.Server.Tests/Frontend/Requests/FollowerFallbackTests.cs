@@ -1,7 +1,7 @@
 using NUnit.Framework;
 using Redis.Server.Tests.Simulation;
 
-namespace Redis.Server.Tests.Requests;
+namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>What a follower answers while it cannot, or must not, forward its clients' requests.</summary>
 internal sealed class FollowerFallbackTests

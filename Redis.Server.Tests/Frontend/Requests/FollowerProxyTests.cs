@@ -1,10 +1,10 @@
 using System.Globalization;
 using System.Net.Sockets;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
 using Redis.Server.Tools;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>raft.follower-proxy: a follower's client sees the same behaviour as the leader's.</summary>
 [Category("Long")]

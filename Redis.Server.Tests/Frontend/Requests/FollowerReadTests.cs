@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>READONLY at a follower, and when the leader does or does not confirm its leadership for a read.</summary>
 [Category("Long")]

@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>
 /// What enters the log, observed through raft_current_index: one entry per write command, none for a read.

@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>
 /// Requests with an idempotency token (RAFT.ONCE) that are retried on other nodes, leaders and processes.

@@ -1,7 +1,7 @@
 using NUnit.Framework;
 using Redis.Server.Tests.Simulation;
 
-namespace Redis.Server.Tests.Requests;
+namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>The shortcuts for commands such as GET and SET change no reply and no statistic.</summary>
 internal sealed class PlainCommandTests

@@ -3,7 +3,7 @@ using NUnit.Framework;
 using Redis.Server.Protocol;
 using static Redis.Server.Protocol.RefusalTraits;
 
-namespace Redis.Server.Tests.Requests;
+namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>The texts here are those that released versions send, so they must keep their meaning.</summary>
 [TestFixture]

@@ -1,7 +1,7 @@
 using Benchmarks.Measuring;
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Wire;
+namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>The total cost of a request to a node, from socket to socket.</summary>
 [NonParallelizable]

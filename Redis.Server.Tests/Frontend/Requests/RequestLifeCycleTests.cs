@@ -1,8 +1,8 @@
 using System.Diagnostics;
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Requests;
 
-namespace Redis.Server.Tests.Requests;
+namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>The slots of a connection's requests.</summary>
 internal sealed class RequestLifeCycleTests

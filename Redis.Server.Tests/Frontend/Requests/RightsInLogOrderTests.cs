@@ -1,8 +1,8 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Acl;
 using Redis.Server.Tests.Simulation;
 
-namespace Redis.Server.Tests.Requests;
+namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>An acknowledged change of users holds at a node that has not applied it yet, leader or follower.</summary>
 [TestFixture(1)]

@@ -1,9 +1,9 @@
 using System.Net;
 using System.Net.Sockets;
 using NUnit.Framework;
-using Raft.Storage;
+using Raft.Storage.Driver;
 
-namespace Redis.Server.Tests.Member;
+namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>Unexpectedly slow work must not keep a node from receiving its peers' messages.</summary>
 internal sealed class SlowWorkTests

@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Wire;
+namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>
 /// A command rejected between MULTI and EXEC aborts the transaction; one that fails only at run time does not.

@@ -4,7 +4,7 @@ using FsCheck.Fluent;
 using NUnit.Framework;
 using Redis.Server.Tests.Oracle;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>
 /// Clients at different nodes of a cluster, some of them blocked. After each line, each gets the same replies as from a

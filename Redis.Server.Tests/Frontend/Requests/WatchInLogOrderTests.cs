@@ -1,8 +1,8 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
 using Redis.Server.Tests.Simulation;
 
-namespace Redis.Server.Tests.Requests;
+namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>EXEC aborts if a watched key has changed or the node cannot know, and runs otherwise.</summary>
 internal sealed class WatchInLogOrderTests

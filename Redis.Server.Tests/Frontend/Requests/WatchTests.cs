@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Wire;
+namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>WATCH over real connections: what aborts EXEC, what does not, and what ends a watch.</summary>
 [TestFixture]

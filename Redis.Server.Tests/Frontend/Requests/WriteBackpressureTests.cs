@@ -1,7 +1,7 @@
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Requests;
 
-namespace Redis.Server.Tests.Member;
+namespace Redis.Server.Tests.Frontend.Requests;
 
 internal sealed class WriteBackpressureTests
 {

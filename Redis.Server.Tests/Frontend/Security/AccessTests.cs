@@ -1,8 +1,7 @@
 using NUnit.Framework;
-using Redis.Server.Frontend;
-using Redis.Server.Tools;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Tests.Security;
+namespace Redis.Server.Tests.Frontend.Security;
 
 /// <summary>
 /// Access rules that are configured on only one node also apply to clients that are proxied by other nodes, and the

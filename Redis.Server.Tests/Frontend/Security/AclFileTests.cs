@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Security;
+namespace Redis.Server.Tests.Frontend.Security;
 
 /// <summary>A node whose users are in an ACL file. They are local to the node, as in Redis.</summary>
 [TestFixture]

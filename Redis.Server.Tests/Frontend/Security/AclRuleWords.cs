@@ -1,4 +1,4 @@
-namespace Redis.Server.Tests.Security;
+namespace Redis.Server.Tests.Frontend.Security;
 
 /// <summary>Generates valid and invalid ACL rules from a seed.</summary>
 /// <param name="seed">The same rules for the same seed.</param>

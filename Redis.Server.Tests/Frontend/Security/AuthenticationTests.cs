@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Wire;
+namespace Redis.Server.Tests.Frontend.Security;
 
 /// <summary>
 /// A node with a password allows nothing before authentication and everything after it, also within a pipeline.

@@ -1,9 +1,14 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Acl;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Execution;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Frontend.Commands;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Security;
 using Redis.Server.Protocol;
 
-namespace Redis.Server.Tests.Security;
+namespace Redis.Server.Tests.Frontend.Security;
 
 /// <summary>Where a node's users come from, and how the cluster's replicated users override them.</summary>
 [TestFixture]

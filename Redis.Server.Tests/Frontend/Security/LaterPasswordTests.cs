@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Security;
+namespace Redis.Server.Tests.Frontend.Security;
 
 /// <summary>A cluster that was formed without a password gets one while it runs, as a Redis does.</summary>
 [Category("Long")]

@@ -2,7 +2,7 @@ using System.Globalization;
 using System.Text;
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Security;
+namespace Redis.Server.Tests.Frontend.Security;
 
 /// <summary>
 /// A password is a byte string that every input and output path preserves. In these tests each char of a request stands

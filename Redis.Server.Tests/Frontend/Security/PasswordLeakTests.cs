@@ -2,7 +2,7 @@ using System.Globalization;
 using System.Text;
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Security;
+namespace Redis.Server.Tests.Frontend.Security;
 
 /// <summary>However a password is entered, it appears only in the configuration file.</summary>
 [TestFixture]

@@ -2,7 +2,7 @@ using System.Runtime.Versioning;
 using NUnit.Framework;
 using Redis.Server.Tests.Documents.Walks;
 
-namespace Redis.Server.Tests.Security;
+namespace Redis.Server.Tests.Frontend.Security;
 
 /// <summary>protected-mode, seen from this machine and from another one.</summary>
 [TestFixture]

@@ -1,7 +1,10 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Acl;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Execution;
+using Redis.Server.Engine.Formats;
 
-namespace Redis.Server.Tests.Security;
+namespace Redis.Server.Tests.Frontend.Security;
 
 /// <summary>Rules and ACL files of Redis 8.8 and Valkey 9 are accepted with the same meaning.</summary>
 [TestFixture]

@@ -4,9 +4,10 @@ using System.Security.Authentication;
 using System.Security.Cryptography.X509Certificates;
 using Microsoft.Extensions.Logging;
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Peers;
 
-namespace Redis.Server.Tests.Security;
+namespace Redis.Server.Tests.Frontend.Security;
 
 /// <summary>
 /// Every rejected connection is logged with its peer and the reason, and does not affect other clients.

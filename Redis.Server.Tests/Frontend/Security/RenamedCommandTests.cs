@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Security;
+namespace Redis.Server.Tests.Frontend.Security;
 
 /// <summary>rename-command: clients use the new names, while the log and the ACL use the original ones.</summary>
 [TestFixture]

@@ -3,7 +3,7 @@ using System.Globalization;
 using System.Net.Sockets;
 using System.Security.Authentication;
 
-namespace Redis.Server.Tests.Security;
+namespace Redis.Server.Tests.Frontend.Security;
 
 /// <summary>
 /// Clients that write continuously, retry each number until a node accepts it, and always connect with the nodes'

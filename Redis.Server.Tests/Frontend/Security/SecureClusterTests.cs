@@ -1,8 +1,8 @@
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Tools;
 
-namespace Redis.Server.Tests.Security;
+namespace Redis.Server.Tests.Frontend.Security;
 
 /// <summary>
 /// Three nodes without a plain-text port: mutual TLS for peers and clients, a password for every user, and a dedicated
@@ -23,7 +23,7 @@ internal sealed class SecureClusterTests
     [
         .. _authority.ServerOptions("node"), "--tls-cluster", "yes", "--requirepass", "admin's secret",
         "--user", ClusterUser,
-        "on", $"#{Redis.Server.Engine.AclPassword.Hash(System.Text.Encoding.UTF8.GetBytes(ClusterPassword))}",
+        "on", $"#{Redis.Server.Engine.Acl.AclPassword.Hash(System.Text.Encoding.UTF8.GetBytes(ClusterPassword))}",
         "-@all", "+raft.peer", "+raft.node", "+raft.nodeshutdown",
         "--raft.cluster-user", ClusterUser, "--raft.cluster-password", ClusterPassword,
     ];

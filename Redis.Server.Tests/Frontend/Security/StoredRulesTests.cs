@@ -1,7 +1,9 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Acl;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Execution;
 
-namespace Redis.Server.Tests.Security;
+namespace Redis.Server.Tests.Frontend.Security;
 
 /// <summary>Entries and snapshots hold rules as text. Text that cannot be read again would stop every node.</summary>
 internal sealed class StoredRulesTests

@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Security;
+namespace Redis.Server.Tests.Frontend.Security;
 
 /// <summary>
 /// Nodes with both a TLS and a plain-text port: a client is redirected to the kind of port that it uses, and a running

@@ -3,7 +3,7 @@ using System.Net.Security;
 using System.Security.Authentication;
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Security;
+namespace Redis.Server.Tests.Frontend.Security;
 
 /// <summary>
 /// One node with a TLS port beside its plain-text one: which clients may connect, and what happens when certificates

@@ -1,7 +1,7 @@
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Statistics;
 
-namespace Redis.Server.Tests.Server;
+namespace Redis.Server.Tests.Frontend.Statistics;
 
 /// <summary>Buckets and percentiles as redis-server 7.0 prints them for the same durations.</summary>
 internal sealed class LatencyHistogramTests

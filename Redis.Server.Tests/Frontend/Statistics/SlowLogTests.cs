@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Server;
+namespace Redis.Server.Tests.Frontend.Statistics;
 
 /// <summary>SLOWLOG, LATENCY and MEMORY on a live node, and every HELP text compared with redis-server's.</summary>
 [TestFixture]

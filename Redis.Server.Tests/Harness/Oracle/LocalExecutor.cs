@@ -1,8 +1,18 @@
 using System.Runtime.ExceptionServices;
 using Raft.Core;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Acl;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Execution;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Scripting;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Commands;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Statistics;
 using Redis.Server.Modules.Debugging;
 using Redis.Server.Modules.RedisReplication;
 using Redis.Server.Protocol;
@@ -59,7 +69,7 @@ internal sealed class LocalExecutor : IDisposable
     public Databases Databases => _context.Databases;
 
     /// <summary>The data of database 0.</summary>
-    public Redis.Server.Engine.Keyspace Keyspace => _context.Databases[0];
+    public Redis.Server.Engine.Store.Keyspace Keyspace => _context.Databases[0];
 
     /// <summary>The database chosen by SELECT.</summary>
     public int Database { get; set; }

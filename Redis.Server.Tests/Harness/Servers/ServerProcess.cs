@@ -2,7 +2,6 @@ using System.Diagnostics;
 using System.Runtime.InteropServices;
 using System.Text.RegularExpressions;
 using NUnit.Framework;
-using Redis.Server.Frontend;
 using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Harness;

@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.Net.Sockets;
-using Redis.Server.Frontend;
 using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Harness;

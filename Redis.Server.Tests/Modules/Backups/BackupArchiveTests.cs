@@ -1,9 +1,9 @@
 using System.Formats.Tar;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Modules.Backups;
 
-namespace Redis.Server.Tests.Operations.Backups;
+namespace Redis.Server.Tests.Modules.Backups;
 
 /// <summary>A backup is whole, or it is seen that it is not.</summary>
 [TestFixture]

@@ -1,10 +1,10 @@
 using System.Formats.Tar;
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Modules.Backups;
 
-namespace Redis.Server.Tests.Operations.Backups;
+namespace Redis.Server.Tests.Modules.Backups;
 
 /// <summary>Which backup is restored and which are deleted, where several clusters and accidents have left theirs.</summary>
 [TestFixture(true)]

@@ -1,9 +1,8 @@
 using System.IO.Compression;
 using NUnit.Framework;
-using Redis.Server.Frontend;
-using Redis.Server.Tools;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Tests.Operations.Backups;
+namespace Redis.Server.Tests.Modules.Backups;
 
 /// <summary>backup and restore of one group, and what may be in their way.</summary>
 [TestFixture]

@@ -1,10 +1,11 @@
 using NUnit.Framework;
 using Raft.Core;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Modules.Backups;
 using Redis.Server.Modules.RedisReplication;
 
-namespace Redis.Server.Tests.Operations.Backups;
+namespace Redis.Server.Tests.Modules.Backups;
 
 /// <summary>Which node backs the cluster up, and when.</summary>
 [TestFixture]

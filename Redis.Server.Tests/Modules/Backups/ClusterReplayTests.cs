@@ -1,11 +1,11 @@
 using NUnit.Framework;
 using Raft.Core;
-using Redis.Server.Engine;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Modules.Backups;
 using Redis.Server.Tests.Simulation;
 
-namespace Redis.Server.Tests.Operations.Backups;
+namespace Redis.Server.Tests.Modules.Backups;
 
 /// <summary>Where a restore of the latest moment stops two groups whose archives end during a migration.</summary>
 internal sealed class ClusterReplayTests

@@ -1,8 +1,8 @@
 using System.Runtime.Versioning;
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Tests.Operations.Backups;
+namespace Redis.Server.Tests.Modules.Backups;
 
 /// <summary>Nodes fail while their cluster is backed up, over TLS and with a password.</summary>
 [Category("Long")]

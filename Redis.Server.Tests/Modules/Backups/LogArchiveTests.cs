@@ -1,9 +1,10 @@
 using NUnit.Framework;
 using Raft.Core;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Modules.Backups;
 
-namespace Redis.Server.Tests.Operations.Backups;
+namespace Redis.Server.Tests.Modules.Backups;
 
 /// <summary>The files of the log archive: how they are written, verified, chained and pruned.</summary>
 [TestFixture]

@@ -1,9 +1,9 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Engine;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Tests.Operations.Backups;
+namespace Redis.Server.Tests.Modules.Backups;
 
 /// <summary>Two groups are lost with all their disks, and come back by one command.</summary>
 [Category("Long")]

@@ -1,10 +1,11 @@
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Modules.Backups;
 using Redis.Server.Modules.Sharding;
 using Redis.Server.Tools;
+using Redis.Server.Tools.Subcommands;
 
-namespace Redis.Server.Tests.Operations.Backups;
+namespace Redis.Server.Tests.Modules.Backups;
 
 /// <summary>Backups of two groups while a slot is on its way from one to the other.</summary>
 [Category("Long")]

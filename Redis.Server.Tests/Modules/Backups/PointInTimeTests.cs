@@ -2,10 +2,10 @@ using System.Globalization;
 using System.Runtime.Versioning;
 using System.Text.RegularExpressions;
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Modules.Backups;
 
-namespace Redis.Server.Tests.Operations.Backups;
+namespace Redis.Server.Tests.Modules.Backups;
 
 /// <summary>The log archive of running clusters, and restore --until and --before.</summary>
 [Category("Long")]

@@ -1,10 +1,11 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Protocol;
 using Redis.Server.Tools;
+using Redis.Server.Tools.Subcommands;
 
-namespace Redis.Server.Tests.Operations.Backups;
+namespace Redis.Server.Tests.Modules.Backups;
 
 /// <summary>A restore that is refused leaves every node as it was.</summary>
 [Category("Long")]

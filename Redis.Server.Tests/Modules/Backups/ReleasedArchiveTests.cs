@@ -1,9 +1,9 @@
 using System.Formats.Tar;
 using System.IO.Compression;
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Tests.Operations.Backups;
+namespace Redis.Server.Tests.Modules.Backups;
 
 /// <summary>The tools on the backup and the log archive that release 0.3.0 wrote, whole and damaged.</summary>
 internal sealed class ReleasedArchiveTests

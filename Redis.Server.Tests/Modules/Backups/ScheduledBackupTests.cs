@@ -1,8 +1,8 @@
 using System.Globalization;
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Tests.Operations.Backups;
+namespace Redis.Server.Tests.Modules.Backups;
 
 /// <summary>backup-every: one of the nodes does it, also when the one that did it is gone.</summary>
 [Category("Long")]

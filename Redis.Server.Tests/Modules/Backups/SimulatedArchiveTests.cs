@@ -1,10 +1,11 @@
 using NUnit.Framework;
 using Raft.Core;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Modules.Backups;
 using Redis.Server.Tests.Simulation;
 
-namespace Redis.Server.Tests.Operations.Backups;
+namespace Redis.Server.Tests.Modules.Backups;
 
 /// <summary>The archiver on simulated nodes, with a destination that is full, loses files or is not shared.</summary>
 internal sealed class SimulatedArchiveTests

@@ -1,10 +1,9 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Engine;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Protocol;
 
-namespace Redis.Server.Tests.Operations;
+namespace Redis.Server.Tests.Modules.RedisReplication;
 
 /// <summary>The data directory of a Redis with "appendonly yes" seeds a cluster with all its data.</summary>
 [TestFixture]

@@ -1,10 +1,9 @@
 using System.Net;
 using System.Net.Sockets;
-using Redis.Server.Engine;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Protocol;
 
-namespace Redis.Server.Tests.Replication;
+namespace Redis.Server.Tests.Modules.RedisReplication;
 
 /// <summary>
 /// A fake Redis master that sends its replica what no installed server would: newer commands, or forms that only a

@@ -2,10 +2,12 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Text.Json;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Effects;
+using Redis.Server.Engine.Execution;
 using Redis.Server.Modules.RedisReplication;
 
-namespace Redis.Server.Tests.Replication;
+namespace Redis.Server.Tests.Modules.RedisReplication;
 
 /// <summary>Plain redis-servers are replicas of a cluster, at any of its nodes.</summary>
 [Category("Long")]

@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Replication;
+namespace Redis.Server.Tests.Modules.RedisReplication;
 
 /// <summary>A cluster follows a running redis-server (REPLICAOF), and becomes the owner of its data.</summary>
 [Category("Long")]

@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Replication;
+namespace Redis.Server.Tests.Modules.RedisReplication;
 
 /// <summary>A cluster that follows a Redis 8.8 takes every write that 7.0 does not have.</summary>
 [TestFixture]

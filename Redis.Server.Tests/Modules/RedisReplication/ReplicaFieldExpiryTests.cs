@@ -1,8 +1,9 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Modules.RedisReplication;
 
-namespace Redis.Server.Tests.Replication;
+namespace Redis.Server.Tests.Modules.RedisReplication;
 
 /// <summary>Hash field expiry times reach replicas and RDB copies, if their Redis version supports them.</summary>
 [TestFixture]

@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Replication;
+namespace Redis.Server.Tests.Modules.RedisReplication;
 
 /// <summary>Only an operator makes a cluster follow another server, and none makes it follow itself.</summary>
 [TestFixture]

@@ -1,7 +1,7 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
 
-namespace Redis.Server.Tests.Replication;
+namespace Redis.Server.Tests.Modules.RedisReplication;
 
 /// <summary>Data that the replicated Redis has accepted is never rejected by this server's limits.</summary>
 [TestFixture]

@@ -3,7 +3,7 @@ using System.Globalization;
 using System.Net.Sockets;
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Replication;
+namespace Redis.Server.Tests.Modules.RedisReplication;
 
 /// <summary>
 /// A client that writes keys one at a time, each once, to whichever server is at its address, and records what was

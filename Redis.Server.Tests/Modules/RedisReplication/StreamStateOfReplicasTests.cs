@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Replication;
+namespace Redis.Server.Tests.Modules.RedisReplication;
 
 /// <summary>
 /// A Redis 8.8 gets the ids of producers and the released entries of streams. Older servers ignore them.

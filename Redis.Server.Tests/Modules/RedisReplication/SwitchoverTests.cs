@@ -2,7 +2,7 @@ using System.Diagnostics;
 using NUnit.Framework;
 using Redis.Server.Tests.Applications;
 
-namespace Redis.Server.Tests.Replication;
+namespace Redis.Server.Tests.Modules.RedisReplication;
 
 /// <summary>
 /// Migrates a live Redis to a cluster and back, following docs/migration.md. Applications use one address, which is
@@ -21,7 +21,7 @@ internal sealed class SwitchoverTests() : FreshCluster(3)
         using RealRedis old = await RealRedis.StartAsync(), next = await RealRedis.StartAsync();
         using Relay address = new(long.MaxValue) { Target = old.Port };
         address.Begin();
-        (Applications.Application? queue, string missing) = await StartQueueAsync(address.Port);
+        (Redis.Server.Tests.Applications.Application? queue, string missing) = await StartQueueAsync(address.Port);
         await using SteadyWriter writer = new(address.Port);
         TestNode leader = await Cluster.LeaderAsync();
 
@@ -65,7 +65,7 @@ internal sealed class SwitchoverTests() : FreshCluster(3)
     }
 
     /// <summary>BullMQ waits a second before it connects again, unless it is told otherwise.</summary>
-    private static async Task<(Applications.Application? Queue, string Missing)> StartQueueAsync(int port)
+    private static async Task<(Redis.Server.Tests.Applications.Application? Queue, string Missing)> StartQueueAsync(int port)
     {
         try
         {
@@ -92,7 +92,7 @@ internal sealed class SwitchoverTests() : FreshCluster(3)
     /// Waits until both applications write. Returns the longest stall of either since the previous call.
     /// </summary>
     private static async Task<(TimeSpan Writer, TimeSpan Queue)> GoOnAsync(
-        SteadyWriter writer, Applications.Application? queue) =>
+        SteadyWriter writer, Redis.Server.Tests.Applications.Application? queue) =>
         (await writer.ProgressAsync(50), queue is null ? default : await queue.GoesOnAsync());
 
     private static void Report(string way, (TimeSpan Writer, TimeSpan Queue) gaps)

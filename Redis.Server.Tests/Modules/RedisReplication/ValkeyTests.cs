@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Replication;
+namespace Redis.Server.Tests.Modules.RedisReplication;
 
 /// <summary>What Valkey has and Redis 7.0 has not: fields that expire, newer commands, and a file format of its own.</summary>
 [TestFixture]

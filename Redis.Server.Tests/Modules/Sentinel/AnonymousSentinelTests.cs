@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Server;
+namespace Redis.Server.Tests.Modules.Sentinel;
 
 /// <summary>sentinel-anonymous opens the discovery of the leader, and nothing else.</summary>
 [Category("Long")]

@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Server;
+namespace Redis.Server.Tests.Modules.Sentinel;
 
 /// <summary>Every node answers what a Redis Sentinel would: on its port for clients, and on sentinel-port.</summary>
 [TestFixture]

@@ -1,10 +1,10 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Acl;
 using Redis.Server.Modules.Sharding;
 using Redis.Server.Protocol;
 using Redis.Server.Tests.Simulation;
 
-namespace Redis.Server.Tests.Shards;
+namespace Redis.Server.Tests.Modules.Sharding;
 
 /// <summary>
 /// One group orders the changes of users and functions, and restored or joining groups catch up first.

@@ -1,9 +1,9 @@
 using System.Globalization;
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Modules.Sharding;
 
-namespace Redis.Server.Tests.Shards;
+namespace Redis.Server.Tests.Modules.Sharding;
 
 /// <summary>Client-side caching and expiry across two groups of one node, with raft.follower-proxy.</summary>
 [TestFixture]

@@ -1,6 +1,6 @@
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Shards;
+namespace Redis.Server.Tests.Modules.Sharding;
 
 /// <summary>What concerns all groups, on three groups of one node: messages, users, functions, scripts.</summary>
 [TestFixture]

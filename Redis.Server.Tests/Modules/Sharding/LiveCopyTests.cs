@@ -1,10 +1,12 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Engine;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Modules.Sharding;
 
-namespace Redis.Server.Tests.Shards;
+namespace Redis.Server.Tests.Modules.Sharding;
 
 /// <summary>Large values of every type that change while they go to another group.</summary>
 internal sealed class LiveCopyTests

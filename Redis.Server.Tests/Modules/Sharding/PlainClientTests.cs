@@ -2,7 +2,7 @@ using System.Globalization;
 using System.Text.RegularExpressions;
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Shards;
+namespace Redis.Server.Tests.Modules.Sharding;
 
 /// <summary>
 /// raft.follower-proxy with two groups of three nodes: a client that knows one Redis finds it at any node.

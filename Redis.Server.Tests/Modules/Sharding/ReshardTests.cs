@@ -1,9 +1,9 @@
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Modules.Sharding;
 using Redis.Server.Tests.ClientLibraries;
 
-namespace Redis.Server.Tests.Shards;
+namespace Redis.Server.Tests.Modules.Sharding;
 
 /// <summary>reshard, on three groups of three nodes.</summary>
 [Category("Long")]

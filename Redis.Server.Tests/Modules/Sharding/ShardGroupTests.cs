@@ -1,10 +1,9 @@
 using System.Diagnostics;
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Modules.Sharding;
-using Redis.Server.Tools;
 
-namespace Redis.Server.Tests.Shards;
+namespace Redis.Server.Tests.Modules.Sharding;
 
 /// <summary>Two groups as RedisRaft's operators and any cluster client see them.</summary>
 [TestFixture]

@@ -1,11 +1,11 @@
 using System.Globalization;
 using System.Text;
-using Redis.Server.Engine;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Modules.Sharding;
 using Redis.Server.Tests.Simulation;
 
-namespace Redis.Server.Tests.Shards;
+namespace Redis.Server.Tests.Modules.Sharding;
 
 /// <summary>
 /// Three simulated groups under skewed clocks, partitions, crashes, restores, slot moves and changes of coordinator,

@@ -2,7 +2,7 @@ using System.Diagnostics;
 using NUnit.Framework;
 using Redis.Server.Tests.Simulation;
 
-namespace Redis.Server.Tests.Shards;
+namespace Redis.Server.Tests.Modules.Sharding;
 
 /// <summary>Generated faults on three simulated groups (<see cref="ShardedRun"/>).</summary>
 [Category("Long")]

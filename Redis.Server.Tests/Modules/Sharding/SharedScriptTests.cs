@@ -1,7 +1,7 @@
 using NUnit.Framework;
 using Redis.Server.Tests.Simulation;
 
-namespace Redis.Server.Tests.Shards;
+namespace Redis.Server.Tests.Modules.Sharding;
 
 /// <summary>SCRIPT LOAD is for all groups, and SCRIPT FLUSH for one.</summary>
 internal sealed class SharedScriptTests

@@ -1,7 +1,7 @@
 using Raft.Core;
 using Redis.Server.Modules.Sharding;
 
-namespace Redis.Server.Tests.Shards;
+namespace Redis.Server.Tests.Modules.Sharding;
 
 /// <summary>A large value on its way, as the leader of its group sends it: piece by piece.</summary>
 internal sealed class SimulatedCopy : IDisposable

@@ -1,12 +1,19 @@
 using System.Text;
 using Raft.Core;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Execution;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Scripting;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Security;
 using Redis.Server.Modules.Sharding;
 using Redis.Server.Protocol;
 
-namespace Redis.Server.Tests.Shards;
+namespace Redis.Server.Tests.Modules.Sharding;
 
 /// <summary>
 /// What a group does with its log, without a log: two replicas apply the same entries, one of them from snapshots.
@@ -38,7 +45,7 @@ internal sealed class SimulatedGroup : IDisposable
 
     public ShardState State => ShardState.Of(_replicas[0].Context);
 
-    public Redis.Server.Engine.Keyspace Keyspace => _replicas[0].Context.Keyspace;
+    public Redis.Server.Engine.Store.Keyspace Keyspace => _replicas[0].Context.Keyspace;
 
     /// <summary>The last entry.</summary>
     public EntryId Last => new(_term, _index);

@@ -1,8 +1,8 @@
 using Raft.Core;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Modules.Sharding;
 
-namespace Redis.Server.Tests.Shards;
+namespace Redis.Server.Tests.Modules.Sharding;
 
 /// <summary>
 /// A slot that moves to and fro between two groups as operators move it, step by step, while requests between the

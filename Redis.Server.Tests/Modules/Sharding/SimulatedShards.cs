@@ -1,9 +1,9 @@
-using Redis.Server.Engine;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Modules.Sharding;
 using Redis.Server.Tests.Simulation;
 
-namespace Redis.Server.Tests.Shards;
+namespace Redis.Server.Tests.Modules.Sharding;
 
 /// <summary>One Raft group of complete simulated nodes.</summary>
 internal sealed class SimulatedShard(SimulatedCluster cluster, IReadOnlyList<SimulatedNode> nodes)

@@ -2,9 +2,10 @@ using System.Globalization;
 using System.Text;
 using FsCheck;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
 
-namespace Redis.Server.Tests.Shards;
+namespace Redis.Server.Tests.Modules.Sharding;
 
 /// <summary>The keys of each slot, beside a list of all keys.</summary>
 internal sealed class SlotIndexTests
@@ -12,7 +13,7 @@ internal sealed class SlotIndexTests
     [FsCheck.NUnit.Property(MaxTest = 300)]
     public bool It_knows_every_key_whenever_it_begins(int[] operations, PositiveInt beginning)
     {
-        Redis.Server.Engine.Keyspace keyspace = new Databases()[0];
+        Redis.Server.Engine.Store.Keyspace keyspace = new Databases()[0];
         int step = 0;
         foreach (int operation in operations)
         {

@@ -1,8 +1,8 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Frontend.Cluster;
 
-namespace Redis.Server.Tests.Shards;
+namespace Redis.Server.Tests.Modules.Sharding;
 
 /// <summary>Who gets which slots, and what is made of groups that were left in the middle of a move.</summary>
 internal sealed class SlotPlanTests

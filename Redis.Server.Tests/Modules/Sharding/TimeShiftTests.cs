@@ -1,9 +1,10 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Modules.Sharding;
 
-namespace Redis.Server.Tests.Shards;
+namespace Redis.Server.Tests.Modules.Sharding;
 
 /// <summary>Keys that move between groups whose cluster times differ.</summary>
 [TestFixture]

@@ -1,7 +1,8 @@
 using System.Text;
 using FsCheck;
 using FsCheck.Fluent;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Rdb;
+using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Tests.Oracle.Families;
 

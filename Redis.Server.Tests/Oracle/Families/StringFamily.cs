@@ -2,7 +2,6 @@ using System.Globalization;
 using System.IO.Hashing;
 using FsCheck;
 using FsCheck.Fluent;
-using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Oracle.Families;
 

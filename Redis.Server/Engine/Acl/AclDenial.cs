@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+
+namespace Redis.Server.Engine.Acl;
 
 /// <summary>
 /// The result of an ACL check: allowed (the default value), or the reason for the denial and the position of the

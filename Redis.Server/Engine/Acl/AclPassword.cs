@@ -1,7 +1,7 @@
 using System.Buffers;
 using System.Security.Cryptography;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Acl;
 
 /// <summary>Hashes and verifies passwords. As in Redis, a password is stored as its SHA-256 in hexadecimal.</summary>
 internal static class AclPassword

@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Acl;
 
 /// <summary>
 /// A user's credentials and permissions. Built by <see cref="AclRules"/>, and immutable once assigned to a user.

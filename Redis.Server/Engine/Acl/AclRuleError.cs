@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Acl;
 
 /// <summary>Why an ACL rule is invalid.</summary>
 internal enum AclRuleError

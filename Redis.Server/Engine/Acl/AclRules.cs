@@ -1,6 +1,8 @@
 using System.Buffers;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Acl;
 
 /// <summary>
 /// Applies ACL rules to an <see cref="AclRights"/> under construction. See

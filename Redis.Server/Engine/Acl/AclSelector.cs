@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Store;
+
+namespace Redis.Server.Engine.Acl;
 
 /// <summary>
 /// An ACL selector: a set of commands, keys and channels that are allowed together. Immutable once assigned to a user.

@@ -1,6 +1,7 @@
 using System.Text;
+using Redis.Server.Engine.Commands;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Acl;
 
 /// <summary>
 /// Serializes users for ACL LIST, configuration files and messages between nodes. The strings are Latin-1, so each char

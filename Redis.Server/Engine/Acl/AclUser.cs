@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Acl;
 
 /// <summary>
 /// An ACL user, shared by all connections authenticated as it. A change of its rights applies from each connection's

@@ -1,4 +1,8 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Acl;
 
 /// <summary>The user on whose behalf a command runs.</summary>
 /// <param name="Name">The user name; null in entries of release 0.1.0.</param>

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+
+namespace Redis.Server.Engine.Acl;
 
 /// <summary>
 /// Computes canonical ACL rules for a command set, so that nodes can compare permissions however they were written. The

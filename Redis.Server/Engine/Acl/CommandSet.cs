@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+
+namespace Redis.Server.Engine.Acl;
 
 /// <summary>The commands that an ACL selector (one set of a user's permissions) allows.</summary>
 internal sealed class CommandSet

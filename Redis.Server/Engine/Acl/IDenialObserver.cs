@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+
+namespace Redis.Server.Engine.Acl;
 
 /// <summary>
 /// Records ACL denials that occur while a request runs, after it has passed the initial permission check. An example is

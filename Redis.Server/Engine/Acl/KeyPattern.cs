@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Acl;
 
 /// <summary>What a user may do with the keys that match a pattern.</summary>
 [Flags]

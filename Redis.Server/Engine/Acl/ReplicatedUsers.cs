@@ -1,8 +1,10 @@
 using System.Collections.Immutable;
 using System.Globalization;
 using System.Text;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Acl;
 
 /// <summary>
 /// The ACL users that were changed by ACL SETUSER and DELUSER through the log. They are identical on all nodes and

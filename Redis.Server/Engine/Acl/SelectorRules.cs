@@ -1,6 +1,8 @@
 using System.Buffers;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Acl;
 
 /// <summary>Applies ACL SETUSER's key, channel and command rules to one ACL selector.</summary>
 /// <param name="table">The command table.</param>

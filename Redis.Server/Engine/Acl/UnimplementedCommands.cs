@@ -1,6 +1,6 @@
 using System.Collections.Frozen;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Acl;
 
 /// <summary>
 /// Commands and categories of Redis 8.8, its bundled modules and Valkey 9.1 that this server does not implement. ACL

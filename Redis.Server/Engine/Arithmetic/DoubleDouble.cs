@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Arithmetic;
 
 /// <summary>
 /// A number of about 106 bits: the unevaluated sum of two doubles (Dekker, "A floating-point technique for extending

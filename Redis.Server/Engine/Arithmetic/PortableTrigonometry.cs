@@ -1,6 +1,6 @@
 using System.Numerics;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Arithmetic;
 
 /// <summary>
 /// Trigonometric functions whose results are bit-identical on every processor and operating system, so that replicas

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>
 /// ACL categories. As in Redis, a command declares only the categories that its flags do not imply.

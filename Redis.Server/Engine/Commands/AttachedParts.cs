@@ -1,6 +1,6 @@
 using System.Runtime.CompilerServices;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>
 /// Lets a feature attach its own state (a "part") to an owner such as a <see cref="CommandContext"/>, without the owner

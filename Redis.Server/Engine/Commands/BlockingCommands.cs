@@ -1,4 +1,8 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>Why a blocked client is unblocked without being served.</summary>
 internal enum UnblockReason : byte

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>Turns an argument into a number or a key's value, or else replies with Redis's error.</summary>
 internal static class CheckedArguments
@@ -36,7 +38,7 @@ internal static class CheckedArguments
 
     /// <summary>
     /// Like <see cref="TryReadString"/>, for a write. Pass <paramref name="entry"/>, the key's position in the key
-    /// table, to <see cref="Keyspace.Store"/> to avoid a second lookup.
+    /// table, to <see cref="Store.Keyspace.Store"/> to avoid a second lookup.
     /// </summary>
     public static bool TryWriteString(
         this CommandContext context, ReadOnlySpan<byte> key, out RedisValue value, out int entry)

@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>Returns when to check a waiter again, and the key from which it can be served now, if any.</summary>
 internal delegate long WakeTime(CommandContext context, CommandArgs args, int database, out ReadOnlySpan<byte> key);

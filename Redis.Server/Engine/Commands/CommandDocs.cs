@@ -1,7 +1,7 @@
 using System.Text;
 using System.Text.Json;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>
 /// The content of COMMAND DOCS, and the tips and notes of COMMAND INFO, loaded lazily from an embedded resource.

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>Redis's command flags, plus <see cref="Logged"/> and <see cref="Local"/>.</summary>
 [Flags]

@@ -1,6 +1,6 @@
 using System.Text;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>Formats a command definition for COMMAND INFO.</summary>
 internal static class CommandInfo

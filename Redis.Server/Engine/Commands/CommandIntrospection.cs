@@ -1,6 +1,7 @@
 using System.Text;
+using Redis.Server.Engine.Store;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>Implements COMMAND and its subcommands.</summary>
 internal static class CommandIntrospection

@@ -2,7 +2,7 @@ using System.Buffers.Binary;
 using System.Numerics;
 using System.Text;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>The server's commands, with case-insensitive, allocation-free lookup by name.</summary>
 internal sealed class CommandTable

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>Command properties that this server needs in addition to Redis's <see cref="CommandFlags"/>.</summary>
 [Flags]

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Store;
+
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>
 /// The circumstances of the running request. Every entry and every read replaces the whole value, so nothing of a read

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>
 /// Distinguishes deterministic exceptions from node-local ones. A bug in a command throws at the same point on every

@@ -1,6 +1,9 @@
-using static Redis.Server.Engine.TakenElements;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+using static Redis.Server.Engine.Store.TakenElements;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>Returns reserved elements that no client has claimed.</summary>
 internal static class ElementReturn

@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
+
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>One step of the engine: a log entry, with the waiters and expiries that it triggers, or a read.</summary>
 internal sealed class EngineStep(CommandContext context)

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>The expiry argument of SET, GETEX and SETEX: relative (EX, PX) or absolute (EXAT, PXAT).</summary>
 internal readonly ref struct ExpiryArgument

@@ -1,6 +1,7 @@
 using System.Text;
+using Redis.Server.Engine.Formats;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>
 /// The reply to a HELP subcommand, in Redis's layout. It is made from <see cref="CommandDocs"/>, or from Docs/help.txt

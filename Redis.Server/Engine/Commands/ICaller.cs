@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>
 /// The ACL user on whose behalf a command runs. Needed where permissions cannot be checked from the arguments alone: a

@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>
 /// Records what commands change, so that a Redis replica or the target of a slot migration can replay the changes. A

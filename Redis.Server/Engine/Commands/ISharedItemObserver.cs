@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>
 /// Observes changes to shared items: the ACL users, function libraries and scripts that must be the same in all shard

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Store;
+
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>
 /// Decides whether this shard group (one of the Raft groups that divide the hash slots) serves a request's keys. The

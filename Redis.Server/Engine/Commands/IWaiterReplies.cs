@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
+
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>
 /// Delivers the deferred replies of blocked commands ("waiters"), such as BLPOP. Called on the apply thread of every

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>
 /// Rejects clients' writes while the data are replicated from an upstream Redis or restored from a backup.

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>A key among a command's arguments.</summary>
 /// <param name="Position">The index of the argument.</param>

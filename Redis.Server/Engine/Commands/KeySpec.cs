@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>What a command does with keys: flags of Redis 7 key specifications.</summary>
 [Flags]

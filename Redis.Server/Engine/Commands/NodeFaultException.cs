@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>
 /// This node failed to apply an entry that other nodes may apply successfully. It must stop, or its state would

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>
 /// What a command can tell its node. No method returns anything, because a command that saw its node's subscribers,

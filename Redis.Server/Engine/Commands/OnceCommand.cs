@@ -1,7 +1,10 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Security.Cryptography;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Once;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>
 /// RAFT.ONCE token command …: makes a request idempotent. The reply is stored under the token, and a retry gets the

@@ -1,4 +1,9 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Once;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>Executes requests with an idempotency token (RAFT.ONCE) at most once. Apply thread only.</summary>
 /// <remarks>

@@ -1,7 +1,8 @@
 using System.Globalization;
 using System.Text;
+using Redis.Server.Engine.Store;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>
 /// Builds the OOM error. The server stores the replies to RAFT.ONCE (idempotent) requests for retries, and deleting

@@ -1,6 +1,7 @@
 using System.Text;
+using Redis.Server.Engine.Formats;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>
 /// An internal command that replies with an error. It replaces a command that was queued by MULTI but is no longer

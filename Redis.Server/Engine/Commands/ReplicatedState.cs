@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>
 /// The replicated state besides the keys and options, and the rules that modules add to it. Only log entries and

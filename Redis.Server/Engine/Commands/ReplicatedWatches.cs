@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
+
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>The WATCH information carried by a transaction's log entry.</summary>
 /// <param name="Attempt">0 in the transaction's first entry; incremented on each retry.</param>

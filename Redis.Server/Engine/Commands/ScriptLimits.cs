@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>
 /// The resource limits of a script. They are fixed per entry, so that all replicas abort a script at the same point.

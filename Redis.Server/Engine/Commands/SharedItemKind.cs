@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>
 /// The kinds of items that every shard group (Raft group) of a cluster needs, so that a change in one group is copied

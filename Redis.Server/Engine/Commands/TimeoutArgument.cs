@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>Parses the timeout of a blocking command: fractional seconds, where 0 blocks forever.</summary>
 internal static class TimeoutArgument

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Commands;
 
 /// <summary>The arguments of WAIT and WAITAOF.</summary>
 /// <param name="IsAof">Whether the command is WAITAOF, whose reply also covers the local node.</param>

@@ -1,6 +1,8 @@
 using System.Collections.Frozen;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Effects;
 
 /// <summary>
 /// How <see cref="EffectRecorder"/> rewrites a command for an external Redis replica or another shard group. The

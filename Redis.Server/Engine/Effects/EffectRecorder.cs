@@ -1,6 +1,12 @@
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Rdb;
 using Redis.Server.Engine.Scripting;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Types;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Effects;
 
 /// <summary>
 /// Translates what a log entry changed (its effects) into commands that an ordinary Redis replica, version 7.0 or

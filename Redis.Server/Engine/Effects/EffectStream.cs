@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+
+namespace Redis.Server.Engine.Effects;
 
 /// <summary>
 /// Reports to its subscribers what each log entry changed, as deterministic commands that another server can replay.

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Effects;
 
 /// <summary>
 /// Writes the command that sends hash field expiries to a Redis replica of any version. Redis before 7.4 and Valkey

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Effects;
 
 /// <summary>
 /// Builds the commands that send newer kinds of stream state to an external Redis replica. Redis 7.0 lacks two kinds:

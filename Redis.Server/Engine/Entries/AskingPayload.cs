@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Entries;
 
 /// <summary>
 /// Marks the log entry payload of a request that the client preceded with Redis Cluster's ASKING. The marker is one

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Entries;
 
 /// <summary>
 /// Prefixes a log entry's payload with the ACL permissions of the user who sent it, if that user is restricted. Used

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Entries;
 
 /// <summary>
 /// Wraps a log entry's payload that is meant for a database other than 0, as the RESP request <c>SELECT number

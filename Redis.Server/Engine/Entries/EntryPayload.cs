@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Entries;
 
 /// <summary>
 /// The kinds of log entry payloads, stored in the first byte. A single command is its unmodified RESP frame, which
@@ -43,20 +43,20 @@ internal static class EntryPayload
     public const byte ScriptAnswer = 19;
 
     /// <summary>
-    /// Raises the group version, the feature level that all members support (<see cref="GroupVersion"/>, one byte). A
+    /// Raises the group version, the feature level that all members support (<see cref="Formats.GroupVersion"/>, one byte). A
     /// node of release 0.1.0 does not know this kind and stops, so it cannot misapply later entries.
     /// </summary>
     public const byte Version = 20;
 
     /// <summary>
     /// A step of replicating from an upstream Redis (<see cref="SourcePayload"/>). Requires
-    /// <see cref="GroupVersion.Replication"/>.
+    /// <see cref="Formats.GroupVersion.Replication"/>.
     /// </summary>
     public const byte Source = 21;
 
     /// <summary>
     /// Starts or extends the replication stream for Redis replicas (<c>FeedPayload</c>). Requires
-    /// <see cref="GroupVersion.Replication"/>.
+    /// <see cref="Formats.GroupVersion.Replication"/>.
     /// </summary>
     public const byte Feed = 22;
 
@@ -100,8 +100,8 @@ internal static class EntryPayload
     public const byte ResumedWithToken = 33;
 
     /// <summary>
-    /// A node's numbers of subscribers (<see cref="SubscribersPayload"/>). Requires
-    /// <see cref="GroupVersion.SubscriberCounts"/>.
+    /// A node's numbers of subscribers (<see cref="PubSub.SubscribersPayload"/>). Requires
+    /// <see cref="Formats.GroupVersion.SubscriberCounts"/>.
     /// </summary>
     public const byte Subscribers = 38;
 

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+
+namespace Redis.Server.Engine.Entries;
 
 /// <summary>
 /// Parses the optional headers that wrap a request in a log entry. The fields are listed from the outermost header to

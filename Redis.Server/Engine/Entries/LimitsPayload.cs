@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Entries;
 
 /// <summary>
 /// Prefixes a log entry's payload with non-default script limits. Layout: the tag <see cref="EntryPayload.Limits"/> (1

@@ -1,6 +1,6 @@
 using System.Buffers.Text;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Entries;
 
 /// <summary>
 /// Wraps the log payload of a RAFT.ONCE request, which runs at most once per idempotency token. The wrapper is the RESP
@@ -11,7 +11,7 @@ namespace Redis.Server.Engine;
 /// <remarks>
 /// The wrapper is a RESP request so that it is safe in a cluster whose members run different releases. An older release
 /// reads the wrapper as an unknown command, and applies the entry without changing any data. A newer release likewise
-/// changes no data until all members support RAFT.ONCE (<see cref="GroupVersion.Once"/>). All members thus agree, and
+/// changes no data until all members support RAFT.ONCE (<see cref="Formats.GroupVersion.Once"/>). All members thus agree, and
 /// the proposing node need not check their releases.
 /// </remarks>
 internal static class OncePayload

@@ -1,4 +1,8 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
+
+namespace Redis.Server.Engine.Entries;
 
 /// <summary>
 /// The log entry payload with which a node proposes a blocking command such as BLPOP again. When the cluster presumes a

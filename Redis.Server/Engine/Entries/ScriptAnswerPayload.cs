@@ -1,6 +1,7 @@
+using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Scripting;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Entries;
 
 /// <summary>
 /// A log entry with the leader's answer to a query from a running Lua script. Every node runs the script, and must get

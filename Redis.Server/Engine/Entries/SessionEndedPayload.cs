@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Entries;
 
 /// <summary>
 /// A log entry that removes the blocked commands (BLPOP, …) of a node that has left or restarted, since their clients

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Entries;
 
 /// <summary>
 /// A step of replicating from an upstream Redis (the "source"). The values are part of the disk and wire formats and

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Entries;
 
 /// <summary>
 /// The log entry payload of a MULTI/EXEC transaction. Layout: payload kind (1 byte), number of queued commands (4

@@ -1,6 +1,8 @@
 using System.Text;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Entries;
 
 /// <summary>
 /// The log entry that unblocks a waiter, that is, a blocked command such as BLPOP. A waiter is identified by the log

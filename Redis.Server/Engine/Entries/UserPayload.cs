@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Acl;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Entries;
 
 /// <summary>
 /// The user who sent a request, and the ACL revision (a count of the changes to users) against which the receiving node

@@ -1,4 +1,8 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
+
+namespace Redis.Server.Engine.Entries;
 
 /// <summary>
 /// Encodes the header of a log entry whose transaction depends on WATCH. From this header, every node decides in the

@@ -1,4 +1,8 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Acl;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Entries;
+
+namespace Redis.Server.Engine.Execution;
 
 /// <summary>
 /// Checks a request's ACL permissions again when it is applied, if the replicated ACL users have changed since the

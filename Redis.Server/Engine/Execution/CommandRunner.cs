@@ -1,6 +1,15 @@
+using Redis.Server.Engine.Acl;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Once;
+using Redis.Server.Engine.Rdb;
 using Redis.Server.Engine.Scripting;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Tracking;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Execution;
 
 /// <summary>
 /// The entry point of the engine: applies log entries to the replicated state, and runs reads, which have the same

@@ -1,4 +1,8 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Generic;
+using Redis.Server.Engine.Types;
+
+namespace Redis.Server.Engine.Execution;
 
 /// <summary>Lists the data commands. Register each new command family here.</summary>
 internal static class DataCommands

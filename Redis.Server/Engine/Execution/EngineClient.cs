@@ -1,4 +1,10 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Acl;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.PubSub;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Tracking;
+
+namespace Redis.Server.Engine.Execution;
 
 /// <summary>
 /// What the command engine knows about the client whose request is running. This object exists only on the node that

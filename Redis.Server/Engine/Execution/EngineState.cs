@@ -1,6 +1,11 @@
+using Redis.Server.Engine.Acl;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.PubSub;
+using Redis.Server.Engine.Rdb;
 using Redis.Server.Engine.Scripting;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Execution;
 
 /// <summary>Creates the replicated state of a new cluster, for a <see cref="CommandRunner"/> to work on.</summary>
 internal static class EngineState

@@ -1,4 +1,8 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Types;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Execution;
 
 /// <summary>
 /// The preconditions of EXEC, as in Valkey 9.2: IFEQ and IFNE take a key and a value, NX and XX take a key. The

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+
+namespace Redis.Server.Engine.Execution;
 
 /// <summary>Collects command statistics for calls made by scripts and for blocked commands.</summary>
 internal interface ICallMeter

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+
+namespace Redis.Server.Engine.Execution;
 
 /// <summary>Observes the commands that a script calls, for MONITOR.</summary>
 internal interface IScriptCallObserver

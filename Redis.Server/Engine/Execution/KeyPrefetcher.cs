@@ -1,4 +1,10 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Execution;
 
 /// <summary>
 /// Before a batch of requests runs, loads the hash table slots of their keys and idempotency tokens (RAFT.ONCE) into

@@ -1,4 +1,9 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.PubSub;
+using Redis.Server.Engine.Tracking;
+
+namespace Redis.Server.Engine.Execution;
 
 /// <summary>
 /// This node's subscribers, client tracking and statistics. The node reads them here; commands have only the base

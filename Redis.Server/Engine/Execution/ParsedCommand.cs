@@ -1,7 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Execution;
 
 /// <summary>
 /// The argument positions of a command, saved when the command is received. The node that received it can then run it

@@ -1,6 +1,8 @@
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.PubSub;
 using Redis.Server.Engine.Scripting;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Execution;
 
 /// <summary>
 /// The client commands that every node's state machine can run: data, publishing, scripts and functions.

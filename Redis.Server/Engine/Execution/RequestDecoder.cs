@@ -1,4 +1,9 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Acl;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Execution;
 
 /// <summary>A decoded payload. It is valid until the next one is decoded, which reuses the parser.</summary>
 internal ref struct PreparedRequest()

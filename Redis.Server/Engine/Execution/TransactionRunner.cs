@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Entries;
+
+namespace Redis.Server.Engine.Execution;
 
 /// <summary>Runs the commands between MULTI and EXEC, which are one entry or one read.</summary>
 internal sealed class TransactionRunner(

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Formats;
 
 /// <summary>The term and index of a log entry. Positions are ordered as their entries are in the log.</summary>
 internal readonly record struct EntryPosition(long Term, long Index) : IComparable<EntryPosition>

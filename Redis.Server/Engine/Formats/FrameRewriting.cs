@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Formats;
 
 /// <summary>Builds RESP frames for requests that are rewritten before they enter the log.</summary>
 internal static class FrameRewriting

@@ -1,11 +1,11 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Formats;
 
 /// <summary>
 /// The feature level that all members of a Raft group support, covering entries, snapshots and peer messages.
 /// </summary>
 /// <remarks>
 /// During a rolling upgrade, old and new nodes apply the same log and must not diverge. New behavior therefore stays
-/// disabled until every member has reported support for it (<see cref="Command.Since"/>). The version is raised by a
+/// disabled until every member has reported support for it (<see cref="Commands.Command.Since"/>). The version is raised by a
 /// log entry, and never decreases. Each constant is the first version that has the feature.
 /// </remarks>
 internal static class GroupVersion
@@ -14,15 +14,15 @@ internal static class GroupVersion
     public const int Oldest = 1;
 
     /// <summary>
-    /// Streams, and hash field TTLs stored in auxiliary fields of snapshots (<see cref="HashFieldExpiries"/>).
+    /// Streams, and hash field TTLs stored in auxiliary fields of snapshots (<see cref="Rdb.HashFieldExpiries"/>).
     /// </summary>
     public const int Streams = 2;
 
-    /// <summary>Databases other than 0 (<see cref="DatabasePayload"/>).</summary>
+    /// <summary>Databases other than 0 (<see cref="Entries.DatabasePayload"/>).</summary>
     public const int Databases = 2;
 
     /// <summary>
-    /// Replication from Redis (<see cref="SourcePayload"/>) and to Redis replicas
+    /// Replication from Redis (<see cref="Entries.SourcePayload"/>) and to Redis replicas
     /// (<c>FeedPayload</c>).
     /// </summary>
     public const int Replication = 2;
@@ -69,7 +69,7 @@ internal static class GroupVersion
     /// <summary>Commands, options and results added in Redis 8.2 to 8.8.</summary>
     public const int Redis88 = 3;
 
-    /// <summary>A cluster detects and breaks a replication loop (<see cref="SourceStep.LoopDetected"/>).</summary>
+    /// <summary>A cluster detects and breaks a replication loop (<see cref="Entries.SourceStep.LoopDetected"/>).</summary>
     public const int ReplicationLoops = 3;
 
     /// <summary>Local limits do not reject writes that the upstream Redis has accepted.</summary>
@@ -151,7 +151,7 @@ internal static class GroupVersion
     public const int StrictTokens = 4;
 
     /// <summary>
-    /// Keys that follow option keywords are found by parsing the options (<see cref="Command.KeyParser"/>).
+    /// Keys that follow option keywords are found by parsing the options (<see cref="Commands.Command.KeyParser"/>).
     /// </summary>
     public const int ParsedKeys = 4;
 
@@ -159,13 +159,13 @@ internal static class GroupVersion
     public const int BoundedFieldExpiry = 4;
 
     /// <summary>
-    /// When a script calls a command whose reply differs between nodes (<see cref="CommandTraits.NodeLocalReply"/>),
+    /// When a script calls a command whose reply differs between nodes (<see cref="Commands.CommandTraits.NodeLocalReply"/>),
     /// every node uses the leader's reply.
     /// </summary>
     public const int AgreedLocalReplies = 4;
 
     /// <summary>
-    /// GEO and scripts compute and format floats without the C library (<see cref="PortableExponentials"/>), and every
+    /// GEO and scripts compute and format floats without the C library (<see cref="Arithmetic.PortableExponentials"/>), and every
     /// NaN has the same bits.
     /// </summary>
     public const int PortableMath = 4;
@@ -188,7 +188,7 @@ internal static class GroupVersion
     /// <summary>Entries carry the user who sent the request, so that permissions are checked in log order.</summary>
     public const int OrderedRights = 4;
 
-    /// <summary>Members exchange digests of their state (<see cref="DigestView"/>).</summary>
+    /// <summary>Members exchange digests of their state (<see cref="Store.DigestView"/>).</summary>
     public const int Digests = 4;
 
     /// <summary>The leader completes a full sync only after it has loaded the copy itself.</summary>
@@ -208,7 +208,7 @@ internal static class GroupVersion
     /// <summary>HELP in scripts is made from COMMAND DOCS. Earlier entries got Redis's sentences.</summary>
     public const int GeneratedHelp = 5;
 
-    /// <summary>The numbers of subscribers are replicated (<see cref="Engine.SubscriberCounts"/>).</summary>
+    /// <summary>The numbers of subscribers are replicated (<see cref="Redis.Server.Engine.PubSub.SubscriberCounts"/>).</summary>
     public const int SubscriberCounts = 5;
 
     /// <summary>Nodes reach each other's clients (RAFT.NODE CLIENTS).</summary>

@@ -1,8 +1,8 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Formats;
 
 /// <summary>
 /// Replicated state other than keys (blocked commands, functions, users, …), which a snapshot must therefore include.
-/// Registered in <see cref="ReplicatedState.SnapshotParts"/>. Its methods run on the apply thread, between log entries.
+/// Registered in <see cref="Commands.ReplicatedState.SnapshotParts"/>. Its methods run on the apply thread, between log entries.
 /// </summary>
 internal interface ISnapshotPart
 {
@@ -21,7 +21,7 @@ internal interface ISnapshotPart
     /// <summary>
     /// Adds the state that must be byte for byte identical on all members, whether they replayed the log or loaded a
     /// snapshot. Members compare digests (hashes) of that state, and a member whose digest differs is taken out of
-    /// service (<see cref="DigestView"/>).
+    /// service (<see cref="Store.DigestView"/>).
     /// </summary>
     void SaveForDigest(RdbExtras extras) => Save(extras);
 

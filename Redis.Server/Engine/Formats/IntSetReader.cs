@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Formats;
 
 /// <summary>
 /// Reads an intset: element size (4 bytes; 2, 4 or 8), element count (4 bytes), elements in ascending order.

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Formats;
 
 /// <summary>Hash slots of Redis Cluster: CRC16 (XMODEM) of the key or of its hash tag, modulo 16384.</summary>
 internal static class KeySlot

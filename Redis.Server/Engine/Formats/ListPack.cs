@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Formats;
 
 /// <summary>
 /// Redis 7's listpack: small elements stored contiguously, byte for byte as in RDB files and DUMP payloads. A position

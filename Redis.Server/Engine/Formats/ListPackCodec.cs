@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Formats;
 
 /// <summary>
 /// Encodes and decodes one listpack entry: an encoding byte with the length or value, the data, and a "back length"

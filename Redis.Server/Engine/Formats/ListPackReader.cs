@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Formats;
 
 /// <summary>
 /// Reads a listpack: total bytes (4), element count (2; 65535 means unknown), elements, 0xFF. An element is its

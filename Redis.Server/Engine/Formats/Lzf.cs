@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Formats;
 
 /// <summary>
 /// Marc Lehmann's LZF format, in which RDB stores long strings. A control byte n below 32 is followed by n + 1 literal

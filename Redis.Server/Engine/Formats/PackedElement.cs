@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Formats;
 
 /// <summary>
 /// One element of a <see cref="ListPack"/>: an integer or bytes. A text that is exactly the decimal form of a 64-bit

@@ -2,7 +2,7 @@ using System.Buffers;
 using System.Buffers.Binary;
 using System.Numerics;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Formats;
 
 /// <summary>Writes fields for <see cref="ByteReader"/> when their total length is not known in advance.</summary>
 internal sealed class ByteBuilder

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Formats;
 
 /// <summary>Selects the RDB encodings with which values are written.</summary>
 /// <param name="IsDump">
@@ -6,6 +6,6 @@ namespace Redis.Server.Engine;
 /// </param>
 /// <param name="HasFieldExpiries">
 /// Whether a hash with expiring fields uses Redis 7.4's encoding, which 7.0 rejects. If false, the fields' expiry times
-/// are written separately from the hash (<see cref="HashFieldExpiries"/>).
+/// are written separately from the hash (<see cref="Rdb.HashFieldExpiries"/>).
 /// </param>
 internal readonly record struct RdbDialect(bool IsDump, bool HasFieldExpiries);

@@ -1,7 +1,7 @@
 using System.Collections;
 using System.Text;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Formats;
 
 /// <summary>
 /// The content of an RDB file other than keys: auxiliary fields, which Redis ignores if it does not know them, and

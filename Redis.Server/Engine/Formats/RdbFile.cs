@@ -1,6 +1,6 @@
 using System.Buffers.Text;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Formats;
 
 /// <summary>Writes the parts of an RDB file other than values, and names this server's auxiliary fields.</summary>
 internal static class RdbFile
@@ -20,23 +20,23 @@ internal static class RdbFile
     /// </summary>
     public static ReadOnlySpan<byte> OrderField => "raft-order"u8;
 
-    /// <summary>The field expiry times of the hash that follows (<see cref="HashFieldExpiries"/>).</summary>
+    /// <summary>The field expiry times of the hash that follows (<see cref="Rdb.HashFieldExpiries"/>).</summary>
     public static ReadOnlySpan<byte> FieldExpiriesField => "raft-field-times"u8;
 
-    /// <summary>The consumers' active times for the stream that follows (<see cref="ConsumerActiveTimes"/>).</summary>
+    /// <summary>The consumers' active times for the stream that follows (<see cref="Rdb.ConsumerActiveTimes"/>).</summary>
     public static ReadOnlySpan<byte> ActiveTimesField => "raft-active-times"u8;
 
-    /// <summary>Additional state of the stream that follows (<see cref="StreamSupplement"/>).</summary>
+    /// <summary>Additional state of the stream that follows (<see cref="Values.StreamSupplement"/>).</summary>
     public static ReadOnlySpan<byte> StreamSupplementField => "raft-stream-supplement"u8;
 
     /// <summary>
     /// Makes the loader reverse its default choice between a listpack and a hash table for the next set
-    /// (<see cref="SetEncodingField"/>).
+    /// (<see cref="Rdb.SetEncodingField"/>).
     /// </summary>
     public static ReadOnlySpan<byte> SetEncodingFieldName => "raft-set-form"u8;
 
     /// <summary>
-    /// The <see cref="QuickList.Fill"/> of the next list, in decimal, if it differs from the snapshot's options. A list
+    /// The <see cref="Values.QuickList.Fill"/> of the next list, in decimal, if it differs from the snapshot's options. A list
     /// keeps the list-max-listpack-size with which it was created.
     /// </summary>
     public static ReadOnlySpan<byte> ListFillField => "raft-list-fill"u8;

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Formats;
 
 /// <summary>The first byte of an RDB record that is not a key-value pair.</summary>
 internal enum RdbOpcode : byte

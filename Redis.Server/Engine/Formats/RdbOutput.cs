@@ -1,7 +1,7 @@
 using System.Buffers.Binary;
 using System.Buffers.Text;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Formats;
 
 /// <summary>
 /// Receives the full chunks of an <see cref="RdbOutput"/> and takes ownership of their pooled arrays.

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Formats;
 
 /// <summary>
 /// The Redis version that this server reports. Clients use it to select features. Scripts may store values derived from

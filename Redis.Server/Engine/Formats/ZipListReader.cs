@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Formats;
 
 /// <summary>
 /// Reads a ziplist (Redis 6.2 and earlier): total bytes (4), offset of the last element (4), element count (2),

@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Formats;
 
 /// <summary>
 /// Reads a zipmap (Redis 2.4 and earlier): a count byte, the pairs, 0xFF. Each pair is: key length, key, value length,

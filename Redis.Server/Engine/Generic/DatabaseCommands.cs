@@ -1,4 +1,9 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Generic;
 
 /// <summary>
 /// The commands for multiple databases: COPY, MOVE, SWAPDB, and SELECT inside transactions and scripts.

@@ -1,6 +1,10 @@
 using System.Text;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Rdb;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Generic;
 
 /// <summary>DUMP and RESTORE. Their payloads are interchangeable with those of redis-server.</summary>
 internal static class DumpCommands

@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Store;
+
+namespace Redis.Server.Engine.Generic;
 
 /// <summary>
 /// EXPIRE, TTL and related commands. Expiry times are stored as Unix milliseconds by the leader's clock. EXPIRE adds

@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Generic;
 
 /// <summary>
 /// Implements the internal command <c>RAFT.ANSWERS replies</c>, which imports serialized replies from another Raft

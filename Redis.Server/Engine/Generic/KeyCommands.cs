@@ -1,4 +1,8 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Generic;
 
 /// <summary>
 /// Keys of any type: DEL, EXISTS, RENAME, FLUSHALL, … https://redis.io/docs/latest/commands/?group=generic

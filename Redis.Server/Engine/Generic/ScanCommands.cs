@@ -1,4 +1,9 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Types;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Generic;
 
 /// <summary>Finding keys: KEYS, SCAN, RANDOMKEY.</summary>
 internal static class ScanCommands

@@ -1,4 +1,10 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Types;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Generic;
 
 /// <summary>SORT and SORT_RO: https://redis.io/docs/latest/commands/sort/</summary>
 internal static class SortCommands

@@ -1,6 +1,7 @@
 using System.Text;
+using Redis.Server.Engine.Commands;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Generic;
 
 /// <summary>The options of SORT.</summary>
 internal sealed class SortOptions

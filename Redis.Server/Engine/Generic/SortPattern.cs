@@ -1,4 +1,8 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Generic;
 
 /// <summary>
 /// A BY or GET pattern of SORT. "#" is the element itself. Otherwise the element replaces '*' to form a key name, and a

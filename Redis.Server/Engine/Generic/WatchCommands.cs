@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+
+namespace Redis.Server.Engine.Generic;
 
 /// <summary>
 /// WATCH, a linearizable read that registers its keys for the client. The connection handles UNWATCH, EXEC and DISCARD.

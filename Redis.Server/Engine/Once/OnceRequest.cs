@@ -1,11 +1,13 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Once;
 
 /// <summary>
 /// The fingerprint of a request: a hash that detects when a client reuses an idempotency token for a different request.
 /// </summary>
 /// <param name="Value">The fingerprint stored with the reply.</param>
 /// <param name="Legacy">
-/// The fingerprint as older releases computed it (before <see cref="GroupVersion.StrictTokens"/>). It lets a retry find
+/// The fingerprint as older releases computed it (before <see cref="Formats.GroupVersion.StrictTokens"/>). It lets a retry find
 /// a reply that was stored before an upgrade.
 /// </param>
 internal readonly record struct RequestFingerprint(ulong Value, ulong Legacy)
@@ -35,7 +37,7 @@ internal readonly ref struct OnceRequest(ReadOnlySpan<byte> token, ulong hash, R
 }
 
 /// <summary>
-/// A heap copy of a <see cref="OnceRequest"/>, kept while its command is blocked (<see cref="BlockedClient"/>).
+/// A heap copy of a <see cref="OnceRequest"/>, kept while its command is blocked (<see cref="Store.BlockedClient"/>).
 /// </summary>
 internal sealed record OnceWaiter(byte[] Token, ulong Fingerprint, int Slot, int Version)
 {

@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Once;
 
 /// <summary>
 /// Stores the replies to requests that carry an idempotency token (RAFT.ONCE), so that a retry gets the stored reply

@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Once;
 
 /// <summary>
 /// A view of one record in <see cref="StoredReplies"/>: the reply to a request with an idempotency token (RAFT.ONCE),

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Once;
 
 /// <summary>
 /// A Bloom filter of idempotency tokens. All bits of a token are in one 64-bit word, so ruling out a new token, the
@@ -43,7 +45,7 @@ internal sealed class TokenFilter
     }
 
     /// <summary>Prefetches the token's word into the CPU cache.</summary>
-    public void Prefetch(ulong hash) => Engine.Prefetch.Struct(ref _words[WordIndex(hash)]);
+    public void Prefetch(ulong hash) => Redis.Server.Engine.Values.Prefetch.Struct(ref _words[WordIndex(hash)]);
 
     /// <summary>Scales the upper 32 bits of the hash to the number of words, without a division.</summary>
     private int WordIndex(ulong hash) => (int)(((hash >> 32) * (ulong)_words.Length) >> 32);

@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.PubSub;
 
 /// <summary>
 /// Tracks the subscriptions of this node's clients and delivers messages to them. Subscriptions are node-local; only

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.PubSub;
 
 /// <summary>A connection that receives push messages. Apply thread only.</summary>
 internal interface ISubscriber

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Store;
+
+namespace Redis.Server.Engine.PubSub;
 
 /// <summary>
 /// Implements notify-keyspace-events. Each node publishes key events to its own subscribers as it applies the change.

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+
+namespace Redis.Server.Engine.PubSub;
 
 /// <summary>
 /// PUBLISH and SPUBLISH. They change no data, but go through the log so that messages are ordered with writes. Each

@@ -1,4 +1,9 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.PubSub;
 
 /// <summary>
 /// The replicated number of subscribers of each channel and pattern, by node. A script or a stored reply that saw its

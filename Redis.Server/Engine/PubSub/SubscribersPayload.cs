@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.PubSub;
 
 /// <summary>Identifies a node's report of its subscribers.</summary>
 /// <param name="Node">The node whose subscribers are counted.</param>

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.PubSub;
 
 /// <summary>The kind of a pub/sub subscription.</summary>
 internal enum SubscriptionKind

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.PubSub;
 
 /// <summary>The subscriptions of one client. Modified only by <see cref="Channels"/>, on the apply thread.</summary>
 internal sealed class Subscriptions

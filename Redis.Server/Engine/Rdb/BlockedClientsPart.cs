@@ -1,4 +1,9 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Once;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Rdb;
 
 /// <summary>
 /// Saves the blocked commands such as BLPOP ("waiters") in auxiliary RDB fields of a snapshot, and restores them. The

@@ -1,6 +1,8 @@
 using System.Buffers.Binary;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Rdb;
 
 /// <summary>
 /// Saves and loads the active times of a stream's consumers, which Redis 7.0's RDB format for streams lacks. They are

@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Rdb;
 
 /// <summary>
 /// Encodes <see cref="DataOptions"/> (the settings that must be equal on all replicas) for log entries and snapshots,

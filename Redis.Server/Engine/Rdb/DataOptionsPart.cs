@@ -1,4 +1,8 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Rdb;
 
 /// <summary>
 /// Saves and restores <see cref="DataOptions"/> (settings such as hash-max-listpack-entries, which must be equal on all

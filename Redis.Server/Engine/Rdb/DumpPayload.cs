@@ -1,6 +1,8 @@
 using System.Buffers.Binary;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Rdb;
 
 /// <summary>
 /// The payload of DUMP and RESTORE, byte for byte as in Redis: type, value, RDB version (2 bytes), CRC-64 (8 bytes).

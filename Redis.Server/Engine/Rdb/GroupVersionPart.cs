@@ -1,6 +1,8 @@
 using System.Globalization;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Rdb;
 
 /// <summary>
 /// Saves the group version in snapshots. A release that does not support the version refuses to load them.

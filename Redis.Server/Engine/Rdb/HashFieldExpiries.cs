@@ -1,7 +1,9 @@
 using System.Buffers;
 using System.Buffers.Binary;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Rdb;
 
 /// <summary>
 /// Writes and reads the expiry times of hash fields in an RDB file. They are stored in auxiliary (AUX) fields that

@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Rdb;
 
 /// <summary>Reads a hash in any of its RDB encodings.</summary>
 internal sealed class HashRdbReader(DataOptions options)

@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Rdb;
 
 /// <summary>
 /// Inserts the keys of an RDB file into their keyspaces, preserving their order. An implementation may insert them in
@@ -7,11 +10,11 @@ namespace Redis.Server.Engine;
 internal interface IKeyLoader : IDisposable
 {
     /// <summary>Adds the next key. An expiry of -1 means none.</summary>
-    /// <exception cref="RdbFormatException">This key or an earlier one is a duplicate.</exception>
+    /// <exception cref="Formats.RdbFormatException">This key or an earlier one is a duplicate.</exception>
     void Add(Keyspace keyspace, byte[] key, in RedisValue value, long expiry);
 
     /// <summary>Waits until all keys have been inserted.</summary>
-    /// <exception cref="RdbFormatException">A key is a duplicate.</exception>
+    /// <exception cref="Formats.RdbFormatException">A key is a duplicate.</exception>
     void Finish();
 }
 

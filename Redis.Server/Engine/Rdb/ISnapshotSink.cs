@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Rdb;
 
 /// <summary>Receives a snapshot's bytes as they are produced and writes them out.</summary>
 internal interface ISnapshotSink : IRdbChunkSink

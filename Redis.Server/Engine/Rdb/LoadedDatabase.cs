@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
+
+namespace Redis.Server.Engine.Rdb;
 
 /// <summary>
 /// A database that is being loaded from an RDB file. Every key must get back its original index in the keyspace, so

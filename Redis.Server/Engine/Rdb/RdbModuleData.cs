@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Rdb;
 
 /// <summary>
 /// Module data in an RDB file: type-tagged numbers and strings followed by an end marker, so that it can be skipped

@@ -1,7 +1,10 @@
 using System.Buffers.Binary;
 using System.Globalization;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Rdb;
 
 /// <summary>
 /// Loads an RDB file of Redis, Valkey or this server into empty databases. Corruption, truncation and unsupported

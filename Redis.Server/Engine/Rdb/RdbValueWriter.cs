@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Rdb;
 
 /// <summary>
 /// Writes values in RDB format. A large value can be written in parts, provided that it does not change meanwhile.

@@ -1,4 +1,10 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Once;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Rdb;
 
 /// <summary>Saves the <see cref="Reservations"/> in snapshots, newest first, unless there are none.</summary>
 internal sealed class ReservationsPart(CommandContext context) : ISnapshotPart

@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
+
+namespace Redis.Server.Engine.Rdb;
 
 /// <summary>
 /// Restores from a snapshot the replies that are kept for retries of idempotent requests (RAFT.ONCE). The snapshot has

@@ -1,4 +1,7 @@
 using System.Text;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
 
 namespace Redis.Server.Engine.Scripting;
 

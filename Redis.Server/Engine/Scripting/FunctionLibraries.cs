@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Text;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Scripting.Language;
 
 namespace Redis.Server.Engine.Scripting;

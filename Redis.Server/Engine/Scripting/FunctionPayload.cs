@@ -1,3 +1,7 @@
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Rdb;
+
 namespace Redis.Server.Engine.Scripting;
 
 /// <summary>

@@ -1,3 +1,5 @@
+using Redis.Server.Engine.Commands;
+
 namespace Redis.Server.Engine.Scripting;
 
 /// <summary>

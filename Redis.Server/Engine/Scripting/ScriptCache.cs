@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.CodeAnalysis;
 using System.Security.Cryptography;
+using Redis.Server.Engine.Formats;
 
 namespace Redis.Server.Engine.Scripting;
 

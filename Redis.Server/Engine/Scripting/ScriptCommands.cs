@@ -1,4 +1,6 @@
 using System.Text;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
 
 namespace Redis.Server.Engine.Scripting;
 

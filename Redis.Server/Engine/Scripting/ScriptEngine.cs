@@ -1,4 +1,6 @@
 using System.Text;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Scripting.Language;
 using Redis.Server.Engine.Scripting.Libraries;
 using Redis.Server.Engine.Scripting.Lua;

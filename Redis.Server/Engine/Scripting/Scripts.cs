@@ -1,4 +1,5 @@
 using System.Text;
+using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Scripting.Language;
 
 namespace Redis.Server.Engine.Scripting;

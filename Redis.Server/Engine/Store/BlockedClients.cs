@@ -1,4 +1,8 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Once;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Store;
 
 /// <summary>A waiter: a blocked command, such as BLPOP, that waits for data at one of its keys.</summary>
 /// <param name="Id">The id of the command's log entry, which identifies the waiter.</param>
@@ -49,7 +53,7 @@ internal sealed record BlockedClient(
 
     /// <summary>
     /// Whether the waiter must not be served, because the leader has changed and the client's node has not yet
-    /// confirmed that the client is still connected (<see cref="BlockingCommands.BeginTerm"/>).
+    /// confirmed that the client is still connected (<see cref="Commands.BlockingCommands.BeginTerm"/>).
     /// </summary>
     public bool IsSuspended { get; set; }
 

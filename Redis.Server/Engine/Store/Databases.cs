@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Once;
+
+namespace Redis.Server.Engine.Store;
 
 /// <summary>
 /// The databases of one Raft group, each a <see cref="Keyspace"/>, and their shared state, such as the time and the

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Store;
 
 /// <summary>
 /// Random numbers that are the same on every replica: xoshiro256** (Blackman, Vigna), seeded by SplitMix64 from an

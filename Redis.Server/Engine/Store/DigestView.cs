@@ -1,12 +1,15 @@
 using System.Collections;
 using System.Runtime.CompilerServices;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Once;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Store;
 
 /// <summary>
 /// A point-in-time digest (hash) of all replicated state, which replicas compare to detect divergence. It is computed
 /// in steps between log entries. It is used only on the apply thread, and may run at the same time as a
-/// <see cref="SnapshotView"/>.
+/// <see cref="Rdb.SnapshotView"/>.
 /// </summary>
 /// <remarks>
 /// The digest is a sum over the keys, so their order does not matter. <see cref="Step"/> walks the keys by index. A key

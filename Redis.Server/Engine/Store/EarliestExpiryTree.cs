@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Store;
 
 /// <summary>
 /// The earliest expiry time of each database, in a tournament tree: each leaf is a database, and each inner node holds

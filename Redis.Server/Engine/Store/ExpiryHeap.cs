@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Store;
 
 /// <summary>
 /// The keys with an expiry, earliest first: a 4-ary heap of (time, key index). Each <see cref="KeyEntry"/> stores its

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Store;
 
 /// <summary>
 /// The long strings that a snapshot in progress has yet to write. They are identified by their buffer and not by their

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Store;
 
 /// <summary>
 /// Redis's glob patterns (stringmatchlen): * ? [a-z] [^a], with \ as the escape. Only the last star backtracks, so

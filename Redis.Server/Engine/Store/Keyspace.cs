@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Store;
 
 /// <summary>
 /// The keys of one database, as a deterministic state machine whose time is cluster time (<see cref="Databases.Now"/>,

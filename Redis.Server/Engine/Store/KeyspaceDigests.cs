@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Store;
 
 /// <summary>Computes a <see cref="Digest"/> from the keyspace, all at once.</summary>
 internal static class KeyspaceDigests

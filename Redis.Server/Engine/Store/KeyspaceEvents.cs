@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Store;
 
 /// <summary>Classes of keyspace notifications; the letters are those of Redis's notify-keyspace-events.</summary>
 [Flags]

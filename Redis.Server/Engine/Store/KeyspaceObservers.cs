@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Store;
 
 /// <summary>
 /// Forwards changes to several observers. Observers subscribe only while needed, to keep writes cheap.

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Store;
 
 /// <summary>
 /// A key's value that is kept as a separate object because it is large, can grow, or is being modified. Other values

@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Store;
 
 /// <summary>
 /// What a waiter has taken from its keys, but its client has not been sent yet. The client's node claims the

@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Store;
 
 /// <summary>
 /// An index of keys by hash slot: one doubly linked list of key indexes per slot, at 8 bytes per key. A key index is a

@@ -1,7 +1,8 @@
 using System.Globalization;
 using System.Text;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Store;
 
 /// <summary>Where elements were taken from. The values are part of the snapshot format.</summary>
 internal enum ElementSource : byte

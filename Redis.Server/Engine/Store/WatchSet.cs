@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Store;
 
 /// <summary>The keys that one client watches, and whether any of them has changed since.</summary>
 /// <remarks>
@@ -7,7 +9,7 @@ namespace Redis.Server.Engine;
 /// </remarks>
 /// <param name="onChange">
 /// Called whenever a watched key changes. Null if the set belongs to a client of this node. Non-null if the set is a
-/// replicated watch (<see cref="ReplicatedWatches"/>). In a replicated watch, all nodes track a transaction's keys, so
+/// replicated watch (<see cref="Commands.ReplicatedWatches"/>). In a replicated watch, all nodes track a transaction's keys, so
 /// that they agree on whether EXEC runs.
 /// </param>
 internal sealed class WatchSet(Action? onChange = null)

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Store;
 
 /// <summary>The keys of one database that a client watches.</summary>
 internal sealed class WatchedKeys(int database)

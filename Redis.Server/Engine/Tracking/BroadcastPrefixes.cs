@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.PubSub;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Tracking;
 
 /// <summary>
 /// The state of CLIENT TRACKING BCAST: the registered prefixes, and the matching keys that changed since the last

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Tracking;
 
 /// <summary>Orders keys lexicographically by their bytes, as Redis's radix tree does.</summary>
 internal sealed class ByteOrder : IComparer<byte[]>

@@ -1,4 +1,9 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.PubSub;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Tracking;
 
 /// <summary>
 /// The tracking table for client-side caching. It records which of this node's clients have read which keys, and sends

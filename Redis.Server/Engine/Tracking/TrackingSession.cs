@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.PubSub;
+
+namespace Redis.Server.Engine.Tracking;
 
 /// <summary>The options of CLIENT TRACKING.</summary>
 [Flags]

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// Limits and encoding thresholds of the data types, named as in redis.conf. They affect encodings, errors and random

@@ -1,6 +1,6 @@
 using System.Runtime.CompilerServices;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>A key and its value in a <see cref="Dict{TValue}"/>.</summary>
 internal struct KeyedValue<TValue>

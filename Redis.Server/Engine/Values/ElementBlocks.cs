@@ -2,7 +2,7 @@ using System.Buffers.Binary;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>An address in <see cref="ElementBlocks"/>, stored in six bytes. No element begins beyond 64 KB.</summary>
 [StructLayout(LayoutKind.Sequential, Pack = 2)]

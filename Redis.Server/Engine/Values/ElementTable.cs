@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>An entry of an <see cref="ElementTable{TValue}"/>. It holds no reference.</summary>
 [StructLayout(LayoutKind.Sequential, Pack = 2)]

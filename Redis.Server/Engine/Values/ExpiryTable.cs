@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// Expiry times by name, indexed both by name and by time. It has two uses. In a hash, the names are the fields that

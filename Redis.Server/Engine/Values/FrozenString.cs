@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// A copy-on-write view of a long string for a snapshot. It shares the key's live buffer, which it divides into pieces

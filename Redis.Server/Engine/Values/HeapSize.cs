@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// Object sizes on the 64-bit managed heap, including the header and type pointer, rounded up to 8 bytes.

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Values;
 
 /// <summary>Writes collection elements as replies.</summary>
 internal static class PackedReplies

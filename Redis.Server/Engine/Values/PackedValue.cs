@@ -1,7 +1,8 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
+using Redis.Server.Engine.Formats;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// A small value, encoded as bytes for the <see cref="RecordArena"/>. The arena stores each key's name and value

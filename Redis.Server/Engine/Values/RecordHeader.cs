@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>The encoding of the value in a record (a key's name and its small value, stored together).</summary>
 internal enum RecordKind

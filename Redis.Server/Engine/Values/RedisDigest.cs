@@ -2,7 +2,7 @@ using System.Buffers.Binary;
 using System.Diagnostics.CodeAnalysis;
 using System.Security.Cryptography;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// The 20-byte SHA-1 digest of DEBUG DIGEST and DIGEST-VALUE, equal to that of a Redis with the same data. It includes

@@ -1,10 +1,10 @@
 using System.Runtime.CompilerServices;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// A value that is not a string: a list, hash, set, sorted set or stream. It is modified in place, and only after
-/// <see cref="Keyspace.FindForWrite(ReadOnlySpan{byte})"/> has returned it.
+/// <see cref="Store.Keyspace.FindForWrite(ReadOnlySpan{byte})"/> has returned it.
 /// </summary>
 internal abstract class RedisObject
 {
@@ -71,7 +71,7 @@ internal abstract class RedisObject
     public abstract void AddTo(ref Digest digest);
 
     /// <summary>
-    /// Hashes the contents for the comparison of replicas (<see cref="DigestView"/>), independent of the encoding.
+    /// Hashes the contents for the comparison of replicas (<see cref="Store.DigestView"/>), independent of the encoding.
     /// Works in steps, and yields the number of bytes hashed in each step. If log entries are applied between the
     /// steps, call this on a copy from <see cref="Freeze"/>.
     /// </summary>

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>The types of values, as TYPE names them.</summary>
 internal enum RedisType : byte

@@ -1,11 +1,11 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// A key's value in 16 bytes: none, an integer, a string's bytes (possibly with spare capacity), or a
 /// <see cref="RedisObject"/>. Strings need no wrapper object, and integers no object at all.
 /// </summary>
 /// <remarks>
-/// <see cref="KeyTable"/> packs a key and its small value into a record: a slice of a large shared array (a block). For
+/// <see cref="Store.KeyTable"/> packs a key and its small value into a record: a slice of a large shared array (a block). For
 /// such a string, this struct is only a view of the record, valid while the current log entry is applied.
 /// </remarks>
 internal readonly struct RedisValue
@@ -164,7 +164,7 @@ internal readonly struct RedisValue
 
     /// <summary>
     /// The string's buffer, including spare capacity; empty for an integer. To modify it, use
-    /// <see cref="Keyspace.BufferForWrite"/>.
+    /// <see cref="Store.Keyspace.BufferForWrite"/>.
     /// </summary>
     public Span<byte> Buffer => _data is not byte[] bytes ? default
         : Offset > 0 ? bytes.AsSpan(Offset, Length + (int)(_bits >>> SpareShift)) : bytes;

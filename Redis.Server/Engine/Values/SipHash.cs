@@ -2,7 +2,7 @@ using System.Buffers.Binary;
 using System.Numerics;
 using System.Runtime.CompilerServices;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// SipHash-1-3 (Aumasson, Bernstein) with a fixed key. Every replica computes the same hashes, so a SCAN cursor stays

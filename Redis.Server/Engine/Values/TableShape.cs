@@ -1,6 +1,6 @@
 using System.Numerics;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// The array sizes that a <see cref="HashTable{TItem}"/> of at most 128 entries has after a series of changes. MEMORY

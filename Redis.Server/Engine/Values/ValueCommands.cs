@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// Writes a value as the commands that recreate it, like Redis's AOF rewrite. The output comes in pieces of bounded

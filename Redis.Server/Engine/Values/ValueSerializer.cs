@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// Converts the values of one Redis data type to their external forms: the type name, the RDB encoding, the commands

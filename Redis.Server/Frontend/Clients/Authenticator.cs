@@ -1,4 +1,9 @@
-namespace Redis.Server.Frontend;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Peers;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Security;
+
+namespace Redis.Server.Frontend.Clients;
 
 /// <summary>Logs connections in. Thread-safe.</summary>
 internal sealed class Authenticator(Consensus consensus, NodeStatus nodeStatus, UserDirectory users,

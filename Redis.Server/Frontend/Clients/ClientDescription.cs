@@ -1,7 +1,8 @@
 using System.Globalization;
-using Raft.Storage;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Statistics;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Clients;
 
 /// <summary>A client's line in CLIENT LIST. https://redis.io/docs/latest/commands/client-list/</summary>
 internal static class ClientDescription

@@ -1,6 +1,6 @@
-using Raft.Storage;
+using Redis.Server.Frontend.Requests;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Clients;
 
 /// <summary>
 /// Finishes the requests in flight before this node goes away. The other nodes apply whatever it has proposed, so a pop

@@ -1,6 +1,9 @@
 using Raft.Core;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Security;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Clients;
 
 /// <summary>Applies changes of users, options and leaders to the connected clients.</summary>
 internal sealed class ClientEvents(ServerOptions options, Databases databases, Channels channels,

@@ -1,6 +1,8 @@
 using Microsoft.Extensions.Logging;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Requests;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Clients;
 
 /// <summary>
 /// Enforces maxmemory-clients: disconnects the clients with the largest buffers until the total fits.

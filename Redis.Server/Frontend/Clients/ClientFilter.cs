@@ -1,7 +1,9 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Text;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Security;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Clients;
 
 /// <summary>The filters of CLIENT KILL. A client must match all of them.</summary>
 internal sealed class ClientFilter

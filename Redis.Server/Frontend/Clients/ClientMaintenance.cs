@@ -1,7 +1,8 @@
 using Microsoft.Extensions.Logging;
-using Raft.Storage;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Requests;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Clients;
 
 /// <summary>
 /// Periodic maintenance of client connections. Ten times a second it enforces maxmemory-clients, retries subscriptions

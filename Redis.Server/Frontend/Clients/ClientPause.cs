@@ -1,6 +1,4 @@
-using Raft.Storage;
-
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Clients;
 
 /// <summary>The commands that CLIENT PAUSE delays.</summary>
 internal enum PauseKind

@@ -1,6 +1,7 @@
-using Raft.Storage;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Requests;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Clients;
 
 /// <summary>
 /// Chooses the port of another node to which a client is redirected. A node may have both a plain (unencrypted) port

@@ -1,7 +1,9 @@
 using System.Collections.Concurrent;
 using System.Text;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Statistics;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Clients;
 
 /// <summary>The connected clients, and the counters of INFO about them. Thread-safe.</summary>
 /// <remarks>

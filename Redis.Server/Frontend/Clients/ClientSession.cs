@@ -1,6 +1,7 @@
-using Raft.Storage;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Security;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Clients;
 
 /// <summary>The identity, authentication and settings of a client connection.</summary>
 internal sealed class ClientSession

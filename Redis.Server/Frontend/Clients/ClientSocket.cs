@@ -1,4 +1,6 @@
-namespace Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
+
+namespace Redis.Server.Frontend.Clients;
 
 /// <summary>
 /// The byte I/O of one client: its unparsed input, its output queue, and the ways in which its connection ends. It

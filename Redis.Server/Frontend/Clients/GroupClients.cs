@@ -1,8 +1,11 @@
 using System.Globalization;
 using System.Text;
 using Raft.Core;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Peers;
+using Redis.Server.Frontend.Requests;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Clients;
 
 /// <summary>Where a CLIENT command comes from. Only a client's own request can wait for other members.</summary>
 internal enum ClientCall

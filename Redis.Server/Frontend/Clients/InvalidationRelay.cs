@@ -1,7 +1,10 @@
 using System.Globalization;
 using Raft.Core;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Peers;
+using Redis.Server.Frontend.Requests;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Clients;
 
 /// <summary>
 /// CLIENT TRACKING … REDIRECT to a client of another member (the target). The tracking client's node sends the

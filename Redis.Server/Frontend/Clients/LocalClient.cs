@@ -1,6 +1,9 @@
 using Microsoft.Extensions.Logging;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Security;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Clients;
 
 /// <summary>
 /// The apply thread's view of a client connection: it executes node-local commands, and delivers replies and push

@@ -1,6 +1,6 @@
-using Raft.Storage;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Clients;
 
 /// <summary>Checks one client's unsent bytes against client-output-buffer-limit.</summary>
 internal sealed class OutputLimitTracker

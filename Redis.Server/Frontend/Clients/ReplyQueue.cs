@@ -1,6 +1,4 @@
-using Raft.Storage;
-
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Clients;
 
 /// <summary>
 /// Lets <see cref="RespWriter"/> append replies to a connection's <see cref="SendQueue"/> without depending on

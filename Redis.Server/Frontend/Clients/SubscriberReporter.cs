@@ -1,6 +1,8 @@
 using Raft.Core;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Requests;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Clients;
 
 /// <summary>
 /// Keeps the replicated <see cref="SubscriberCounts"/> in line with this node's subscribers, and on the leader drops

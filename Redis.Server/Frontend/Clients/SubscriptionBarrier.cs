@@ -1,6 +1,8 @@
-using Raft.Storage;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Requests;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Clients;
 
 /// <summary>Consecutive requests of one client that change its subscriptions, and wait together.</summary>
 /// <param name="client">The sender.</param>

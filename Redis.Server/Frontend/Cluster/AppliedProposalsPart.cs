@@ -1,6 +1,4 @@
-using Raft.Storage;
-
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Cluster;
 
 /// <summary>
 /// The part of a snapshot that keeps a resent proposal from being applied twice. It holds the latest applied proposal

@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Cluster;
 
 /// <summary>The clock from which a leader takes the timestamps of entries.</summary>
 /// <remarks>

@@ -1,6 +1,6 @@
 using Raft.Core;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Cluster;
 
 /// <summary>Adapts Raft's types for the command engine, which has no reference to Raft.Core.</summary>
 internal static class EngineEntries

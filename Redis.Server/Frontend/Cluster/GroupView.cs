@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Cluster;
 
 /// <summary>The members and the leader of this node's Raft group, at one moment.</summary>
 /// <param name="ClusterId">The cluster id, 32 characters.</param>

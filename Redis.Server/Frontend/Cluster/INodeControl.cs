@@ -1,4 +1,6 @@
-namespace Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
+
+namespace Redis.Server.Frontend.Cluster;
 
 /// <summary>What commands need from the host, which owns the node's files and life cycle.</summary>
 internal interface INodeControl

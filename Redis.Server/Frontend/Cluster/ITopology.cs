@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Cluster;
 
 /// <summary>An immutable view of a sharded cluster: its Raft groups and the hash slots of each.</summary>
 internal interface ITopology

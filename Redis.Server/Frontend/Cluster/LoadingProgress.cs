@@ -1,6 +1,4 @@
-using Raft.Storage;
-
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Cluster;
 
 /// <summary>The progress of loading a snapshot. Readable from any thread.</summary>
 internal sealed class LoadingProgress(RdbReader reader, long totalBytes)

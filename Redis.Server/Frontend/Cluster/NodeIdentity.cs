@@ -1,6 +1,7 @@
-using Raft.Storage;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Peers;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Cluster;
 
 /// <summary>The ids and the version with which this node identifies itself to others. Thread-safe.</summary>
 internal sealed class NodeIdentity(ServerOptions options, Func<ReplicaFiles?> files, Func<int> version)

@@ -1,7 +1,6 @@
 using Raft.Core;
-using Raft.Storage;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Cluster;
 
 /// <summary>The stages by which a node becomes a member of a cluster.</summary>
 internal enum NodeState

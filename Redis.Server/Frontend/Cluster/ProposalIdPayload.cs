@@ -1,6 +1,4 @@
-using Raft.Storage;
-
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Cluster;
 
 /// <summary>
 /// The outermost header of a log entry's payload: a one-byte tag and the proposal id. The id identifies the node that

@@ -1,7 +1,7 @@
 using System.Globalization;
 using Raft.Core;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Cluster;
 
 /// <summary>
 /// A shard group's role for a hash slot. The numbers are RedisRaft's, and are stored in the log and in snapshots.

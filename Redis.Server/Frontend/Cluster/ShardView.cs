@@ -1,6 +1,4 @@
-using Raft.Storage;
-
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Cluster;
 
 /// <summary>
 /// A node as CLUSTER shows it. For a node of another Raft group, <paramref name="IsLeader"/> marks the last known

@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Cluster;
 
 /// <summary>
 /// Hash slots that migrate together from one Raft group to another. Groups are identified by their index in the

@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Cluster;
 
 /// <summary>
 /// CLUSTER SLOT-STATS of Redis 8.2. It reports key counts only, as Redis does when the other per-slot statistics are

@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Cluster;
 
 /// <summary>Formats and parses lists of hash slots as CLUSTER NODES shows them, such as "0-8191 9000".</summary>
 internal static class SlotText

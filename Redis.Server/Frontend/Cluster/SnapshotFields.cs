@@ -2,7 +2,7 @@ using System.Globalization;
 using System.Text;
 using Raft.Core;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Cluster;
 
 /// <summary>
 /// Raft's metadata in a snapshot. It is stored in auxiliary fields of the RDB file, which Redis ignores.

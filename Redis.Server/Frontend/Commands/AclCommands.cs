@@ -1,7 +1,9 @@
 using System.Security.Cryptography;
-using Local = Redis.Server.Frontend.LocalCommand<Redis.Server.Frontend.AclCommands>;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Security;
+using Local = Redis.Server.Frontend.Requests.LocalCommand<Redis.Server.Frontend.Commands.AclCommands>;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>
 /// ACL and its subcommands. The handlers of SETUSER and DELUSER here change only this node's users. They run only if

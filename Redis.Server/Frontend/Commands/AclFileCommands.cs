@@ -1,6 +1,9 @@
 using Microsoft.Extensions.Logging;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Security;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>ACL LOAD and ACL SAVE.</summary>
 internal sealed class AclFileCommands(ServerOptions options, UserDirectory users, ILogger logger)

@@ -1,4 +1,7 @@
-namespace Redis.Server.Frontend;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Security;
+
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>ACL LOG [count | RESET]</summary>
 internal sealed class AclLogCommand(UserDirectory users)

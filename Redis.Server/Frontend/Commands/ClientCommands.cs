@@ -1,8 +1,11 @@
 using System.Text;
-using Raft.Storage;
-using Local = Redis.Server.Frontend.LocalCommand<Redis.Server.Frontend.ClientCommands>;
+using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Security;
+using Local = Redis.Server.Frontend.Requests.LocalCommand<Redis.Server.Frontend.Commands.ClientCommands>;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>CLIENT and its subcommands.</summary>
 internal sealed class ClientCommands(Consensus consensus, ServerApplyLoop applyLoop, UserDirectory users,

@@ -1,4 +1,6 @@
-namespace Redis.Server.Frontend;
+using Redis.Server.Frontend.Requests;
+
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>COMMAND, which each node answers from its own table (<see cref="CommandIntrospection"/>).</summary>
 internal sealed class CommandCommands(CommandTable commands)

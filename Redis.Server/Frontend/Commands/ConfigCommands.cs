@@ -1,6 +1,12 @@
-using Local = Redis.Server.Frontend.LocalCommand<Redis.Server.Frontend.ConfigCommands>;
+using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Security;
+using Redis.Server.Frontend.Statistics;
+using Local = Redis.Server.Frontend.Requests.LocalCommand<Redis.Server.Frontend.Commands.ConfigCommands>;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>CONFIG. It concerns this node only, except for the options with <see cref="OptionFlags.Group"/>.</summary>
 internal sealed class ConfigCommands(ServerOptions options, Databases databases, Consensus consensus,

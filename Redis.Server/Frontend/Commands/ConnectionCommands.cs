@@ -1,8 +1,12 @@
 using System.Text;
-using Redis.Server.Engine.Scripting;
-using Local = Redis.Server.Frontend.LocalCommand<Redis.Server.Frontend.ConnectionCommands>;
+using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Peers;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Security;
+using Local = Redis.Server.Frontend.Requests.LocalCommand<Redis.Server.Frontend.Commands.ConnectionCommands>;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>Connection management: https://redis.io/docs/latest/commands/?group=connection</summary>
 internal sealed class ConnectionCommands(ServerOptions options, CommandContext context, Scripts scripts,

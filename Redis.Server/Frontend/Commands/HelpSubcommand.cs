@@ -1,4 +1,6 @@
-namespace Redis.Server.Frontend;
+using Redis.Server.Frontend.Requests;
+
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>Creates the HELP subcommand of a command with subcommands, such as CLUSTER.</summary>
 internal static class HelpSubcommand

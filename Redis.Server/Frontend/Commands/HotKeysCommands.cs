@@ -1,6 +1,8 @@
-using Local = Redis.Server.Frontend.LocalCommand<Redis.Server.Frontend.HotKeysCommands>;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Statistics;
+using Local = Redis.Server.Frontend.Requests.LocalCommand<Redis.Server.Frontend.Commands.HotKeysCommands>;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>HOTKEYS of Redis 8.6, which finds the most costly keys on this node.</summary>
 internal sealed class HotKeysCommands(CommandMeter meter, ModuleHooks hooks)

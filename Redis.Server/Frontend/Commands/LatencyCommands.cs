@@ -1,7 +1,10 @@
 using System.Text;
-using Local = Redis.Server.Frontend.LocalCommand<Redis.Server.Frontend.LatencyCommands>;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Statistics;
+using Local = Redis.Server.Frontend.Requests.LocalCommand<Redis.Server.Frontend.Commands.LatencyCommands>;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>LATENCY: how long commands and events took on this node.</summary>
 internal sealed class LatencyCommands(ServerOptions options, CommandTable commands, CommandMeter meter)

@@ -1,8 +1,8 @@
 using System.Text;
-using Redis.Server.Engine.Scripting;
-using Local = Redis.Server.Frontend.LocalCommand<Redis.Server.Frontend.MemoryCommands>;
+using Redis.Server.Frontend.Info;
+using Local = Redis.Server.Frontend.Requests.LocalCommand<Redis.Server.Frontend.Commands.MemoryCommands>;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>MEMORY: how this node's memory is used.</summary>
 internal sealed class MemoryCommands(Databases databases, Scripts scripts, MemoryInfo memoryInfo)

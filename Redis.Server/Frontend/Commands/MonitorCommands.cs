@@ -1,4 +1,7 @@
-namespace Redis.Server.Frontend;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Statistics;
+
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>MONITOR, which streams the commands that this node executes to the client.</summary>
 internal sealed class MonitorCommands(CommandMeter meter)

@@ -1,4 +1,6 @@
-namespace Redis.Server.Frontend;
+using Redis.Server.Frontend.Requests;
+
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>
 /// PUBSUB and its subcommands. They add the other nodes' <see cref="SubscriberCounts"/> to this node's subscribers. A

@@ -1,4 +1,6 @@
-namespace Redis.Server.Frontend;
+using Redis.Server.Frontend.Requests;
+
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>
 /// Commands that this server does not support. Their errors begin like those of RedisRaft, the Redis module with which

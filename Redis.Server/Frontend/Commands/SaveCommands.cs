@@ -1,6 +1,8 @@
-using Local = Redis.Server.Frontend.LocalCommand<Redis.Server.Frontend.SaveCommands>;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Requests;
+using Local = Redis.Server.Frontend.Requests.LocalCommand<Redis.Server.Frontend.Commands.SaveCommands>;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>
 /// SAVE, BGSAVE and related commands. Every write is already durable in the log, so these commands only take a Raft

@@ -1,9 +1,10 @@
 using System.Text;
-using Raft.Storage;
-using Redis.Server.Engine.Scripting;
-using Local = Redis.Server.Frontend.LocalCommand<Redis.Server.Frontend.ServerCommands>;
+using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Info;
+using Redis.Server.Frontend.Requests;
+using Local = Redis.Server.Frontend.Requests.LocalCommand<Redis.Server.Frontend.Commands.ServerCommands>;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>Server management: https://redis.io/docs/latest/commands/?group=server</summary>
 internal sealed class ServerCommands(Scripts scripts, Consensus consensus, ReportedRole role, ServerInfo info,

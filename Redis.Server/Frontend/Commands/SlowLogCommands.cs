@@ -1,6 +1,7 @@
-using Local = Redis.Server.Frontend.LocalCommand<Redis.Server.Frontend.SlowLogCommands>;
+using Redis.Server.Frontend.Statistics;
+using Local = Redis.Server.Frontend.Requests.LocalCommand<Redis.Server.Frontend.Commands.SlowLogCommands>;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>SLOWLOG and its subcommands, which cover this node only.</summary>
 internal sealed class SlowLogCommands(CommandMeter meter)

@@ -1,4 +1,9 @@
-namespace Redis.Server.Frontend;
+using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Security;
+
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>
 /// SUBSCRIBE, UNSUBSCRIBE and their variants, which work on any node.

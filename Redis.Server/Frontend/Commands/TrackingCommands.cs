@@ -1,6 +1,9 @@
-using Local = Redis.Server.Frontend.LocalCommand<Redis.Server.Frontend.TrackingCommands>;
+using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Requests;
+using Local = Redis.Server.Frontend.Requests.LocalCommand<Redis.Server.Frontend.Commands.TrackingCommands>;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>The commands of client-side caching: CLIENT TRACKING, CACHING, GETREDIR and TRACKINGINFO.</summary>
 internal sealed class TrackingCommands(ServerOptions options, Invalidations invalidations, ClientRegistry clients,

@@ -1,6 +1,6 @@
-using Raft.Storage;
+using Redis.Server.Frontend.Requests;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>
 /// WAIT and WAITAOF. A write is acknowledged once a majority has it on disk. These commands wait until more replicas

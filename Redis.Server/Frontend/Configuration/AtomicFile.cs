@@ -1,6 +1,6 @@
 using Raft.Storage;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// Replaces a file atomically. Symbolic links to the file stay valid. Its permissions are preserved, and so are its

@@ -1,7 +1,6 @@
 using System.Globalization;
-using Raft.Storage;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// The DNS form of raft.bootstrap, such as tasks.server:6379/3: a name that resolves to all nodes, as container engines

@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// An option whose value is one of a fixed set of strings, or several of them if it has the MultiWord flag.

@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// Parses the server's arguments as redis-server 7.0 does: [file|-] --name value value --name value. Command-line

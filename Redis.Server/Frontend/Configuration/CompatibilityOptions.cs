@@ -1,6 +1,6 @@
 using System.Text.RegularExpressions;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// Redis and Valkey directives that have no effect in this server. They are validated, stored and returned by CONFIG

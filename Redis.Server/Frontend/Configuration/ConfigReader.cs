@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// Reads redis.conf syntax: one directive per line, # comments, quotes and include. As in Redis, a relative include

@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// Implements CONFIG REWRITE. Comments, line order and unknown lines are preserved. Directives already in the file are

@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>Collects configuration errors, so that all of them are reported together.</summary>
 internal sealed class ConfigurationErrors

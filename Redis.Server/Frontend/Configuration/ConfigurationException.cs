@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// An invalid configuration. The message gives the reason, the directive and its location (a file and line, or the

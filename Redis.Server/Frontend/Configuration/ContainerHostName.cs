@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// Provides the default for raft.addr (this node's address for its peers) in a container: the container's host name and

@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>The options for memory and script limits, keyspace notifications and encoding thresholds.</summary>
 internal sealed class DataSection(OptionTable table)

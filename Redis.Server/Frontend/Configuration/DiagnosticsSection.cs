@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>The options for the slow log, latency monitoring and the metrics endpoint.</summary>
 internal sealed class DiagnosticsSection(OptionTable table)

@@ -1,6 +1,6 @@
 using System.Buffers;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>One configuration line, split into words, with its location. Line is 0 for a command-line option.</summary>
 internal readonly record struct Directive(string Source, int Line, string Text, IReadOnlyList<string> Words)

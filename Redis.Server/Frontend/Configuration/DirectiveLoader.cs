@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// Applies the startup directives (lines of redis.conf, and command-line options) in order. Most set an option; a few,

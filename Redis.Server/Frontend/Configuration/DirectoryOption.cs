@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>An option that names an existing directory. The value is stored as a full path.</summary>
 internal sealed class DirectoryOption(string name, string initial, OptionFlags flags, string summary)

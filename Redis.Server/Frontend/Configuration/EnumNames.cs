@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>Which connections may use a dangerous command (enable-debug-command, enable-protected-configs).</summary>
 internal enum CommandAccess

@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// A configuration option whose value is an enum member. With <c>OptionFlags.MultiWord</c>, it accepts several names

@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// The exit codes of the process. Scripts and supervisors rely on the numbers, which docs/operations.md lists.

@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>Hidden fault-injection options, which let tests delay or break parts of a node.</summary>
 internal sealed class FaultInjectionSection(OptionTable table)

@@ -1,6 +1,6 @@
 using System.Text;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// Expands the wildcards of an include directive as glob(3) does for Redis: *, ? and [ab] may occur in any path

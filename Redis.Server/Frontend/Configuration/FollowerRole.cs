@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// raft.follower-role: the Redis role that a follower reports to clients. A follower accepts writes and forwards them

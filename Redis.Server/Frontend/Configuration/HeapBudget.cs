@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// Derives memory defaults from the GC heap limit, which is set when the process runs in a container. A process that

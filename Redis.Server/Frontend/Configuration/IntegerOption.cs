@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// An integer option with a valid range. <paramref name="unit"/> is only displayed in help: "ms", "s", "µs" or empty.

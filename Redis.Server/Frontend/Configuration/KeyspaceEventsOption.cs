@@ -1,6 +1,6 @@
 using System.Text;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>notify-keyspace-events: a set of event classes, written as letters.</summary>
 internal sealed class KeyspaceEventsOption(string name, OptionFlags flags, string summary)

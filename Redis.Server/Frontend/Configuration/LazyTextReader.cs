@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// Reads a configuration from standard input, which is opened only when <see cref="ReadToEnd"/> is called.

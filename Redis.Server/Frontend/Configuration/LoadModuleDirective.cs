@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// Interprets loadmodule directives. This server replaces the RedisRaft module, so the arguments of that module are

@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// A size in bytes, or "auto", the default. Tools expect a number from CONFIG GET, so it reports "auto" as the size

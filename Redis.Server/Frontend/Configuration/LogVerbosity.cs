@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>Redis's log levels, from most to least verbose.</summary>
 internal enum LogVerbosity

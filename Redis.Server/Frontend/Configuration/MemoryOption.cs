@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// An option for a size in bytes, with redis.conf's units. If percentages are allowed (maxmemory-clients 5%), they are

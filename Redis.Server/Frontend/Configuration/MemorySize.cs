@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// Parses and formats redis.conf sizes: 1k = 1000, 1kb = 1024, likewise m, mb, g and gb, ignoring case.

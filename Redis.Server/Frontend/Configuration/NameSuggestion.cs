@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>Suggests the intended name for a misspelled one ("Did you mean ...?").</summary>
 internal static class NameSuggestion

@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// A configuration option in the <see cref="OptionTable"/>: its name, accepted values and current value.

@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>A constraint between the values of two options, checked at startup and on each CONFIG SET.</summary>
 /// <param name="First">The name of the first option.</param>

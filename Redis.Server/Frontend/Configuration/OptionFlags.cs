@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>Controls when an option can be changed and how it is parsed and shown.</summary>
 [Flags]

@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>The texts of --help, made from the option table.</summary>
 internal static class OptionHelp

@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>The sections of --help and of the configuration reference, in display order.</summary>
 internal enum OptionSection

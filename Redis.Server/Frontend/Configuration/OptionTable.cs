@@ -1,6 +1,6 @@
 using System.Text;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// The registry of all options and their current values; implements CONFIG GET and CONFIG SET.

@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// The output buffer size at which a slow client is disconnected: immediately at <paramref name="Hard"/> bytes, or

@@ -1,6 +1,4 @@
-using Raft.Storage;
-
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>The raft.* options, with the names and meanings that they have in RedisRaft.</summary>
 internal sealed class RaftSection(OptionTable table)

@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>raft.quorum-reads: how a leader confirms its leadership before it serves a read.</summary>
 internal enum QuorumReads

@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>The options for passwords, ACL users and access to dangerous commands.</summary>
 internal sealed class SecuritySection(OptionTable table)

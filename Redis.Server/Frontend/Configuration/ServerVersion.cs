@@ -1,6 +1,6 @@
 using System.Reflection;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>The version of this build, as set in Directory.Build.props.</summary>
 internal static class ServerVersion

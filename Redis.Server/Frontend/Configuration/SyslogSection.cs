@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>The options for logging to syslog in addition to the log file.</summary>
 internal sealed class SyslogSection(OptionTable table)

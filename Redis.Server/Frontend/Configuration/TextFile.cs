@@ -1,7 +1,7 @@
 using System.Text;
 using Microsoft.Extensions.Logging;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// Decodes text files as editors save them: UTF-8 with or without a byte-order mark, or UTF-16 with one, and lines that

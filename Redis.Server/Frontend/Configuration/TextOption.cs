@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// A string option. The optional <paramref name="check"/> returns null for a valid value, otherwise the error text.

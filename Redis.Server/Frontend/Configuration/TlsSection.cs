@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>The tls-* options.</summary>
 internal sealed class TlsSection(OptionTable table)

@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// A configuration option whose value is a list, separated by spaces or by <paramref name="separator"/> ("get,set").

@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>A configuration option whose value is "yes" or "no".</summary>
 internal sealed class YesNoOption(string name, bool initial, OptionFlags flags, string summary)

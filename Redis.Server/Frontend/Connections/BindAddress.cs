@@ -2,7 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Connections;
 
 /// <summary>
 /// One address of the bind option: "*" means all IPv4 addresses, "::*" all IPv6 addresses, and a leading "-" makes the

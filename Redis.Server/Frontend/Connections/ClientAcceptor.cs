@@ -2,8 +2,11 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text;
 using Microsoft.Extensions.Logging;
+using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Security;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Connections;
 
 /// <summary>
 /// Turns an accepted socket into a client: runs the TLS handshake, and enforces protected mode and maxclients.

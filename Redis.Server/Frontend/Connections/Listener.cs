@@ -1,8 +1,10 @@
 using System.Net;
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Requests;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Connections;
 
 /// <summary>
 /// Listens on the configured addresses, and rebinds them after CONFIG SET. Accepted sockets go to a

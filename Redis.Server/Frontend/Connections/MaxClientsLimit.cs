@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Logging;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Connections;
 
 /// <summary>
 /// Caps maxclients by the limit of open files, less a reserve. A node without a free file descriptor can neither write

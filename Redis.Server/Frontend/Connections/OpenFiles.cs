@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Connections;
 
 /// <summary>This process's file descriptors and their limit.</summary>
 internal static partial class OpenFiles

@@ -1,7 +1,7 @@
 using System.Net.Sockets;
 using System.Text;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Connections;
 
 /// <summary>
 /// Inspects the first bytes of connections that arrive beyond maxclients. Peers (other cluster nodes) use the same port

@@ -1,7 +1,17 @@
 using Microsoft.Extensions.Logging;
-using Redis.Server.Engine.Scripting;
+using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Commands;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Connections;
+using Redis.Server.Frontend.Info;
+using Redis.Server.Frontend.Logging;
+using Redis.Server.Frontend.Peers;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Security;
+using Redis.Server.Frontend.Statistics;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Hosting;
 
 /// <summary>
 /// Creates everything between a node's sockets and its consensus: the services for clients, the local commands, the

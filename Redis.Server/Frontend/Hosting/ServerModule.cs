@@ -1,7 +1,15 @@
 using Microsoft.Extensions.Logging;
 using Raft.Core;
+using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Loading;
+using Redis.Server.Frontend.Peers;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Security;
+using Redis.Server.Frontend.Statistics;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Hosting;
 
 /// <summary>
 /// A feature that the server can be built without. A module holds no state itself, because one process may run several

@@ -1,6 +1,6 @@
 using System.Text;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Info;
 
 /// <summary>MEMORY DOCTOR: reports unusual memory figures, with Redis's texts.</summary>
 internal static class MemoryDoctor

@@ -1,7 +1,10 @@
 using System.Text;
-using Redis.Server.Engine.Scripting;
+using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Statistics;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Info;
 
 /// <summary>INFO memory. Fields that have no counterpart in this server are constants.</summary>
 internal sealed class MemoryInfo(ServerOptions options, Databases databases, Scripts scripts, Consensus consensus,

@@ -1,7 +1,10 @@
 using System.Diagnostics;
-using Redis.Server.Engine.Scripting;
+using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Statistics;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Info;
 
 /// <summary>
 /// A sample of the node's memory use, in bytes. As in Redis, "used memory" is what maxmemory limits. Here it covers

@@ -2,8 +2,12 @@ using System.Globalization;
 using System.Text;
 using Raft.Core;
 using Raft.Storage;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Statistics;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Info;
 
 /// <summary>Writes INFO raft. The field names follow RedisRaft, the Raft module for Redis.</summary>
 internal sealed class RaftInfoSection(ServerOptions options, Databases databases, Consensus consensus,

@@ -1,8 +1,12 @@
 using System.Text;
 using Raft.Core;
-using Raft.Storage;
+using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Statistics;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Info;
 
 /// <summary>INFO replication and ROLE, which describe the Raft group in Redis's terms. Apply thread only.</summary>
 /// <remarks>

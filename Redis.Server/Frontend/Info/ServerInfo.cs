@@ -2,9 +2,13 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Text;
-using Raft.Storage;
+using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Statistics;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Info;
 
 /// <summary>
 /// INFO, with Redis's sections and fields in Redis's order, followed by the raft section. Apply thread only.

@@ -1,9 +1,11 @@
 using System.Globalization;
 using System.Text;
-using Raft.Storage;
-using Redis.Server.Engine.Scripting;
+using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Security;
+using Redis.Server.Frontend.Statistics;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Info;
 
 /// <summary>INFO stats, commandstats, errorstats and latencystats.</summary>
 internal sealed class StatisticsInfo(Databases databases, Scripts scripts, Channels channels,

@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Loading;
 
 /// <summary>A blocking stream over chunks that another thread adds.</summary>
 internal sealed class ChunkStream : StreamBase

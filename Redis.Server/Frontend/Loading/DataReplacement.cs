@@ -1,6 +1,4 @@
-using Redis.Server.Engine.Scripting;
-
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Loading;
 
 /// <summary>
 /// Replaces the whole dataset with an RDB file that arrives in log entries: a full sync from an upstream Redis, or a

@@ -1,4 +1,7 @@
-namespace Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Statistics;
+
+namespace Redis.Server.Frontend.Loading;
 
 /// <summary>
 /// Ends a load shortly before it exhausts the heap. Catching the runtime's exception is not enough: it may hit any

@@ -1,6 +1,6 @@
 using Raft.Storage;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Loading;
 
 /// <summary>
 /// Imports the initial data of a new cluster from files that a Redis has left in the data directory, such as its

@@ -1,6 +1,4 @@
-using Raft.Storage;
-
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Loading;
 
 /// <summary>
 /// An RDB file that arrives in chunks, as Raft log entries, to replace the cluster's data (in a full sync from an

@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using System.Runtime.ExceptionServices;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Loading;
 
 /// <summary>
 /// Speeds up loading an RDB file: inserts the keys, in order, on a separate thread while the caller parses the next

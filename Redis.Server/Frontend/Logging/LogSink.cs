@@ -1,8 +1,9 @@
 using System.Collections.Concurrent;
 using System.Globalization;
 using System.Text;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Logging;
 
 /// <summary>
 /// Writes log lines to standard output or the log file, in Redis's format <c>pid:role DD Mon YYYY HH:MM:SS.mmm level

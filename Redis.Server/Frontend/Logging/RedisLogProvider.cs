@@ -1,7 +1,7 @@
 using Microsoft.Extensions.Logging;
-using Raft.Storage;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Logging;
 
 /// <summary>
 /// Adapts Microsoft.Extensions.Logging to Redis's format and levels: Trace is debug, Debug is verbose, Information is

@@ -1,8 +1,9 @@
 using System.Globalization;
 using System.Net.Sockets;
 using System.Text;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Logging;
 
 /// <summary>Sends log lines to the system log as syslog(3) does: one datagram per line, without retries.</summary>
 internal sealed class SystemLog(SyslogSection options, string path) : IDisposable

@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Peers;
 
 /// <summary>Recognizes the errors with which a peer refuses a login.</summary>
 internal static class LoginRefusal

@@ -1,7 +1,7 @@
 using System.Net.Sockets;
-using Raft.Storage;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Peers;
 
 /// <summary>Sends RESP requests to other nodes on dedicated connections, with this node's login.</summary>
 internal sealed class NodeClient(ServerOptions options, TransportDialer dial)

@@ -1,8 +1,7 @@
 using System.Globalization;
 using System.Text;
-using Raft.Storage;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Peers;
 
 /// <summary>Connects to host:port, with TLS if it is configured.</summary>
 internal delegate Task<Transport> TransportDialer(string address, CancellationToken cancellation);
@@ -22,7 +21,7 @@ internal enum PeerPurpose
 /// one port. The dialling node sends AUTH if it has a password, and <c>RAFT.PEER version cluster-id from to address
 /// [PROXY]</c>. The reply <c>+OK version</c> gives the negotiated version, and binary frames follow. The receiver
 /// checks the ids, so that a node never talks to an unrelated process that has taken over a member's old address.
-/// <see cref="PeerAcceptor"/> is the inbound side.
+/// <see cref="Clients.PeerAcceptor"/> is the inbound side.
 /// </summary>
 internal static class PeerHandshake
 {

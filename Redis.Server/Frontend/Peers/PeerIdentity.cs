@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Peers;
 
 /// <summary>The identity and settings with which this node connects to another (<see cref="PeerHandshake"/>).</summary>
 /// <param name="ClusterId">The cluster's id, 32 characters.</param>

@@ -1,7 +1,8 @@
 using System.Collections.Concurrent;
 using Microsoft.Extensions.Logging;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Peers;
 
 /// <summary>
 /// Logs refused connections that may have come from other nodes of the cluster. Nodes retry constantly, so each peer is

@@ -1,7 +1,7 @@
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Peers;
 
 /// <summary>
 /// A connection to another node that may still be opening. A send waits until it is open, and fails if opening fails.

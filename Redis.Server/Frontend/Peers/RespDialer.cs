@@ -1,7 +1,7 @@
 using System.Net.Security;
 using System.Net.Sockets;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Peers;
 
 /// <summary>Connects the blocking <see cref="RespClient"/> of a command-line tool.</summary>
 internal static class RespDialer

@@ -1,8 +1,11 @@
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
-using Raft.Storage;
+using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Security;
+using Redis.Server.Frontend.Statistics;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// One client connection and its life cycle. Its loop alternates between reading from the <see cref="ClientSocket"/>

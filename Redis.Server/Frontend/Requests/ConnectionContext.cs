@@ -1,6 +1,11 @@
 using Microsoft.Extensions.Logging;
+using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Security;
+using Redis.Server.Frontend.Statistics;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// The parts of a node that a connection needs to check and submit its requests. Only the classes that make up a

@@ -1,7 +1,11 @@
 using Raft.Core;
 using Raft.Storage;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Security;
+using Redis.Server.Frontend.Statistics;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// The adapter between the server and its <see cref="RaftReplica{TWaiter}"/>. Requests go in through
@@ -127,7 +131,7 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
     /// Whether all members understand proposal ids (<see cref="ProposalIdPayload"/>), by which a node recognizes the
     /// entries that it has proposed. Thread-safe.
     /// </summary>
-    public bool SupportsProposalIds => GroupVersion >= Engine.GroupVersion.ProposalIds;
+    public bool SupportsProposalIds => GroupVersion >= Redis.Server.Engine.Formats.GroupVersion.ProposalIds;
 
     /// <summary>Whether this node forwards writes to the leader while it is a follower.</summary>
     public bool ForwardsRequests => _options.FollowerProxy && SupportsProposalIds;

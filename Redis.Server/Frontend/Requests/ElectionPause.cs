@@ -1,6 +1,6 @@
-using Raft.Storage;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// Holds back requests for data while this node knows no leader or is catching up, so that clients see a pause instead

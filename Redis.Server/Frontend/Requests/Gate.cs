@@ -1,7 +1,11 @@
 using System.Text;
-using Redis.Server.Engine.Scripting;
+using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Loading;
+using Redis.Server.Frontend.Peers;
+using Redis.Server.Frontend.Security;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// What has become of a request's idempotency token after "RAFT.ONCE token command" was unwrapped. The default means

@@ -1,4 +1,6 @@
-namespace Redis.Server.Frontend;
+using Redis.Server.Frontend.Security;
+
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>Whether a blocked client can still receive its reply.</summary>
 internal enum ClientPresence : byte

@@ -1,6 +1,6 @@
 using System.Text;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 internal enum LocalResult
 {

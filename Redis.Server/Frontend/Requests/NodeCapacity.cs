@@ -1,7 +1,7 @@
-using Raft.Storage;
-using Redis.Server.Engine.Scripting;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Loading;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// The leader's check of disk space and memory, right before a write enters the log. It applies to all writes, whether

@@ -1,6 +1,4 @@
-using Redis.Server.Engine.Scripting;
-
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// Validates requests that have an idempotency token, and encodes them for the log. <c>RAFT.ONCE token command</c> runs

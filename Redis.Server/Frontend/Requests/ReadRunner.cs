@@ -1,6 +1,8 @@
 using Raft.Core;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Statistics;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>Runs each read once its read index is confirmed and applied. Apply thread only.</summary>
 /// <remarks>

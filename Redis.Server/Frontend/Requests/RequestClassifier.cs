@@ -1,7 +1,7 @@
 using System.Diagnostics;
-using Redis.Server.Engine.Scripting;
+using Redis.Server.Frontend.Security;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// Decides how a client's request is executed (<see cref="RequestKind"/>), after the <see cref="Gate"/> has checked its

@@ -1,10 +1,9 @@
 using System.Runtime.CompilerServices;
 using System.Text;
 using Microsoft.Extensions.Logging;
-using Raft.Storage;
-using Redis.Server.Engine.Scripting;
+using Redis.Server.Frontend.Clients;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// Turns a connection's input into batches of requests: parses them, has the <see cref="Gate"/> check each (arity,

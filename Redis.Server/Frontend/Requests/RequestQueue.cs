@@ -1,7 +1,7 @@
 using System.Runtime.CompilerServices;
-using Raft.Storage;
+using Redis.Server.Frontend.Statistics;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>The mode set by CLIENT REPLY.</summary>
 internal enum ReplyMode : byte
@@ -83,7 +83,7 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Engine
 
     /// <summary>
     /// The error reply for reads and writes if the leader would not accept the client's credentials; otherwise null
-    /// (<see cref="AccessComparison"/>).
+    /// (<see cref="Clients.AccessComparison"/>).
     /// </summary>
     public Refusal? LoginRefusal { get; set; }
 

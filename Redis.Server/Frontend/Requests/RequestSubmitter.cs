@@ -1,8 +1,11 @@
 using System.Runtime.InteropServices;
 using Raft.Core;
 using Raft.Storage;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Statistics;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// Submits a connection's batch of parsed ("staged") requests to Raft, taking the consensus lock (the lock that guards

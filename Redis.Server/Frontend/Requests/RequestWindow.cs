@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// Limits how many requests of one client are in flight. Other clients have to wait until those requests have run, so

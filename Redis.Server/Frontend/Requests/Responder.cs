@@ -1,6 +1,6 @@
-using Raft.Storage;
+using Redis.Server.Frontend.Statistics;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// Answers each client's requests in the order of their arrival. The replies that one batch of the apply loop produces

@@ -1,8 +1,11 @@
 using Raft.Core;
 using Raft.Storage;
-using Redis.Server.Engine.Scripting;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Security;
+using Redis.Server.Frontend.Statistics;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// The server's apply loop. It executes committed entries, and passes the outcomes of proposals and reads to
@@ -184,7 +187,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
 
     protected override int Prefetch(ReadOnlySpan<Work> upcoming)
     {
-        int count = Math.Min(upcoming.Length, Engine.Prefetch.MaxKeys);
+        int count = Math.Min(upcoming.Length, Redis.Server.Engine.Values.Prefetch.MaxKeys);
         if (!KeyPrefetcher.IsWorthwhile(count))
             return count;
 

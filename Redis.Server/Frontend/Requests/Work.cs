@@ -1,7 +1,6 @@
 using Raft.Core;
-using Raft.Storage;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// Identifies what waits for a proposed entry or a read index: a client's request, or an internal callback.

@@ -1,6 +1,7 @@
 using System.Text;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Security;
 
 /// <summary>Loads and saves the aclfile, which has one line "user NAME rules" per user.</summary>
 internal static class AclFile

@@ -1,7 +1,6 @@
 using System.Diagnostics;
-using Raft.Storage;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Security;
 
 /// <summary>One entry of ACL LOG.</summary>
 internal sealed record AclLogEntry(AclReason Reason, AclContext Context, string Object, string User, string Client)

@@ -1,7 +1,8 @@
 using System.Security.Cryptography;
 using System.Text;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Security;
 
 /// <summary>
 /// A summary of a node's locally configured authentication. Nodes compare these summaries to detect mismatched

@@ -2,7 +2,7 @@ using System.Globalization;
 using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Security;
 
 /// <summary>Turns certificate validation errors into messages for operators.</summary>
 internal static class CertificateCheck

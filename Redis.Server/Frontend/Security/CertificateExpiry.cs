@@ -1,7 +1,7 @@
 using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Security;
 
 /// <summary>The earliest expiry in one of this node's certificate chains.</summary>
 /// <param name="Option">The option that names the chain: tls-cert-file or tls-client-cert-file.</param>

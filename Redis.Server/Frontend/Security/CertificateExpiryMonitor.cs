@@ -1,7 +1,6 @@
 using Microsoft.Extensions.Logging;
-using Raft.Storage;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Security;
 
 /// <summary>
 /// Warns when a certificate of this node has expired or expires soon: at startup, after a reload, and daily.

@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Security;
 
 /// <summary>The user and credentials with which a client authenticated.</summary>
 /// <param name="User">The authenticated user.</param>

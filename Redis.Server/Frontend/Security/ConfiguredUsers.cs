@@ -1,4 +1,6 @@
-namespace Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
+
+namespace Redis.Server.Frontend.Security;
 
 /// <summary>
 /// Loads a node's local ACL users from requirepass, the user directives or the aclfile. Unless an aclfile is used, ACL

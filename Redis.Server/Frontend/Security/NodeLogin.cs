@@ -1,4 +1,6 @@
-namespace Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
+
+namespace Redis.Server.Frontend.Security;
 
 /// <summary>
 /// Authenticates peers with raft.cluster-user and raft.cluster-password, independently of the ACL users.

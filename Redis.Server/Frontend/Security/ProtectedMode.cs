@@ -1,6 +1,7 @@
 using System.Net;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Security;
 
 /// <summary>
 /// Implements protected-mode: while the default user has no password, only local clients are accepted.

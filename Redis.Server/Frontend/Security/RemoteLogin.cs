@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Security;
 
 /// <summary>
 /// A client's login, as a node reports it when it forwards the client's requests to the leader. Nodes can have

@@ -1,4 +1,6 @@
-namespace Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
+
+namespace Redis.Server.Frontend.Security;
 
 /// <summary>Implements rename-command, which renames or disables commands for clients.</summary>
 internal static class RenamedCommands

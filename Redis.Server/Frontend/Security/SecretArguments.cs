@@ -1,4 +1,6 @@
-namespace Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
+
+namespace Redis.Server.Frontend.Security;
 
 /// <summary>
 /// Finds and redacts passwords in command arguments. The keyword before a password may be mistyped, so everything after

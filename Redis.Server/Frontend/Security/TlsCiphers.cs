@@ -1,6 +1,6 @@
 using System.Net.Security;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Security;
 
 /// <summary>
 /// Converts tls-ciphers and tls-ciphersuites to a <see cref="CipherSuitesPolicy"/>, which lists suites individually.

@@ -1,8 +1,8 @@
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
-using Raft.Storage;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Security;
 
 /// <summary>
 /// Establishes this node's inbound and outbound TLS connections. CONFIG SET tls-* applies from the next handshake, and

@@ -2,9 +2,9 @@ using System.Net.Security;
 using System.Security.Authentication;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
-using Raft.Storage;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Security;
 
 /// <summary>
 /// An immutable snapshot of the tls-* options and their files. Handshakes use it until the options change.

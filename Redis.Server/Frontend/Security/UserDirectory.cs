@@ -1,4 +1,7 @@
-namespace Redis.Server.Frontend;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Configuration;
+
+namespace Redis.Server.Frontend.Security;
 
 /// <summary>
 /// The ACL users in effect on this node. They have two origins. Local users are the default user and the users in this

@@ -1,4 +1,6 @@
-namespace Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
+
+namespace Redis.Server.Frontend.Security;
 
 /// <summary>
 /// Replicates ACL SETUSER and ACL DELUSER. Their outcome depends on the configuration of the node that receives them:

@@ -1,7 +1,8 @@
 using System.Diagnostics;
-using Raft.Storage;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Security;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Statistics;
 
 /// <summary>
 /// Times each command for the statistics, the slow log and the latency monitor. When commands run back to back, one

@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Statistics;
 
 /// <summary>The statistics of one command on this node.</summary>
 internal sealed class CommandRecord(Command command)

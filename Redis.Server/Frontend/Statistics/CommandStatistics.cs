@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Statistics;
 
 /// <summary>
 /// The counters of INFO commandstats, errorstats and latencystats. Apply thread only, so no locks are needed.

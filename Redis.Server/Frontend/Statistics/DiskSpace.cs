@@ -1,6 +1,6 @@
 using Raft.Storage;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Statistics;
 
 /// <summary>Free space on the disk of the data directory.</summary>
 internal static class DiskSpace

@@ -1,6 +1,6 @@
 using System.Collections;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Statistics;
 
 /// <summary>The arguments of HOTKEYS START.</summary>
 internal sealed class HotKeyOptions

@@ -1,6 +1,4 @@
-using Raft.Storage;
-
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Statistics;
 
 /// <summary>
 /// A HOTKEYS session, which finds the keys that cost this node the most CPU time or network bytes. A command's cost is

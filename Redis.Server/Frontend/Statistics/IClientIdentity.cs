@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Statistics;
 
 /// <summary>A client as the slow log and MONITOR identify it.</summary>
 internal interface IClientIdentity

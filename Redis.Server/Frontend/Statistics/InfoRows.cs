@@ -1,6 +1,6 @@
 using System.Text;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Statistics;
 
 /// <summary>A section of INFO. Default sections are included when INFO is called without arguments.</summary>
 internal sealed record InfoSection(string Name, bool IsDefault, Action<StringBuilder> Write);

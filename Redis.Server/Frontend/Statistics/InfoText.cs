@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Text;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Statistics;
 
 /// <summary>Formats the sections, fields and numbers of INFO.</summary>
 internal static class InfoText

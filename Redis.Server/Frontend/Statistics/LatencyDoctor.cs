@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Text;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Statistics;
 
 /// <summary>LATENCY DOCTOR: a summary of the latency events and advice, with Redis's texts.</summary>
 internal static class LatencyDoctor

@@ -1,6 +1,4 @@
-using Raft.Storage;
-
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Statistics;
 
 /// <summary>
 /// The latency monitor: for each kind of event, the samples that reached latency-monitor-threshold. Apply thread only.

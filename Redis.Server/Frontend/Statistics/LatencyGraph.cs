@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Text;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Statistics;
 
 /// <summary>LATENCY GRAPH: an ASCII chart of the samples, each labeled with its age, as Redis draws it.</summary>
 internal static class LatencyGraph

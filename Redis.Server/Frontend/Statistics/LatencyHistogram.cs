@@ -1,6 +1,6 @@
 using System.Numerics;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Statistics;
 
 /// <summary>
 /// A command's durations in an HDR histogram from 1 ns to 1 s with two significant digits. The layout is Redis's, so

@@ -1,6 +1,6 @@
 using System.Diagnostics.Metrics;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Statistics;
 
 /// <summary>
 /// The metrics of one node, published through System.Diagnostics.Metrics. Values are computed on demand, on the

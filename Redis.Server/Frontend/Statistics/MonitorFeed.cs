@@ -1,6 +1,6 @@
-using Raft.Storage;
+using Redis.Server.Frontend.Security;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Statistics;
 
 /// <summary>
 /// MONITOR: streams the commands of this node's clients to the monitoring clients. Apply thread only.

@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Statistics;
 
 /// <summary>The counters of forwarded requests in INFO raft. Thread-safe.</summary>
 internal sealed class ProxyCounters

@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Statistics;
 
 /// <summary>
 /// The rate of a counter, averaged over the latest samples, for INFO's instantaneous_* fields. One thread samples; any

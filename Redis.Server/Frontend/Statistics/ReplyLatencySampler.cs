@@ -1,6 +1,4 @@
-using Raft.Storage;
-
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Statistics;
 
 /// <summary>
 /// Samples the latency from a request's arrival to its reply, for monitoring. Unlike a command's execution time, this

@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Statistics;
 
 /// <summary>The client that the slow log shows for a script's calls. As in Redis, it has no address or name.</summary>
 internal sealed class ScriptIdentity : IClientIdentity

@@ -1,6 +1,4 @@
-using Raft.Storage;
-
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Statistics;
 
 /// <summary>Samples the node's counters, for the rates and peaks in INFO.</summary>
 internal sealed class ServerSampler

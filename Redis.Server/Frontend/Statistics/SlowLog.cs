@@ -1,7 +1,8 @@
 using System.Text;
-using Raft.Storage;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Security;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Statistics;
 
 /// <summary>A command in the slow log.</summary>
 /// <param name="Id">A unique, increasing number.</param>

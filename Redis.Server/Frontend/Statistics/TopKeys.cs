@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Statistics;
 
 /// <summary>
 /// Approximates the most costly keys in bounded memory, for the HOTKEYS command. The caller defines the cost, such as

@@ -1,5 +1,3 @@
-using Raft.Storage;
-
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>Metrics of backups and restores. Alerts and the monitoring web page read them by name.</summary>

@@ -1,5 +1,6 @@
 using Raft.Core;
-using Redis.Server.Tools;
+using Redis.Server.Tools.Log;
+using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Modules.Backups;
 

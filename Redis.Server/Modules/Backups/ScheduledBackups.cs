@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
 using Microsoft.Extensions.Logging;
 using Redis.Server.Tools;
+using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Modules.Backups;
 

@@ -1,5 +1,5 @@
 using Raft.Storage;
-using Redis.Server.Tools;
+using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Modules.Backups;
 

@@ -1,8 +1,7 @@
 using System.Globalization;
 using System.Text;
 using Microsoft.Extensions.Logging;
-using Raft.Storage;
-using static Redis.Server.Frontend.LocalReplies;
+using static Redis.Server.Frontend.Requests.LocalReplies;
 
 namespace Redis.Server.Modules.Debugging;
 
@@ -170,7 +169,7 @@ internal sealed class DebugCommands
     private void RewriteAll(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         ServerOptions options = _node.Options;
-        if (ConfigRewrite.Write(options, Frontend.ConfiguredUsers.Lines(_node.Users, options.Security),
+        if (ConfigRewrite.Write(options, Redis.Server.Frontend.Security.ConfiguredUsers.Lines(_node.Users, options.Security),
             writesDefaults: true) is { } refusal)
         {
             reply.Error(refusal);

@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.Text;
-using Raft.Storage;
 
 namespace Redis.Server.Modules.Debugging;
 

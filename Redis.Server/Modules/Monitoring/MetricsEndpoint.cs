@@ -1,7 +1,6 @@
 using System.Net.Sockets;
 using System.Text;
 using Microsoft.Extensions.Logging;
-using Raft.Storage;
 
 namespace Redis.Server.Modules.Monitoring;
 

@@ -1,6 +1,5 @@
 using System.Diagnostics.Metrics;
 using Raft.Core;
-using Raft.Storage;
 
 namespace Redis.Server.Modules.Monitoring;
 

@@ -1,5 +1,4 @@
 using System.Text;
-using Raft.Storage;
 
 namespace Redis.Server.Modules.Sentinel;
 

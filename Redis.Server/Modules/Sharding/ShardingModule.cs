@@ -1,6 +1,5 @@
 using Microsoft.Extensions.Logging;
-using Raft.Storage;
-using Redis.Server.Tools;
+using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Modules.Sharding;
 

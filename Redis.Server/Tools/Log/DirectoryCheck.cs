@@ -1,7 +1,7 @@
 using Raft.Core;
 using Raft.Storage;
 
-namespace Redis.Server.Tools;
+namespace Redis.Server.Tools.Log;
 
 /// <summary>
 /// <c>log verify</c>: checks the metadata, log and snapshot of a data directory, and that they belong together, as a

@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Text;
 
-namespace Redis.Server.Tools;
+namespace Redis.Server.Tools.Log;
 
 /// <summary>
 /// For the tools that print the Raft log: describes each entry in one line, and applies the operator's filters.

@@ -1,6 +1,7 @@
 using Raft.Storage;
+using Redis.Server.Tools.Subcommands;
 
-namespace Redis.Server.Tools;
+namespace Redis.Server.Tools.Log;
 
 /// <summary>
 /// The command-line tools <c>log show</c> and <c>log verify</c>, which inspect a node's Raft files. They change nothing

@@ -1,4 +1,4 @@
-namespace Redis.Server.Tools;
+namespace Redis.Server.Tools.Subcommands;
 
 /// <summary>
 /// The options with which a subcommand connects and authenticates to nodes. The names are redis-cli's.

@@ -1,4 +1,4 @@
-namespace Redis.Server.Tools;
+namespace Redis.Server.Tools.Subcommands;
 
 /// <summary>
 /// A node that works on a data directory without listening or connecting to peers. Offline tools such as <c>recover</c>

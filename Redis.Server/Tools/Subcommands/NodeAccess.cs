@@ -1,6 +1,6 @@
 using System.Net.Security;
 
-namespace Redis.Server.Tools;
+namespace Redis.Server.Tools.Subcommands;
 
 /// <summary>A node has replied with an error.</summary>
 internal sealed class NodeRefusalException(string address, string answer) : IOException($"{address} answers: {answer}")

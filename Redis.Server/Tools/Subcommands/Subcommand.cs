@@ -1,4 +1,4 @@
-namespace Redis.Server.Tools;
+namespace Redis.Server.Tools.Subcommands;
 
 /// <summary>A subcommand of the program, such as <c>status</c>.</summary>
 /// <param name="Name">The first argument that selects it.</param>

@@ -1,8 +1,7 @@
 using System.Globalization;
-using Raft.Storage;
 using Cli = System.CommandLine;
 
-namespace Redis.Server.Tools;
+namespace Redis.Server.Tools.Subcommands;
 
 /// <summary>
 /// Declares the arguments of a subcommand, which System.CommandLine parses and describes in <c>--help</c>. Each

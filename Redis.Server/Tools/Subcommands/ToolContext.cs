@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 
-namespace Redis.Server.Tools;
+namespace Redis.Server.Tools.Subcommands;
 
 /// <summary>
 /// The environment of the executable's command-line subcommands (such as <c>log</c>). It also finds and runs a

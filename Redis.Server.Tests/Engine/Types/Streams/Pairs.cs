@@ -1,8 +1,8 @@
 using System.Text;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Values;
 using Redis.Server.Protocol;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Types.Streams;
 
 /// <summary>Fields and values as they appear in a command.</summary>
 internal sealed class Pairs(params string[] words)

@@ -1,7 +1,7 @@
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Types.Streams;
 
 /// <summary>The pending entries of the group and of each consumer match a simple table model.</summary>
 internal sealed class StreamGroupTests

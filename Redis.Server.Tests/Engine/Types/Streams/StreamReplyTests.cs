@@ -1,10 +1,12 @@
 using System.Globalization;
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Values;
 using Redis.Server.Protocol;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Types.Streams;
 
 /// <summary>
 /// Stream behaviour that follows later Redis versions rather than the reference redis-server 7.0, and its use of

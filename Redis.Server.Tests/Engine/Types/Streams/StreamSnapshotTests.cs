@@ -1,11 +1,14 @@
 using FsCheck;
 using FsCheck.Fluent;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Rdb;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+using Redis.Server.Snapshots;
 using Redis.Server.Tests.Oracle;
 using Redis.Server.Tests.Oracle.Families;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Types.Streams;
 
 /// <summary>A snapshot holds streams as of its start, including groups and consumer timestamps.</summary>
 internal sealed class StreamSnapshotTests
@@ -15,7 +18,7 @@ internal sealed class StreamSnapshotTests
     public void A_stream_that_changes_meanwhile_is_saved_as_it_was(int entries)
     {
         Databases databases = new();
-        Redis.Server.Engine.Keyspace keyspace = databases[0];
+        Redis.Server.Engine.Store.Keyspace keyspace = databases[0];
         foreach (byte key in "abcd"u8)
             keyspace.Set([key], new RedisValue(Pairs.StreamWithGroup(entries)));
         keyspace.EndEntry();

@@ -1,9 +1,9 @@
 using FsCheck;
 using FsCheck.Fluent;
 using NUnit.Framework;
-using Redis.Server.Engine;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Tests.Data;
+namespace Redis.Server.Tests.Engine.Types.Streams;
 
 /// <summary>A stream behaves like a sorted list of entries, and its copies are unaffected by later changes.</summary>
 [NonParallelizable]

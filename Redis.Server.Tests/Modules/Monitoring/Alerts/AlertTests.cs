@@ -5,7 +5,7 @@ using NUnit.Framework;
 using Redis.Server.Modules.Monitoring;
 using Redis.Server.Tests.Documents.Walks;
 
-namespace Redis.Server.Tests.Server.Alerts;
+namespace Redis.Server.Tests.Modules.Monitoring.Alerts;
 
 /// <summary>
 /// Evaluates docs/deploy/redis-raft.rules.yml on the metrics of real nodes in the states that it should report. Instead

@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Text.RegularExpressions;
 
-namespace Redis.Server.Tests.Server.Alerts;
+namespace Redis.Server.Tests.Modules.Monitoring.Alerts;
 
 /// <summary>
 /// Evaluates, at one instant, the subset of PromQL that this project's alerts use: metrics by name, numbers, abs,

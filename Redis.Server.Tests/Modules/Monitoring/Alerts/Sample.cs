@@ -1,4 +1,4 @@
-namespace Redis.Server.Tests.Server.Alerts;
+namespace Redis.Server.Tests.Modules.Monitoring.Alerts;
 
 /// <summary>One value with its labels, as an expression sees it.</summary>
 internal sealed record Sample(IReadOnlyDictionary<string, string> Labels, double Value)

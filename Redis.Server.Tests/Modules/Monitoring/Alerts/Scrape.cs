@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Text.RegularExpressions;
 
-namespace Redis.Server.Tests.Server.Alerts;
+namespace Redis.Server.Tests.Modules.Monitoring.Alerts;
 
 /// <summary>The samples that Prometheus would have after scraping the nodes once, with a correct clock.</summary>
 internal sealed partial class Scrape

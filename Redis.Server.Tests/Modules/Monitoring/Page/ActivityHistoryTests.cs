@@ -1,8 +1,8 @@
 using NUnit.Framework;
-using Redis.Server.Frontend;
+using Redis.Server.Frontend.Statistics;
 using Redis.Server.Modules.Monitoring;
 
-namespace Redis.Server.Tests.Server.Page;
+namespace Redis.Server.Tests.Modules.Monitoring.Page;
 
 /// <summary>The one-hour activity history that each node keeps.</summary>
 [TestFixture]

@@ -5,7 +5,7 @@ using System.Text;
 using System.Text.Json;
 using NUnit.Framework;
 
-namespace Redis.Server.Tests.Server.Page;
+namespace Redis.Server.Tests.Modules.Monitoring.Page;
 
 /// <summary>http://NODE:9121/ of real nodes.</summary>
 [TestFixture]

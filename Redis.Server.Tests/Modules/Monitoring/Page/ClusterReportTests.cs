@@ -1,12 +1,12 @@
 using System.Text;
 using System.Text.Json;
 using NUnit.Framework;
-using Redis.Server.Engine;
-using Redis.Server.Frontend;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Frontend.Statistics;
 using Redis.Server.Modules.Monitoring;
-using Redis.Server.Tests.Server.Alerts;
+using Redis.Server.Tests.Modules.Monitoring.Alerts;
 
-namespace Redis.Server.Tests.Server.Page;
+namespace Redis.Server.Tests.Modules.Monitoring.Page;
 
 /// <summary>What the page shows, given the nodes' reports.</summary>
 [TestFixture]

@@ -1,4 +1,6 @@
+using Redis.Server.Engine.Arithmetic;
 using Redis.Server.Engine.Scripting.Lua;
+using Redis.Server.Engine.Store;
 
 namespace Redis.Server.Engine.Scripting.Libraries;
 
@@ -20,7 +22,7 @@ internal sealed class MathLibrary(Func<DeterministicRandom> entryRandom)
 
     /// <summary>
     /// Functions that give identical results on every platform. They replace the C library's functions once all members
-    /// of the Raft group support them (<see cref="GroupVersion.PortableMath"/>).
+    /// of the Raft group support them (<see cref="Formats.GroupVersion.PortableMath"/>).
     /// </summary>
     public static IEnumerable<(string Name, LuaFunction Function)> PortableFunctions =>
     [

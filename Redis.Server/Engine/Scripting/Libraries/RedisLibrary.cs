@@ -1,5 +1,7 @@
 using System.Runtime.InteropServices;
 using System.Text;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Scripting.Lua;
 
 namespace Redis.Server.Engine.Scripting.Libraries;

@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using System.Text;
+using Redis.Server.Engine.Commands;
 
 namespace Redis.Server.Engine.Scripting.Lua;
 

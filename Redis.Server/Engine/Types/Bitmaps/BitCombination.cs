@@ -1,6 +1,9 @@
 using System.Text;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Types;
 
 /// <summary>Computes the result of BITOP. Shorter sources are padded with zeros to the longest.</summary>
 internal static class BitCombination

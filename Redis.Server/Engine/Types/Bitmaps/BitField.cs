@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Types;
 
 /// <summary>What BITFIELD does when a result does not fit its type.</summary>
 internal enum BitFieldOverflow

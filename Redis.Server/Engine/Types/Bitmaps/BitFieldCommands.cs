@@ -1,4 +1,8 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Types;
 
 /// <summary>Integers of any width within a string: https://redis.io/docs/latest/commands/bitfield/</summary>
 internal static class BitFieldCommands

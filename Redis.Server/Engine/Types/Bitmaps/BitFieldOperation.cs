@@ -1,6 +1,7 @@
 using System.Text;
+using Redis.Server.Engine.Commands;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Types;
 
 /// <summary>The kind of a BITFIELD operation.</summary>
 internal enum BitFieldAction

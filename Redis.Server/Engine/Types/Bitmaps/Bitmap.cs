@@ -3,7 +3,7 @@ using System.Numerics;
 using System.Runtime.InteropServices;
 using System.Runtime.Intrinsics;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Types;
 
 /// <summary>Operations on the bits of a string. Bit 0 is the most significant bit of the first byte.</summary>
 internal static class Bitmap

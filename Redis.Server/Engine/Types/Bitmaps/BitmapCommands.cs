@@ -1,6 +1,9 @@
 using System.Text;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Types;
 
 /// <summary>
 /// Strings as arrays of bits: https://redis.io/docs/latest/commands/?group=bitmap (BITFIELD:

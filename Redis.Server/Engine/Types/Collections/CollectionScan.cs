@@ -1,6 +1,7 @@
 using System.Globalization;
+using Redis.Server.Engine.Commands;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Types;
 
 /// <summary>The logic that HSCAN, SSCAN and ZSCAN share: one cursor step that collects about COUNT elements.</summary>
 internal static class CollectionScan

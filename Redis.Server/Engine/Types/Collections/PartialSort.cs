@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Types;
 
 /// <summary>
 /// A quicksort that orders only a range of positions, as Redis does for SORT … BY … LIMIT and GEOSEARCH … COUNT. The

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Store;
+
+namespace Redis.Server.Engine.Types;
 
 /// <summary>Picks elements at random.</summary>
 internal static class Sample

@@ -1,6 +1,9 @@
 using System.Text;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Types;
 
 /// <summary>The cursor and options of SCAN, HSCAN, SSCAN and ZSCAN.</summary>
 internal readonly ref struct ScanOptions

@@ -1,7 +1,8 @@
 using System.Globalization;
 using System.Text;
+using Redis.Server.Engine.Commands;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Types;
 
 /// <summary>Parses and formats the points, distances and units of geo commands.</summary>
 internal static class GeoArguments

@@ -1,6 +1,9 @@
 using System.Text;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Types;
 
 /// <summary>
 /// GEOADD, GEODIST, GEOHASH and GEOPOS. A point is a sorted set member whose score is its geohash. The searches are in

@@ -1,6 +1,6 @@
 using System.Runtime.Intrinsics.X86;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Types;
 
 /// <summary>A point in degrees.</summary>
 internal readonly record struct GeoPoint(double Longitude, double Latitude)

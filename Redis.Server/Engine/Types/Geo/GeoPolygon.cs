@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Arithmetic;
+
+namespace Redis.Server.Engine.Types;
 
 /// <summary>The area of Valkey's BYPOLYGON. Its edges are straight lines in longitude and latitude.</summary>
 internal sealed class GeoPolygon(GeoPoint[] vertices)

@@ -1,6 +1,9 @@
 using System.Text;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Types;
 
 /// <summary>The variant of GEOSEARCH or GEORADIUS that is being executed.</summary>
 internal enum GeoQueryKind

@@ -1,6 +1,10 @@
 using System.Runtime.InteropServices;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Types;
 
 /// <summary>GEOSEARCH, GEOSEARCHSTORE and the older GEORADIUS commands.</summary>
 internal static class GeoSearchCommands

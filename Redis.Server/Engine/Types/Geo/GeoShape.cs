@@ -1,6 +1,6 @@
 using System.Runtime.CompilerServices;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Types;
 
 /// <summary>
 /// The search area of GEOSEARCH: a circle or rectangle around a point, measured in metres, or a polygon.

@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Arithmetic;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Types;
 
 /// <summary>
 /// The trigonometric functions for distances. Earlier releases of this server call the C library, whose results can

@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Types;
 
 /// <summary>
 /// The argument block "FIELDS count field …" of HEXPIRE, HGETEX, HSETEX and their relatives. Redis 8.8 also takes

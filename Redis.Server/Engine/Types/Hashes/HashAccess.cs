@@ -1,4 +1,9 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Types;
 
 /// <summary>
 /// Looks up hashes, taking field expiry into account. A hash whose fields have all expired is absent. A write command

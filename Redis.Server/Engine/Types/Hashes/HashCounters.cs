@@ -1,6 +1,10 @@
 using System.Text;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Types;
 
 /// <summary>HINCRBY and HINCRBYFLOAT: numbers in fields of a hash.</summary>
 internal static class HashCounters

@@ -1,4 +1,8 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Types;
 
 /// <summary>
 /// HEXPIRE, HTTL and the other commands of Redis 7.4 for the expiry of individual hash fields. Fields expire by cluster

@@ -1,4 +1,8 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Types;
 
 /// <summary>HGETDEL, HGETEX and HSETEX of Redis 8, which read or set fields and also delete or expire them.</summary>
 internal static class HashFieldCommands

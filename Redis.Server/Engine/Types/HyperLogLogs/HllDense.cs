@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Types;
 
 /// <summary>
 /// Dense registers of a HyperLogLog: 6 bits each, from the least significant bit of the first byte on.

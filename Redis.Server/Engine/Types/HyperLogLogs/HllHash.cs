@@ -1,7 +1,7 @@
 using System.Buffers.Binary;
 using System.Numerics;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Types;
 
 /// <summary>Maps an element to a HyperLogLog register and to the length of the run of zero bits in its hash.</summary>
 internal static class HllHash

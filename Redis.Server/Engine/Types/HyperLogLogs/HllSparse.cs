@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Types;
 
 /// <summary>
 /// Sparse registers of a HyperLogLog as run-length opcodes. In bits: 00xxxxxx is a run of x+1 zero registers, 01xxxxxx

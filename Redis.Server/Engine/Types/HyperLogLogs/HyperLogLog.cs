@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Types;
 
 /// <summary>
 /// A HyperLogLog in a string, in Redis's format: "HYLL", encoding, three unused bytes, cached cardinality (8 bytes,

@@ -1,7 +1,10 @@
 using System.Globalization;
 using System.Text;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Types;
 
 /// <summary>Counting distinct elements: https://redis.io/docs/latest/commands/?group=hyperloglog</summary>
 /// <remarks>

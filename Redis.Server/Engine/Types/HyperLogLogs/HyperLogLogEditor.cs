@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Types;
 
 /// <summary>
 /// Updates the registers of one HyperLogLog. A dense HyperLogLog is changed in place. A sparse HyperLogLog can grow, so

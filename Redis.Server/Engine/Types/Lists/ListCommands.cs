@@ -1,4 +1,9 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Types;
 
 /// <summary>The commands of lists: https://redis.io/docs/latest/commands/?group=list</summary>
 internal static class ListCommands

@@ -1,4 +1,8 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Types;
 
 /// <summary>Sorted set commands that wait for a member: BZPOPMIN, BZPOPMAX, BZMPOP.</summary>
 internal static class BlockingSortedSetCommands

@@ -1,6 +1,8 @@
 using System.Globalization;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Types;
 
 /// <summary>
 /// Parses the min and max arguments of sorted set commands: scores ("1", "(1", "+inf") or members ("[a", "(a", "-",

@@ -1,4 +1,9 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Types;
 
 /// <summary>ZUNION, ZINTER, ZDIFF, and the forms that store or count the result.</summary>
 internal static class SortedSetAlgebra

@@ -1,4 +1,8 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Types;
 
 /// <summary>Pops members: the common part of ZPOPMIN, ZPOPMAX, ZMPOP and the blocking commands.</summary>
 internal static class SortedSetPops

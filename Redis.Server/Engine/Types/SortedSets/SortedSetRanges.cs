@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Types;
 
 /// <summary>ZRANGE in all its forms, ZRANGESTORE, ZREMRANGEBY…, ZCOUNT and ZLEXCOUNT.</summary>
 internal static class SortedSetRanges

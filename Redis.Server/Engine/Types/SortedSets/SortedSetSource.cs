@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Types;
 
 /// <summary>
 /// One input of ZUNION, ZINTER or ZDIFF: a sorted set, a set (all scores are 1), or nothing; and its weight.

@@ -3,8 +3,10 @@ using System.Buffers.Binary;
 using System.IO.Hashing;
 using System.Numerics;
 using System.Security.Cryptography;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Types;
 
 /// <summary>XADD's IDMP and IDMPAUTO options, which make a retried XADD idempotent.</summary>
 internal ref struct ProducerArguments

@@ -1,4 +1,8 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Types;
 
 /// <summary>
 /// XADD. An auto-generated id uses cluster time (the leader's timestamp in the log entry), so that it is the same on

@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Types;
 
 /// <summary>Parses the id arguments of stream commands, replying with an error for an invalid one.</summary>
 internal static class StreamArguments

@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Types;
 
 /// <summary>The options of XCLAIM and XAUTOCLAIM, and the transfer of a pending entry to another consumer.</summary>
 internal struct StreamClaim

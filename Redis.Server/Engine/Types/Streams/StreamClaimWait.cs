@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Types;
 
 /// <summary>
 /// Computes when to recheck a consumer that is blocked in XREADGROUP with CLAIM. Pending entries become claimable just

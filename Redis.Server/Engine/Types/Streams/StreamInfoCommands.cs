@@ -1,4 +1,8 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Types;
 
 /// <summary>XINFO: reports on a stream, its groups and their consumers.</summary>
 internal static class StreamInfoCommands

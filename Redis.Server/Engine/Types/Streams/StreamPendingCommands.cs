@@ -1,4 +1,8 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Types;
 
 /// <summary>
 /// The commands for pending entries: XPENDING lists them, and XCLAIM and XAUTOCLAIM transfer them to another consumer.

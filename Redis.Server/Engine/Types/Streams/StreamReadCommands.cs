@@ -1,4 +1,8 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Types;
 
 /// <summary>XREAD and XREADGROUP: read the entries after an id, optionally blocking until there are some.</summary>
 internal static class StreamReadCommands

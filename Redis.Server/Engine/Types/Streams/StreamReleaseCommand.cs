@@ -1,4 +1,8 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Types;
 
 /// <summary>XNACK of Redis 8.8: releases pending entries so that other consumers can claim them at once.</summary>
 internal static class StreamReleaseCommand

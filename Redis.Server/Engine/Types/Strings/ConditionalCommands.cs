@@ -1,7 +1,11 @@
 using System.Globalization;
 using System.IO.Hashing;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Types;
 
 /// <summary>
 /// Conditional writes and deletes of strings: MSETEX, DELEX and DIGEST (Redis 8.4) and DELIFEQ (Valkey 9). SET is in

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+
+namespace Redis.Server.Engine.Types;
 
 /// <summary>
 /// The options of INCREX, which increments a number within optional bounds and sets its expiry. Each option may occur

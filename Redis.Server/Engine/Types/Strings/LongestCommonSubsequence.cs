@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Types;
 
 /// <summary>The LCS command (https://redis.io/docs/latest/commands/lcs/), by dynamic programming.</summary>
 internal static class LongestCommonSubsequence

@@ -1,4 +1,7 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Types;
 
 /// <summary>
 /// The options of SET, GETEX and MSETEX, which share their parser in Redis too (parseExtendedStringArgumentsOrReply).

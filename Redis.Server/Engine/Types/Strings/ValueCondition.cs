@@ -1,7 +1,9 @@
 using System.Globalization;
 using System.IO.Hashing;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Types;
 
 /// <summary>The condition that the current value must meet for SET or DELEX to take effect.</summary>
 internal enum ComparisonKind

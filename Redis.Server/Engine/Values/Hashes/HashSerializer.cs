@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Values;
 
 /// <summary>Serializes hashes: in RDB format, as HSET commands, and into a Redis-compatible content digest.</summary>
 internal sealed class HashSerializer : ValueSerializer<HashValue>

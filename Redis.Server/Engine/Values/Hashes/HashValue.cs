@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
+using Redis.Server.Engine.Formats;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// A hash: a listpack of alternating fields and values while it is small, and permanently a hash table after that. An

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>The end of a list that a command works at.</summary>
 internal enum ListEnd

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Values;
 
 /// <summary>Serializes a list in the RDB format, as the RPUSH commands that rebuild it, or into a digest.</summary>
 /// <remarks>

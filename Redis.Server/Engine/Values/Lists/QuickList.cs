@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
+using Redis.Server.Engine.Formats;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// An unrolled linked list, whose nodes are the listpacks of the RDB type "quicklist". Both ends are O(1), any index is

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// A node of a <see cref="QuickList"/>: a size-limited listpack, or a single large ("plain") element.

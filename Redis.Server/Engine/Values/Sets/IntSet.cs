@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// Redis's intset: sorted integers of one width, byte for byte as in RDB files. This is a mutable struct over an array

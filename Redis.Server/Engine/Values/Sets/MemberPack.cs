@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// The members of a small set in a listpack, which needs far less memory than a hash table (a tenth, for three

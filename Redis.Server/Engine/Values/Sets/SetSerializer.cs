@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Values;
 
 /// <summary>Writes a set in RDB format, as the SADD commands that recreate it, or into DEBUG DIGEST.</summary>
 internal sealed class SetSerializer : ValueSerializer<SetValue>

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>A lexicographic range, for sorted sets whose members all have the same score.</summary>
 internal readonly ref struct LexRange

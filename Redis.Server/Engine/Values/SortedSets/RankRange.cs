@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>A contiguous range of ranks in a sorted set.</summary>
 internal readonly record struct RankRange(int First, int Count)

@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>One member of a sorted set with its score.</summary>
 internal readonly record struct ScoreEntry(double Score, byte[] Member)

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>A range of scores, each end included or not.</summary>
 internal readonly record struct ScoreRange(double Min, bool IsMinExcluded, double Max, bool IsMaxExcluded)

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// The ordered index of a large sorted set: a B+ tree of (score, member) whose branches store subtree counts. Finding a

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// An inner node of a <see cref="ScoreTree"/>, the B+ tree that orders a sorted set. For each child, the node stores

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>A bidirectional cursor in a <see cref="ScoreTree"/>. Modifying the tree invalidates it.</summary>
 internal struct ScoreTreeCursor

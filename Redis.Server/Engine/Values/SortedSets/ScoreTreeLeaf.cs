@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// A leaf of a <see cref="ScoreTree"/>, the B+ tree that orders a large sorted set. It holds sorted entries, and is

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// A leaf or branch of a <see cref="ScoreTree"/>, the B+ tree that orders a sorted set by score. Between operations,

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// A bidirectional cursor over a sorted set in either encoding: a listpack of alternating members and scores, or a

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// A small sorted set as Redis's listpack: member, score, member, score, in order. An entry is one member with its

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Values;
 
 /// <summary>Serializes sorted sets as RDB, as ZADD commands, and into a digest of the data set.</summary>
 /// <remarks>

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// The encoding of a large sorted set: a hash table from member to score, and a tree that orders the members by score.

@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
+using Redis.Server.Engine.Formats;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// A sorted set. It is a listpack while it is small. Once it outgrows the listpack limits, it becomes a hash table plus

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// An index of a consumer group's pending entries, ordered by delivery time and then by id. It is derived from the

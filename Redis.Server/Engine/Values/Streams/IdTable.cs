@@ -1,6 +1,6 @@
 using System.Runtime.CompilerServices;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// The position of an entry in an <see cref="IdTable{T}"/>. It is valid until an entry is added or removed.

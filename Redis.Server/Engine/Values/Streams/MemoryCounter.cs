@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// The memory use of one stream. Its tables, groups and consumers share this counter and update it as they change.

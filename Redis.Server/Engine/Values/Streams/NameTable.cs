@@ -1,6 +1,6 @@
 using System.Collections;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>An item with a unique name.</summary>
 internal interface INamed

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// Allocates the nodes (listpacks of entries) of a large stream as adjacent slices of large arrays, called blocks.

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// Writes listpack elements in sequence into the space that <see cref="ListPack.Extend"/> has reserved.

@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Values;
 
 /// <summary>An entry that was delivered to a consumer and not yet acknowledged.</summary>
 /// <param name="Id">The entry's id. The entry itself may have been deleted.</param>

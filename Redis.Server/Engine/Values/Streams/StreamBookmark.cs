@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// The saved position of an entry in a Redis stream. A stream stores its entries in nodes, each of which is a listpack.

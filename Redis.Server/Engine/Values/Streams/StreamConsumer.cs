@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>A consumer in a consumer group.</summary>
 internal sealed class StreamConsumer : INamed

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>A consumer group: each entry is delivered to one consumer, which must acknowledge it.</summary>
 internal sealed class StreamGroup : INamed

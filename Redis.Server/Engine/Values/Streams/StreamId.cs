@@ -1,6 +1,6 @@
 using System.Buffers.Text;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>The id of a stream entry: a time in milliseconds and a sequence number.</summary>
 internal readonly record struct StreamId(ulong Milliseconds, ulong Sequence) : IComparable<StreamId>

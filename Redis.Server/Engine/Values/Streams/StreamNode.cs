@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Values;
 
 /// <summary>Consecutive entries of a stream in one listpack, byte for byte as in Redis (t_stream.c).</summary>
 /// <remarks>

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// The idempotency ids of recently added entries, which deduplicate XADD with IDMP. An id is kept for

@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
+using Redis.Server.Engine.Formats;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// Reads and writes streams in RDB files and DUMP payloads. All of Redis's formats are read. Files are written in Redis

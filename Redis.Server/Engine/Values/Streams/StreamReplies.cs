@@ -1,11 +1,11 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>Writes stream ids and entries as replies.</summary>
 internal static class StreamReplies
 {
     public static void StreamId(this RespWriter reply, StreamId id)
     {
-        Span<byte> text = stackalloc byte[Engine.StreamId.MaxLength];
+        Span<byte> text = stackalloc byte[Redis.Server.Engine.Values.StreamId.MaxLength];
         reply.BulkString(text[..id.Format(text)]);
     }
 

@@ -1,7 +1,8 @@
 using System.Globalization;
 using System.Text;
+using Redis.Server.Engine.Formats;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// Serializes a stream in three forms: as RDB, as the commands that rebuild it, and as input to a digest.

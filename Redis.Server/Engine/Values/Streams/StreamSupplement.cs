@@ -1,4 +1,6 @@
-namespace Redis.Server.Engine;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// Stores the stream state that Redis 7.0's RDB format lacks, in an auxiliary field before the stream's key. That state

@@ -1,4 +1,4 @@
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>The MAXLEN or MINID rule of XTRIM and XADD.</summary>
 internal readonly record struct StreamTrim

@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
+using Redis.Server.Engine.Formats;
 
-namespace Redis.Server.Engine;
+namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// A stream and its consumer groups. Entries are ordered by id and packed into nodes (listpacks of consecutive entries)

@@ -1,4 +1,7 @@
-namespace Redis.Server.Frontend;
+using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Requests;
+
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>RAFT.ACCESS: reports this node's authentication settings, so that other nodes can compare theirs.</summary>
 internal sealed class AccessCommand(AccessComparison access)

@@ -1,4 +1,6 @@
-namespace Redis.Server.Frontend;
+using Redis.Server.Frontend.Requests;
+
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>
 /// RAFT.BOOTSTRAP: reports this node's state to nodes that are looking for a cluster. The reply has a random id of this

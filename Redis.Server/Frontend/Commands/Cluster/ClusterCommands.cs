@@ -1,9 +1,12 @@
 using System.Globalization;
 using System.Text;
-using Raft.Storage;
-using Local = Redis.Server.Frontend.LocalCommand<Redis.Server.Frontend.ClusterCommands>;
+using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Requests;
+using Local = Redis.Server.Frontend.Requests.LocalCommand<Redis.Server.Frontend.Commands.ClusterCommands>;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>
 /// The CLUSTER command. Each Raft group is presented as a shard whose master is its leader, so that cluster clients

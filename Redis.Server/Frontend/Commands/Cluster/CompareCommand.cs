@@ -1,7 +1,10 @@
 using System.Text;
 using Raft.Storage;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Info;
+using Redis.Server.Frontend.Requests;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>
 /// RAFT.COMPARE, which compares digests of the members' data, and the INFO fields that report the latest result.

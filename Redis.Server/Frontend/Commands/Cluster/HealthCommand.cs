@@ -1,7 +1,8 @@
 using System.Text;
 using Raft.Core;
+using Redis.Server.Frontend.Requests;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>
 /// RAFT.HEALTH: readiness, for probes and load balancers. It is answered even while a slow command runs, or when

@@ -1,4 +1,7 @@
-namespace Redis.Server.Frontend;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Requests;
+
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>
 /// RAFT.NODESHUTDOWN id: the leader's notice that this node was removed. The node verifies the removal, and then stops.

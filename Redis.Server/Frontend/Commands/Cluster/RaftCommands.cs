@@ -1,9 +1,12 @@
 using System.Text;
 using Raft.Core;
 using Raft.Storage;
-using Local = Redis.Server.Frontend.LocalCommand<Redis.Server.Frontend.RaftCommands>;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Requests;
+using Local = Redis.Server.Frontend.Requests.LocalCommand<Redis.Server.Frontend.Commands.RaftCommands>;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>RAFT.CLUSTER, RAFT.TRANSFER_LEADER and RAFT.TIMEOUT_NOW, as in RedisRaft.</summary>
 internal sealed class RaftCommands(ServerOptions options, Consensus consensus, NodeStatus nodeStatus,

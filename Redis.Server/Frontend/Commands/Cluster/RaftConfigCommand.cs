@@ -1,4 +1,8 @@
-namespace Redis.Server.Frontend;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Security;
+
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>
 /// RAFT.CONFIG GET and SET, for compatibility with earlier versions of RedisRaft. They work like CONFIG GET and SET on

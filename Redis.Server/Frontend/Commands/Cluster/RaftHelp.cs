@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>The HELP subcommand of the RAFT.* commands. It omits what only nodes send to each other.</summary>
 internal static class RaftHelp

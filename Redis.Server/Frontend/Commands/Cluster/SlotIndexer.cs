@@ -1,6 +1,6 @@
-using Raft.Storage;
+using Redis.Server.Frontend.Requests;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Commands;
 
 /// <summary>
 /// Builds the index from hash slot to keys, in short steps so that requests are not stalled. The index costs memory for

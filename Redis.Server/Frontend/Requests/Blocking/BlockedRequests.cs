@@ -1,6 +1,7 @@
-using Raft.Storage;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Security;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// Connects this node's clients that are blocked in a command such as BLPOP with their waiters in the replicated state,

@@ -1,8 +1,9 @@
 using System.Globalization;
 using System.Text;
 using Raft.Core;
+using Redis.Server.Frontend.Clients;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// RAFT.UNBLOCK, the internal command to which CLIENT UNBLOCK is rewritten. Blocked commands such as BLPOP are part of

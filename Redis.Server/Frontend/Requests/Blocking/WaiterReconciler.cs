@@ -1,7 +1,8 @@
 using Raft.Core;
-using Raft.Storage;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// Removes waiters whose clients are gone. A waiter is a blocked command, such as BLPOP, in the replicated state. A

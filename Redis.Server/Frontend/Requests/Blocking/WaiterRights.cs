@@ -1,6 +1,7 @@
 using Raft.Core;
+using Redis.Server.Frontend.Security;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// Rechecks the permissions of blocked clients (waiters). As in Redis 7.2, a client whose user loses the permission

@@ -1,6 +1,6 @@
 using System.Text;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>A replica, as INFO replication and ROLE list it.</summary>
 /// <param name="Host">Its host.</param>

@@ -1,6 +1,6 @@
-using Raft.Storage;
+using Redis.Server.Frontend.Cluster;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// The server's interface to the sharding module, which divides the hash slots among several Raft groups and relays

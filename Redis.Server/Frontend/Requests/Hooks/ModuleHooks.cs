@@ -1,6 +1,7 @@
-using Raft.Storage;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Statistics;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// Serves a connection after SYNC or PSYNC has made it a replication stream. Completes when the connection ends.

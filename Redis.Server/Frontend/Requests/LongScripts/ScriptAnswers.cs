@@ -1,8 +1,7 @@
 using Raft.Core;
-using Raft.Storage;
-using Redis.Server.Engine.Scripting;
+using Redis.Server.Frontend.Configuration;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// Lets all nodes agree on what a running Lua script cannot decide deterministically: whether it may continue, and what

@@ -1,7 +1,7 @@
-using Raft.Storage;
-using Redis.Server.Engine.Scripting;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Statistics;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// Keeps the node responsive during a long script. The script occupies the apply thread, so the script itself

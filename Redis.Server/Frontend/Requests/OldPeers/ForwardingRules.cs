@@ -1,7 +1,7 @@
 using Raft.Core;
 using Raft.Storage;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// Checks a write just before the leader appends it, if a follower forwarded the write or it waited in the leader's

@@ -1,7 +1,8 @@
 using Raft.Core;
 using Raft.Storage;
+using Redis.Server.Frontend.Cluster;
 
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// Decides whether a transaction with WATCH must abort, in a Raft group that still has members of release 0.2.0. Those

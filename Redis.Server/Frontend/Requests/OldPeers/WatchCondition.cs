@@ -1,6 +1,4 @@
-using Raft.Storage;
-
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// The WATCH state that a follower forwards with a transaction. Before appending the transaction, the leader checks

@@ -1,4 +1,7 @@
-namespace Redis.Server.Frontend;
+using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Security;
+
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>Checks a client's ACL permissions when a request arrives. Network thread only.</summary>
 internal sealed class AccessCheck(AclLog log, ClientConnection client)

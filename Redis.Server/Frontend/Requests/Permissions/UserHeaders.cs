@@ -1,4 +1,7 @@
-namespace Redis.Server.Frontend;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Security;
+
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// Builds the <see cref="UserPayload"/> header, which names the client's user in a log entry so that permissions can be

@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>A queued command that only the client's own node runs, such as AUTH or CONFIG SET.</summary>
 /// <param name="Position">Its index among the queued commands.</param>

@@ -1,6 +1,4 @@
-using Redis.Server.Engine.Scripting;
-
-namespace Redis.Server.Frontend;
+namespace Redis.Server.Frontend.Requests;
 
 /// <summary>The commands that a client has queued since MULTI. Network thread only.</summary>
 /// <param name="onBytesChanged">Receives each change of <see cref="Bytes"/>.</param>

@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using Raft.Core;
-using Redis.Server.Tools;
+using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Modules.Backups;
 

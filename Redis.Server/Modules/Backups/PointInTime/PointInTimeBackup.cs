@@ -1,4 +1,4 @@
-using Redis.Server.Tools;
+using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Modules.Backups;
 

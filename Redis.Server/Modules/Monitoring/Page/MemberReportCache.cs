@@ -1,6 +1,5 @@
 using System.Text.Json;
 using Raft.Core;
-using Raft.Storage;
 
 namespace Redis.Server.Modules.Monitoring;
 

@@ -1,5 +1,4 @@
 using Raft.Core;
-using Raft.Storage;
 
 namespace Redis.Server.Modules.Monitoring;
 

@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using Raft.Storage;
 
 namespace Redis.Server.Modules.RedisReplication;
 

@@ -1,4 +1,4 @@
-using Local = Redis.Server.Frontend.LocalCommand<Redis.Server.Modules.RedisReplication.ReplicaCommands>;
+using Local = Redis.Server.Frontend.Requests.LocalCommand<Redis.Server.Modules.RedisReplication.ReplicaCommands>;
 
 namespace Redis.Server.Modules.RedisReplication;
 

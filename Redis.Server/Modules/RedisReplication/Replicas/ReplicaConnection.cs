@@ -2,7 +2,6 @@ using System.Globalization;
 using System.Net.Sockets;
 using System.Security.Cryptography;
 using System.Text;
-using Raft.Storage;
 
 namespace Redis.Server.Modules.RedisReplication;
 

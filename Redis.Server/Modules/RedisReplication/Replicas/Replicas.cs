@@ -1,6 +1,5 @@
 using Microsoft.Extensions.Logging;
 using Raft.Core;
-using Raft.Storage;
 
 namespace Redis.Server.Modules.RedisReplication;
 
@@ -109,7 +108,7 @@ internal sealed class Replicas : IDisposable
     /// <summary>Waits until the feed is running. Returns null, or the error for the replica.</summary>
     public async Task<string?> EnsureFeedAsync(CancellationToken cancellation)
     {
-        if (GroupVersion < Engine.GroupVersion.Replication)
+        if (GroupVersion < Redis.Server.Engine.Formats.GroupVersion.Replication)
             return "ERR upgrade all nodes of the cluster before you connect a replica";
 
         for (TimeSpan waited = default; waited < WaitTimeout; waited += PollInterval)

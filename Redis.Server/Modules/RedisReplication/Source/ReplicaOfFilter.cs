@@ -1,5 +1,4 @@
 using Microsoft.Extensions.Logging;
-using Raft.Storage;
 
 namespace Redis.Server.Modules.RedisReplication;
 

@@ -1,5 +1,4 @@
 using System.Globalization;
-using Raft.Storage;
 
 namespace Redis.Server.Modules.RedisReplication;
 

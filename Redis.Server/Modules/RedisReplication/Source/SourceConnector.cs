@@ -1,7 +1,6 @@
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
-using Raft.Storage;
 
 namespace Redis.Server.Modules.RedisReplication;
 

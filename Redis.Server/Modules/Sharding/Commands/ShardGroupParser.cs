@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.Numerics;
-using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 

@@ -1,5 +1,3 @@
-using Raft.Storage;
-
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>

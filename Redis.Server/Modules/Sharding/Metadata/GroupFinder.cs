@@ -1,5 +1,3 @@
-using Raft.Storage;
-
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>Finds the leaders of other groups, and adds those groups to the table. Thread-safe.</summary>

@@ -1,7 +1,6 @@
 using System.Globalization;
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
-using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 

@@ -1,5 +1,3 @@
-using Redis.Server.Engine.Scripting;
-
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>A user, library or script as it is sent between groups.</summary>

@@ -1,5 +1,3 @@
-using Raft.Storage;
-
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>The result of an import: a request that sends migrating keys to the target group.</summary>

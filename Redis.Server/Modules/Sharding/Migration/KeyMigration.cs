@@ -1,6 +1,5 @@
 using Microsoft.Extensions.Logging;
 using Raft.Core;
-using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 

@@ -1,5 +1,3 @@
-using Raft.Storage;
-
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>A request that is about to be relayed.</summary>

@@ -1,5 +1,3 @@
-using Redis.Server.Engine.Scripting;
-
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>

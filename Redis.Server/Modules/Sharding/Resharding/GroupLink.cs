@@ -1,6 +1,6 @@
 using System.Globalization;
-using Raft.Storage;
 using Redis.Server.Tools;
+using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Modules.Sharding;
 

@@ -1,5 +1,5 @@
 using System.Globalization;
-using Redis.Server.Tools;
+using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Modules.Sharding;
 

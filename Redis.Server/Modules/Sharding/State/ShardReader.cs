@@ -1,6 +1,5 @@
 using System.Text;
 using Raft.Core;
-using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 

@@ -1,7 +1,6 @@
 using System.Numerics;
 using System.Text;
 using Raft.Core;
-using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 
