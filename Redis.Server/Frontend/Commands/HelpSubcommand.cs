@@ -7,5 +7,6 @@ internal static class HelpSubcommand
 {
     public static LocalCommand Create(string container, AclCategories categories = AclCategories.None) =>
         new LocalCommand<object>("help", 2, CommandFlags.Loading | CommandFlags.Stale, categories,
-            _ => (_, reply) => HelpReply.Write(reply, container)) { AllowsPipelining = true };
+            _ => (_, reply) => HelpReply.Write(reply, container))
+        { AllowsPipelining = true };
 }

@@ -19,29 +19,29 @@ internal sealed class SecretArguments(OptionTable options)
 
     public bool IsSecret(Command command, CommandArgs args, int index) =>
         command.FullName switch
-    {
-        "auth" => index > 0,
-        "acl|setuser" => index > 1,
-        "hello" => IsSecretInClauses(HelloClauses, args, 2, index),
-        "migrate" => IsSecretInClauses(MigrateClauses, args, 6, index),
+        {
+            "auth" => index > 0,
+            "acl|setuser" => index > 1,
+            "hello" => IsSecretInClauses(HelloClauses, args, 2, index),
+            "migrate" => IsSecretInClauses(MigrateClauses, args, 6, index),
 
-        // Even indexes are option names, odd ones are values. An unknown name may be a misplaced password.
-        "config|set" =>
-            index > 1 && (index % 2 == 0 ? Find(args[index]) is null : IsSecretValue(Find(args[index - 1]))),
+            // Even indexes are option names, odd ones are values. An unknown name may be a misplaced password.
+            "config|set" =>
+                index > 1 && (index % 2 == 0 ? Find(args[index]) is null : IsSecretValue(Find(args[index - 1]))),
 
-        // CONFIG GET requirepass PASSWORD is probably a mistyped CONFIG SET.
-        "config|get" => index > 2 && IsSecretValue(Find(args[index - 1])) && Find(args[index]) is null,
+            // CONFIG GET requirepass PASSWORD is probably a mistyped CONFIG SET.
+            "config|get" => index > 2 && IsSecretValue(Find(args[index - 1])) && Find(args[index]) is null,
 
-        // RAFT.CONFIG SET name value, where the name may lack its "raft." prefix.
-        "raft.config" =>
-            index > 1 && IsSecretInRaftConfig(Find(args[2]) ?? options.Find($"raft.{ByteText.Decode(args[2])}"), index),
+            // RAFT.CONFIG SET name value, where the name may lack its "raft." prefix.
+            "raft.config" =>
+                index > 1 && IsSecretInRaftConfig(Find(args[2]) ?? options.Find($"raft.{ByteText.Decode(args[2])}"), index),
 
-        // The remaining arguments are an arbitrary nested command, which may contain a password.
-        "command|getkeys" or "command|getkeysandflags" => index > 2,
-        "acl|dryrun" => index > 3,
-        "raft.debug" => index > 2 && !args.Is(1, "nodecfg"u8),
-        _ => false,
-    };
+            // The remaining arguments are an arbitrary nested command, which may contain a password.
+            "command|getkeys" or "command|getkeysandflags" => index > 2,
+            "acl|dryrun" => index > 3,
+            "raft.debug" => index > 2 && !args.Is(1, "nodecfg"u8),
+            _ => false,
+        };
 
     /// <summary>Returns a copy of the request with all passwords redacted.</summary>
     public byte[] Redact(Command command, byte[] frame)
