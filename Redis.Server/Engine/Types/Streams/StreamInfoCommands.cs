@@ -90,8 +90,10 @@ internal static class StreamInfoCommands
         reply.Number("entries-added"u8, stream.EntriesAdded);
         reply.Id("recorded-first-entry-id"u8, stream.FirstId);
         if (includesNewFields)
+        {
             WriteProducers(reply, stream.Producers ?? new StreamProducers(new MemoryCounter()),
                 context.Step.LeaderClockNow);
+        }
         if (isFull)
         {
             // COUNT 0 means all, and a negative COUNT means the default.
