@@ -24,7 +24,9 @@ public sealed record Metadata(long Term, int VotedFor, int NodeId, string Cluste
     /// <summary>Longest <see cref="ClusterId"/>.</summary>
     public const int MaxClusterIdLength = 32;
 
-    /// <summary>The oldest protocol version that the cluster accepts (<see cref="Node.ClusterProtocol"/>), or 0.</summary>
+    /// <summary>
+    /// The oldest protocol version that the cluster accepts (<see cref="Node.ClusterProtocol"/>), or 0.
+    /// </summary>
     internal int RequiredProtocol { get; init; }
 
     /// <summary>Generates a random cluster id.</summary>

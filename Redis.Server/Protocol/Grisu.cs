@@ -44,7 +44,7 @@ internal static class Grisu
         return (digits, position - scale.Power);
     }
 
-    /// <summary>The decimal with the fewest digits in an interval whose lowest <c>point</c> bits are a fraction.</summary>
+    /// <summary>The shortest decimal in an interval whose lowest <c>point</c> bits are a fraction.</summary>
     private static (ulong Digits, int Exponent) Shortest(Interval interval, int point)
     {
         ulong digits = interval.High >> point, unit = 1UL << point;

@@ -201,7 +201,7 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
     private static SnapshotFields? ReadFields(SnapshotStore store, string clusterId, bool mayImport)
     {
         using Stream file = store.OpenRead();
-        RdbReader reader = new(file, new Redis.Server.Engine.Values.DataOptions());
+        RdbReader reader = new(file, new DataOptions());
         reader.ReadFields();
         SnapshotFields? fields = SnapshotFields.Read(reader.Extras);
         if (fields?.ClusterId == clusterId)

@@ -18,7 +18,9 @@ internal static class HelpReply
     public static void Write(RespWriter reply, string container) => Write(reply, container,
         Texts.Value.GetValueOrDefault(container) ?? [.. CommandDocs.Instance.HelpLines(container)]);
 
-    /// <summary>Writes help that a script or a token can store, and that must therefore be equal on all nodes.</summary>
+    /// <summary>
+    /// Writes help that a script or a token can store, and that must therefore be equal on all nodes.
+    /// </summary>
     public static void Write(CommandContext context, string container)
     {
         if (context.Version >= GroupVersion.GeneratedHelp)

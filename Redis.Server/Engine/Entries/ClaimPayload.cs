@@ -4,9 +4,9 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Entries;
 
 /// <summary>
-/// The log entry with which a node claims each <see cref="Store.Reservation"/> whose client still waits, and releases the
-/// others. Layout: kind (1 byte), the term in which the node saw its clients (8), and for each reservation the term and
-/// index of its waiter (16) and whether it is claimed (1).
+/// The log entry with which a node claims each <see cref="Store.Reservation"/> whose client still waits, and releases
+/// the others. Layout: kind (1 byte), the term in which the node saw its clients (8), and for each reservation the term
+/// and index of its waiter (16) and whether it is claimed (1).
 /// </summary>
 internal static class ClaimPayload
 {

@@ -43,8 +43,8 @@ internal static class EntryPayload
     public const byte ScriptAnswer = 19;
 
     /// <summary>
-    /// Raises the group version, the feature level that all members support (<see cref="Formats.GroupVersion"/>, one byte). A
-    /// node of release 0.1.0 does not know this kind and stops, so it cannot misapply later entries.
+    /// Raises the group version, the feature level that all members support (<see cref="Formats.GroupVersion"/>, one
+    /// byte). A node of release 0.1.0 does not know this kind and stops, so it cannot misapply later entries.
     /// </summary>
     public const byte Version = 20;
 

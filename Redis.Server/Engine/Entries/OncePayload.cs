@@ -11,8 +11,8 @@ namespace Redis.Server.Engine.Entries;
 /// <remarks>
 /// The wrapper is a RESP request so that it is safe in a cluster whose members run different releases. An older release
 /// reads the wrapper as an unknown command, and applies the entry without changing any data. A newer release likewise
-/// changes no data until all members support RAFT.ONCE (<see cref="Formats.GroupVersion.Once"/>). All members thus agree, and
-/// the proposing node need not check their releases.
+/// changes no data until all members support RAFT.ONCE (<see cref="Formats.GroupVersion.Once"/>). All members thus
+/// agree, and the proposing node need not check their releases.
 /// </remarks>
 internal static class OncePayload
 {

@@ -5,8 +5,8 @@ namespace Redis.Server.Engine.Formats;
 /// </summary>
 /// <remarks>
 /// During a rolling upgrade, old and new nodes apply the same log and must not diverge. New behavior therefore stays
-/// disabled until every member has reported support for it (<see cref="Commands.Command.Since"/>). The version is raised by a
-/// log entry, and never decreases. Each constant is the first version that has the feature.
+/// disabled until every member has reported support for it (<see cref="Commands.Command.Since"/>). The version is
+/// raised by a log entry, and never decreases. Each constant is the first version that has the feature.
 /// </remarks>
 internal static class GroupVersion
 {
@@ -69,7 +69,9 @@ internal static class GroupVersion
     /// <summary>Commands, options and results added in Redis 8.2 to 8.8.</summary>
     public const int Redis88 = 3;
 
-    /// <summary>A cluster detects and breaks a replication loop (<see cref="Entries.SourceStep.LoopDetected"/>).</summary>
+    /// <summary>
+    /// A cluster detects and breaks a replication loop (<see cref="Entries.SourceStep.LoopDetected"/>).
+    /// </summary>
     public const int ReplicationLoops = 3;
 
     /// <summary>Local limits do not reject writes that the upstream Redis has accepted.</summary>
@@ -159,14 +161,14 @@ internal static class GroupVersion
     public const int BoundedFieldExpiry = 4;
 
     /// <summary>
-    /// When a script calls a command whose reply differs between nodes (<see cref="Commands.CommandTraits.NodeLocalReply"/>),
-    /// every node uses the leader's reply.
+    /// When a script calls a command whose reply differs between nodes
+    /// (<see cref="Commands.CommandTraits.NodeLocalReply"/>), every node uses the leader's reply.
     /// </summary>
     public const int AgreedLocalReplies = 4;
 
     /// <summary>
-    /// GEO and scripts compute and format floats without the C library (<see cref="Arithmetic.PortableExponentials"/>), and every
-    /// NaN has the same bits.
+    /// GEO and scripts compute and format floats without the C library (<see cref="Arithmetic.PortableExponentials"/>),
+    /// and every NaN has the same bits.
     /// </summary>
     public const int PortableMath = 4;
 
@@ -208,7 +210,7 @@ internal static class GroupVersion
     /// <summary>HELP in scripts is made from COMMAND DOCS. Earlier entries got Redis's sentences.</summary>
     public const int GeneratedHelp = 5;
 
-    /// <summary>The numbers of subscribers are replicated (<see cref="Redis.Server.Engine.PubSub.SubscriberCounts"/>).</summary>
+    /// <summary>The numbers of subscribers are replicated (<see cref="PubSub.SubscriberCounts"/>).</summary>
     public const int SubscriberCounts = 5;
 
     /// <summary>Nodes reach each other's clients (RAFT.NODE CLIENTS).</summary>

@@ -2,7 +2,8 @@ namespace Redis.Server.Engine.Formats;
 
 /// <summary>
 /// Replicated state other than keys (blocked commands, functions, users, …), which a snapshot must therefore include.
-/// Registered in <see cref="Commands.ReplicatedState.SnapshotParts"/>. Its methods run on the apply thread, between log entries.
+/// Registered in <see cref="Commands.ReplicatedState.SnapshotParts"/>. Its methods run on the apply thread, between log
+/// entries.
 /// </summary>
 internal interface ISnapshotPart
 {

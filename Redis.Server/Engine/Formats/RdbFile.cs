@@ -23,7 +23,9 @@ internal static class RdbFile
     /// <summary>The field expiry times of the hash that follows (<see cref="Rdb.HashFieldExpiries"/>).</summary>
     public static ReadOnlySpan<byte> FieldExpiriesField => "raft-field-times"u8;
 
-    /// <summary>The consumers' active times for the stream that follows (<see cref="Rdb.ConsumerActiveTimes"/>).</summary>
+    /// <summary>
+    /// The consumers' active times for the stream that follows (<see cref="Rdb.ConsumerActiveTimes"/>).
+    /// </summary>
     public static ReadOnlySpan<byte> ActiveTimesField => "raft-active-times"u8;
 
     /// <summary>Additional state of the stream that follows (<see cref="Values.StreamSupplement"/>).</summary>
@@ -36,8 +38,8 @@ internal static class RdbFile
     public static ReadOnlySpan<byte> SetEncodingFieldName => "raft-set-form"u8;
 
     /// <summary>
-    /// The <see cref="Values.QuickList.Fill"/> of the next list, in decimal, if it differs from the snapshot's options. A list
-    /// keeps the list-max-listpack-size with which it was created.
+    /// The <see cref="Values.QuickList.Fill"/> of the next list, in decimal, if it differs from the snapshot's options.
+    /// A list keeps the list-max-listpack-size with which it was created.
     /// </summary>
     public static ReadOnlySpan<byte> ListFillField => "raft-list-fill"u8;
 

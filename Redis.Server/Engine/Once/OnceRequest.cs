@@ -7,8 +7,8 @@ namespace Redis.Server.Engine.Once;
 /// </summary>
 /// <param name="Value">The fingerprint stored with the reply.</param>
 /// <param name="Legacy">
-/// The fingerprint as older releases computed it (before <see cref="Formats.GroupVersion.StrictTokens"/>). It lets a retry find
-/// a reply that was stored before an upgrade.
+/// The fingerprint as older releases computed it (before <see cref="Formats.GroupVersion.StrictTokens"/>). It lets a
+/// retry find a reply that was stored before an upgrade.
 /// </param>
 internal readonly record struct RequestFingerprint(ulong Value, ulong Legacy)
 {

@@ -83,7 +83,7 @@ internal sealed class StoredReplyBlock
     }
 
     /// <summary>Prefetches the token's first index slot into the CPU cache.</summary>
-    public void Prefetch(ulong hash) => Redis.Server.Engine.Values.Prefetch.Struct(ref _slots[HomeSlot(hash)]);
+    public void Prefetch(ulong hash) => Values.Prefetch.Struct(ref _slots[HomeSlot(hash)]);
 
     /// <summary>Finds the newest record of a token.</summary>
     public bool TryFind(ReadOnlySpan<byte> token, ulong hash, out StoredReply answer)

@@ -45,7 +45,7 @@ internal sealed class TokenFilter
     }
 
     /// <summary>Prefetches the token's word into the CPU cache.</summary>
-    public void Prefetch(ulong hash) => Redis.Server.Engine.Values.Prefetch.Struct(ref _words[WordIndex(hash)]);
+    public void Prefetch(ulong hash) => Values.Prefetch.Struct(ref _words[WordIndex(hash)]);
 
     /// <summary>Scales the upper 32 bits of the hash to the number of words, without a division.</summary>
     private int WordIndex(ulong hash) => (int)(((hash >> 32) * (ulong)_words.Length) >> 32);

@@ -39,7 +39,7 @@ internal sealed class RdbValueReader(DataOptions options)
     /// The feature level that all members of the Raft group support. It limits the accepted formats, so that old and
     /// new members read a value alike.
     /// </summary>
-    public int GroupVersion { get; set; } = Redis.Server.Engine.Formats.GroupVersion.Newest;
+    public int GroupVersion { get; set; } = Formats.GroupVersion.Newest;
 
     /// <summary>Reads a value of this type.</summary>
     public RedisValue Read(RdbInput input, RdbType type) => type switch
@@ -57,7 +57,7 @@ internal sealed class RdbValueReader(DataOptions options)
             ValueOf(_sortedSets.Read(input, type, Origin)),
         RdbType.StreamListPacks or RdbType.StreamListPacks2 or RdbType.StreamListPacks3 or RdbType.StreamListPacks4 =>
             new RedisValue(StreamRdb.Read(input, type, GroupVersion)),
-        RdbType.StreamListPacks5 when GroupVersion >= Redis.Server.Engine.Formats.GroupVersion.Redis88 =>
+        RdbType.StreamListPacks5 when GroupVersion >= Formats.GroupVersion.Redis88 =>
             new RedisValue(StreamRdb.Read(input, type, GroupVersion)),
         RdbType.Module2 or RdbType.ModulePreRelease =>
             throw new RdbUnsupportedException($"of the module type '{RdbModuleData.NameOf(input.ReadLength())}', and this server has no modules"),
@@ -78,7 +78,7 @@ internal sealed class RdbValueReader(DataOptions options)
     /// that all members name it.
     /// </summary>
     public bool MayNameUnsupportedFeature(int sinceVersion) =>
-        Version >= sinceVersion && Version < RdbFormat.Valkey && GroupVersion >= Redis.Server.Engine.Formats.GroupVersion.Redis88Details;
+        Version >= sinceVersion && Version < RdbFormat.Valkey && GroupVersion >= Formats.GroupVersion.Redis88Details;
 
     private static RedisValue ValueOf(RedisObject? value) => value is { Count: > 0 } ? new RedisValue(value) : default;
 

@@ -11,7 +11,7 @@ internal delegate bool ScriptReadPredicate(Scripts scripts, CommandArgs args);
 /// </summary>
 internal sealed class ScriptCommand(string name, CommandFlags flags, CommandHandler handler, ScriptReadPredicate isRead,
     KeyFlags keys)
-    : Command(name, -3, CommonFlags | flags, AclCategories.Scripting, handler, Redis.Server.Engine.Commands.Keys.Counted(2, keys))
+    : Command(name, -3, CommonFlags | flags, AclCategories.Scripting, handler, Commands.Keys.Counted(2, keys))
 {
     private const CommandFlags CommonFlags = CommandFlags.NoScript | CommandFlags.SkipMonitor |
         CommandFlags.NoMandatoryKeys | CommandFlags.Stale | CommandFlags.MovableKeys;

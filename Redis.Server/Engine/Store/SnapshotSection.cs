@@ -4,8 +4,8 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Store;
 
 /// <summary>
-/// Tracks the progress of saving one database in a snapshot (<see cref="Rdb.SnapshotView"/>). The snapshot walks the key
-/// table by index while writes continue. A key that is about to change before the walk reaches it is saved early.
+/// Tracks the progress of saving one database in a snapshot (<see cref="Rdb.SnapshotView"/>). The snapshot walks the
+/// key table by index while writes continue. A key that is about to change before the walk reaches it is saved early.
 /// </summary>
 /// <param name="number">The database's number when the snapshot began.</param>
 /// <param name="saveEarly">

@@ -9,8 +9,8 @@ namespace Redis.Server.Engine.Store;
 /// </remarks>
 /// <param name="onChange">
 /// Called whenever a watched key changes. Null if the set belongs to a client of this node. Non-null if the set is a
-/// replicated watch (<see cref="Commands.ReplicatedWatches"/>). In a replicated watch, all nodes track a transaction's keys, so
-/// that they agree on whether EXEC runs.
+/// replicated watch (<see cref="Commands.ReplicatedWatches"/>). In a replicated watch, all nodes track a transaction's
+/// keys, so that they agree on whether EXEC runs.
 /// </param>
 internal sealed class WatchSet(Action? onChange = null)
 {

@@ -4,8 +4,8 @@ namespace Redis.Server.Engine.Store;
 
 /// <summary>
 /// Maps the WATCHed keys of a database to their watchers. A watcher is either a client of this node (a local watcher),
-/// or a pending transaction whose keys all nodes watch (<see cref="Commands.ReplicatedWatches"/>). Marking a watcher dirty makes
-/// its EXEC fail.
+/// or a pending transaction whose keys all nodes watch (<see cref="Commands.ReplicatedWatches"/>). Marking a watcher
+/// dirty makes its EXEC fail.
 /// </summary>
 internal sealed class WatchTable(int database)
 {

@@ -71,9 +71,9 @@ internal abstract class RedisObject
     public abstract void AddTo(ref Digest digest);
 
     /// <summary>
-    /// Hashes the contents for the comparison of replicas (<see cref="Store.DigestView"/>), independent of the encoding.
-    /// Works in steps, and yields the number of bytes hashed in each step. If log entries are applied between the
-    /// steps, call this on a copy from <see cref="Freeze"/>.
+    /// Hashes the contents for the comparison of replicas (<see cref="Store.DigestView"/>), independent of the
+    /// encoding. Works in steps, and yields the number of bytes hashed in each step. If log entries are applied between
+    /// the steps, call this on a copy from <see cref="Freeze"/>.
     /// </summary>
     public abstract IEnumerable<int> AddToDigestInSteps(StrongBox<Digest> digest);
 }

@@ -5,8 +5,8 @@ namespace Redis.Server.Engine.Values;
 /// <see cref="RedisObject"/>. Strings need no wrapper object, and integers no object at all.
 /// </summary>
 /// <remarks>
-/// <see cref="Store.KeyTable"/> packs a key and its small value into a record: a slice of a large shared array (a block). For
-/// such a string, this struct is only a view of the record, valid while the current log entry is applied.
+/// <see cref="Store.KeyTable"/> packs a key and its small value into a record: a slice of a large shared array (a
+/// block). For such a string, this struct is only a view of the record, valid while the current log entry is applied.
 /// </remarks>
 internal readonly struct RedisValue
 {

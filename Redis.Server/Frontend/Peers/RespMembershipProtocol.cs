@@ -4,8 +4,8 @@ namespace Redis.Server.Frontend.Peers;
 
 /// <summary>
 /// Sends membership requests (bootstrap, join, change of address, removal) to other nodes as RAFT.* commands, and
-/// classifies their error replies. <see cref="Commands.MemberCommands"/> and <see cref="Commands.BootstrapCommand"/> are the receiving
-/// side.
+/// classifies their error replies. <see cref="Commands.MemberCommands"/> and <see cref="Commands.BootstrapCommand"/>
+/// are the receiving side.
 /// </summary>
 internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentity> self) : IMembershipProtocol
 {

@@ -131,7 +131,7 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
     /// Whether all members understand proposal ids (<see cref="ProposalIdPayload"/>), by which a node recognizes the
     /// entries that it has proposed. Thread-safe.
     /// </summary>
-    public bool SupportsProposalIds => GroupVersion >= Redis.Server.Engine.Formats.GroupVersion.ProposalIds;
+    public bool SupportsProposalIds => GroupVersion >= Engine.Formats.GroupVersion.ProposalIds;
 
     /// <summary>Whether this node forwards writes to the leader while it is a follower.</summary>
     public bool ForwardsRequests => _options.FollowerProxy && SupportsProposalIds;

@@ -187,7 +187,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
 
     protected override int Prefetch(ReadOnlySpan<Work> upcoming)
     {
-        int count = Math.Min(upcoming.Length, Redis.Server.Engine.Values.Prefetch.MaxKeys);
+        int count = Math.Min(upcoming.Length, Engine.Values.Prefetch.MaxKeys);
         if (!KeyPrefetcher.IsWorthwhile(count))
             return count;
 

@@ -169,7 +169,7 @@ internal sealed class DebugCommands
     private void RewriteAll(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         ServerOptions options = _node.Options;
-        if (ConfigRewrite.Write(options, Redis.Server.Frontend.Security.ConfiguredUsers.Lines(_node.Users, options.Security),
+        if (ConfigRewrite.Write(options, ConfiguredUsers.Lines(_node.Users, options.Security),
             writesDefaults: true) is { } refusal)
         {
             reply.Error(refusal);

@@ -133,7 +133,7 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
         private char? ReadCodeUnit()
         {
             if (!TrySkip("\\u"u8) || _rest.Length < 4
-                || !int.TryParse(_rest[..4], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out int unit))
+                || !int.TryParse(_rest[..4], NumberStyles.AllowHexSpecifier, provider: null, out int unit))
             {
                 return null;
             }
@@ -145,7 +145,8 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
         /// <summary>Reads the longest prefix that is a number, as C's strtod does.</summary>
         private double ReadNumber(string expected)
         {
-            ReadOnlySpan<byte> word = _rest.IndexOfAnyExcept(NumberCharacters) is >= 0 and int end ? _rest[..end] : _rest;
+            ReadOnlySpan<byte> word =
+                _rest.IndexOfAnyExcept(NumberCharacters) is >= 0 and int end ? _rest[..end] : _rest;
             ReadOnlySpan<byte> magnitude = word.StartsWith((byte)'-') ? word[1..] : word;
             bool beginsAsJson = word is [(byte)'-' or (>= (byte)'0' and <= (byte)'9'), ..];
             bool isExtension = word.StartsWith((byte)'+') || Begins(magnitude, "0x"u8) || Begins(magnitude, "inf"u8)

@@ -10,8 +10,8 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// </summary>
 /// <remarks>
 /// Steps count toward the instruction limit, which stops catastrophic backtracking. Old log entries must stop at the
-/// same point, so the costs are fixed: one step for an item, for each length tried of '*', '+' and '-', and for 16 bytes
-/// of a greedy run.
+/// same point, so the costs are fixed: one step for an item, for each length tried of '*', '+' and '-', and for 16
+/// bytes of a greedy run.
 /// </remarks>
 internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan<byte> text, ReadOnlySpan<byte> pattern)
 {
@@ -25,7 +25,8 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
     private readonly ReadOnlySpan<byte> _text = text;
 
     // A zero byte ends a pattern in Lua 5.1.
-    private readonly ReadOnlySpan<byte> _pattern = pattern.IndexOf((byte)0) is >= 0 and int end ? pattern[..end] : pattern;
+    private readonly ReadOnlySpan<byte> _pattern =
+        pattern.IndexOf((byte)0) is >= 0 and int end ? pattern[..end] : pattern;
 
     // Patterns have no alternation, so a path overwrites each capture that an abandoned path has written.
     private CaptureList _captures;

@@ -300,7 +300,7 @@ internal sealed class QuickList : RedisObject
         return twin;
     }
 
-    /// <summary>Closes the four boundaries nearest to a node that was cut, where that fits: the outer two first.</summary>
+    /// <summary>Closes the four boundaries nearest to a cut node, where that fits: the outer two first.</summary>
     private void MergeAround(QuickListNode center)
     {
         TryMerge(center.Previous?.Previous, center.Previous);

@@ -5,7 +5,7 @@ internal static class StreamReplies
 {
     public static void StreamId(this RespWriter reply, StreamId id)
     {
-        Span<byte> text = stackalloc byte[Redis.Server.Engine.Values.StreamId.MaxLength];
+        Span<byte> text = stackalloc byte[Values.StreamId.MaxLength];
         reply.BulkString(text[..id.Format(text)]);
     }
 

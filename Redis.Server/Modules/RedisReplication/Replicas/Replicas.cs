@@ -108,7 +108,7 @@ internal sealed class Replicas : IDisposable
     /// <summary>Waits until the feed is running. Returns null, or the error for the replica.</summary>
     public async Task<string?> EnsureFeedAsync(CancellationToken cancellation)
     {
-        if (GroupVersion < Redis.Server.Engine.Formats.GroupVersion.Replication)
+        if (GroupVersion < Engine.Formats.GroupVersion.Replication)
             return "ERR upgrade all nodes of the cluster before you connect a replica";
 
         for (TimeSpan waited = default; waited < WaitTimeout; waited += PollInterval)
