@@ -17,6 +17,10 @@ internal sealed class SerialExecutor : IDisposable
     private const int Running = 1;
     private const int Signalled = 2; // running, and more work has arrived
 
+    // Work can cause more work for seconds, as when many keys expire. The signalling thread must return before that
+    // ends, because the connection that it was reading gets no other thread.
+    private const int MaxInlineDrains = 8;
+
     [ThreadStatic]
     private static bool _isInlineForbidden;
 
@@ -93,11 +97,12 @@ internal sealed class SerialExecutor : IDisposable
 
     private void Run(bool isInline)
     {
+        int drains = 0;
         do
         {
             int before = Interlocked.Exchange(ref _state, Running);
             Invariant.Check(before != Idle, "only the thread that owns the executor drains it");
-            if (!_drain(isInline))
+            if ((isInline && ++drains > MaxInlineDrains) || !_drain(isInline))
             {
                 HandOver(); // the state stays Running, and the dedicated thread owns it now
                 return;

@@ -11,6 +11,27 @@ internal sealed class SlowWorkTests
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(30);
 
     [Test]
+    public async Task WorkThatCausesMoreWork_LeavesTheSignallingThread()
+    {
+        TaskCompletionSource<bool> endedInline = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        Action? signal = null;
+        int drains = 0;
+        using SerialExecutor executor = new("test", isInline =>
+        {
+            if (++drains < 100)
+                signal!();
+            else
+                endedInline.SetResult(isInline);
+            return true;
+        });
+        signal = executor.Signal;
+
+        executor.Signal();
+
+        Assert.That(await endedInline.Task.WaitAsync(TimeSpan.FromSeconds(30)), Is.False);
+    }
+
+    [Test]
     public async Task AThreadThatCarriesHeartbeats_RunsNoWork()
     {
         TaskCompletionSource<bool> inline = new();
