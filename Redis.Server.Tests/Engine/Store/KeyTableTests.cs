@@ -67,6 +67,32 @@ internal sealed class KeyTableTests
     }
 
     [Test]
+    public void BatchedWrites_DoNotOutrunDefragmentation()
+    {
+        RecordArena records = new();
+        KeyTable table = new(records);
+        Add(0, 4000);
+        long full = records.UsedBytes;
+        for (int i = 0; i < 4000; i += 2)
+            table.RemoveAt(table.IndexOf(BitConverter.GetBytes(i)));
+        table.EndEntry();
+
+        for (int first = 4000; first < 6000; first += 100)
+        {
+            Add(first, 100);
+            Assert.That(records.UsedBytes + records.SpareBytes, Is.LessThan(full * 1.1));
+        }
+
+        void Add(int first, int count)
+        {
+            PackedValue value = new(RecordKind.Text, new byte[2000]);
+            for (int i = first; i < first + count; i++)
+                table.SetString(table.GetOrAdd(BitConverter.GetBytes(i), out _, value.Length), value);
+            table.EndEntry();
+        }
+    }
+
+    [Test]
     [Category("Long")]
     public void Memory_is_released_after_many_keys_are_removed()
     {

@@ -20,6 +20,10 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     // Bytes of records moved per log entry during defragmentation.
     private const int DefragmentStepBytes = 512;
 
+    // Further bytes moved for each byte that the entry added. The free space of old blocks, at least a quarter of them,
+    // is not reused meanwhile. At this pace it is released as fast as new records need space.
+    private const int DefragmentPace = 3;
+
     // The size of an out-of-line slot in MEMORY USAGE.
     private const int NominalSlotBytes = 40;
 
@@ -222,9 +226,10 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     public void EndEntry()
     {
         RepackModified();
+        long added = _records.AddedBytes;
         _records.Recycle();
         if (IsFragmented)
-            Defragment(DefragmentStepBytes);
+            Defragment(int.CreateSaturating(DefragmentStepBytes + (added * DefragmentPace)));
     }
 
     /// <summary>Whether <see cref="Defragment"/> could reclaim memory. May be read from any thread.</summary>

@@ -59,6 +59,9 @@ internal sealed class RecordArena
     /// <summary>The bytes used by records. May be read from any thread.</summary>
     public long UsedBytes { get; private set; }
 
+    /// <summary>The bytes of the records that were added since <see cref="Recycle"/>.</summary>
+    public long AddedBytes { get; private set; }
+
     /// <summary>The allocated bytes that hold no record. May be read from any thread.</summary>
     public long SpareBytes => (_units * Unit) - UsedBytes;
 
@@ -121,6 +124,7 @@ internal sealed class RecordArena
         uint address = Allocate(header.Units);
         if (address == NullAddress)
             return NullAddress;
+        AddedBytes += header.Units * Unit;
         SetHeader(address, header);
         byte[] block = Locate(address, out int offset);
         name.CopyTo(block.AsSpan(offset + RecordHeader.Size));
@@ -145,6 +149,7 @@ internal sealed class RecordArena
                 Link(address, units);
         }
 
+        AddedBytes = 0;
         _pendingFrees.Clear();
         if (_pendingFrees.Capacity > MaxRetainedCapacity)
             _pendingFrees.TrimExcess();
