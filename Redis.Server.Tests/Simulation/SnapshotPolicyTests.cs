@@ -1,6 +1,8 @@
 using NUnit.Framework;
 using Raft.Storage.LowLevel;
 using Redis.Server.Frontend.Configuration;
+using Redis.Server.Protocol;
+using Redis.Server.Snapshots;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -122,6 +124,28 @@ public sealed class SnapshotPolicyTests
 
         Assert.That(snapshots.ConsecutiveFailures, Is.Zero);
         Assert.That(follower.Digest, Is.EqualTo(cluster.Leader.Digest));
+    }
+
+    [Test]
+    public void AStalledSnapshotFile_SlowsWrites_ButDoesNotStopThem()
+    {
+        using SimulatedCluster cluster = Start(nodes: 1);
+        SnapshotSink sink = new(capacity: 0);
+        List<TimeSpan> waits = [];
+        cluster[1].Server.Host.Consensus.ApplyLoop.Enqueue(() =>
+        {
+            for (int i = 0; i < 10; i++)
+            {
+                TimeSpan before = cluster.Now;
+                sink.Add(BufferPool.Rent(1 << 20), 1 << 20);
+                waits.Add(cluster.Now - before);
+            }
+        });
+
+        Write(cluster, 1);
+
+        Assert.That(waits[..9], Is.All.EqualTo(TimeSpan.Zero));
+        Assert.That(waits[9].TotalMilliseconds, Is.InRange(5, 10));
     }
 
     private static SimulatedCluster Start(string options = "--raft.log-auto-min-size 20kb", int nodes = 3) =>

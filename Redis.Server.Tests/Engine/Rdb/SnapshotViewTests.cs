@@ -124,6 +124,30 @@ internal sealed class SnapshotViewTests
         Assert.That(sink.WriteTo(Stream.Null), Is.Null);
     }
 
+    [Test]
+    public void KeysThatWaitForALargeValue_AdvanceIt()
+    {
+        const int length = 4_000_000;
+        using LocalExecutor executor = new();
+        executor.RunRaw(new Request("SETRANGE", "large", $"{length}", "x"));
+        for (int i = 0; i < 40; i++)
+            executor.RunRaw(new Request("SETRANGE", $"k{i}", "50000", "x"));
+        Digest expected = Digest.Of(executor.Databases);
+        SnapshotSink sink = new(long.MaxValue);
+        using SnapshotView view = SnapshotView.Begin(executor.Databases, HostFields, sink, compress: false);
+        view.Step(1000); // amid the large value
+
+        for (int i = 0; i < 40; i++)
+            executor.RunRaw(new Request("SET", $"k{i}", "new"));
+
+        Assert.That(view.BytesWritten, Is.GreaterThan(length + (40 * 50_000)));
+        Assert.That(view.Step(length));
+        MemoryStream file = new();
+        sink.WriteTo(file);
+        Load(file, out Databases loaded);
+        Assert.That(Digest.Of(loaded), Is.EqualTo(expected));
+    }
+
     private static bool IsExact(Request[] before, Request[] during, int budget, bool large, bool isForOldVersions)
     {
         using LocalExecutor executor = new();
