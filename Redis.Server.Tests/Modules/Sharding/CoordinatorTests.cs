@@ -1,5 +1,6 @@
 using NUnit.Framework;
 using Redis.Server.Engine.Acl;
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Modules.Sharding;
 using Redis.Server.Protocol;
 using Redis.Server.Tests.Simulation;
@@ -319,16 +320,9 @@ internal sealed class CoordinatorTests
     }
 
     [Test]
-    public void ARemovedCoordinator_CatchesUpBeforeItServesAgain()
+    public void ARemovedCoordinator_CatchesUpBeforeItServesAgain([Values(0, SlotOfB)] int lastSlot)
     {
-        Start("0", "1:16383");
-        (SimulatedShard removed, SimulatedShard staying) = (_shards[0], _shards[1]);
-        _shards.Reshard([0], to: 1, isInterrupted: () => removed.State.Table!.PlaceOf(0) == SlotPlace.Migrating);
-        _shards.Cluster.RunFor(500);
-        _shards.Cut(0, 1);
-        removed.Nodes[0].Restart(); // it forgets the other group's digest, and so cannot hand over its role
-        Assert.That(staying.Call(Replace((1, "0 16383"))), Is.EqualTo("OK"));
-        Assert.That(staying.Call("ACL DELUSER bob"), Is.EqualTo("1"));
+        SimulatedShard removed = RemoveCoordinatorDuringItsLastMove(lastSlot);
 
         _shards.Reshard([SlotOfB], to: 0,
             isInterrupted: () => removed.State.Table!.PlaceOf(SlotOfB) == SlotPlace.Importing);
@@ -339,6 +333,34 @@ internal sealed class CoordinatorTests
         _shards.Cluster.Network.Heal();
         Assert.That(_shards.Reshard([SlotOfB], to: 0));
         Assert.That(Logins(), Is.All.StartWith("-WRONGPASS"));
+    }
+
+    /// <summary>The reshard tool of release 0.3.0 sends such a table.</summary>
+    [Test]
+    public void ARemovedCoordinator_IsFenced_IfOneTableEndsItsLastMoveAndBeginsAnImport()
+    {
+        SimulatedShard removed = RemoveCoordinatorDuringItsLastMove(0);
+        SlotPlan plan = new([removed.Describe(), _shards[1].State.TableOrAllSlots(_shards[1].Id).Own]);
+        plan.Begin(new SlotBatch(From: 1, To: 0, [SlotOfB]));
+        string table = string.Join(' ', plan.ToReplaceArguments([removed.Describe(), _shards[1].Describe()], 7));
+
+        Assert.That(removed.Call($"RAFT.SHARDGROUP REPLACEIF {removed.State.Revision} {table}"), Does.Match(@"^\d+$"));
+        _shards.Cluster.RunFor(1000);
+        Assert.That(removed.Nodes[0].Connect().Pipeline("ASKING", "GET b")[1], Is.EqualTo("-TRYAGAIN"));
+    }
+
+    [Test]
+    public void AGroupThatTakesBackItsLastSlot_IsNotFenced()
+    {
+        Start($"{SlotOfB}", "0:99");
+        _shards.Reshard([SlotOfB], to: 1,
+            isInterrupted: () => _shards[0].State.Table!.PlaceOf(SlotOfB) == SlotPlace.Migrating);
+        _shards.Cut(0, 1);
+
+        _shards.Reshard([], to: 0, reverts: true,
+            isInterrupted: () => _shards[0].State.Table!.PlaceOf(SlotOfB) == SlotPlace.Importing);
+
+        Assert.That(_shards[0].Nodes[0].Connect().Pipeline("ASKING", "SET b 1")[1], Is.EqualTo("OK"));
     }
 
     [Test]
@@ -603,6 +625,24 @@ internal sealed class CoordinatorTests
         _shards[0].Stop();
         _shards[2].Stop();
         _shards.Restore(1, snapshot);
+    }
+
+    /// <summary>Cuts off and removes the first group while its only slot is migrating, then deletes bob.</summary>
+    private SimulatedShard RemoveCoordinatorDuringItsLastMove(int slot)
+    {
+        // A proxying node would hide its TRYAGAIN, and retry the request in the group that it cannot reach.
+        _shards = new SimulatedShards(
+            new ClusterSettings { Nodes = 1, Options = "--raft.follower-proxy no" }, $"{slot}", $"{slot + 1}:16383");
+        _shards.LinkAll();
+        Assert.That(_shards[1].Call(Bob), Is.EqualTo("OK"));
+        (SimulatedShard removed, SimulatedShard staying) = (_shards[0], _shards[1]);
+        _shards.Reshard([slot], to: 1, isInterrupted: () => removed.State.Table!.PlaceOf(slot) == SlotPlace.Migrating);
+        _shards.Cluster.RunFor(500);
+        _shards.Cut(0, 1);
+        removed.Nodes[0].Restart(); // it forgets the other group's digest, and so cannot hand over its role
+        Assert.That(staying.Call(Replace((1, "0 16383"))), Is.EqualTo("OK"));
+        Assert.That(staying.Call("ACL DELUSER bob"), Is.EqualTo("1"));
+        return removed;
     }
 
     /// <summary>The REPLACE command for groups that each have one range ("first last") or none.</summary>

@@ -145,6 +145,9 @@ internal static class GroupVersion
     /// </summary>
     public const int OrderedMetadata = 4;
 
+    /// <summary>A group also counts as joining if it drops its last, migrating slots and imports others.</summary>
+    public const int FencedReturns = 5;
+
     /// <summary>
     /// Stricter RAFT.ONCE. The hash that detects a reused token covers all bytes of the request, and the user who runs
     /// a script. A script's error reply is stored if the script called any write command. Lowering once-retention also

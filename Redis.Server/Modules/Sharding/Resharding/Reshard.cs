@@ -171,6 +171,12 @@ internal sealed class Reshard
         {
             _groups[batch.To].RefreshNodes();
             _groups[batch.From].RefreshNodes();
+
+            // A target that missed the end of its last move must first learn that it has no slots. Otherwise it could
+            // take the import for a reversal of that move, and serve without catching up with the coordinator.
+            if (_groups[batch.To].Group.ServesSlots && _plan.RangesOf(batch.To, _session).Count == 0)
+                SendTable(batch.To);
+
             _session++;
             Drain(batch);
         }

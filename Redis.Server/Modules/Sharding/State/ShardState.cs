@@ -279,8 +279,9 @@ internal sealed class ShardState : ISnapshotPart
 
         // This group may have no slots even if its table still lists some as migrating away. If another group has a
         // newer table, that migration may have ended without this group's knowledge.
-        bool mayBeEmpty = known.Own.Ranges.Count == 0 || (latest > known.HighestSlotVersion
-            && known.Own.Ranges.All(range => range.Role == SlotRole.Migrating));
+        bool mayBeEmpty = known.Own.Ranges.Count == 0
+            || (known.Own.Ranges.All(range => range.Role == SlotRole.Migrating)
+                && (latest > known.HighestSlotVersion || ImportsOtherSlots()));
         bool importsFirstSlots = mayBeEmpty && next.Own is { Ranges.Count: > 0, ServesSlots: false };
         if (!SupportsFences || (isForced && error.Length == 0))
             Fence = Fence.None;
@@ -288,6 +289,11 @@ internal sealed class ShardState : ISnapshotPart
             Fence = Fence.Joining;
 
         return error;
+
+        // A group that was left alone with all slots has no slot versions, so its table never looks newer. Taking back
+        // the migrating slots does not count, because that must work while their target is down.
+        bool ImportsOtherSlots() => _context.Version >= GroupVersion.FencedReturns && Enumerable.Range(0, KeySlot.Count)
+            .Any(slot => known.PlaceOf(slot) == SlotPlace.Elsewhere && next.PlaceOf(slot) == SlotPlace.Importing);
     }
 
     private string MergeTable(ShardTable known, ShardTable received)
