@@ -69,7 +69,7 @@ internal sealed class RdbSnapshots(
     public RaftSnapshot Load(SnapshotStore store)
     {
         // The file supersedes a snapshot in progress. A diverged state is different: it is being saved as evidence.
-        applyLoop.Invoke(() =>
+        applyLoop.Post(() =>
         {
             if (!applyLoop.IsDiverged)
                 ReleaseView();
