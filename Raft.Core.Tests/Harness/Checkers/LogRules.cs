@@ -70,9 +70,9 @@ internal sealed class LogRules(CommitLedger ledger)
     /// <summary>A bootstrapping node writes its first entry before any election.</summary>
     private static bool IsBootstrap(in LogEntry entry) => entry is { Index: 1, Type: EntryType.Configuration };
 
-    /// <summary>Leader Append-Only. A node that has not persisted a later term is still its term's leader.</summary>
+    /// <summary>Leader Append-Only. A node leads its term until it persists a later one, or restarts.</summary>
     public void Discarding(SimulatedNode node) => Rule.Holds(
-        _leaders.GetValueOrDefault(node.Disk.Term) != node.Id,
+        !node.IsUp || _leaders.GetValueOrDefault(node.Disk.Term) != node.Id,
         $"n{node.Id} discards entries in term {node.Disk.Term}, which it leads");
 
     public void Truncating(SimulatedNode node, long index)

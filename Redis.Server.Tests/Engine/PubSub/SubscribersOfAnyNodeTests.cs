@@ -20,9 +20,6 @@ internal sealed class SubscribersOfAnyNodeTests() : SharedCluster(3, "--notify-k
     {
         List<TestClient> subscribers = [];
         using TestClient publisher = await (await Cluster.LeaderAsync()).ConnectAsync();
-        await Eventually.TrueAsync("the subscribers of earlier tests to drop out", async () =>
-            await publisher.AskAsync("PUBLISH", "news", "") == ":0"
-                && await publisher.AskAsync("SPUBLISH", "news", "") == ":0");
         foreach (TestNode node in Cluster.Nodes)
         {
             Assert.That(await node.AskAsync("CONFIG", "SET", "raft.follower-proxy", followerProxy), Is.EqualTo("+OK"));
@@ -49,7 +46,7 @@ internal sealed class SubscribersOfAnyNodeTests() : SharedCluster(3, "--notify-k
 
         foreach (TestNode node in Cluster.Nodes)
         {
-            Assert.That(await node.AskAsync("PUBLISH", "nobody's", "m"), Is.EqualTo(":0"), "any node takes messages");
+            Assert.That(await node.AskAsync("PUBLISH", "unheard", "m"), Is.EqualTo(":0"), "any node takes messages");
             Assert.That(await node.AskAsync("CONFIG", "SET", "raft.follower-proxy", "no"), Is.EqualTo("+OK"));
         }
     }
