@@ -11,7 +11,7 @@ namespace Raft.Storage;
 /// Reads the fields of a frame or an entry in sequence, as <see cref="ByteWriter"/> wrote them. Throws
 /// <see cref="FormatException"/> if the input is truncated.
 /// </summary>
-internal ref partial struct ByteReader
+internal ref struct ByteReader
 {
     private readonly ReadOnlyMemory<byte> _memory;
     private readonly ReadOnlySpan<byte> _span;

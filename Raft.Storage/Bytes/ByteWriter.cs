@@ -8,7 +8,7 @@ namespace Raft.Storage;
 #endif
 
 /// <summary>Writes fields in sequence into a span that is large enough. Numbers are little-endian.</summary>
-internal readonly ref partial struct ByteWriter(Span<byte> rest)
+internal readonly ref struct ByteWriter(Span<byte> rest)
 {
     private readonly Span<byte> _rest = rest;
 

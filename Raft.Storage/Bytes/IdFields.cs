@@ -2,16 +2,16 @@ using Raft.Core;
 
 namespace Raft.Storage;
 
-internal ref partial struct ByteReader
+/// <summary>Reads and writes the ids of entries and snapshots.</summary>
+internal static class IdFields
 {
-    public EntryId Id() => new(Long(), Long());
+    public static EntryId Id(this ref ByteReader reader) => new(reader.Long(), reader.Long());
 
-    public SnapshotId SnapshotId() => new(Id(), Long(), (ulong)Long());
-}
+    public static SnapshotId SnapshotId(this ref ByteReader reader) =>
+        new(reader.Id(), reader.Long(), (ulong)reader.Long());
 
-internal readonly ref partial struct ByteWriter
-{
-    public ByteWriter Put(EntryId id) => Put(id.Term).Put(id.Index);
+    public static ByteWriter Put(this ByteWriter writer, EntryId id) => writer.Put(id.Term).Put(id.Index);
 
-    public ByteWriter Put(SnapshotId id) => Put(id.Last).Put(id.Size).Put((long)id.Checksum);
+    public static ByteWriter Put(this ByteWriter writer, SnapshotId id) =>
+        writer.Put(id.Last).Put(id.Size).Put((long)id.Checksum);
 }

@@ -34,25 +34,25 @@ internal sealed class ByteBuilder
         words.Aggregate(Put(words.Count), static (builder, word) => builder.PutWord(word));
 }
 
-internal ref partial struct ByteReader
+/// <summary>Reads and writes the fields that only the engine's formats have.</summary>
+internal static class PayloadFields
 {
-    public short Short() => BinaryPrimitives.ReadInt16LittleEndian(Take(sizeof(short)));
+    public static short Short(this ref ByteReader reader) =>
+        BinaryPrimitives.ReadInt16LittleEndian(reader.Take(sizeof(short)));
 
-    public EntryPosition Position() => new(Long(), Long());
+    public static EntryPosition Position(this ref ByteReader reader) => new(reader.Long(), reader.Long());
 
-    public byte[] Word() => Take(Int()).ToArray();
+    public static byte[] Word(this ref ByteReader reader) => reader.Take(reader.Int()).ToArray();
 
-    public List<byte[]> Words()
+    public static List<byte[]> Words(this ref ByteReader reader)
     {
         List<byte[]> words = [];
-        for (int left = Count(sizeof(int)); left > 0; left--)
-            words.Add(Word());
+        for (int left = reader.Count(sizeof(int)); left > 0; left--)
+            words.Add(reader.Word());
 
         return words;
     }
-}
 
-internal readonly ref partial struct ByteWriter
-{
-    public ByteWriter Put(EntryPosition position) => Put(position.Term).Put(position.Index);
+    public static ByteWriter Put(this ByteWriter writer, EntryPosition position) =>
+        writer.Put(position.Term).Put(position.Index);
 }
