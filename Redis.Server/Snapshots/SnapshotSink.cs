@@ -13,10 +13,17 @@ internal sealed class SnapshotSink : ISnapshotSink
     private const int MaxExcessBytes = 8 << 20;
     private const int MaxWaitMilliseconds = 5;
 
+    // One step may add hundreds of chunks, whose waits must not add up. So they draw on an allowance, which grows only
+    // with the time between them.
+    private const int MaxAllowanceMilliseconds = 20;
+    private const int AllowancePerMillisecond = 4;
+
     private readonly long _capacity;
     private readonly Queue<(byte[] Bytes, int Length)> _queue = new();
     private readonly object _gate = new();
     private long _queued;
+    private double _allowance = MaxAllowanceMilliseconds;
+    private long _lastAdded = Platform.Timestamp;
     private bool _isComplete;
     private bool _isAborted;
 
@@ -48,9 +55,7 @@ internal sealed class SnapshotSink : ISnapshotSink
 
     public void Add(byte[] chunk, int length)
     {
-        for (int i = 0; i < MaxWaitMilliseconds && Volatile.Read(ref _queued) - MaxExcessBytes > _capacity; i++)
-            Platform.Sleep(1);
-
+        WaitForWriter();
         lock (_gate)
         {
             if (!_isAborted)
@@ -118,6 +123,20 @@ internal sealed class SnapshotSink : ISnapshotSink
             Abort();
             throw;
         }
+    }
+
+    private void WaitForWriter()
+    {
+        double earned = Platform.ElapsedSince(_lastAdded).TotalMilliseconds * AllowancePerMillisecond;
+        _allowance = Math.Min(_allowance + earned, MaxAllowanceMilliseconds);
+        int most = Math.Min((int)_allowance, MaxWaitMilliseconds);
+        for (int i = 0; i < most && Volatile.Read(ref _queued) - MaxExcessBytes > _capacity; i++)
+        {
+            Platform.Sleep(1);
+            _allowance--;
+        }
+
+        _lastAdded = Platform.Timestamp;
     }
 
     private bool IsReadable() => _queue.Count > 0 || _isComplete || _isAborted;

@@ -26,6 +26,9 @@ internal sealed class RecordArena
     // Free space up to this many units never triggers defragmentation.
     private const long DefragmentThresholdUnits = 64 * 1024;
 
+    // After a mass deletion, gigabytes may hold no live record. One search passes at most this many blocks.
+    private const int MaxBlocksPerSearch = 16;
+
     // _pendingFrees is trimmed if it has grown beyond this capacity.
     private const int MaxRetainedCapacity = 16 * 1024;
 
@@ -178,11 +181,11 @@ internal sealed class RecordArena
 
     /// <summary>
     /// Finds the next live record to evacuate with <see cref="TryMove"/>, and releases emptied blocks. Returns false
-    /// when the evacuation is complete.
+    /// when the evacuation is complete, or when a later call must continue the search.
     /// </summary>
     public bool TryGetNextToEvacuate(out uint address)
     {
-        while (_evacuating.TryPeek(out int block))
+        for (int passed = 0; passed < MaxBlocksPerSearch && _evacuating.TryPeek(out int block); passed++)
         {
             uint end = (uint)_blocks[block]!.Length / Unit;
             while (_evacuationCursor < end)

@@ -16,6 +16,9 @@ namespace Redis.Server.Frontend.Requests;
 /// </summary>
 internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDisposable
 {
+    // An entry removes only a few expired keys. While more are left, this many ticks share one round trip and one sync.
+    private const int TicksPerBacklogRound = 16;
+
     private readonly CommandContext _context;
     private readonly NodeStatus _nodeStatus;
     private readonly NodeCapacity _capacity;
@@ -294,17 +297,34 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
 
     /// <summary>
     /// On the leader, proposes an empty entry to advance cluster time (the leader's timestamp in the last applied
-    /// entry) when a key has expired or a blocked command has timed out. At most one such entry is in flight.
+    /// entry) when a key has expired or a blocked command has timed out. At most one batch of them is in flight.
     /// </summary>
-    private void TickIfDue()
+    private void TickIfDue(int count = 1)
     {
         if (State.Role == RaftRole.Leader && ApplyLoop.NextDueTime < _clock.Now
             && Interlocked.Exchange(ref _ticking, 1) == 0
-            && !ProposeAsLeader(EntryPayload.TickBytes, _ => Volatile.Write(ref _ticking, 0)))
+            && !ProposeTicks(count))
         {
             Volatile.Write(ref _ticking, 0);
         }
     }
+
+    /// <summary>Appends up to <paramref name="count"/> ticks in one step; false if none was accepted.</summary>
+    private bool ProposeTicks(int count) =>
+        Propose((RaftServer server, out EntryId last) =>
+        {
+            last = default;
+            ProposeResult result = ProposeResult.Overloaded;
+            for (int i = 0; i < count && Replica.Disk.HasSpaceFor(EntryPayload.TickBytes.Length); i++)
+            {
+                if (server.Propose(EntryPayload.TickBytes, out EntryId id) != ProposeResult.Accepted)
+                    break;
+
+                (last, result) = (id, ProposeResult.Accepted);
+            }
+
+            return result;
+        }, _ => Volatile.Write(ref _ticking, 0)) == ProposeResult.Accepted;
 
     /// <summary>
     /// Proposes an entry that the server itself generates, without forwarding it; false if this node does not lead or
@@ -323,7 +343,8 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
     {
         Affinity.Require(ThreadRole.Apply);
         EndStartPauseIfDue();
-        TickIfDue(); // keys that expire together are removed over several ticks
+        bool hasBacklog = ApplyLoop.NextDueTime < ApplyLoop.ClusterTime;
+        TickIfDue(hasBacklog ? TicksPerBacklogRound : 1); // keys that expire together are removed over several ticks
     }
 
     /// <summary>

@@ -22,6 +22,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     private readonly CommandMeter _meter;
     private readonly Responder _responder;
     private long _nextDue = long.MaxValue;
+    private int _isDefragmentQueued;
 
     public ServerApplyLoop(Consensus consensus, CommandRunner runner, CommandMeter meter, UserDirectory users,
         ModuleHooks hooks, ServerOptions options)
@@ -115,8 +116,15 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// <summary>If deletions have fragmented the keyspace's memory, queues one small step of defragmentation.</summary>
     public void GiveBackMemory()
     {
-        if (_context.Databases.IsFragmented)
-            Post(_context.Databases.Defragment);
+        // While keys expire, the clock ticks faster than a step runs. Steps must not pile up ahead of the requests.
+        if (!_context.Databases.IsFragmented || Interlocked.Exchange(ref _isDefragmentQueued, 1) != 0)
+            return;
+
+        Post(() =>
+        {
+            _context.Databases.Defragment();
+            Volatile.Write(ref _isDefragmentQueued, 0);
+        });
     }
 
     /// <summary>Runs a data command on this node only, bypassing the log. Apply thread only.</summary>

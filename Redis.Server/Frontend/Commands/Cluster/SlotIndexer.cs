@@ -14,6 +14,9 @@ internal sealed class SlotIndexer(Databases databases, ServerApplyLoop applyLoop
 
     private long _usedAt;
 
+    // 1 while a step of Tick is queued. The clock may tick faster than a step runs, and steps must not pile up.
+    private int _isStepQueued;
+
     /// <summary>Whether an index exists and is incomplete. Thread-safe.</summary>
     public bool IsIndexing => Keyspace.Slots is { IsComplete: false };
 
@@ -43,7 +46,13 @@ internal sealed class SlotIndexer(Databases databases, ServerApplyLoop applyLoop
         // enabled before it runs.
         if (hooks.Topology is null && Platform.TickCount - Volatile.Read(ref _usedAt) > IdleMilliseconds)
             applyLoop.Post(() => Keyspace.IndexSlots(hooks.Topology is not null));
-        else if (hooks.Topology is not null && IsIndexing)
-            applyLoop.Post(Step);
+        else if (hooks.Topology is not null && IsIndexing && Interlocked.Exchange(ref _isStepQueued, 1) == 0)
+            applyLoop.Post(RunQueuedStep);
+    }
+
+    private void RunQueuedStep()
+    {
+        Step();
+        Volatile.Write(ref _isStepQueued, 0);
     }
 }
