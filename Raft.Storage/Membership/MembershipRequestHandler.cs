@@ -141,6 +141,7 @@ internal sealed class MembershipRequestHandler(
             return;
 
         (int requestedId, string address) = (request.NodeId, request.Address);
+        ClusterConfiguration members = context.Configuration;
         Member[] registered = [];
         int id = 0;
         _ = ChangeAsync(CheckAsync(), Admit, () => Done(id), reply);
@@ -151,7 +152,6 @@ internal sealed class MembershipRequestHandler(
             if (request.Instance is not { } instance)
                 return null;
 
-            ClusterConfiguration members = context.Configuration;
             Task<string?> verification = verifier.VerifyInstanceAsync(address, instance);
             Member[] claimable = [.. members.Members.Where(IsIdClaimable)];
             bool[] matches = await Task.WhenAll(claimable.Select(
@@ -180,6 +180,12 @@ internal sealed class MembershipRequestHandler(
                 .Where(member => IsIdClaimable(member) && (requestedId == 0 || member.Id == requestedId)
                     && (HostPort.AreSame(member.Address, address) || registered.Any(one => one.Id == member.Id)))
                 .MinBy(member => member.Role != MemberRole.Learner); // prefer a learner
+            if (existing is null && request.Instance is not null && server.Configuration.Members.Any(IsSender))
+            {
+                entry = default;
+                return ProposeResult.ChangeInProgress;
+            }
+
             id = existing?.Id ?? IdFor(server, request);
 
             // An entry is appended even if the address is unchanged, so that the id is committed before the reply.
@@ -187,6 +193,11 @@ internal sealed class MembershipRequestHandler(
                 ? server.AddMember(id, address, request.Role, out entry)
                 : server.MoveMember(id, address, out entry);
         }
+
+        // A request that its sender has given up may be overtaken by the next one. A second id would then belong to
+        // nobody. If the connection is only the remnant of a lost member's, a retry succeeds.
+        bool IsSender(Member member) => HostPort.AreSame(member.Address, address)
+            && (context.Mesh.IsConnected(member.Id) || members.Find(member.Id) is null);
     }
 
     /// <summary>

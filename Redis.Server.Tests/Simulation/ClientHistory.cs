@@ -1,4 +1,5 @@
 using System.Text;
+using Redis.Server.Engine.Commands;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -47,6 +48,9 @@ internal sealed class ClientHistory
     /// <summary>Whether an operator has named it in CLIENT KILL.</summary>
     public bool MayBeKilled { get; set; }
 
+    /// <summary>Whether an operator has named it in CLIENT UNBLOCK.</summary>
+    public bool MayBeUnblocked { get; set; }
+
     /// <summary>Whether it can do nothing without a login, and so leaves if that fails.</summary>
     public bool NeedsLogin { get; init; }
 
@@ -85,6 +89,11 @@ internal sealed class ClientHistory
         Connection.Dispose();
     }
 
+    /// <summary>A node that lacks the entry with the new password knows it only as that of nodes.</summary>
+    private bool IsTakenForNode(Reply reply) => reply.Raw.AsSpan().IndexOf("NOPERM User default"u8) >= 0
+        && Pending is { } pending && pending.Sent.Applied < pending.Sent.Committed
+        && Operations.Exists(one => one.Name == "auth" && Ascii.Equals(one.Request.Args[^1], Swarm.NewPassword));
+
     private void OnReceived(Reply reply)
     {
         if (reply.Kind == '>' && reply.Elements[0].AsString == "invalidate")
@@ -101,6 +110,10 @@ internal sealed class ClientHistory
             if (topic.AsString == "news")
                 Messages.Add(message.AsString);
         }
+        else if (IsTakenForNode(reply))
+        {
+            Close(); // as after a failed login
+        }
         else
         {
             Operation operation = Pending
@@ -108,6 +121,9 @@ internal sealed class ClientHistory
             _answered++;
             (operation.Reply, operation.Answered) = (reply, _now(Node));
             ProgressAt = operation.Answered.Time;
+            operation.MetBusyNode = Node.BusyAt >= operation.Sent.Time;
+            operation.MayBeCutShort = reply.IsNull && operation.Command?.Has(CommandFlags.Blocking) == true
+                && (MayBeUnblocked || Node.IsStopping || !Node.IsUp);
             if (Name[0] == Workload.Subscriber && reply.Elements is [_, { AsString: "news" }, _])
                 Subscription = operation;
 

@@ -115,7 +115,7 @@ internal sealed class DataFeatures(SimulatedCluster cluster, RunHistory history,
             Await("source", () => "the cluster does not catch up", () =>
             {
                 // Faults may have swallowed every REPLICAOF. A group that shares the slots refuses it.
-                if (_source.WasFollowed || _groups is not null)
+                if ((_source.WasFollowed && !HasGivenUp()) || _groups is not null)
                     return IsMaster() || _source.IsAcknowledged;
 
                 Execute(ServerStep.Parse("source follow leader REPLICAOF"));
@@ -151,6 +151,9 @@ internal sealed class DataFeatures(SimulatedCluster cluster, RunHistory history,
     }
 
     private NodeAccess Access() => new("", history.Features.HasFlag(Features.Password) ? Swarm.Password : "", null);
+
+    private bool HasGivenUp() => cluster.CurrentLeader is { } leader
+        && SourceState.Of(leader.Server.Context).Source is { StopReason.Length: > 0 };
 
     private bool IsMaster() => cluster.CurrentLeader is { } leader && leader.AppliedIndex == leader.LastIndex
         && SourceState.Of(leader.Server.Context).Source is null;

@@ -137,6 +137,9 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
         if (verb == "crash")
             history.Crashes.Add((node, cluster.Now));
 
+        if (verb == "fill-disk")
+            history.FirstFullDiskAt ??= cluster.Now;
+
         node.MayFailOnDisk |= verb is "fail-disk" or "fill-disk";
         Action inject = verb switch
         {

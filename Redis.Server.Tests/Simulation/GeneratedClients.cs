@@ -75,7 +75,7 @@ internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory hist
         foreach (Request request in requests.SelectMany(
             one => client.NeedsLogin && one.Name == "reset" ? [one, Login] : (Request[])[one]))
         {
-            if (Record(client, request) is { } operation)
+            if (!StoresLocalReply(client, request) && Record(client, request) is { } operation)
             {
                 client.Operations.Add(operation);
                 operation.Request.WriteTo(_segment);
@@ -124,6 +124,15 @@ internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory hist
 
         return null;
     }
+
+    /// <summary>
+    /// Whether a script would store a reply on which nodes agree only in a later group version. Until the upgrade ends
+    /// they must behave like the earlier release, whose replicas then differ.
+    /// </summary>
+    private bool StoresLocalReply(ClientHistory client, Request request) => history.Features.HasFlag(Features.Upgrade)
+        && request.Args is [_, var script, _, _, _, ..] && Ascii.Equals(script, Workload.StoringScript)
+        && Describe(client, new Request(request.Args[4..])).Command is { } called
+        && called.Has(CommandTraits.NodeLocalReply) && client.Node.Server.Context.Version < called.LeaderReplySince;
 
     private static Request WithCase(Request request, int variant) => new(
     [

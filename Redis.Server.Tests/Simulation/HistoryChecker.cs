@@ -37,7 +37,8 @@ internal sealed class HistoryChecker
 
     private static bool IsResult(Operation operation) =>
         operation.Reply is { } reply && !Replies.IsRefusal(reply.Raw) && !Replies.IsUnknown(reply.Raw)
-        && !reply.Raw.AsSpan().StartsWith("-OOM"u8); // also of a script, before its first write
+        && !reply.Raw.AsSpan().StartsWith("-OOM"u8) // also of a script, before its first write
+        && !reply.Raw.AsSpan().StartsWith("-READONLY"u8) && !operation.MayBeCutShort;
 
     /// <summary>Whether the request's node had not yet reached a group version.</summary>
     private bool Precedes(Operation operation, int version) =>
@@ -147,14 +148,16 @@ internal sealed class HistoryChecker
 
     /// <summary>
     /// EXEC aborts if a watched key changed, and otherwise runs, unless its node cannot know. WATCH ran somewhere
-    /// between its sending and its answer: a change after the first may abort, one after the second must.
+    /// between its sending and its answer: a change after the first may abort, one after the second must. A BUSY
+    /// node runs WATCH in the middle of its script, before the entries that wait behind it.
     /// </summary>
     private Action PrepareWatchCheck(Operation exec)
     {
         long end = exec.Answered.Committed;
         long firstEntry = exec.Outcomes.Count > 0 && LogReplay.Writes(exec) ? exec.Outcomes[0].Index : long.MaxValue;
         Operation[] watches = [.. exec.Watches.Where(watch => watch is { Reply.Kind: '+', Session: not null })];
-        KeyChanges.Probe[] early = [.. watches.Select(watch => Probe(watch, watch.Sent.Committed))];
+        KeyChanges.Probe[] early =
+            [.. watches.Select(watch => Probe(watch, watch.MetBusyNode ? watch.Sent.Applied : watch.Sent.Committed))];
         KeyChanges.Probe[] late =
             [.. watches.Select(watch => Probe(watch, Math.Min(watch.Answered.Committed, firstEntry - 1)))];
         return () =>

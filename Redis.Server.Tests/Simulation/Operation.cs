@@ -55,6 +55,12 @@ internal sealed class Operation(ClientHistory client, Request request, Command? 
     /// <summary>Whether it may block without a timeout.</summary>
     public bool MayBlockForever { get; init; }
 
+    /// <summary>Whether it is a wait that CLIENT UNBLOCK or the stop of its node may have ended with null.</summary>
+    public bool MayBeCutShort { get; set; }
+
+    /// <summary>Whether its node was BUSY between its sending and its answer.</summary>
+    public bool MetBusyNode { get; set; }
+
     /// <summary>The session in which it ran; null if an earlier request has left that unknown.</summary>
     public SessionState? Session { get; set; }
 

@@ -77,6 +77,7 @@ internal sealed class Operators(SimulatedCluster cluster, RunHistory history)
                 return;
 
             target.MayBeKilled |= line.StartsWith("CLIENT KILL", StringComparison.Ordinal);
+            target.MayBeUnblocked |= line.StartsWith("CLIENT UNBLOCK", StringComparison.Ordinal);
             Send(node, line.Replace("#", row.Split(' ')[0]["id=".Length..], StringComparison.Ordinal));
         };
     }

@@ -53,6 +53,9 @@ internal sealed class RunHistory
     /// <summary>When the first fault was injected. Before that no request may fail for lack of a leader.</summary>
     public TimeSpan FirstFaultAt { get; set; } = TimeSpan.MaxValue;
 
+    /// <summary>When a disk was first filled.</summary>
+    public TimeSpan? FirstFullDiskAt { get; set; }
+
     /// <summary>When faults were active, other than a clean stop of one node.</summary>
     public List<(TimeSpan From, TimeSpan To)> Failures { get; } = [];
 

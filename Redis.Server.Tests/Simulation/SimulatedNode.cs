@@ -82,6 +82,9 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     /// <summary>When a script had last waited too long for the leader.</summary>
     public TimeSpan? ScriptOverdueAt { get; private set; }
 
+    /// <summary>When a script last made it BUSY.</summary>
+    public TimeSpan? BusyAt { get; private set; }
+
     public bool IsUp => _process is { IsAlive: true };
 
     /// <summary>Whether one of its threads is suspended in the middle of its work.</summary>
@@ -276,6 +279,9 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
                 syncer.SyncOnce();
             }, "log");
         }
+
+        if (Scripts.Of(Server.Context).Monitor.BusyError is not null)
+            BusyAt = cluster.Now;
 
         cluster.OnStepped(this);
     }

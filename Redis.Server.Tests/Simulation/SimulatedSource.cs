@@ -15,7 +15,8 @@ namespace Redis.Server.Tests.Simulation;
 /// </summary>
 /// <remarks>
 /// The rules: from a full sync up to REPLICAOF NO ONE, the cluster has exactly the data that the source had at the
-/// cluster's offset, which is never inside a transaction. It acknowledges only what is committed, and never gives up.
+/// cluster's offset, which is never inside a transaction. It acknowledges only what is committed, and gives up only
+/// a copy that meets a full disk.
 /// </remarks>
 internal sealed class SimulatedSource : IDisposable
 {
@@ -260,7 +261,9 @@ internal sealed class SimulatedSource : IDisposable
     private void Check(OracleEngine oracle)
     {
         ReplicationSource? source = SourceState.Of(oracle.Context).Source;
-        if (source is { StopReason.Length: > 0 })
+        bool lacksSpace = _history.FirstFullDiskAt <= _history.CommitTimes[(int)oracle.Last.Index - 1]
+            && source?.StopReason.Contains("does not fit on the nodes' disks", StringComparison.Ordinal) == true;
+        if (source is { StopReason.Length: > 0 } && !lacksSpace)
             throw new SimulationException("source", $"entry {oracle.Last} gives up: {source.StopReason}");
 
         long? offset = source is { ReplicationId.Length: > 0 } ? source.Offset : null;

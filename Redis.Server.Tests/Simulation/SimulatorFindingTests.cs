@@ -40,6 +40,44 @@ public sealed class SimulatorFindingTests
     }
 
     [Test]
+    public void AScriptBeforeAFullQueue_WaitsOnlyOnceForItsAnswers()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new() { QueueBytes = 500 });
+        using SimulatedClient caller = cluster[1].Connect();
+
+        caller.Send("EVAL \"for i = 1, 30 do redis.call('incr', 'n') redis.call('info', 'keyspace') end return 1\" 0");
+
+        Assert.That(caller.Read(TimeSpan.FromSeconds(1)), Is.EqualTo("1"));
+    }
+
+    [Test]
+    public void AClientWithTheNodesNewPassword_GetsItsRightsOnceItsNodeHasCaughtUp()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new() { Options = "--requirepass old" });
+        cluster[3].WithholdEntries();
+        cluster[1].Connect().Pipeline("AUTH old", "ACL SETUSER default >new");
+        cluster[3].Configure("raft.cluster-password", "new");
+        using SimulatedClient client = cluster[3].Connect();
+        Assert.That(client.Call("AUTH new"), Is.EqualTo("OK"));
+
+        client.Send("SET k v");
+        cluster.RunFor(100);
+        cluster[3].WithholdEntries(false);
+
+        Assert.That(client.Read(), Is.EqualTo("OK"));
+    }
+
+    [Test]
+    public void AJoinRequestThatWasOvertaken_AddsNoSecondMember()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        string instance = cluster[3].Call("RAFT.NODE INSTANCE");
+
+        Assert.That(cluster[1].Call($"RAFT.NODE ADD 0 {cluster[3].Address} {instance}"), Does.Contain("in progress"));
+        Assert.That(cluster[1].Call("INFO raft"), Does.Contain("num_nodes:3"));
+    }
+
+    [Test]
     public void ANodeThatLoadsItsDataAcceptsTracking()
     {
         using SimulatedCluster cluster = SimulatedCluster.Start();

@@ -41,7 +41,7 @@ internal sealed class Workload
         "redis.call('incr', KEYS[1]) for i = 1, 5100000 do end return redis.call('incr', KEYS[1])";
 
     // It appends to a chain of hashes, so that a reply that differs between nodes leaves a lasting trace.
-    private const string StoringScript = "local before = redis.call('get', KEYS[1]) "
+    public const string StoringScript = "local before = redis.call('get', KEYS[1]) "
         + "return redis.call('set', KEYS[1], redis.sha1hex(cmsgpack.pack(before, redis.pcall(unpack(ARGV)))))";
 
     /// <summary>All commands of the server.</summary>

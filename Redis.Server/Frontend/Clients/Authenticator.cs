@@ -39,4 +39,17 @@ internal sealed class Authenticator(Consensus consensus, NodeStatus nodeStatus, 
         client.Session.PeerUser = node;
         return true;
     }
+
+    /// <summary>
+    /// Clients may share the nodes' credentials. At a node that has not yet applied a new password, such a client gets
+    /// only the rights of a node. This gives it those of its ACL user, once that user has the password.
+    /// </summary>
+    public void CompleteLogin(ClientSession session)
+    {
+        if (session.User == session.PeerUser && users.Find(session.User.Name) is { Rights.IsEnabled: true } account
+            && account.Rights.Passwords.Contains(session.Login.Password))
+        {
+            session.Login = session.Login with { User = account };
+        }
+    }
 }

@@ -205,6 +205,7 @@ internal sealed class Gate(ConnectionContext node, ClientConnection client, Requ
     private bool Check(Command command, CommandArgs args, StagedToken token)
     {
         client.Session.LastCommand = command.FullName;
+        node.Logins.CompleteLogin(client.Session);
         bool isPublic = client.Session.ModulePort?.IsPublic(command.FullName) == true;
         bool needsAuth = !isPublic && NeedsAuth(command);
         AclDenial denial = needsAuth || isPublic ? default : _access.Check(command, args);

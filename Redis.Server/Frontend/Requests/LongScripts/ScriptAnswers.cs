@@ -23,6 +23,9 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, Consensus conse
     private readonly Dictionary<(long Entry, int Number), Answer> _answers = [];
     private bool _isAbandoned;
 
+    // Holds until the script ends, because its later answers lie beyond the limit too. Apply thread only.
+    private bool _isLimitLifted;
+
     /// <summary>
     /// Raised on the apply thread each time a script has waited for raft.proxy-response-timeout. The script cannot end
     /// without its answer, but no client may wait with it.
@@ -66,23 +69,24 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, Consensus conse
     private Answer Await(long entry, int number, byte[] reply)
     {
         long proposedAt = long.MinValue / 2; // long ago, so that the first proposal is made at once
-        bool isLifted = false;
+        long proposedInTerm = 0;
         StallTimer? timer = null;
         Answer? answer;
         while ((answer = Find(entry, number)) is null)
         {
             long now = Platform.TickCount;
-            if (now - proposedAt >= ProposeInterval)
+            long ledTerm = consensus.State is { Role: RaftRole.Leader } state ? state.Term : 0;
+            if (now - proposedAt >= ProposeInterval || ledTerm > proposedInTerm)
             {
                 // Raft delivers only a limited amount of committed entries ahead of the apply thread. An overdue answer
-                // may lie beyond that limit, so lift the limit until the answer arrives.
-                if (proposedAt > 0 && !isLifted)
+                // may lie beyond that limit, so lift the limit. A change of options restores it, so do that each time.
+                if (proposedAt > 0)
                 {
-                    isLifted = true;
+                    _isLimitLifted = true;
                     consensus.LiftUnappliedLimit(true);
                 }
 
-                proposedAt = now;
+                (proposedAt, proposedInTerm) = (now, ledTerm);
                 // Only the leader can propose. A follower keeps trying anyway, because it may become the leader.
                 consensus.ProposeAsLeader(
                     ScriptAnswerPayload.Build(entry, number, scriptMonitor.LocalVerdict, reply), static _ => { });
@@ -98,9 +102,6 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, Consensus conse
             if (isOverdue)
                 Overdue?.Invoke();
         }
-
-        if (isLifted)
-            consensus.LiftUnappliedLimit(false);
 
         IsStale |= answer.Value.Verdict == ScriptVerdict.Abandoned;
         return answer.Value;
@@ -143,6 +144,12 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, Consensus conse
     /// </summary>
     public bool OnApplied(in LogEntry applied)
     {
+        if (_isLimitLifted)
+        {
+            _isLimitLifted = false;
+            consensus.LiftUnappliedLimit(false);
+        }
+
         if (IsAnswer(applied))
         {
             (long entry, int number, _) = ScriptAnswerPayload.Read(applied.Payload.Span);
