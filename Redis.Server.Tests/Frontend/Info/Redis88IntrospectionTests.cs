@@ -33,7 +33,8 @@ internal sealed class Redis88IntrospectionTests : SingleNode
         static IEnumerable<Reply> RowsOf(Reply all) =>
             all.Elements.SelectMany(row => row.Elements[9].Elements.Prepend(row));
 
-        static string Describe(Reply row) => string.Join(' ', row.Elements[..9].Select(ReplyText.Of));
+        static string Describe(Reply row) =>
+            Descriptions.Remove(string.Join(' ', row.Elements[..9].Select(ReplyText.Of)));
     }
 
     [Test]
