@@ -138,6 +138,7 @@ internal sealed class Node : INode
     private void RequestShutdown(bool isHurried)
     {
         _skipsTransfer = isHurried;
+        _cleanStop.AbandonsBusyScript = true; // the BUSY error offers SHUTDOWN NOSAVE as the way out
         _ended.TrySetResult();
     }
 

@@ -40,6 +40,22 @@ public sealed class SimulatorFindingTests
     }
 
     [Test]
+    public void ABusyNodeThatIsStopped_DeliversThePopsBehindItsScript()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new() { Options = "--busy-reply-threshold 1" });
+        using SimulatedClient worker = cluster[2].Connect();
+        worker.Call("RPUSH jobs a");
+        worker.Send("EVAL \"redis.call('incr', 'n') for i = 1, 500 do redis.call('info', 'keyspace') end "
+            + "for i = 1, 5100000 do end for i = 1, 500 do redis.call('info', 'keyspace') end return 1\" 0",
+            "LPOP jobs");
+        cluster.RunUntil(() => cluster[2].BusyAt is not null);
+
+        cluster[2].Stop();
+
+        Assert.That((worker.Read(), worker.Read()), Is.EqualTo(("1", "a")));
+    }
+
+    [Test]
     public void AScriptBeforeAFullQueue_WaitsOnlyOnceForItsAnswers()
     {
         using SimulatedCluster cluster = SimulatedCluster.Start(new() { QueueBytes = 500 });

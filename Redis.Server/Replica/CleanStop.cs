@@ -13,8 +13,15 @@ internal sealed class CleanStop(
     private static readonly TimeSpan QuietTime = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan MaxLinger = TimeSpan.FromMilliseconds(300);
 
+    /// <summary>
+    /// Whether the stop does not wait for a script that makes the node BUSY. Pops behind it then lose their elements.
+    /// </summary>
+    public bool AbandonsBusyScript { get; set; }
+
+    private bool IsStuck => host.Ended.IsCompleted || (AbandonsBusyScript && scripts.BusyError is not null);
+
     /// <summary>Whether it is worth waiting for entries to be applied.</summary>
-    private bool CanCommit => !host.Ended.IsCompleted && scripts.BusyError is null && host.Consensus.Read(
+    private bool CanCommit => !IsStuck && host.Consensus.Read(
         (server, _) => server.Configuration.Members.Where(static member => member.IsVoter)
             .Sum(member => member.Id == server.NodeId || host.Mesh.IsConnected(member.Id) ? 1 : -1) > 0
             || (server.Leader != 0 && server.Leader != server.NodeId && host.Mesh.IsConnected(server.Leader)),

@@ -137,8 +137,11 @@ internal sealed partial class AlertTests
                 "--maxmemory", "1gb", "--backup-every", "86400", "--backup-to", "nowhere"]);
         Assert.That(await third.AskAsync("RAFT.CLUSTER", "JOIN", cluster.Nodes[0].Address), Is.EqualTo("+OK"));
         await cluster.SettledAsync();
-        Assert.That(await third.AskAsync("RAFT.TIMEOUT_NOW"), Does.StartWith("+OK"));
-        await Eventually.TrueAsync("the third node to lead", async () => await cluster.LeaderAsync() == third);
+        await Eventually.TrueAsync("the third node to lead", async () =>
+        {
+            await third.AskAsync("RAFT.TIMEOUT_NOW"); // it loses the election if it lacks the last entry
+            return await cluster.LeaderAsync() == third;
+        });
         HashSet<string> there = [.. (await Scrape.OfAsync(port)).Samples.Select(sample => sample.Labels["__name__"])];
 
         using JsonDocument dashboard =
