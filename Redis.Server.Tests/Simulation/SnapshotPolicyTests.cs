@@ -130,10 +130,10 @@ public sealed class SnapshotPolicyTests
     public void AStalledSnapshotFile_SlowsWrites_ButDoesNotStopThem()
     {
         using SimulatedCluster cluster = Start(nodes: 1);
-        SnapshotSink sink = new(capacity: 0);
         List<TimeSpan> waits = [];
         cluster[1].Server.Host.Consensus.ApplyLoop.Enqueue(() =>
         {
+            SnapshotSink sink = new(capacity: 0);
             for (int i = 0; i < 10; i++)
             {
                 TimeSpan before = cluster.Now;
