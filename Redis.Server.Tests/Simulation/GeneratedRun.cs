@@ -351,7 +351,7 @@ internal sealed class GeneratedRun : IDisposable
 
         (Node?, long, long) sample = (node.Server, host.Snapshots.ReceivedCount, node.AppliedIndex / DigestInterval);
         if (sample != _sampled.GetValueOrDefault(node.Id) && node.AppliedIndex > 0
-            && host.Status.State == NodeState.Up
+            && host.Status.State == NodeState.Up && !host.ApplyLoop.IsWithinEntry
             && !node.HasBlockedThread && node.Server.Context.Databases.Now == host.ApplyLoop.ClusterTime)
         {
             _sampled[node.Id] = sample;

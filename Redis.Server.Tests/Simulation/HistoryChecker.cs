@@ -135,8 +135,9 @@ internal sealed class HistoryChecker
         }
 
         TimeSpan knownAt = leftAt + NoticeTime;
-        bool isLaterPush = _replay.Requests[served.RepliedAt] is { SharesEntries: false } push
-            && push.Client.Node == waiter.Client.Node && push.Sent.Time > knownAt && push.Sent.Applied >= served.Index;
+        bool isLaterPush = _replay.Requests[served.RepliedAt].Any(push => push is { SharesEntries: false }
+            && push.Client.Node == waiter.Client.Node && push.Sent.Time > knownAt
+            && push.Sent.Applied >= served.Index);
         bool isLaterTerm = Enumerable.Range((int)served.Index, (int)(served.RepliedAt - served.Index))
             .Any(i => _history.Log[i].Type == EntryType.Noop && _history.CommitTimes[i] > knownAt);
         if (isLaterPush || (isLaterTerm && !Precedes(waiter, GroupVersion.SuspendedWaits)))
@@ -193,8 +194,8 @@ internal sealed class HistoryChecker
         return () =>
         {
             // As in Redis, SWAPDB invalidates nothing.
-            if (probe.ChangedAt <= _history.SettledIndex && _replay.Requests[probe.ChangedAt] is var change
-                && (change?.Queued ?? [change!]).All(one => one?.Name is not ("swapdb" or "exec")))
+            if (probe.ChangedAt <= _history.SettledIndex && _replay.Requests[probe.ChangedAt]
+                .SelectMany(change => change?.Queued ?? [change!]).All(one => one?.Name is not ("swapdb" or "exec")))
             {
                 throw new SimulationException("stale cache", $"{get}: no invalidation for entry {probe.ChangedAt}");
             }
@@ -242,9 +243,11 @@ internal sealed class HistoryChecker
         List<(int Index, string Message)> published =
         [
             .. from entry in _replay.Requests.Index()
-               where entry.Item?.Name == publish && entry.Item.Inner.Args[1].AsSpan().SequenceEqual("news"u8)
-                   && entry.Item.Outcomes.Exists(one => one.Index == entry.Index && TookEffect(entry.Item, one))
-               select (entry.Index, Encoding.Latin1.GetString(entry.Item!.Inner.Args[2])),
+               from request in entry.Item.Index()
+               where request.Item?.Name == publish && request.Item.Inner.Args[1].AsSpan().SequenceEqual("news"u8)
+                   && request.Item.Outcomes.Exists(one =>
+                       one.Index == entry.Index && one.Ordinal == request.Index && TookEffect(request.Item, one))
+               select (entry.Index, Encoding.Latin1.GetString(request.Item!.Inner.Args[2])),
         ];
         foreach (ClientHistory client in _history.Clients)
         {

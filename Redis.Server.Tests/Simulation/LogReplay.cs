@@ -27,8 +27,8 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
     /// <summary>Where in the log a request was found to have run.</summary>
     public IReadOnlyDictionary<Operation, long> Points => _points;
 
-    /// <summary>The request that each entry carries, by index.</summary>
-    public Operation?[] Requests { get; } = Attribute(history);
+    /// <summary>The requests that each entry carries, by index.</summary>
+    public Operation?[][] Requests { get; } = Attribute(history);
 
     /// <summary>The latest cluster time that is possible at a moment.</summary>
     public long LatestTime(Moment moment) => WallClock(moment) + history.LeaderSkew.Most + ClockSlack;
@@ -65,28 +65,44 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
 
     private static long WallClock(Moment moment) => (SimulatedTime.Start + moment.Time).ToUnixTimeMilliseconds();
 
-    private static Operation?[] Attribute(RunHistory history)
+    private static Operation?[][] Attribute(RunHistory history)
     {
-        Operation?[] requests = new Operation?[history.Log.Count + 1];
+        Operation?[][] requests = [.. Enumerable.Repeat<Operation?[]>([], history.Log.Count + 1)];
         RequestParser parser = new() { MaxBulkLength = int.MaxValue };
+        long sharesAfter = history.IndexOfVersion(GroupVersion.Pipelines);
         foreach (LogEntry entry in history.Log.Where(entry => entry.Type == EntryType.Application))
         {
-            Envelope envelope = new(OracleEngine.PayloadOf(entry));
-            if (envelope.ResumedDeadline != 0 || EntryKeys.OfEntry(envelope.Request, parser) is not { } key)
-                continue;
+            ReadOnlySpan<byte> payload = OracleEngine.PayloadOf(entry);
+            Operation?[] carried = requests[entry.Index] = new Operation?[PipelinePayload.CountOf(payload)];
+            if (carried.Length > 1 && entry.Index < sharesAfter)
+                throw new SimulationException("new form too early", $"{entry.Id} carries several requests");
 
-            Operation operation = requests[entry.Index] =
-                history.ByEntryKey.GetValueOrDefault(key)?.FindLast(one => one.Sent.Committed < entry.Index)
-                ?? throw new SimulationException("entry without request", $"{entry.Id}: {key.ReplaceLineEndings(" ")}");
-            operation.Outcomes.Add(new Outcome(entry.Index));
-            if (Writes(operation) && !operation.SharesEntries && operation.Session is { } session
-                && session.Database != envelope.Database)
+            for (int ordinal = 0, offset = 0; ordinal < carried.Length; ordinal++)
             {
-                throw new SimulationException("wrong database", $"{operation} ran in {envelope.Database}");
+                Envelope envelope = new(payload[PipelinePayload.Next(payload, ref offset)]);
+                carried[ordinal] = FindRequest(history, entry, envelope, parser);
+                carried[ordinal]?.Outcomes.Add(new Outcome(entry.Index, ordinal));
             }
         }
 
         return requests;
+    }
+
+    private static Operation? FindRequest(RunHistory history, LogEntry entry, Envelope envelope, RequestParser parser)
+    {
+        if (envelope.ResumedDeadline != 0 || EntryKeys.OfEntry(envelope.Request, parser) is not { } key)
+            return null;
+
+        Operation operation =
+            history.ByEntryKey.GetValueOrDefault(key)?.FindLast(one => one.Sent.Committed < entry.Index)
+            ?? throw new SimulationException("entry without request", $"{entry.Id}: {key.ReplaceLineEndings(" ")}");
+        if (Writes(operation) && !operation.SharesEntries && operation.Session is { } session
+            && session.Database != envelope.Database)
+        {
+            throw new SimulationException("wrong database", $"{operation} ran in {envelope.Database}");
+        }
+
+        return operation;
     }
 
     /// <summary>
@@ -114,20 +130,24 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
             if (operation.Sent.Committed > index)
                 return operation.Sent.Committed;
 
-            if (IsExplainedByEntry(operation, cursor.Point) || IsExplainedAsRead(operation))
+            Outcome? outcome = FindOutcome(operation, cursor);
+            if (outcome is not null || IsExplainedAsRead(operation))
                 _points[operation] = cursor.Point = index;
             else if (index < operation.Answered.Committed)
                 return index + 1;
             else
                 throw new SimulationException("wrong reply", Describe(operation, cursor.Point));
+
+            cursor.Ordinal = outcome?.Index == index ? outcome.Ordinal : int.MaxValue;
         }
 
         return long.MaxValue;
     }
 
-    private bool IsExplainedByEntry(Operation operation, long after)
+    private Outcome? FindOutcome(Operation operation, Cursor after)
     {
-        Outcome? outcome = operation.Outcomes.Find(one => one.Index > after && one.RepliedAt == engine.Last.Index
+        Outcome? outcome = operation.Outcomes.Find(one => one.RepliedAt == engine.Last.Index
+            && (one.Index > after.Point || (one.Index == after.Point && one.Ordinal > after.Ordinal))
             && one.Reply is { } expected && ReplyMatch.Matches(operation, expected));
         if (outcome is not null && outcome.Index == engine.Last.Index && !operation.SharesEntries
             && !IsAllowed(operation))
@@ -135,7 +155,7 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
             throw new SimulationException("permission", $"{operation} ran in entry {outcome.Index} without the right");
         }
 
-        return outcome is not null;
+        return outcome;
     }
 
     private bool IsExplainedAsRead(Operation operation)
@@ -232,5 +252,8 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
 
         /// <summary>Where the last explained request ran.</summary>
         public long Point { get; set; }
+
+        /// <summary>Its place in that entry. A read comes after all of the entry's requests.</summary>
+        public int Ordinal { get; set; }
     }
 }

@@ -11,9 +11,12 @@ namespace Redis.Server.Tests.Simulation;
 internal readonly record struct Moment(TimeSpan Time, long Committed, long Applied, long Snapshots, TimeSpan Disturbed);
 
 /// <summary>What a committed entry did for the request that it carries, according to the oracle.</summary>
-internal sealed class Outcome(long index)
+internal sealed class Outcome(long index, int ordinal = 0)
 {
     public long Index { get; } = index;
+
+    /// <summary>The request's place among those that share the entry.</summary>
+    public int Ordinal => ordinal;
 
     /// <summary>Null while the command is blocked; empty if the entry gave no reply.</summary>
     public byte[]? Reply { get; set; }

@@ -70,8 +70,8 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
         return _parser.Args(frame);
     }
 
-    /// <summary>Applies the next entry, and notes its outcome with the request that it carries, if any.</summary>
-    public void Apply(LogEntry entry, Operation? operation)
+    /// <summary>Applies the next entry, and notes the outcomes of the requests that it carries.</summary>
+    public void Apply(LogEntry entry, Operation?[] operations)
     {
         ReadOnlyMemory<byte> payload = entry.Payload;
         ProposalId name = entry.Type == EntryType.Application ? ProposalIdPayload.Header.Remove(ref payload) : default;
@@ -87,8 +87,17 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
             return;
         }
 
-        Outcome? outcome = operation?.Outcomes.Find(one => one.Index == entry.Index);
-        if (new Envelope(payload.Span) is { ResumedDeadline: not 0 } resumed)
+        for (int ordinal = 0, offset = 0; offset < payload.Length; ordinal++)
+        {
+            LogEntry request = entry with { Payload = payload[PipelinePayload.Next(payload.Span, ref offset)] };
+            ApplyRequest(request, ordinal, name, operations[ordinal]);
+        }
+    }
+
+    private void ApplyRequest(LogEntry entry, int ordinal, ProposalId name, Operation? operation)
+    {
+        Outcome? outcome = operation?.Outcomes.Find(one => one.Index == entry.Index && one.Ordinal == ordinal);
+        if (new Envelope(entry.Payload.Span) is { ResumedDeadline: not 0 } resumed)
         {
             operation = _interrupted.GetValueOrDefault(ResumeKey(name.Session, resumed))
                 ?? throw new SimulationException("entry without request", $"{entry.Id} resumes nobody's command");
@@ -96,7 +105,7 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
         }
 
         Begin(_reply, operation);
-        _runner.Apply(_runner.Prepare(payload), entry with { Payload = payload }, client: null);
+        _runner.Apply(_runner.Prepare(entry.Payload), entry, client: null, ordinal);
         if (_reply.Written.IndexOf("ERR internal error"u8) >= 0)
             throw new SimulationException("exception", $"entry {entry.Id} throws: {operation}");
 

@@ -80,7 +80,7 @@ internal sealed class Workload
             () => [FromFamily()], () => [FromFamily()],
             Counters, Expiring, Cardinality, Transaction, Optimistic, Queues,
             Scripts, Functions, Tokens, Session, Mistakes, Publishing, AnyCommand, Introspection, ConsumerGroups,
-            Conditional, Jobs,
+            Conditional, Jobs, RunOfWrites,
         ];
         _mix = [Counters, .. kinds.SelectMany(kind => Enumerable.Repeat(kind, random.Next(2) * random.Next(1, 5)))];
         if (features.HasFlag(Features.Subscribers))
@@ -166,6 +166,16 @@ internal sealed class Workload
         3 => "MGET n1 n2 w1",
         _ => $"GET {Key()}",
     });
+
+    /// <summary>Writes that share an entry. Some are random, wake a client, or leave the network thread.</summary>
+    private Request[] RunOfWrites()
+    {
+        Func<Request[]> next = Pick<Func<Request[]>>(Scripts, Tokens, Publishing,
+            () => Lines(Pick("SPOP sr", $"DEL {Key()}", $"PEXPIRE x1 {++_counter}")),
+            () => Lines(Pick($"INCRBY n1 {++_counter}", $"SADD sr a{_counter} b{_counter}", "SUNIONSTORE sr sr",
+                $"LPUSH {Queue()} e{_counter}")));
+        return [.. Enumerable.Range(0, _random.Next(2, 6)).SelectMany(_ => next())];
+    }
 
     private Request[] Expiring() => Lines(_random.Next(8) switch
     {

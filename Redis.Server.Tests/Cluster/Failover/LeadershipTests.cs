@@ -65,7 +65,9 @@ internal sealed class LeadershipTests() : SharedCluster(3, "--raft.follower-prox
         Array.ForEach(others, node => node.Process.Stop());
         try
         {
-            await client.SendAsync(TestClient.Encode(Enumerable.Repeat(new Request("INCR", "held-back"), Many)));
+            // These two commands never share an entry, so the entries count the requests in flight.
+            await client.SendAsync(TestClient.Encode(
+                Enumerable.Range(0, Many).Select(i => new Request(i % 2 == 0 ? "INCR" : "DEL", "held-back"))));
             await Eventually.TrueAsync("the client to be held back", async () =>
             {
                 RaftInfo info = await leader.InfoAsync();

@@ -6,10 +6,14 @@ namespace Redis.Server.Engine.Commands;
 /// <summary>One step of the engine: a log entry, with the waiters and expiries that it triggers, or a read.</summary>
 internal sealed class EngineStep(CommandContext context)
 {
+    // A request's ordinal enters the seed above the bits that a log index uses.
+    private const int OrdinalShift = 55;
+
     private readonly Databases _databases = context.Databases;
     private readonly ReplicatedState _state = context.State;
     private readonly DeterministicRandom _random = new();
     private bool _isSeeded;
+    private long _ordinal;
     private long _reads;
 
     /// <summary>The entry being applied; for a read, the last applied one.</summary>
@@ -50,7 +54,7 @@ internal sealed class EngineStep(CommandContext context)
         get
         {
             if (!_isSeeded)
-                _random.Seed(Entry.Term, Entry.Index);
+                _random.Seed(Entry.Term, Entry.Index + (_ordinal << OrdinalShift));
             _isSeeded = true;
             return _random;
         }
@@ -67,10 +71,12 @@ internal sealed class EngineStep(CommandContext context)
 
     /// <summary>
     /// Starts applying an entry. Its commands see the given time, and random numbers seeded from its position.
+    /// Requests that share an entry are one step each, and <paramref name="ordinal"/> counts them from 0.
     /// </summary>
-    public void BeginEntry(EntryPosition entry, long time)
+    public void BeginEntry(EntryPosition entry, long time, int ordinal = 0)
     {
         Entry = entry;
+        _ordinal = ordinal;
         IsApplying = true;
         _databases.Now = time;
         _isSeeded = false;

@@ -14,6 +14,12 @@ internal static class EntryPayload
     public const byte Transaction = 1;
 
     /// <summary>
+    /// Several requests of one connection (<see cref="PipelinePayload"/>). Requires
+    /// <see cref="Formats.GroupVersion.Pipelines"/>.
+    /// </summary>
+    public const byte Pipeline = 52;
+
+    /// <summary>
     /// An empty entry. Cluster time is the timestamp of the last applied entry, so ticks keep it advancing while no
     /// client is writing.
     /// </summary>

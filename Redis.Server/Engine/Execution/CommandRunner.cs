@@ -111,13 +111,14 @@ internal sealed class CommandRunner
 
     /// <summary>
     /// Applies the prepared entry. <paramref name="client"/> is given only on the node to which the client is
-    /// connected.
+    /// connected. <paramref name="ordinal"/> is the request's place in a <see cref="PipelinePayload"/>.
     /// </summary>
-    public void Apply(in PreparedRequest request, EntryPosition entry, long time, EngineClient? client = null)
+    public void Apply(
+        in PreparedRequest request, EntryPosition entry, long time, EngineClient? client = null, int ordinal = 0)
     {
         _context.Request = request.Circumstances;
         _context.Select(request.Database);
-        _context.Step.BeginEntry(entry, time);
+        _context.Step.BeginEntry(entry, time, ordinal);
         Run(request, client);
         _context.Step.EndEntry(ExpiresActively ? MaxExpiriesPerEntry : 0);
     }

@@ -60,6 +60,15 @@ internal sealed class KeyPrefetcher(CommandContext context)
         }
     }
 
+    /// <summary>Calls <see cref="Note"/> for each request of an entry.</summary>
+    public void NoteEntry(ReadOnlySpan<byte> payload, EntryPosition entry)
+    {
+        // The cache holds one hash for an entry, so it must not be used for an entry with several tokens.
+        EntryPosition cacheKey = PipelinePayload.CountOf(payload) == 1 ? entry : default;
+        for (int offset = 0; offset < payload.Length && _keyCount < Capacity;)
+            Note(payload[PipelinePayload.Next(payload, ref offset)], cacheKey);
+    }
+
     /// <summary>Issues all prefetches back to back, so that their page walks overlap.</summary>
     public void Fetch()
     {

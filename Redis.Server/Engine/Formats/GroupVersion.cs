@@ -131,6 +131,9 @@ internal static class GroupVersion
     /// </summary>
     public const int ProposalIds = 3;
 
+    /// <summary>A connection's consecutive writes share an entry (<see cref="Entries.PipelinePayload"/>).</summary>
+    public const int Pipelines = 5;
+
     /// <summary>
     /// Behavior that was corrected to match Redis 8.8 and Valkey 9.1: ACL rules for commands that this server lacks,
     /// options after FIELDS, HRANDFIELD, the lag of consumer groups, XADD IDMP and its replication, cjson's array

@@ -17,7 +17,8 @@ internal static class EngineEntries
 
     /// <summary>Applies a client's request at the position and time of its log entry.</summary>
     public static void Apply(this CommandRunner runner, in PreparedRequest request, in LogEntry entry,
-        EngineClient? client) => runner.Apply(request, entry.Id.Position, entry.Time, client);
+        EngineClient? client, int ordinal = 0) =>
+        runner.Apply(request, entry.Id.Position, entry.Time, client, ordinal);
 
     /// <summary>Applies one of Raft's own entries (a new leader's no-op or a membership change).</summary>
     public static void Observe(this CommandRunner runner, in LogEntry entry) =>

@@ -204,7 +204,8 @@ internal sealed class ServerInfo
             ("current_save_keys_processed", 0),
             ("current_save_keys_total", 0),
             ("rdb_changes_since_last_save",
-                _applyLoop.AppliedIndex - _snapshots.Latest.Last.Index - _applyLoop.BookkeepingEntries),
+                _applyLoop.AppliedIndex - _snapshots.Latest.Last.Index - _applyLoop.BookkeepingEntries
+                    + _applyLoop.JoinedRequests),
             ("rdb_bgsave_in_progress", _snapshots.IsInProgress ? 1 : 0),
             ("rdb_last_save_time", _snapshots.LastTakenAt.ToUnixTimeSeconds()),
             ("rdb_last_bgsave_status", _snapshots.ConsecutiveFailures == 0 ? "ok" : "err"),

@@ -122,6 +122,9 @@ internal sealed class ClientRequest
     /// <summary>Whether it is a blocking command. No later request is staged until it is answered.</summary>
     public bool MayBlock { get; set; }
 
+    /// <summary>Whether it is a single command with an idempotency token (RAFT.ONCE).</summary>
+    public bool HasToken { get; set; }
+
     /// <summary>
     /// Whether a read decides expiry by cluster time (the timestamp of the last applied entry), rather than by the
     /// leader's current clock.
@@ -244,7 +247,7 @@ internal sealed class ClientRequest
     {
         Become(RequestState.Free);
         (Payload, Reply, Header, Watches, Database) = (default, default, null, null, 0);
-        CarriesWatches = MayBlock = UsesClusterTime = IsFailedCall = WasRelayed = false;
+        CarriesWatches = MayBlock = HasToken = UsesClusterTime = IsFailedCall = WasRelayed = false;
         _parsed.Clear();
         if (_rented is { } rented)
         {

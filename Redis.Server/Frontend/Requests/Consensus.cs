@@ -384,14 +384,16 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
             if (reason == ProposalRefusal.Withdrawn)
                 queue.HasLeftWhileBlocked = true;
 
-            ApplyLoop.Add(Work.Resolve(queue, waiter.Number, reason switch
+            byte[] reply = reason switch
             {
                 ProposalRefusal.Aborted or ProposalRefusal.Withdrawn => queue.NullReply,
                 ProposalRefusal.TooLarge => Refusal.TooLarge.Reply,
                 ProposalRefusal.DiskIsFull or ProposalRefusal.OutOfMemory =>
                     _capacity.ReplyTo(waiter.Request!.Command, reason),
                 _ => Refusal.NoLeader.Reply,
-            }));
+            };
+            for (int i = 0; i < waiter.Count; i++)
+                ApplyLoop.Add(Work.Resolve(queue, waiter.Number + i, reply));
         }
         else
         {
@@ -399,8 +401,17 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
         }
     }
 
-    void IReplicaHost<Proposer>.OnLost(in Proposer waiter, ProposalFate fate) => ApplyLoop.Add(
-        waiter.Queue is not null ? Work.Fail(waiter) : Work.Run(BindFate(waiter.Done!, fate)));
+    void IReplicaHost<Proposer>.OnLost(in Proposer waiter, ProposalFate fate)
+    {
+        if (waiter.Queue is null)
+        {
+            ApplyLoop.Add(Work.Run(BindFate(waiter.Done!, fate)));
+            return;
+        }
+
+        for (int i = 0; i < waiter.Count; i++)
+            ApplyLoop.Add(Work.Fail(waiter, waiter.Number + i));
+    }
 
     void IReplicaHost<Proposer>.OnProposalRequeued(in Proposer waiter) => waiter.Queue?.ForgetEntry(waiter.Number);
 

@@ -49,30 +49,50 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
         return command is null ? [.. "-EXECABORT Transaction discarded because of: "u8, .. error.AsSpan(1)] : error;
     }
 
-    /// <summary>The error reply; null if the write may enter the log.</summary>
-    public byte[]? RefusalOf(ClientRequest write) =>
-        Check(write.Payload.Span) is not ProposalRefusal.None and var reason ? ReplyTo(write.Command, reason) : null;
+    /// <summary>
+    /// Whether two commands get the same verdict, whatever the state of memory and disk. Only such writes may share an
+    /// entry, because the leader accepts or refuses it whole. Thread-safe.
+    /// </summary>
+    public static bool JudgesAlike(ClientRequest one, ClientRequest other) => one.HasToken == other.HasToken
+        && NeedsMemory(one.Command!) == NeedsMemory(other.Command!)
+        && MayAddData(one.Command!) == MayAddData(other.Command!);
+
+    /// <summary>The error reply; null if the writes may enter the log.</summary>
+    public byte[]? RefusalOf(in WriteRun run) =>
+        Check(run.First.Payload.Span, run.Length) is not ProposalRefusal.None and var reason
+            ? ReplyTo(run.First.Command, reason) : null;
 
     /// <summary>Why a payload may not enter the log, or <see cref="ProposalRefusal.None"/>.</summary>
-    public ProposalRefusal Check(ReadOnlySpan<byte> payload) => !FitsOnDisk(payload) ? ProposalRefusal.DiskIsFull
+    public ProposalRefusal Check(ReadOnlySpan<byte> payload)
+    {
+        int offset = 0;
+        return Check(payload[PipelinePayload.Next(payload, ref offset)], payload.Length);
+    }
+
+    private static bool NeedsMemory(Command command) =>
+        command.Has(CommandFlags.DenyOom) && command is not ScriptCommand;
+
+    private static bool MayAddData(Command command) => command.Has(CommandFlags.DenyOom) || command is ScriptCommand;
+
+    /// <summary>Judges an entry by its length and its first request (see <see cref="JudgesAlike"/>).</summary>
+    private ProposalRefusal Check(ReadOnlySpan<byte> payload, int length) =>
+        !FitsOnDisk(payload, length) ? ProposalRefusal.DiskIsFull
         : IsOutOfMemory && NeedsMemory(payload) ? ProposalRefusal.OutOfMemory
         : ProposalRefusal.None;
 
     /// <summary>
     /// When the disk is nearly full, the remaining space is reserved for writes that add no data, such as DEL.
     /// </summary>
-    private bool FitsOnDisk(ReadOnlySpan<byte> payload) =>
-        replica().Disk.HasSpaceForData(payload.Length)
-        || (replica().Disk.HasSpaceForChanges(payload.Length) && !MayAddData(payload));
+    private bool FitsOnDisk(ReadOnlySpan<byte> payload, int length) =>
+        replica().Disk.HasSpaceForData(length)
+        || (replica().Disk.HasSpaceForChanges(length) && !MayAddData(payload));
 
     /// <summary>
     /// Whether the write must be refused above maxmemory. Scripts and requests with an idempotency token (RAFT.ONCE)
     /// are exempt: their entries carry an out-of-memory flag, which is checked when they are applied.
     /// </summary>
     private bool NeedsMemory(ReadOnlySpan<byte> payload) =>
-        _commands.Any(payload, static command => command.Has(CommandFlags.DenyOom) && command is not ScriptCommand)
-            && !_commands.HasToken(payload);
+        _commands.Any(payload, NeedsMemory) && !_commands.HasToken(payload);
 
-    private bool MayAddData(ReadOnlySpan<byte> payload) =>
-        _commands.Any(payload, static command => command.Has(CommandFlags.DenyOom) || command is ScriptCommand);
+    private bool MayAddData(ReadOnlySpan<byte> payload) => _commands.Any(payload, MayAddData);
 }

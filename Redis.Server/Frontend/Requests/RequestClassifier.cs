@@ -101,6 +101,7 @@ internal sealed class RequestClassifier(ConnectionContext node, ClientConnection
         frame = command.NeedsCallerRights
             ? AccessCheck.WithCallerRights(client, node.Consensus.GroupVersion, frame) : frame;
         Classify(command, args, token.IsInFrame ? OnceRules.WithLimits(node.Capacity, command, frame) : frame);
+        client.Requests[client.Requests.LastStaged].HasToken = token.IsInFrame;
         if (changesUsers)
             pipeline.DrainAfterThis();
     }

@@ -9,8 +9,9 @@ namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// Submits a connection's batch of parsed ("staged") requests to Raft, taking the consensus lock (the lock that guards
-/// the Raft server) only once. Each write becomes a proposal, which a leader appends and a follower forwards. All reads
-/// share one read index. To "publish" a request is to hand it to the apply thread. Called on network threads.
+/// the Raft server) only once. Each <see cref="WriteRun"/> becomes a proposal, which a leader appends and a follower
+/// forwards. All reads share one read index. To "publish" a request is to hand it to the apply thread. Called on
+/// network threads.
 /// </summary>
 internal sealed class RequestSubmitter(Consensus consensus, RaftReplica<Proposer> replica, ServerApplyLoop applyLoop,
     ElectionPause pause, ProxyCounters counters, NodeStatus nodeStatus, LegacyWatchCheck watchCheck,
@@ -100,6 +101,12 @@ internal sealed class RequestSubmitter(Consensus consensus, RaftReplica<Proposer
         for (long number = queue.LastPublished + 1; number <= queue.LastStaged; number++)
         {
             ClientRequest request = queue[number];
+            if (request.State != RequestState.Staged)
+            {
+                queue.Publish(request); // it was proposed or refused with the first write of its run
+                continue;
+            }
+
             Refusal? refusal = queue.Refusal
                 ?? (request.Kind == RequestKind.Read ? plan.ReadRefusal : plan.WriteRefusal);
             if (request.Kind is RequestKind.Local or RequestKind.Reply)
@@ -196,41 +203,48 @@ internal sealed class RequestSubmitter(Consensus consensus, RaftReplica<Proposer
     }
 
     /// <summary>
-    /// Appends, forwards or refuses a write. Raft reports the outcome only after the current step, and by then the
-    /// request has been handed to the apply thread.
+    /// Appends, forwards or refuses the run that begins with a write. Raft reports the outcome only after the current
+    /// step, and by then the requests have been handed to the apply thread.
     /// </summary>
     private void Propose(RequestQueue queue, ClientRequest write, RaftServer server, bool forwards)
     {
         // A new leader's writes must not overtake the writes that it forwarded to the previous leader.
         forwards |= replica.IsForwarding;
 
-        if (ReplyInsteadOfEntry(queue, write, server, forwards) is { } refusal)
+        WriteRun run = WriteRun.From(queue, write, consensus.AppliedGroupVersion);
+        if (ReplyInsteadOfEntry(run, server, forwards) is { } refusal)
         {
-            write.Resolve(refusal);
+            for (int i = 0; i < run.Count; i++)
+                run[i].Resolve(refusal);
+
             return;
         }
 
-        ProposeResult result = forwards ? ProposeResult.NotLeader : Append(queue, write);
+        ProposeResult result = forwards ? ProposeResult.NotLeader : Append(run);
         if (result != ProposeResult.Accepted)
         {
             if (!forwards && (result == ProposeResult.TooLarge || !consensus.ForwardsRequests))
             {
-                Refuse(queue, write, result.ToRefusal());
+                for (int i = 0; i < run.Count; i++)
+                    Refuse(queue, run[i], result.ToRefusal());
+
                 return;
             }
 
             // Queue the write for forwarding. A follower always does this. A leader does it too, while it transfers
             // leadership or is overloaded.
-            consensus.Backpressure.OnProposed(write.Length);
-            replica.Forward(Pack(write, hasProposalId: true), new Proposer(queue, write.Number));
+            consensus.Backpressure.OnProposed(run.Length);
+            replica.Forward(Pack(run, hasProposalId: true), run.Proposer);
         }
 
-        write.MarkProposed();
+        for (int i = 0; i < run.Count; i++)
+            run[i].MarkProposed();
     }
 
     /// <summary>The reply to a write that must not enter the log; otherwise null.</summary>
-    private byte[]? ReplyInsteadOfEntry(RequestQueue queue, ClientRequest write, RaftServer server, bool forwards)
+    private byte[]? ReplyInsteadOfEntry(in WriteRun run, RaftServer server, bool forwards)
     {
+        (RequestQueue queue, ClientRequest write) = (run.Queue, run.First);
         if (write.Watches is { AbortsExec: true })
             return queue.NullReply;
         if (consensus.Backpressure.IsOverdue)
@@ -241,15 +255,17 @@ internal sealed class RequestSubmitter(Consensus consensus, RaftReplica<Proposer
         // While some members run an older release, the entry does not carry the watched keys.
         bool mayHaveChanged = write is { Watches: { } watches, CarriesWatches: false }
             && !watchCheck.AreUnchanged(watches, server, replica.Files!.Log!);
-        return mayHaveChanged ? queue.NullReply : capacity.RefusalOf(write);
+        return mayHaveChanged ? queue.NullReply : capacity.RefusalOf(run);
     }
 
-    private ProposeResult Append(RequestQueue queue, ClientRequest write)
+    private ProposeResult Append(in WriteRun run)
     {
+        (RequestQueue queue, ClientRequest write) = (run.Queue, run.First);
+
         // A proposal id names the proposing node. A blocking command carries one, so that every node knows where the
         // blocked client is connected.
-        ReadOnlyMemory<byte> payload = Pack(write, hasProposalId: write.MayBlock && consensus.SupportsProposalIds);
-        ProposeResult result = replica.Append(payload, new Proposer(queue, write.Number), out EntryId entry);
+        ReadOnlyMemory<byte> payload = Pack(run, hasProposalId: write.MayBlock && consensus.SupportsProposalIds);
+        ProposeResult result = replica.Append(payload, run.Proposer, out EntryId entry);
         if (result == ProposeResult.Accepted)
         {
             consensus.Backpressure.OnProposed(payload.Length);
@@ -289,10 +305,11 @@ internal sealed class RequestSubmitter(Consensus consensus, RaftReplica<Proposer
     }
 
     /// <summary>
-    /// Copies a write out of the connection's input buffer. The log, the peers and the engine share the copy.
+    /// Copies writes out of the connection's input buffer. The log, the peers and the engine share the copy.
     /// </summary>
-    private Memory<byte> Pack(ClientRequest write, bool hasProposalId)
+    private Memory<byte> Pack(in WriteRun run, bool hasProposalId)
     {
+        ClientRequest write = run.First;
         int idSize = hasProposalId ? ProposalIdSize : 0;
         Memory<byte> payload;
         if (write.Payload.Length >= LargePayload)
@@ -302,9 +319,9 @@ internal sealed class RequestSubmitter(Consensus consensus, RaftReplica<Proposer
         }
         else
         {
-            int length = idSize + write.Length;
+            int length = idSize + run.Length;
             payload = replica.AllocatePayload(length);
-            write.CopyTo(payload.Span[idSize..]);
+            run.CopyTo(payload.Span[idSize..]);
         }
 
         if (hasProposalId)

@@ -15,6 +15,9 @@ namespace Redis.Server.Frontend.Requests;
 /// </summary>
 internal sealed class ServerApplyLoop : ApplyLoop<Work>
 {
+    // The base class limits the entries that a network thread applies in one batch. This limits their requests.
+    private const int MaxInlineRequests = 1024;
+
     private readonly Consensus _consensus;
     private readonly ModuleHooks _hooks;
     private readonly CommandRunner _runner;
@@ -23,6 +26,11 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     private readonly Responder _responder;
     private long _nextDue = long.MaxValue;
     private int _isDefragmentQueued;
+    private int _requestsInBatch;
+
+    // The next request of the entry that is being applied. If it is too slow to run inline, the dedicated thread
+    // continues there, before any other work.
+    private (int Ordinal, int Offset) _next;
 
     public ServerApplyLoop(Consensus consensus, CommandRunner runner, CommandMeter meter, UserDirectory users,
         ModuleHooks hooks, ServerOptions options)
@@ -63,6 +71,12 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
 
     /// <summary>The claims and reports of subscribers since a snapshot last began. Apply thread only.</summary>
     public long BookkeepingEntries => _runner.BookkeepingEntries;
+
+    /// <summary>The requests since then that were not the first of their entry. Apply thread only.</summary>
+    public long JoinedRequests { get; private set; }
+
+    /// <summary>Whether only some requests of an entry have been applied. No other work runs meanwhile.</summary>
+    public bool IsWithinEntry => _next.Ordinal > 0;
 
     /// <summary>Whether a snapshot is replacing the state. Reads must not run meanwhile. Apply thread only.</summary>
     public bool IsStateIncomplete => IsInstallingSnapshot || IsDiverged || ScriptAnswers.IsStale;
@@ -155,7 +169,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     public void OnSnapshotCaptured()
     {
         Affinity.Require(ThreadRole.Apply);
-        _runner.BookkeepingEntries = 0;
+        _runner.BookkeepingEntries = JoinedRequests = 0;
     }
 
     /// <summary>
@@ -165,7 +179,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     public void OnSnapshotInstalled(RaftSnapshot snapshot)
     {
         Observers.Channels.DisconnectAll(); // subscribers may have missed messages that the snapshot covers
-        _runner.BookkeepingEntries = 0;
+        _runner.BookkeepingEntries = JoinedRequests = 0;
         ScriptAnswers.Resume(isStateComplete: true);
         _context.Observe(snapshot.Configuration);
     }
@@ -183,6 +197,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     {
         // Pausing the meter keeps the time spent between commands out of the command statistics.
         _meter.Pause();
+        _requestsInBatch = 0;
 
         // If the previous batch stopped because a client's next request was too slow to run inline, continue with that
         // client first.
@@ -195,14 +210,22 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
 
     protected override int Prefetch(ReadOnlySpan<Work> upcoming)
     {
-        int count = Math.Min(upcoming.Length, Engine.Values.Prefetch.MaxKeys);
-        if (!KeyPrefetcher.IsWorthwhile(count))
+        int count = 0;
+        int requests = 0;
+        for (; count < upcoming.Length; count++)
+        {
+            requests += RequestCountOf(upcoming[count]);
+            if (count > 0 && requests > Engine.Values.Prefetch.MaxKeys)
+                break;
+        }
+
+        if (!KeyPrefetcher.IsWorthwhile(requests))
             return count;
 
         foreach (ref readonly Work work in upcoming[..count])
         {
             if (work.Kind == WorkKind.Apply && work.Entry.Type == EntryType.Application)
-                _runner.Prefetcher.Note(work.Entry.Payload.Span, work.Entry.Id.Position);
+                _runner.Prefetcher.NoteEntry(work.Entry.Payload.Span, work.Entry.Id.Position);
             else if (work.Kind == WorkKind.ConfirmReads && work.Queue!.Head is { State: RequestState.Confirming } read)
                 _runner.Prefetcher.Note(read.Payload.Span, default);
         }
@@ -254,8 +277,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     }
 
     /// <summary>
-    /// Applies an entry. Returns false, without applying it, if the loop runs inline on a network thread and the entry
-    /// is too slow for that thread.
+    /// Applies an entry. Returns false if the loop runs inline on a network thread, and the entry or the rest of its
+    /// requests is too slow for that thread.
     /// </summary>
     private bool TryApply(in Work work, bool isInline)
     {
@@ -275,42 +298,68 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             _meter.Pause();
         }
 
-        // The queue is set if a client of this node sent the write. AdvanceTo answers that client's earlier requests.
-        LogEntry entry = work.Entry;
-        RequestQueue? queue = work.Queue;
-        ClientRequest? request = queue is null ? null : _responder.AdvanceTo(queue, work.Number, entry.Time);
-        _responder.BeginReply(queue);
+        if (isInline && _requestsInBatch >= MaxInlineRequests)
+            return false;
+
         _context.State.Waiting.SessionId = work.Proposal.Session;
         AppliedProposalsPart.Of(_context).Add(work.Proposal.Session, work.Proposal.Sequence);
-        if (entry.Type != EntryType.Application)
+        if (work.Entry.Type == EntryType.Application)
+            return TryApplyRequests(work, isInline);
+
+        _responder.BeginReply(null);
+        ApplyRaftEntry(work.Entry);
+        SetApplied(work.Entry.Id, work.Entry.Time);
+        PayloadBlock.Release(work.Entry.Payload);
+        return true;
+    }
+
+    /// <summary>Applies and answers each request of an entry as if it had an entry of its own.</summary>
+    private bool TryApplyRequests(in Work work, bool isInline)
+    {
+        RequestQueue? queue = work.Queue;
+        ReadOnlySpan<byte> payload = work.Entry.Payload.Span;
+        do
         {
-            ApplyRaftEntry(entry);
-        }
-        else
-        {
+            (int ordinal, int offset) = _next;
+            LogEntry entry =
+                work.Entry with { Payload = work.Entry.Payload[PipelinePayload.Next(payload, ref offset)] };
+
+            // The queue is set if a client of this node sent the write. AdvanceTo answers that client's earlier
+            // requests.
+            ClientRequest? request =
+                queue is null ? null : _responder.AdvanceTo(queue, work.Number + ordinal, entry.Time);
+            _responder.BeginReply(queue);
             PreparedRequest prepared =
                 _runner.Prepare(entry.Payload, request?.Command, request is null ? default : request.Arguments);
             if (!prepared.IsQuick && isInline)
                 return false;
 
-            _runner.Apply(prepared, entry, queue);
+            _runner.Apply(prepared, entry, queue, ordinal);
             if (!ScriptAnswers.OnApplied(entry))
             {
                 Skip(work); // the entry was a script that was abandoned halfway
                 return true;
             }
+
+            // The index advances only with the last request, because WATCH relies on having seen all changes up to it.
+            // A client may get an earlier reply before that, but its next read is queued after this entry.
+            _requestsInBatch++;
+            _next = offset < payload.Length ? (ordinal + 1, offset) : default;
+            if (IsWithinEntry)
+                JoinedRequests++;
+            else
+                SetApplied(entry.Id, entry.Time);
+
+            // If a client of this node waits for this entry, reply to it. Otherwise, if the command has blocked, its
+            // client may be gone. Tell the reconciler, which removes blocked commands that have lost their clients.
+            if (request is not null)
+                Answer(queue!, request, entry);
+            else if (_context.State.Waiting.IsWaiting)
+                Blocked.Reconciler.OnWaiterWithoutClient(work.Proposal.Session);
         }
+        while (IsWithinEntry);
 
-        SetApplied(entry.Id, entry.Time);
-
-        // If a client of this node waits for this entry, reply to it. Otherwise, if the command has blocked, its client
-        // may be gone. Tell the reconciler, which removes blocked commands that have lost their clients.
-        if (request is not null)
-            Answer(queue!, request, entry);
-        else if (_context.State.Waiting.IsWaiting)
-            Blocked.Reconciler.OnWaiterWithoutClient(work.Proposal.Session);
-
-        PayloadBlock.Release(entry.Payload);
+        PayloadBlock.Release(work.Entry.Payload);
         return true;
     }
 
@@ -367,9 +416,16 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     }
 
     /// <summary>Skips an entry, because a snapshot that includes the entry is about to replace the state.</summary>
-    private static void Skip(in Work work)
+    private void Skip(in Work work)
     {
+        for (int ordinal = _next.Ordinal; ordinal < RequestCountOf(work); ordinal++)
+            work.Queue?.FailInDoubtWrite(work.Number + ordinal);
+
+        _next = default;
         PayloadBlock.Release(work.Entry.Payload);
-        work.Queue?.FailInDoubtWrite(work.Number);
     }
+
+    private static int RequestCountOf(in Work work) =>
+        work is { Kind: WorkKind.Apply, Entry.Type: EntryType.Application }
+            ? PipelinePayload.CountOf(work.Entry.Payload.Span) : 1;
 }

@@ -13,9 +13,10 @@ namespace Redis.Server.Frontend.Requests;
 /// <param name="Done">Receives the outcome on the apply thread.</param>
 /// <param name="SurvivesLeaderChange">Whether the callback goes on waiting when the leader changes.</param>
 /// <param name="IsRead">Whether the client waits for a read index.</param>
+/// <param name="Count">How many consecutive writes share the entry, from <paramref name="Number"/> on.</param>
 internal readonly record struct Proposer(
     RequestQueue? Queue, long Number, Action<ProposalFate>? Done = null, bool SurvivesLeaderChange = false,
-    bool IsRead = false)
+    bool IsRead = false, int Count = 1)
 {
     /// <summary>
     /// The client's write request. It is valid until Raft has reported the outcome; after that the object is reused.
@@ -71,8 +72,8 @@ internal readonly record struct Work(
 
     public static Work Advance(RequestQueue queue) => new(WorkKind.Advance, queue, 0);
 
-    public static Work Fail(in Proposer waiter) =>
-        new(waiter.IsRead ? WorkKind.FailReads : WorkKind.FailWrite, waiter.Queue, waiter.Number);
+    public static Work Fail(in Proposer waiter, long number) =>
+        new(waiter.IsRead ? WorkKind.FailReads : WorkKind.FailWrite, waiter.Queue, number);
 
     public static Work Resolve(RequestQueue queue, long number, ReadOnlyMemory<byte> reply) =>
         new(WorkKind.Resolve, queue, number, new LogEntry(default, default, 0, reply));

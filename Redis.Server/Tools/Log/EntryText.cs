@@ -27,7 +27,7 @@ internal sealed class EntryText(string command, byte[] text)
     public int Matches { get; private set; }
 
     /// <summary>
-    /// The entry's line; null if it does not match. Of a transaction, only the matching commands are shown.
+    /// The entry's line; null if it does not match. Of a transaction or pipeline, only the matching commands are shown.
     /// </summary>
     public string? Describe(ReadOnlySpan<byte> payload)
     {
@@ -35,7 +35,7 @@ internal sealed class EntryText(string command, byte[] text)
         try
         {
             // Strip the headers (proposal id, database, user, …) that precede the client's request.
-            line = DescribeRequest(new Envelope(ProposalIdPayload.Header.Unwrap(payload)));
+            line = DescribeRequests(ProposalIdPayload.Header.Unwrap(payload));
         }
         catch (Exception exception) when (exception is InvalidDataException or FormatException or ArgumentException
             or IndexOutOfRangeException)
@@ -91,6 +91,19 @@ internal sealed class EntryText(string command, byte[] text)
             line.Append(' ').Append(Quote(args[i]));
 
         return line.Append(count < args.Count ? " ..." : "").ToString();
+    }
+
+    private string? DescribeRequests(ReadOnlySpan<byte> payload)
+    {
+        int count = PipelinePayload.CountOf(payload);
+        List<string> lines = [];
+        for (int offset = 0; offset < payload.Length;)
+        {
+            if (DescribeRequest(new Envelope(payload[PipelinePayload.Next(payload, ref offset)])) is { } line)
+                lines.Add(line);
+        }
+
+        return lines.Count == 0 ? null : (count > 1 ? $"(pipeline of {count}) " : "") + string.Join("; ", lines);
     }
 
     private string? DescribeRequest(Envelope envelope)

@@ -1,0 +1,64 @@
+namespace Redis.Server.Frontend.Requests;
+
+/// <summary>
+/// The staged writes that become one log entry: a single write, or consecutive ones of a connection's batch
+/// (<see cref="PipelinePayload"/>). Raft then stores, sends and tracks them once, and they have one outcome.
+/// </summary>
+/// <param name="Queue">The connection's requests.</param>
+/// <param name="First">The first write.</param>
+/// <param name="Count">The number of writes.</param>
+/// <param name="Length">The number of bytes that <see cref="CopyTo"/> writes.</param>
+internal readonly record struct WriteRun(RequestQueue Queue, ClientRequest First, int Count, int Length)
+{
+    public Proposer Proposer => new(Queue, First.Number, Count: Count);
+
+    public ClientRequest this[int ordinal] => Queue[First.Number + ordinal];
+
+    /// <summary>The longest run that begins with a write.</summary>
+    public static WriteRun From(RequestQueue queue, ClientRequest first, int groupVersion)
+    {
+        int count = 0;
+        int length = PipelinePayload.HeaderSize;
+        long limit = Math.Min(queue.LastStaged - first.Number + 1, PipelinePayload.MaxRequests);
+        if (limit > 1 && groupVersion >= GroupVersion.Pipelines && MayShareEntry(first.Command))
+        {
+            while (count < limit && queue[first.Number + count] is var next && MayJoin(first, next)
+                && next.Length <= PipelinePayload.MaxLength - PipelinePayload.PrefixSize - length)
+            {
+                length += PipelinePayload.PrefixSize + next.Length;
+                count++;
+            }
+        }
+
+        return count > 1 ? new WriteRun(queue, first, count, length) : new WriteRun(queue, first, 1, first.Length);
+    }
+
+    /// <summary>Writes the entry's payload.</summary>
+    public void CopyTo(Span<byte> destination)
+    {
+        if (Count == 1)
+        {
+            First.CopyTo(destination);
+            return;
+        }
+
+        Span<byte> rest = PipelinePayload.WriteHeader(destination, Count);
+        for (int i = 0; i < Count; i++)
+        {
+            ClientRequest write = this[i];
+            write.CopyTo(PipelinePayload.Reserve(ref rest, write.Length));
+        }
+    }
+
+    private static bool MayJoin(ClientRequest first, ClientRequest next) => next.Kind == RequestKind.Write
+        && ((next.Command == first.Command && next.HasToken == first.HasToken)
+            || (MayShareEntry(next.Command) && NodeCapacity.JudgesAlike(first, next)));
+
+    /// <summary>
+    /// A blocking command, a transaction and an internal command are identified by their entry, so they need their
+    /// own. So does a command on whole databases, such as FLUSHALL, so that a restore can stop exactly before it.
+    /// </summary>
+    private static bool MayShareEntry(Command? command) => command is ScriptCommand
+        || (command is not null && RequestClassifier.IsPlain(command)
+            && (command.Keys.Count > 0 || command.Has(CommandTraits.TakesChannel)));
+}
