@@ -13,8 +13,9 @@ internal sealed class LogLines : ILoggerFactory, ILoggerProvider, ILogger
     public void AddProvider(ILoggerProvider provider) => throw new NotSupportedException();
 
     /// <summary>Waits for a line that contains a text.</summary>
-    public Task SeenAsync(string text) =>
-        TestCluster.UntilAsync(() => Lines.Any(line => line.Contains(text, StringComparison.Ordinal)));
+    public Task SeenAsync(string text) => TestCluster.UntilAsync(
+        () => Lines.Any(line => line.Contains(text, StringComparison.Ordinal)),
+        explain: () => $"no line has \"{text}\":\n{string.Join('\n', Lines)}");
 
     public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception,
         Func<TState, Exception?, string> formatter) => Lines.Enqueue(formatter(state, exception));

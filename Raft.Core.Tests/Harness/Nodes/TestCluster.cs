@@ -52,10 +52,10 @@ internal sealed class TestCluster : IAsyncDisposable
         return addresses;
     }
 
-    public static async Task UntilAsync(Func<bool> done, int seconds = 20)
+    public static async Task UntilAsync(Func<bool> done, int seconds = 20, Func<string>? explain = null)
     {
         for (DateTime end = DateTime.UtcNow.AddSeconds(seconds); !done(); await Task.Delay(10))
-            Assert.That(DateTime.UtcNow, Is.LessThan(end), "it takes too long");
+            Assert.That(DateTime.UtcNow, Is.LessThan(end), explain ?? (() => "it takes too long"));
     }
 
     /// <summary>

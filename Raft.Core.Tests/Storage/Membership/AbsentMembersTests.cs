@@ -24,6 +24,9 @@ internal sealed class AbsentMembersTests
     [TestCase("witness 6, down 6, witness 7", "6")]
     [TestCase("learner 6, down 6, down 5, voter 7", "5")]
     [TestCase("learner 6, learner 7, down 6, down 7, learner 8", "6")]
+    [TestCase("down 6, joining 6, joining 7, voter 6, voter 7", "")]
+    [TestCase("down 6, joining 6, joining 7, voter 6, voter 7, voter 8", "6")]
+    [TestCase("learner 6, down 6, voter 7, voter 6", "")]
     public void OneSuccessor_ReplacesOneMemberOfItsKind(string events, string expected)
     {
         ClusterConfiguration members = Enumerable.Range(1, 5).Aggregate(
@@ -42,6 +45,7 @@ internal sealed class AbsentMembersTests
             members = words[0] switch
             {
                 "voter" => members.With(new(id, IsVoter: true, $"node{id}:1")),
+                "joining" => members.With(new(id, IsVoter: false, $"node{id}:1") { Role = MemberRole.Voter }),
                 "learner" => members.With(new(id, IsVoter: false, $"node{id}:1") { Role = MemberRole.Learner }),
                 "witness" => members.With(new(id, IsVoter: true, $"node{id}:1") { Role = MemberRole.Witness }),
                 "remove" => members.Without(id),

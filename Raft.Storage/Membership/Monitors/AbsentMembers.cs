@@ -15,15 +15,20 @@ internal sealed class AbsentMembers
     /// <summary>Records the current members, and which of them are reachable.</summary>
     public void Update(ClusterConfiguration members, Func<int, bool> isReachable, long now)
     {
-        _members = members;
-        foreach (int id in _absences.Keys.Where(id => members.Find(id) is null || isReachable(id)).ToArray())
+        // An absence does not outlast a change of role. Its size was that of another role, and a member that was
+        // promoted has answered, if only between two updates.
+        foreach (int id in _absences.Keys.Where(id => !KeepsRole(id) || isReachable(id)).ToArray())
             _absences.Remove(id);
 
+        _members = members;
         foreach (Member member in members.Members)
         {
             if (!_absences.ContainsKey(member.Id) && !isReachable(member.Id))
                 _absences[member.Id] = new Absence(now, members.UsedIds[^1], IntendedSize(member));
         }
+
+        bool KeepsRole(int id) => (_members.Find(id), members.Find(id)) is ({ } before, { } after)
+            && (before.Role, before.IsVoter) == (after.Role, after.IsVoter);
     }
 
     /// <summary>
