@@ -112,35 +112,36 @@ internal static class TableMerge
             && known.Version > group.Version ? group with { Nodes = known.Nodes, Version = known.Version } : group)];
         bool ownersChanged = false;
         SlotOwners owners = new();
-        ShardTable[] sources = new ShardTable[KeySlot.Count];
+        bool[] takesOther = new bool[KeySlot.Count];
         for (int slot = 0; slot < KeySlot.Count; slot++)
         {
-            (bool takesOther, owners.Versions[slot]) = decide(slot);
-            sources[slot] = takesOther ? other : table;
-            ownersChanged |= takesOther && !HasSameOwners(table, other, slot);
+            (takesOther[slot], owners.Versions[slot]) = decide(slot);
+            ownersChanged |= takesOther[slot] && !HasSameOwners(table, other, slot);
             foreach (SlotRole role in Roles)
-                owners.Set(slot, role, NumberOf(sources[slot].Owner(slot, role)));
+            {
+                if (SourceOf(slot).Owner(slot, role) is { } owner)
+                    owners.Set(slot, role, NumberOf(owner));
+            }
         }
 
         for (int i = 0; ownersChanged && i < groups.Count; i++)
-            groups[i] = groups[i] with { Ranges = owners.RangesOf(i + 1, slot => sources[slot].SessionOf(slot)) };
+            groups[i] = groups[i] with { Ranges = owners.RangesOf(i + 1, slot => SourceOf(slot).SessionOf(slot)) };
 
         return ShardTable.Restore(table.Own.Id, groups, owners.Versions, table.Successors);
 
-        // Returns the group's 1-based position, or 0 for null. A group that is not yet listed is appended.
-        int NumberOf(ShardGroup? group)
-        {
-            if (group is null)
-                return 0;
+        ShardTable SourceOf(int slot) => takesOther[slot] ? other : table;
 
-            int index = groups.FindIndex(one => one.Id == group.Id);
-            if (index < 0)
+        // Returns the group's 1-based position. A group that is not yet listed is appended.
+        int NumberOf(ShardGroup group)
+        {
+            for (int index = 0; index < groups.Count; index++)
             {
-                index = groups.Count;
-                groups.Add(group with { Ranges = [] });
+                if (groups[index].Id == group.Id)
+                    return index + 1;
             }
 
-            return index + 1;
+            groups.Add(group with { Ranges = [] });
+            return groups.Count;
         }
     }
 
