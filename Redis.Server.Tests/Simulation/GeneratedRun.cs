@@ -318,14 +318,26 @@ internal sealed class GeneratedRun : IDisposable
     private void CheckLogIsQuiet()
     {
         const int mostTicks = 20;
-        int before = _history.Log.Count;
+        (int before, bool hadPreferredLeader) = (_history.Log.Count, HasPreferredLeader());
         _cluster.RunFor(3 * ElectionTimeout);
+
+        // The preferred leader's probation may end at any time. The log must be quiet once it has taken over.
+        if (!hadPreferredLeader && HasPreferredLeader())
+        {
+            _cluster.RunFor(3 * ElectionTimeout);
+            before = _history.Log.Count;
+            _cluster.RunFor(3 * ElectionTimeout);
+        }
+
         List<LogEntry> added = _history.Log[before..];
         if (added.Count > mostTicks || added.Exists(entry =>
             entry.Type != EntryType.Application || OracleEngine.PayloadOf(entry)[0] != EntryPayload.Tick))
         {
             throw new SimulationException("no rest", $"{added.Count} entries after {before}, without any client");
         }
+
+        bool HasPreferredLeader() => _cluster.CurrentLeader is { } leader && _cluster.Settings.Options.Contains(
+            $"--raft.preferred-leader {leader.Address}", StringComparison.Ordinal);
     }
 
     /// <summary>After each event: copies newly committed entries, and samples the node's state.</summary>
