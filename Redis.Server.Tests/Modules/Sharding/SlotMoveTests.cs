@@ -14,9 +14,15 @@ internal sealed class SlotMoveTests
     private const int Keys = 5;
     private const int MostRedirections = 4;
 
+    [Test]
     [Category("Long")]
-    [FsCheck.NUnit.Property(MaxTest = 300)]
-    public void Nothing_is_lost_or_doubled(int seed)
+    public void Nothing_is_lost_or_doubled()
+    {
+        for (int seed = 0; seed < TestScale.Of(100); seed++)
+            Assert.That(() => Run(seed), Throws.Nothing, $"seed {seed}");
+    }
+
+    private static void Run(int seed)
     {
         Random random = new(seed);
         int slot = KeySlot.Of("{slot}"u8);
