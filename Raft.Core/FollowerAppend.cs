@@ -13,6 +13,9 @@ internal sealed class FollowerAppend(RaftState state)
     // The highest index acknowledged to the leader.
     private long _acknowledged;
 
+    // The highest index that the leader has announced as durable (see FollowerCommit).
+    private long _announced;
+
     // The leader numbers its heartbeats in rounds. Replies echo the round, which confirms its leadership for reads.
     private long _round;
 
@@ -46,6 +49,8 @@ internal sealed class FollowerAppend(RaftState state)
         bool isAppended = Store(previous, request.Entries.Span);
         _verified = Math.Max(_verified, previous.Index + request.Entries.Length);
         state.Commit(Math.Min(request.Committed, _verified));
+        _announced = Math.Max(_announced, request.Announced);
+        FollowerCommit.Advance(state, _announced, _verified);
 
         // New entries are acknowledged after their sync (see Synced). Reply at once if nothing was appended, or if the
         // leader awaits the echo of a new round.
@@ -68,6 +73,7 @@ internal sealed class FollowerAppend(RaftState state)
             _acknowledged = 0;
             _round = 0;
             _isReplyPending = false;
+            _announced = 0;
         }
 
         bool isNew = round > _round;
@@ -81,6 +87,9 @@ internal sealed class FollowerAppend(RaftState state)
     /// <summary>Sends one acknowledgement for all the appends that a sync has made durable.</summary>
     public void Synced()
     {
+        if (_term == state.Term)
+            FollowerCommit.Advance(state, _announced, _verified);
+
         if (_isReplyPending && state.Leader != 0 && state.Leader != state.NodeId)
         {
             if (Math.Min(_verified, state.Synced) > _acknowledged)

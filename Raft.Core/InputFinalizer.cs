@@ -60,6 +60,12 @@ internal sealed class InputFinalizer(
 
         leaderReads.AnswerFollowers();
         replication.SendCommitIndexToReaders();
+        foreach (Peer peer in leadership.Peers)
+        {
+            if (FollowerCommit.IsDue(state, peer))
+                replication.SendHeartbeat(peer);
+        }
+
         if (membership.IsLeaderRemoved)
         {
             StepDown(membership.IsMember ? "its vote was taken" : "removed from the cluster");

@@ -146,8 +146,9 @@ internal sealed class LeaderReads(RaftState state)
     {
         Leadership leadership = state.Leadership!;
         leadership.LastUsed = state.Now;
-        return new Batch(
-            nodeId, readId, Math.Max(state.Committed, leadership.FirstIndex), state.Log.Last.Index, NoRoundYet);
+        long index = Math.Max(state.Committed, leadership.FirstIndex);
+        // A follower may already have committed the announced entries, and answered its clients.
+        return new Batch(nodeId, readId, Math.Max(index, leadership.Announced), state.Log.Last.Index, NoRoundYet);
     }
 
     /// <summary>

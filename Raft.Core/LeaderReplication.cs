@@ -344,6 +344,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
             peer.Window.StartMeasurement(Leadership.MarkRound(state.Now), state.Now);
 
         TimeSpan quietFor = RequestQuiescence(peer);
+        long announced = FollowerCommit.Announce(state, peer, last);
         AppendRequest request = new(
             state.Term,
             state.NodeId,
@@ -351,7 +352,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
             Math.Min(state.Committed, last),
             Leadership.Round,
             entries)
-        { Acknowledged = peer.Acknowledged, QuietFor = quietFor };
+        { Acknowledged = peer.Acknowledged, QuietFor = quietFor, Announced = announced };
         peer.LastSent = state.Now;
         peer.SentCommitIndex = request.Committed;
         if (peer.State == PeerState.Probe)

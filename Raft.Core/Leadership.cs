@@ -33,6 +33,9 @@ internal sealed class Leadership
     /// <summary>Index of the term's no-op entry. The commit index may be stale until that entry is committed.</summary>
     public long FirstIndex { get; set; }
 
+    /// <summary>The highest index that a follower was allowed to commit (<see cref="FollowerCommit"/>).</summary>
+    public long Announced { get; set; }
+
     /// <summary>Payload bytes of the entries that have not yet been passed to the state machine.</summary>
     public long WaitingBytes { get; set; }
 

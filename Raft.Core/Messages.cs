@@ -46,6 +46,12 @@ public readonly record struct AppendRequest(
     /// (<see cref="RaftOptions.IdleHeartbeatInterval"/>), or zero for the normal interval.
     /// </summary>
     public TimeSpan QuietFor { get; init; }
+
+    /// <summary>
+    /// An index that is durable on the leader, and that the follower may commit once it is durable there too
+    /// (<see cref="RaftServer.AnnounceSync"/>), or 0. A transport may omit it.
+    /// </summary>
+    public long Announced { get; init; }
 }
 
 /// <summary>Reply to an <see cref="AppendRequest"/>. It acknowledges only entries that are durable.</summary>

@@ -112,6 +112,12 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// </summary>
     public long ReadIndex { get; set; }
 
+    /// <summary>The last entry that the host wants the peer to commit early (<see cref="FollowerCommit"/>).</summary>
+    public long AwaitedIndex { get; set; }
+
+    /// <summary>The <see cref="AppendRequest.Announced"/> of the last request to the peer.</summary>
+    public long Announced { get; set; }
+
     /// <summary>The number of unacknowledged requests that carry entries.</summary>
     public int InFlight => _inFlight.Count;
 

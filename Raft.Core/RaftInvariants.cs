@@ -88,6 +88,7 @@ internal sealed class RaftInvariants(RaftServer server)
             leadership.FirstIndex <= _state.Log.Base.Index || _state.Log.TermAt(leadership.FirstIndex) == _state.Term,
             "a leader's term begins with an entry of its own");
         Check.That(leadership.ConfirmedRound <= leadership.Round, "no round is confirmed before it began");
+        Check.That(leadership.Announced <= _state.Synced, "only durable entries are announced");
         Check.That(leadership.WaitingBytes >= 0, "the count of waiting bytes is not negative");
         if (!ReferenceEquals(_leadership, leadership))
         {

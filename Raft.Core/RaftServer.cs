@@ -88,6 +88,12 @@ public sealed class RaftServer
     public LogCursors Cursors => _state.Cursors;
 
     /// <summary>
+    /// On a leader, the highest index that a follower may have committed through <see cref="AnnounceSync"/>; otherwise
+    /// 0. Until it is applied here, the leader's state may lack writes that a follower has acknowledged.
+    /// </summary>
+    public long AnnouncedIndex => _state.Leadership?.Announced ?? 0;
+
+    /// <summary>
     /// The index up to which the host should fsync the log now. On a leader, later entries have not been sent to any
     /// voter yet, so they can wait for the next fsync. This is only an optimization: a host may sync everything that is
     /// appended.
@@ -347,6 +353,20 @@ public sealed class RaftServer
         if (_state.Role == RaftRole.Leader)
             _replication.SendCommitIndex(nodeId);
 
+        FinishInput();
+    }
+
+    /// <summary>
+    /// Lets a follower commit the entries proposed so far as soon as both it and this leader have synced them, which
+    /// saves a forwarded proposal one round trip. The follower may then apply them before this leader does;
+    /// <see cref="RequestRead"/> allows for that. Has an effect only while the two form a majority, no change of the
+    /// members is pending, and <see cref="RaftOptions.LeaseReads"/> is off.
+    /// </summary>
+    /// <param name="nodeId">The follower's id.</param>
+    public void AnnounceSync(int nodeId)
+    {
+        Enter();
+        _state.Leadership?.Find(nodeId)?.AwaitedIndex = _state.Log.Last.Index;
         FinishInput();
     }
 

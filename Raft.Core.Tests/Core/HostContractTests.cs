@@ -33,6 +33,7 @@ public sealed class HostContractTests
         ["Bootstrap"] = s => s.Bootstrap("here"),
         ["BootstrapTogether"] = s => s.BootstrapTogether([new Member(1, IsVoter: true, "here", StoreId: 1)]),
         ["TellCommitted"] = s => s.TellCommitted(2),
+        ["AnnounceSync"] = s => s.AnnounceSync(2),
         ["RecoverAlone"] = s => s.RecoverAlone(),
         ["AddMember"] = s => s.AddMember(4, "there", out _),
         ["ChangeRole"] = s => s.ChangeRole(3, MemberRole.Learner, out _),

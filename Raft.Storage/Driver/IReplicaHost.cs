@@ -25,6 +25,12 @@ public interface IReplicaHost
     TimeSpan TickInterval => TimeSpan.FromMilliseconds(25);
 
     /// <summary>
+    /// Whether a follower may commit its forwarded proposals before this leader does
+    /// (<see cref="RaftServer.AnnounceSync"/>). Read within a step. Default: false.
+    /// </summary>
+    bool AllowsFollowerCommit => false;
+
+    /// <summary>
     /// Called under the consensus lock (which serializes all calls into Raft) when this member has become the leader.
     /// Entries that are appended here precede all queued proposals.
     /// </summary>

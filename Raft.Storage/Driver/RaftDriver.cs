@@ -445,7 +445,12 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
                 break;
             case PeerFrame.NamedProposals: // proposals that a follower has forwarded
                 if (_forwardedProposalHandler.Receive(server, Steps.Log!, from, ref reader, scratch.MayKeepFrame))
+                {
+                    if (_host.AllowsFollowerCommit)
+                        server.AnnounceSync(from);
+
                     ReplicateSoon(server);
+                }
 
                 break;
             case PeerFrame.ProposalRefused:

@@ -240,10 +240,14 @@ internal static class PeerCodec
         }
 
         EntryId acknowledged = new(reader.OptionalLong(), reader.OptionalLong());
-        // The next field is the snapshot permit, which is not read here. The optional QuietFor follows it.
+        // The next field is the snapshot permit, which is not read here. The optional fields follow it.
         return new AppendRequest(term, leader, previous, committed, round,
             entries.AsMemory(0, count))
-        { Acknowledged = acknowledged, QuietFor = new TimeSpan(reader.PeekLongAt(sizeof(long))) };
+        {
+            Acknowledged = acknowledged,
+            QuietFor = new TimeSpan(reader.PeekLongAt(sizeof(long))),
+            Announced = reader.PeekLongAt(2 * sizeof(long)),
+        };
     }
 
     public static AppendReply ReadAppendReply(ref ByteReader reader)
@@ -292,16 +296,17 @@ internal static class PeerCodec
 
     /// <summary>
     /// The size of the fields after the entries. QuietFor, the longer heartbeat interval of an idle leader, is included
-    /// only if it is not zero.
+    /// only if it is not zero or Announced follows it. Announced is included only if it is not zero.
     /// </summary>
     private static int TailSize(in AppendRequest m) =>
-        AppendTailSize + (m.QuietFor > TimeSpan.Zero ? sizeof(long) : 0);
+        AppendTailSize + (m.Announced > 0 ? 2 * sizeof(long) : m.QuietFor > TimeSpan.Zero ? sizeof(long) : 0);
 
     /// <summary>Writes the fields after the entries, which older releases ignore.</summary>
     private static void WriteTail(Span<byte> tail, in AppendRequest m, long snapshotPermit)
     {
         ByteWriter writer = new ByteWriter(tail).Put(m.Acknowledged).Put(snapshotPermit);
-        (m.QuietFor > TimeSpan.Zero ? writer.Put(m.QuietFor.Ticks) : writer).End();
+        writer = tail.Length > AppendTailSize ? writer.Put(m.QuietFor.Ticks) : writer;
+        (m.Announced > 0 ? writer.Put(m.Announced) : writer).End();
     }
 
     private static ReadOnlySpan<byte> LastPayload(in AppendRequest message) =>

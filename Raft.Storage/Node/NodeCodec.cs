@@ -92,6 +92,9 @@ internal static class NodeCodec
     /// <summary>Release 0.4.0: new kinds of <see cref="Typed.TypedEntry"/>, and <see cref="RestoredTerms"/>.</summary>
     public const int TypedVersion = 4;
 
+    /// <summary>Release 0.4.0: <see cref="AppendRequest.Announced"/>.</summary>
+    public const int FollowerCommitVersion = 4;
+
     // The magic number "RFNODE01", which tells this protocol from others.
     private const long Magic = 0x3130_4544_4F4E_4652;
 

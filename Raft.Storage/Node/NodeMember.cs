@@ -236,6 +236,8 @@ internal sealed class NodeMember
 
     TimeSpan IReplicaHost.RequestTimeout => _options.Timeout;
 
+    bool IReplicaHost.AllowsFollowerCommit => Protocol.Required >= NodeCodec.FollowerCommitVersion;
+
     void IReplicaHost<Request>.OnCommitted(in LogEntry entry, ProposalId id, in Request waiter)
     {
         _loop.Enqueue(new StateMachineWork(entry, id, waiter));

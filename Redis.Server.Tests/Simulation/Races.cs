@@ -71,6 +71,28 @@ internal sealed class Races(Random random, ClusterSettings settings, Action<stri
         add($"run {3 * Election}");
     }
 
+    /// <summary>
+    /// The leader gets a follower's write but not its acknowledgement, while the other follower's disk is slow. A
+    /// client of another node then reads what only the first follower may know to be committed.
+    /// </summary>
+    public void CommitAtFollower()
+    {
+        Connect("f1");
+        add($"connect {Other} {(random.Next(2) == 0 ? "leader" : "f2")}");
+        add($"run {5 * RoundTrip}");
+        add($"slow-disk f1 {(2 * RoundTrip / Millisecond) + 1}");
+        add($"slow-disk f2 {Election / 2 / Millisecond}");
+        Send(Client, Write());
+        add($"run {RoundTrip}");
+        add("hold f1 leader");
+        add($"run {6 * RoundTrip}");
+        if (random.Next(4) == 0)
+            add("crash leader Lost");
+
+        Send(Other, "GET w1");
+        add($"run {Election}");
+    }
+
     /// <summary>A client blocks, and then leaves or runs into its deadline while there is no majority.</summary>
     public void WaitWithoutMajority()
     {

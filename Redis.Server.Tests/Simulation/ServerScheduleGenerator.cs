@@ -68,6 +68,9 @@ internal sealed class ServerScheduleGenerator
             _races.SnapshotUnderClient, _races.ReadThatNeedsAnEntry, _races.WaitWithoutMajority, _races.NearMisses,
         ];
         Action[] chosen = [.. Enumerable.Range(0, _random.Next(1, 5)).Select(_ => Pick(episodes))];
+        if (chosen.Length == 1)
+            chosen = [.. chosen, _races.CommitAtFollower];
+
         if (Has(Features.RollingRestarts))
             chosen = [.. chosen, RollingRestart];
 

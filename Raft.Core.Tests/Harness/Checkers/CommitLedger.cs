@@ -1,7 +1,7 @@
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// The cluster's committed log, as seen by an observer of every disk. An entry is added when a leader commits it
+/// The cluster's committed log, as seen by an observer of every disk. An entry is added when a node commits it
 /// according to the commit rules. Nothing may contradict it afterwards: Leader Completeness and State Machine Safety
 /// (Raft paper, figure 3).
 /// </summary>
@@ -11,6 +11,7 @@ internal sealed class CommitLedger(SimulatedCluster cluster)
     private readonly List<long> _committedIn = [];
     private readonly List<ulong> _digests = [0];
     private readonly List<(long Index, byte[] Configuration)> _configurations = [];
+    private readonly Dictionary<(long Term, int Follower), long> _announced = [];
 
     /// <summary>The last committed index.</summary>
     public long Last => _entries.Count;
@@ -32,11 +33,17 @@ internal sealed class CommitLedger(SimulatedCluster cluster)
 
     public void Preset(in LogEntry entry) => Add(entry, entry.Term);
 
+    /// <summary>Records that the leader of a term lets a follower commit up to an index.</summary>
+    public void Announcing(long term, int follower, long index) =>
+        _announced[(term, follower)] = Math.Max(index, _announced.GetValueOrDefault((term, follower)));
+
     /// <summary>Checks a node's new commit index.</summary>
     public void Committing(SimulatedNode node, long from, long to)
     {
         SimulatedLog log = node.Log;
-        if (to > Last)
+        if (to > Last && to <= _announced.GetValueOrDefault((node.Server!.Term, node.Id)))
+            CheckFollowerCommit(node, to);
+        else if (to > Last)
             CheckFirstCommit(node, to);
 
         long first = Math.Max(from, log.Base.Index);
@@ -98,8 +105,8 @@ internal sealed class CommitLedger(SimulatedCluster cluster)
     }
 
     /// <summary>
-    /// Only a leader commits, only by an entry of its own term (Raft paper, section 5.4.2), and only when the entry is
-    /// durable on a majority of the voters in its latest configuration.
+    /// Without an announcement only a leader commits, only by an entry of its own term (Raft paper, section 5.4.2), and
+    /// only when the entry is durable on a majority of the voters in its latest configuration.
     /// </summary>
     private void CheckFirstCommit(SimulatedNode node, long to)
     {
@@ -112,6 +119,23 @@ internal sealed class CommitLedger(SimulatedCluster cluster)
         Rule.Holds(
             IsKeptByMajority(history.Configuration, entry) || IsKeptByMajority(history.SettledConfiguration, entry),
             $"n{node.Id} commits {entry}, which no majority of the voters has on disk");
+    }
+
+    /// <summary>A follower is bound by the leader's rules, and is never the first to commit a configuration.</summary>
+    private void CheckFollowerCommit(SimulatedNode node, long to)
+    {
+        EntryId entry = new(node.Log.TermAt(to), to);
+        Rule.Holds(entry.Term == node.Server!.Term, $"n{node.Id} follows term {node.Server.Term} and commits {entry}");
+        for (long index = Last + 1; index <= to; index++)
+        {
+            Rule.Holds(
+                node.Log.Contents.At(index).Type != EntryType.Configuration,
+                $"n{node.Id} commits the configuration at {index} before its leader");
+        }
+
+        Rule.Holds(
+            IsKeptByMajority(LastConfiguration.Configuration, entry),
+            $"n{node.Id} follows and commits {entry}, which no majority of the voters has on disk");
     }
 
     private bool IsKeptByMajority(ClusterConfiguration configuration, EntryId entry) =>

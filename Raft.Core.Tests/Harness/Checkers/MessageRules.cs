@@ -66,6 +66,13 @@ internal sealed class MessageRules(SimulatedCluster cluster, CommitLedger ledger
         Rule.Holds(
             committed <= last || (committed <= ledger.Last && cluster.Find(to)!.Disk.Keeps(ledger.At(committed))),
             $"n{node.Id} announces {committed} as committed to n{to}, which may not hold it");
+        if (message.Announced > 0)
+        {
+            Rule.Holds(
+                cluster.Settings is { Announcements: > 0, LeaseReads: 0 } && !cluster.Find(to)!.IsWitness,
+                $"n{node.Id} lets n{to} commit, although that is a witness, leases are on, or the host has not asked");
+            ledger.Announcing(message.Term, to, message.Announced);
+        }
     }
 
     public void Check(SimulatedNode node, in AppendReply message)

@@ -65,7 +65,7 @@ internal sealed class LatencyChecks(NodeWorld world)
         Rule.Holds(took <= AfterADeath, $"the others answer only {took} ms after the death of their leader n{leader.Id}");
     }
 
-    private long AnswerTime(SimulatedProcess[] nodes, Action ask)
+    public long AnswerTime(SimulatedProcess[] nodes, Action ask)
     {
         long began = world.Now;
         ask();

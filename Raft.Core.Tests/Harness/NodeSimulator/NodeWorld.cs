@@ -1,3 +1,5 @@
+using Raft.Storage.Node;
+
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
@@ -234,6 +236,12 @@ internal sealed record NodeWorldSettings(int Seed)
 
     public int MaxLatency { get; init; } = 5;
 
+    /// <summary>Milliseconds that every frame takes in addition to its random latency.</summary>
+    public int Distance { get; init; }
+
+    /// <summary>The protocol version that each node sees in its peers.</summary>
+    public int Protocol { get; init; } = NodeCodec.Version;
+
     public int SlowSync { get; init; } = 20;
 
     /// <summary>Whether the state machines have databases of their own, and proposals have tokens.</summary>
@@ -272,6 +280,7 @@ internal sealed record NodeWorldSettings(int Seed)
             MaxUncommitted = random.Next(3) switch { 0 => 500, 1 => 6000, _ => 1_000_000 },
             HasLongOutage = random.Next(8) == 0,
             IdleHeartbeats = random.Next(4) == 0 ? 2 : 0,
+            Protocol = random.Next(4) == 0 ? NodeCodec.HeadersVersion : NodeCodec.Version,
         };
     }
 }

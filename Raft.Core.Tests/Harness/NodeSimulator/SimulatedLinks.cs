@@ -9,7 +9,7 @@ internal sealed class SimulatedLinks(NodeWorld world, SimulatedProcess self) : I
     private readonly Dictionary<int, SimulatedLink> _links = [];
     private bool _hasEnded;
 
-    public int ProtocolOf(int nodeId) => NodeCodec.HeadersVersion;
+    public int ProtocolOf(int nodeId) => world.Settings.Protocol;
 
     public IPeerLink? LinkTo(int nodeId) => _links.GetValueOrDefault(nodeId);
 
@@ -150,7 +150,7 @@ internal sealed class SimulatedConnection(NodeWorld world, int from, int to) : I
 
         byte[][] frames = [.. _unsent];
         _unsent.Clear();
-        _arrival = Math.Max(_arrival, world.Now + world.Random.Next(world.Latency + 1));
+        _arrival = Math.Max(_arrival, world.Now + world.Settings.Distance + world.Random.Next(world.Latency + 1));
         world.After(_arrival - world.Now, () => world.Network.Arrive(from, to, () => Receive(frames)));
     }
 

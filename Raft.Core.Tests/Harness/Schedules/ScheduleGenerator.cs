@@ -63,6 +63,7 @@ internal sealed class ScheduleGenerator
             Rate = new SimulationRandom(seed, 'R').Pick(0, 0, 0, 20, 100),
             IdleHeartbeat = new SimulationRandom(seed, 'Q').Pick(0, 0, 50, 200, 1000),
             LazyTicks = new SimulationRandom(seed, 'Z').Pick(0, 0, 1),
+            Announcements = new SimulationRandom(seed, 'A').Pick(0, 300, 1000),
             Witnesses = voters < 3 ? 0 : new SimulationRandom(seed, 'W').Pick(0, 0, 0, 1, (voters - 1) / 2),
         };
 

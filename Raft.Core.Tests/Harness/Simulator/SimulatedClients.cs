@@ -16,6 +16,7 @@ internal sealed class SimulatedClients(SimulatedCluster cluster)
     private const int MaxUncommitted = 50;
 
     private readonly SimulationRandom _random = new(cluster.Settings.Seed, 'C');
+    private readonly SimulationRandom _announcements = new(cluster.Settings.Seed, 'F');
     private readonly Dictionary<SimulatedNode, Pending> _pending = [];
     private long _payloads;
 
@@ -42,6 +43,12 @@ internal sealed class SimulatedClients(SimulatedCluster cluster)
                     result = server.Propose(NewPayload(), out EntryId id);
                     if (result == ProposeResult.Accepted)
                         Accepted(node, id);
+                }
+
+                foreach (SimulatedNode other in cluster.Nodes)
+                {
+                    if (_announcements.Chance(cluster.Settings.Announcements))
+                        server.AnnounceSync(other.Id);
                 }
 
                 server.Replicate();
@@ -126,7 +133,9 @@ internal sealed class SimulatedClients(SimulatedCluster cluster)
 
     public void Applied(SimulatedNode node, in LogEntry entry)
     {
-        if (Of(node).Proposals.Remove(entry.Index, out EntryId id) && id == entry.Id)
+        // With announcements, any node may have forwarded the proposal, and now answers its client.
+        bool isOwn = Of(node).Proposals.Remove(entry.Index, out EntryId id) && id == entry.Id;
+        if (isOwn || cluster.Settings.Announcements > 0)
             Reads.Acknowledge(entry.Index);
     }
 

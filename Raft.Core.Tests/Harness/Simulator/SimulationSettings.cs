@@ -113,6 +113,9 @@ internal sealed record SimulationSettings
     /// <summary>1: leaders answer reads by lease, with a margin of a quarter of the election timeout.</summary>
     public int LeaseReads { get; init; }
 
+    /// <summary>Permille of the proposals that each other node is allowed to commit before the leader.</summary>
+    public int Announcements { get; init; }
+
     public int ChunkBytes { get; init; } = 64;
 
     public int ChunksInFlight { get; init; }

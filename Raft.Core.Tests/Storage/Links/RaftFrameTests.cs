@@ -72,6 +72,21 @@ public sealed class RaftFrameTests
     }
 
     [Test]
+    public void AnAnnouncement_FollowsTheFieldsOfEarlierReleases([Values(0, 7)] int quietSeconds)
+    {
+        LoneServer server = new(2, 0, 2);
+        AppendRequest plain = new(2, 2, server.Last, 1, 1, default) { QuietFor = TimeSpan.FromSeconds(quietSeconds) };
+        new RaftFrameWriter(_bytes).Write(plain);
+        string fields = Convert.ToHexString(_bytes.WrittenSpan[4..]);
+
+        Deliver(server, 2, w => w.Write(plain with { Announced = 2 }));
+
+        Assert.That(Convert.ToHexString(_bytes.WrittenSpan[4..]), Does.StartWith(fields));
+        Assert.That(server.TakeReply<AppendReply>().IsQuiet, Is.EqualTo(quietSeconds > 0));
+        Assert.That(server.Server.Cursors.Committed, Is.EqualTo(2));
+    }
+
+    [Test]
     public void CorruptFrameDoesNotReachTheServer()
     {
         LoneServer server = new(2, 0);

@@ -37,6 +37,32 @@ public sealed class NodeSimulationTests
     public void Proposals_KeepTheirOrderThroughALongOutage([Values(1, 4)] int seed) => Assert.That(
         NodeWorld.Play(new NodeWorldSettings(seed) { FaultInterval = 0, HasLongOutage = true }), Is.Null);
 
+    [TestCase(NodeCodec.FollowerCommitVersion, 1)]
+    [TestCase(NodeCodec.EscapesVersion, 2)]
+    public void AProposalAtAFollower_TakesOneRoundTripOnceAllAreUpgraded(int protocol, int roundTrips)
+    {
+        const int RoundTrip = 60;
+        using NodeWorld world = new(new NodeWorldSettings(2)
+        {
+            FaultInterval = 0,
+            CallInterval = 1_000_000,
+            MaxLatency = 0,
+            SlowSync = 2,
+            Distance = RoundTrip / 2,
+            Protocol = protocol,
+        });
+        world.Run(3000);
+        LatencyChecks latency = new(world);
+        SimulatedProcess follower = world.Nodes.First(node => !node.Leads);
+
+        foreach (SimulatedProcess reader in world.Nodes)
+        {
+            Assert.That(latency.AnswerTime([follower], follower.Clients.WriteShort),
+                Is.InRange(roundTrips * RoundTrip, (roundTrips * RoundTrip) + (RoundTrip / 4)));
+            Assert.That(latency.AnswerTime([reader], reader.Clients.Read), Is.LessThanOrEqualTo(1.25 * RoundTrip));
+        }
+    }
+
     [Test]
     public void AnIdleCluster_KeepsItsLeaderWithFewTicks()
     {

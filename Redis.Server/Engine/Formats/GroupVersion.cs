@@ -222,6 +222,9 @@ internal static class GroupVersion
     /// <summary>Nodes reach each other's clients (RAFT.NODE CLIENTS).</summary>
     public const int GroupClients = 5;
 
+    /// <summary>A follower commits its forwarded writes once it and the leader have synced them.</summary>
+    public const int FollowerCommit = 5;
+
     /// <summary>The options that decide what applications see have one value in the group.</summary>
     public const int GroupOptions = 5;
 

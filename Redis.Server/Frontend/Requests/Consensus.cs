@@ -89,6 +89,9 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
     public bool IsUpToDateLeader =>
         Read((server, _) => server.Role == RaftRole.Leader && _submitter.HasAppliedRecoveredLog(server), false);
 
+    /// <summary>Whether this node leads, and a follower may have acknowledged writes not yet committed here.</summary>
+    public bool MayTrailFollower => Read(static (server, _) => server.AnnouncedIndex > server.Cursors.Committed, false);
+
     /// <summary>The backpressure on clients while too many bytes wait to be committed.</summary>
     public WriteBackpressure Backpressure { get; }
 
@@ -357,6 +360,10 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
     long IReplicaHost.EntryTime => _clock.Now;
 
     TimeSpan IReplicaHost.RequestTimeout => _options.ProxyResponseTimeout;
+
+    /// <summary>A leader that reads without a read index must be the first to commit each write.</summary>
+    bool IReplicaHost.AllowsFollowerCommit =>
+        _options.QuorumReads != QuorumReads.No && AppliedGroupVersion >= Engine.Formats.GroupVersion.FollowerCommit;
 
     bool IReplicaHost<Proposer>.SurvivesLeaderChange(in Proposer waiter) =>
         waiter.SurvivesLeaderChange || (waiter.Queue is not null && ForwardsRequests);

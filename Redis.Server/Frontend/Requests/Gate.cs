@@ -212,6 +212,7 @@ internal sealed class Gate(ConnectionContext node, ClientConnection client, Requ
         bool needsCurrentState =
             (NeedsCurrentUsers(command, args, needsAuth, denial.IsDenied) && node.Users.AreReplicated(node.Status))
             || (!needsAuth && (MayLackMemory(command) || command is LocalCommand { Role: LocalRole.CountSubscribers }));
+        needsCurrentState |= !needsAuth && Barrier.MayMissFollowersWrite(command);
         if (needsCurrentState && Barrier.TryRequest())
             return false;
 

@@ -194,6 +194,8 @@ internal sealed class RequestSubmitter(Consensus consensus, RaftReplica<Proposer
     private bool MayReadStale(RequestQueue queue, RaftServer server) =>
         (server.Role == RaftRole.Leader ? options.QuorumReads == QuorumReads.No
             : queue.AllowsFollowerReads && options.FollowerReads == FollowerReads.Stale)
+        // Followers may have committed ahead of this leader just before raft.quorum-reads became no.
+        && applyLoop.AppliedIndex >= server.AnnouncedIndex
         && HasAppliedRecoveredLog(server);
 
     private static void AcceptStaleRead(ClientRequest read, RaftServer server)

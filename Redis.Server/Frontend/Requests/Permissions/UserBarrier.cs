@@ -46,6 +46,14 @@ internal sealed class UserBarrier(ServerOptions options, Scripts scripts, Consen
             && command != PeerHandshake.Row && !IsClusterUser(session.User);
     }
 
+    /// <summary>
+    /// Whether this is a command such as SAVE or CONFIG REWRITE at a leader that may trail a follower. Operators expect
+    /// the leader to have every acknowledged write. Commands that run or repair the cluster never wait for that.
+    /// </summary>
+    public bool MayMissFollowersWrite(Command command) =>
+        command.Has(CommandFlags.Admin) && command is LocalCommand && !command.Has(CommandFlags.AllowBusy)
+        && !command.FullName.StartsWith("raft.", StringComparison.Ordinal) && consensus.MayTrailFollower;
+
     /// <summary>Records where the next request ends in the client's input.</summary>
     public void SetRequestEnd(long end) => _requestEnd = end;
 

@@ -51,7 +51,12 @@ internal sealed class PeerCommands(CommandContext context, Consensus consensus, 
     /// </summary>
     public LocalResult Await(ClientConnection client, List<string> words, RespWriter reply)
     {
-        return words.Count != 3 ? reply.Fail(Invalid) : ShardCommands.Defer(client, WaitAsync());
+        if (words.Count != 3)
+            return reply.Fail(Invalid);
+
+        // The follower may have applied its change before this leader, which compares the groups with its own state.
+        return consensus.MayTrailFollower && consensus.ReadBarrier(_ => ShardCommands.Defer(client, WaitAsync()))
+            ? LocalResult.Deferred : ShardCommands.Defer(client, WaitAsync());
 
         async Task<Action<RespWriter>> WaitAsync()
         {

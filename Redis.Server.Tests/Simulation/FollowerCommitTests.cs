@@ -1,0 +1,138 @@
+using NUnit.Framework;
+using Raft.Core.Tests.Harness;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>A follower answers a write before the leader knows of its commit, and no client can tell.</summary>
+public sealed class FollowerCommitTests
+{
+    private const int OneWay = 20;
+
+    [TestCase(3, "yes", 1)]
+    [TestCase(3, "no", 2)]
+    [TestCase(3, "lease", 2)]
+    [TestCase(5, "yes", 2)]
+    public void AWriteAtAFollower_TakesItsRoundTrips(int nodes, string quorumReads, int roundTrips)
+    {
+        using SimulatedCluster cluster = StartApart(nodes, quorumReads);
+        SimulatedClient client = cluster.Followers[0].Connect();
+        TimeSpan began = cluster.Now;
+
+        Assert.That(client.Call("INCR c"), Is.EqualTo("1"));
+
+        Assert.That((cluster.Now - began).TotalMilliseconds / (2 * OneWay), Is.InRange(roundTrips, roundTrips + 0.25));
+    }
+
+    [Test]
+    public void AReadAtAnyNode_SeesTheWriteAfterOneRoundTrip([Range(1, 3)] int reader)
+    {
+        using SimulatedCluster cluster = StartApart();
+        CommitAtFollower(cluster, "SET k v");
+        TimeSpan began = cluster.Now;
+
+        Assert.That(cluster[reader].Call("GET k"), Is.EqualTo("v"));
+
+        Assert.That((cluster.Now - began).TotalMilliseconds, Is.LessThan(2.5 * OneWay));
+    }
+
+    [Test]
+    public void AReadAtTheOtherFollower_SeesTheWriteWhileTheAcknowledgementIsLate()
+    {
+        using SimulatedCluster cluster = StartApart();
+        (SimulatedNode leader, SimulatedNode other) = (cluster.Leader, cluster.Followers[1]);
+        cluster.Network.Delay(cluster.Followers[0].Id, leader.Id, TimeSpan.FromMilliseconds(10 * OneWay));
+        other.SyncDelay = TimeSpan.FromMilliseconds(20 * OneWay);
+        CommitAtFollower(cluster, "SET k v");
+
+        Assert.That(other.Call("GET k"), Is.EqualTo("v"));
+    }
+
+    [Test]
+    public void ALeaderThatJustGaveUpQuorumReads_SeesTheWrite()
+    {
+        using SimulatedCluster cluster = StartApart();
+        CommitAtFollower(cluster, "SET k v");
+        cluster.Leader.Configure("raft.quorum-reads", "no");
+        cluster.RunFor(1);
+
+        Assert.That(cluster.Leader.Call("GET k"), Is.EqualTo("v"));
+    }
+
+    [Test]
+    public void ASaveAtTheLeader_ContainsTheWrite()
+    {
+        using SimulatedCluster cluster = StartApart();
+        CommitAtFollower(cluster, "SET k acknowledged");
+
+        Assert.That(cluster.Leader.Call("SAVE"), Is.EqualTo("OK"));
+
+        Assert.That(cluster.Leader.ReadSnapshot().AsSpan().IndexOf("acknowledged"u8), Is.Positive);
+    }
+
+    [TestCase("ACL SETUSER u on >secret", "AUTH u secret", "OK")]
+    [TestCase("ACL SETUSER u", "ACL USERS", "[default, u]")]
+    [TestCase("CONFIG SET hash-max-listpack-entries 7", "CONFIG GET hash-max-listpack-entries",
+        "[hash-max-listpack-entries, 7]")]
+    [TestCase("SCRIPT LOAD 'return 1'", "EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0", "1")]
+    [TestCase("SUBSCRIBE news", "PUBSUB NUMSUB news", "[news, 1]")]
+    [TestCase("SET k v", "DBSIZE", "1")]
+    public void TheLeader_KnowsWhatAFollowerHasAcknowledged(string write, string query, string expected)
+    {
+        using SimulatedCluster cluster = StartApart();
+        CommitAtFollower(cluster, write);
+
+        Assert.That(cluster.Leader.Call(query), Is.EqualTo(expected));
+    }
+
+    [TestCase(true, "nil")]
+    [TestCase(false, "[2]")]
+    public void AWatchAtTheLeader_IsBrokenOnlyByALaterWrite(bool watchesFirst, string expected)
+    {
+        using SimulatedCluster cluster = StartApart();
+        SimulatedClient client = cluster.Leader.Connect();
+        if (watchesFirst)
+            client.Call("WATCH k");
+
+        CommitAtFollower(cluster, "SET k 1");
+        client.Call("WATCH k");
+
+        Assert.That(client.Pipeline("MULTI", "INCR k", "EXEC")[^1], Is.EqualTo(expected));
+    }
+
+    [Test]
+    public void TheWrite_SurvivesAPowerCutAndTheLossOfAnyNode([Range(1, 3)] int lost)
+    {
+        using SimulatedCluster cluster = StartApart();
+        cluster.Network.Hold(cluster.Leader.Id, cluster.Followers[1].Id);
+        CommitAtFollower(cluster, "SET k v");
+
+        foreach (SimulatedNode node in cluster.Nodes)
+            node.Crash(CrashKind.Lost);
+
+        foreach (SimulatedNode node in cluster.Nodes.Where(node => node.Id != lost))
+            node.Start();
+
+        Assert.That(cluster.Leader.Call("GET k"), Is.EqualTo("v"));
+    }
+
+    private static SimulatedCluster StartApart(int nodes = 3, string quorumReads = "yes")
+    {
+        SimulatedCluster cluster = SimulatedCluster.Start(
+            new ClusterSettings { Nodes = nodes, Options = $"--raft.quorum-reads {quorumReads}" });
+        cluster.RunFor(500);
+        foreach (SimulatedNode from in cluster.Nodes)
+        {
+            foreach (SimulatedNode to in cluster.Nodes)
+                cluster.Network.Delay(from.Id, to.Id, TimeSpan.FromMilliseconds(OneWay));
+        }
+
+        return cluster;
+    }
+
+    private static void CommitAtFollower(SimulatedCluster cluster, string write)
+    {
+        SimulatedNode follower = cluster.Followers[0];
+        follower.Connect().Call(write);
+        Assert.That(follower.AppliedIndex, Is.GreaterThan(cluster.Leader.AppliedIndex));
+    }
+}
