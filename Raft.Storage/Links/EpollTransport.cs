@@ -110,6 +110,8 @@ internal sealed partial class EpollTransport : Transport
 
     public override void Shutdown() => SocketTransport.Shutdown(_socket);
 
+    public override void ShutdownSend() => SocketTransport.Shutdown(_socket, SocketShutdown.Send);
+
     public override void Close()
     {
         if (Interlocked.Exchange(ref _isClosed, 1) != 0)

@@ -65,11 +65,11 @@ internal class SocketTransport : Transport
     }
 
     /// <inheritdoc cref="Transport.Shutdown"/>
-    public static void Shutdown(Socket socket)
+    public static void Shutdown(Socket socket, SocketShutdown how = SocketShutdown.Both)
     {
         try
         {
-            socket.Shutdown(SocketShutdown.Both);
+            socket.Shutdown(how);
         }
         catch (Exception exception) when (exception is SocketException or ObjectDisposedException)
         {
@@ -80,6 +80,8 @@ internal class SocketTransport : Transport
     public override void SetUserTimeout(TimeSpan timeout) => SetUserTimeout(_socket, timeout);
 
     public override void Shutdown() => Shutdown(_socket);
+
+    public override void ShutdownSend() => Shutdown(_socket, SocketShutdown.Send);
 
     public override void Close() => _socket.Dispose();
 }

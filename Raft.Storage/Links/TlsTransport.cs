@@ -18,6 +18,7 @@ internal sealed class TlsTransport(Socket socket, SslStream stream) : SocketTran
     private bool _isClosed;
     private bool _isNotifying;
     private bool _closesAfterNotify;
+    private volatile bool _stopsReceiving;
 
     public override bool IsEncrypted => true;
 
@@ -46,8 +47,15 @@ internal sealed class TlsTransport(Socket socket, SslStream stream) : SocketTran
 
     public override void Shutdown()
     {
+        _stopsReceiving = true;
         if (!TryBeginCloseNotify(thenClose: false))
             base.Shutdown();
+    }
+
+    public override void ShutdownSend()
+    {
+        if (!TryBeginCloseNotify(thenClose: false))
+            base.ShutdownSend();
     }
 
     public override void Close()
@@ -91,13 +99,16 @@ internal sealed class TlsTransport(Socket socket, SslStream stream) : SocketTran
         }
         finally
         {
-            base.Shutdown();
+            base.ShutdownSend();
             bool closes;
             lock (_lock)
             {
                 _isNotifying = false;
                 closes = _closesAfterNotify;
             }
+
+            if (closes || _stopsReceiving)
+                base.Shutdown();
 
             if (closes)
                 base.Close();

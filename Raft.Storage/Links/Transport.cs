@@ -85,6 +85,12 @@ public abstract class Transport : IDuplexPipe, ISendTarget
     /// </summary>
     public abstract void Shutdown();
 
+    /// <summary>
+    /// Like <see cref="Shutdown"/>, but goes on receiving if the transport can. Bytes that reach a socket which no
+    /// longer receives reset the connection, and the peer may then miss the last that was sent.
+    /// </summary>
+    public virtual void ShutdownSend() => Shutdown();
+
     /// <summary>Closes the connection immediately; pending operations fail. Thread-safe and idempotent.</summary>
     public abstract void Close();
 

@@ -110,7 +110,13 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
     public override void SetUserTimeout(TimeSpan limit) => _silenceLimit = limit;
 
     /// <summary>Sends the end of the stream, and goes on receiving.</summary>
-    public void ShutdownSend()
+    public override void ShutdownSend()
+    {
+        if (Process is not { IsAlive: false })
+            SendEnd();
+    }
+
+    private void SendEnd()
     {
         if (!_hasSentEnd && !_isBroken)
             Transmit([]);
@@ -137,7 +143,7 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
     /// <summary>The socket is closed, also if its process has died. What was sent still arrives.</summary>
     public void CloseByKernel()
     {
-        ShutdownSend();
+        SendEnd();
         Break();
         if (Peer._windowOpened is not null)
             _cluster.Scheduler.After(Latency(), null, Peer.Break);

@@ -41,6 +41,9 @@ internal sealed class ClientSocket : ISendTarget
 
     public SendQueue Output { get; }
 
+    /// <summary>Whether the socket goes on receiving after <see cref="Output"/> has ended the stream.</summary>
+    public bool Lingers { get; set; }
+
     /// <summary>The bytes received and not yet parsed.</summary>
     public ReadOnlyMemory<byte> Unread => _input.Unread;
 
@@ -141,7 +144,13 @@ internal sealed class ClientSocket : ISendTarget
         _input.Complete();
     }
 
-    void ISendTarget.Shutdown() => Transport.Shutdown();
+    void ISendTarget.Shutdown()
+    {
+        if (Lingers)
+            Transport.ShutdownSend();
+        else
+            Transport.Shutdown();
+    }
 
     ValueTask ISendTarget.SendAsync(ReadOnlyMemory<byte> bytes)
     {

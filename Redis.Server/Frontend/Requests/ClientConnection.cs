@@ -244,6 +244,16 @@ internal sealed class ClientConnection
         _closing = true;
     }
 
+    /// <summary>
+    /// Ends the stream after the last reply, but keeps reading, because a request in transit would otherwise reset the
+    /// connection and could discard that reply. Only for a node that stops, and so holds all new requests back.
+    /// </summary>
+    public void LingerWhenIdle()
+    {
+        _socket.Lingers = true;
+        ApplySide.CloseWhenIdle();
+    }
+
     /// <summary>Ends the connection without further replies.</summary>
     public void Abandon()
     {
