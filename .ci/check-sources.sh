@@ -10,7 +10,7 @@ forbid() { # what findings
     if [ -n "$2" ]; then printf '%s:\n%s\n' "$1" "$2"; status=1; fi
 }
 
-budget=3500
+budget=3560
 lines=$(search -hv '^\s*(//|$)' Raft.Core | wc -l)
 [ "$lines" -lt "$budget" ] || forbid "Raft.Core must have fewer than $budget lines of code" "$lines"
 

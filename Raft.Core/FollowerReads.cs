@@ -2,13 +2,17 @@ namespace Raft.Core;
 
 /// <summary>
 /// Linearizable reads on a follower (thesis, section 6.4). The follower requests a read index from the leader and
-/// releases the reads once the state machine has been given the entry at that index. One request is outstanding at a
-/// time, and reads that arrive meanwhile share the next one.
+/// releases the reads once the state machine has been given the entry at that index. A request covers the reads that
+/// arrived before it was first sent. Later reads share the next one, which waits for the reply unless the link is
+/// pipelined.
 /// </summary>
 internal sealed class FollowerReads(RaftState state)
 {
     // Batches of reads that have their read index: the batch's highest read id, and the index that it waits for.
     private readonly RingBuffer<(long ReadId, long Index)> _confirmed = new();
+
+    // The unanswered requests, oldest first: each one's id, and the highest read id that it covers.
+    private readonly RingBuffer<(long Id, long ReadId)> _requests = new();
 
     /// <summary>
     /// Id of the latest request. It starts at a random value, so that a reply to a request from before a restart is not
@@ -28,20 +32,24 @@ internal sealed class FollowerReads(RaftState state)
     /// <summary>Whether a request is outstanding.</summary>
     public bool IsRequestPending => _lastSent > _lastConfirmed;
 
+    /// <summary>The depth of the link to the leader (see <see cref="Pipelining"/>).</summary>
+    public int Depth { get; set; }
+
     private bool HasPending => _lastRegistered > _lastConfirmed || _confirmed.Count > 0;
 
     public void Register(long readId) => _lastRegistered = readId;
 
     /// <summary>
-    /// Requests a read index for the waiting reads, unless a request is outstanding. An idle leader sends fewer
+    /// Requests a read index for the waiting reads, unless they must wait for a reply. An idle leader sends fewer
     /// heartbeats, so followers give it a longer timeout (the idle timeout). A read cancels the longer timeout.
     /// </summary>
     public void RequestReadIndex()
     {
-        if (!IsRequestPending && _lastRegistered > _lastConfirmed)
+        if (_lastRegistered > _lastSent && (!IsRequestPending
+            || Pipelining.Allows(Depth, _requests.Count, _lastSent - _lastConfirmed, _lastRegistered - _lastSent)))
         {
             _lastSent = _lastRegistered;
-            _requestId++;
+            _requests.Add((++_requestId, _lastSent));
             state.ProbeIdleLeader(); // a read must not wait out the idle timeout of a dead leader
             Send();
         }
@@ -69,14 +77,19 @@ internal sealed class FollowerReads(RaftState state)
 
     public void Receive(int from, in ReadIndexReply reply)
     {
+        bool isAwaited = _requests.Count > 0 && reply.ReadId >= _requests[0].Id && reply.ReadId <= _requestId;
+
         // A negative index confirms nothing. Wiped means that this server has lost its disk; after any other negative
         // value the request is resent.
-        _mustFail |= reply.Index == ReadIndexReply.Wiped && from == state.Leader && reply.ReadId == _requestId;
-        if (IsRequestPending && from == state.Leader && reply.Term == state.Term && reply.ReadId == _requestId
-            && reply.Index >= 0)
+        _mustFail |= reply.Index == ReadIndexReply.Wiped && from == state.Leader
+            && (isAwaited || reply.ReadId == _requestId);
+        if (isAwaited && from == state.Leader && reply.Term == state.Term && reply.Index >= 0)
         {
-            _lastConfirmed = _lastSent;
-            _confirmed.Add((_lastSent, reply.Index));
+            // The reply also serves earlier requests, whose own replies may be lost. It never serves a later one.
+            while (_requests.Count > 0 && _requests[0].Id <= reply.ReadId)
+                _lastConfirmed = _requests.Take().ReadId;
+
+            _confirmed.Add((_lastConfirmed, reply.Index));
             RequestReadIndex();
         }
     }
@@ -95,6 +108,8 @@ internal sealed class FollowerReads(RaftState state)
         bool any = HasPending;
         _mustFail = false;
         _confirmed.Clear();
+        _requests.Clear();
+        Depth = 0;
         _lastSent = _lastConfirmed = _lastRegistered;
         return any;
     }

@@ -13,9 +13,8 @@ internal sealed class LeaderReads(RaftState state)
     private readonly RingBuffer<Batch> _local = new();
     private readonly RingBuffer<Batch> _remote = new();
 
-    /// <summary>Whether to begin a round now: reads are waiting for one and no round is in progress.</summary>
-    public bool NeedsRound =>
-        state.Leadership is { IsRoundInProgress: false } && (IsWaiting(_local) || IsWaiting(_remote));
+    /// <summary>Whether to begin a round now: reads want one, and need not wait for an earlier one.</summary>
+    public bool NeedsRound => (IsWaiting(_local) || IsWaiting(_remote)) && state.Leadership is { MayBeginRound: true };
 
     /// <summary>Registers this server's own reads, with ids up to <paramref name="readId"/>.</summary>
     public void Register(long readId)
@@ -146,6 +145,7 @@ internal sealed class LeaderReads(RaftState state)
     {
         Leadership leadership = state.Leadership!;
         leadership.LastUsed = state.Now;
+        leadership.Reads++;
         long index = Math.Max(state.Committed, leadership.FirstIndex);
         // A follower may already have committed the announced entries, and answered its clients.
         return new Batch(nodeId, readId, Math.Max(index, leadership.Announced), state.Log.Last.Index, NoRoundYet);

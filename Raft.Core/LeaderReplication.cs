@@ -284,10 +284,23 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     private bool CanSendEntries(Peer peer) => peer.State switch
     {
         PeerState.Probe => !peer.IsProbeSent,
-        PeerState.Replicate => peer.Next <= LastSendableIndex(peer) && peer.InFlight < state.Options.MaxAppendsInFlight
-            && HasEnoughToBatch(peer),
+        PeerState.Replicate => peer.Next <= LastSendableIndex(peer)
+            && ((peer.InFlight < state.Options.MaxAppendsInFlight && HasEnoughToBatch(peer)) || CanPipeline(peer)),
         _ => false,
     };
+
+    private bool CanPipeline(Peer peer) =>
+        Pipelining.Allows(peer.Depth, peer.InFlight, peer.Next - 1 - peer.Match, state.Log.Last.Index + 1 - peer.Next)
+        && (peer.InFlight < state.Options.MaxAppendsInFlight || HasCapacity(peer));
+
+    /// <summary>
+    /// Whether a full message fits beside the bytes in flight. Many small messages must queue no more on a link than
+    /// the full ones that <see cref="RaftOptions.MaxAppendsInFlight"/> allows.
+    /// </summary>
+    private bool HasCapacity(Peer peer) =>
+        peer.BytesInFlight / FullAppendBytes(peer) < state.Options.MaxAppendsInFlight - 1;
+
+    private long FullAppendBytes(Peer peer) => Math.Min(peer.Window.Bytes, state.Options.MaxAppendBytes);
 
     /// <summary>The last index that may be sent to the peer now.</summary>
     private long LastSendableIndex(Peer peer)
@@ -323,8 +336,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         long end = peer.IsWitness ? witnesses.Limit() : log.Last.Index;
         ReadOnlyMemory<LogEntry> entries = withEntries && peer.Next <= end
             ? log.SliceIfIntact(
-                peer.Next, (int)Math.Min(state.Options.MaxAppendEntries, end - previous),
-                Math.Min(peer.Window.Bytes, state.Options.MaxAppendBytes))
+                peer.Next, (int)Math.Min(state.Options.MaxAppendEntries, end - previous), FullAppendBytes(peer))
             : default;
         if (entries.IsEmpty && withEntries && peer.Next <= end)
         {
@@ -339,8 +351,14 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
             entries = witnesses.WithoutPayloads(entries.Span);
 
         long last = previous + entries.Length;
+        long bytes = 0;
+        foreach (ref readonly LogEntry entry in entries.Span)
+            bytes += entry.Payload.Length;
+
         // If more entries are waiting, measure this message's round-trip time, which is used to size the send window.
-        if (entries.Length > 0 && last < end && peer.Window.CanMeasure && Leadership.MayMarkRound)
+        // Do the same if pipelined messages have filled the window, so that the next entry would wait.
+        bool isLimited = last < end || (peer.Depth > 1 && peer.BytesInFlight + bytes >= peer.Window.Bytes);
+        if (entries.Length > 0 && isLimited && peer.Window.CanMeasure && Leadership.MayMarkRound)
             peer.Window.StartMeasurement(Leadership.MarkRound(state.Now), state.Now);
 
         TimeSpan quietFor = RequestQuiescence(peer);
@@ -358,7 +376,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         if (peer.State == PeerState.Probe)
             peer.IsProbeSent = true;
         else if (entries.Length > 0)
-            peer.SentThrough(last);
+            peer.SentThrough(last, bytes);
 
         state.Callbacks.Send(peer.Id, request);
     }

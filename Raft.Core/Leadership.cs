@@ -8,14 +8,16 @@ namespace Raft.Core;
 /// </remarks>
 internal sealed class Leadership
 {
-    private const int RememberedRounds = 64;
+    private const int RememberedRounds = 256; // over twice as many as Pipelining allows in flight
 
     private readonly TimeSpan[] _roundBegan = new TimeSpan[RememberedRounds];
+    private readonly long[] _readsBeforeRound = new long[RememberedRounds];
     private readonly List<Peer> _peers = [];
 
     // Scratch space for quorum computations, with one element per voter. Its length is thus the number of voters.
     private long[] _quorumValues = [];
     private long _broadcastRound;
+    private int _roundDepth; // of the slowest link that the last confirmed round needed
     private bool _isVoter;
     private MemberVote _ownVoteKind;
     private bool _isJoint;
@@ -45,8 +47,14 @@ internal sealed class Leadership
     /// <summary>The latest round that a majority answered.</summary>
     public long ConfirmedRound { get; private set; }
 
-    /// <summary>Whether a round was sent to all voters and a majority has not answered it yet.</summary>
-    public bool IsRoundInProgress => _broadcastRound > ConfirmedRound;
+    /// <summary>How many reads and followers' read requests have arrived in this term.</summary>
+    public long Reads { get; set; }
+
+    /// <summary>
+    /// Whether waiting reads may begin a round: a majority has answered the last one, or the links to it are pipelined.
+    /// </summary>
+    public bool MayBeginRound => _broadcastRound <= ConfirmedRound || Pipelining.Allows(_roundDepth,
+        Round - ConfirmedRound, ReadsSince(ConfirmedRound) - ReadsSince(_broadcastRound), ReadsSince(_broadcastRound));
 
     /// <summary>
     /// Whether TimeoutNow was sent in this term. If so, another leader may be elected at any time, and no lease is
@@ -157,6 +165,7 @@ internal sealed class Leadership
     {
         Round++;
         _roundBegan[Round % RememberedRounds] = now;
+        _readsBeforeRound[Round % RememberedRounds] = Reads;
         return Round;
     }
 
@@ -181,6 +190,7 @@ internal sealed class Leadership
         long agreed = Round > ConfirmedRound ? QuorumValue(Round, static peer => peer.AnsweredRound) : ConfirmedRound;
         bool isNew = agreed > ConfirmedRound;
         ConfirmedRound = Math.Max(ConfirmedRound, agreed);
+        _roundDepth = isNew ? DepthOfVotersAt(agreed) : _roundDepth;
         return isNew;
     }
 
@@ -220,6 +230,17 @@ internal sealed class Leadership
 
     /// <summary>The latest time T such that a majority of the voters has responded at or after T.</summary>
     public TimeSpan QuorumContact(TimeSpan now) => new(QuorumValue(now.Ticks, static peer => peer.LastContact.Ticks));
+
+    private long ReadsSince(long round) => Reads - _readsBeforeRound[round % RememberedRounds];
+
+    private int DepthOfVotersAt(long round)
+    {
+        int depth = 0;
+        foreach (Peer peer in _peers)
+            depth = peer.IsVoter && peer.AnsweredRound >= round ? Math.Max(depth, peer.Depth) : depth;
+
+        return depth;
+    }
 
     /// <summary>
     /// The highest value that a quorum has reached. A joint configuration needs both majorities (thesis, section 4.3).

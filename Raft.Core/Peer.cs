@@ -25,8 +25,8 @@ public enum PeerState
 /// <param name="acknowledged">The last entry that the member acknowledged to this server in an earlier term.</param>
 internal sealed class Peer(Member member, long next, TimeSpan now, EntryId acknowledged)
 {
-    // The last index of each unacknowledged request, oldest first.
-    private readonly RingBuffer<long> _inFlight = new();
+    // The last index and the payload bytes of each unacknowledged request, oldest first.
+    private readonly RingBuffer<(long Last, long Bytes)> _inFlight = new();
     private bool _repliedThisTick = true; // a new peer counts as in contact for its first election timeout
     // The round in which the peer was asked to quiesce; 0 if it was not asked.
     private long _quiescenceRound;
@@ -120,6 +120,12 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
 
     /// <summary>The number of unacknowledged requests that carry entries.</summary>
     public int InFlight => _inFlight.Count;
+
+    /// <summary>The payload bytes of the unacknowledged requests.</summary>
+    public long BytesInFlight { get; private set; }
+
+    /// <summary>The depth of the link to the peer (see <see cref="Pipelining"/>).</summary>
+    public int Depth { get; set; }
 
     /// <summary>The limit on bytes in flight to the peer.</summary>
     public SendWindow Window { get; } = new();
@@ -227,14 +233,15 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
         Acknowledged = last > Acknowledged ? last : Acknowledged;
         HasLostEntries &= Match < Acknowledged.Index;
         Next = Math.Max(Next, Match + 1);
-        while (_inFlight.Count > 0 && _inFlight[0] <= Match)
-            _inFlight.Take();
+        while (_inFlight.Count > 0 && _inFlight[0].Last <= Match)
+            BytesInFlight -= _inFlight.Take().Bytes;
     }
 
-    public void SentThrough(long last)
+    public void SentThrough(long last, long bytes)
     {
         Check.That(State == PeerState.Replicate && last >= Next, "entries in flight are consecutive");
-        _inFlight.Add(last);
+        _inFlight.Add((last, bytes));
+        BytesInFlight += bytes;
         Next = last + 1;
     }
 
@@ -275,6 +282,7 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
         State = state;
         Snapshot = null;
         _inFlight.Clear();
+        BytesInFlight = 0;
         Window.CancelMeasurement();
     }
 }

@@ -42,7 +42,11 @@ public sealed record RaftOptions
     /// </summary>
     public TimeSpan TransferTimeout { get; init; } = TimeSpan.FromMilliseconds(1000);
 
-    /// <summary>The most non-empty AppendEntries requests in flight to one peer. 1 or more, default 2.</summary>
+    /// <summary>
+    /// The most non-empty AppendEntries requests in flight to one peer. On a pipelined link
+    /// (<see cref="RaftServer.SetPipelineDepth"/>), several small requests count as one, unless the limit is 1. 1 or
+    /// more, default 2.
+    /// </summary>
     public int MaxAppendsInFlight { get; init; } = 2;
 
     /// <summary>

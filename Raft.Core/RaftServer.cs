@@ -408,6 +408,39 @@ public sealed class RaftServer
     }
 
     /// <summary>
+    /// Gives a leader's next messages a new round number, unless the last one is unconfirmed. Sends nothing. A member
+    /// echoes a new number without waiting for its disk, which lets the host measure the network's round trip.
+    /// </summary>
+    public void MarkRound()
+    {
+        Enter();
+        if (_state.Leadership is { } leadership && leadership.Round == leadership.ConfirmedRound)
+            leadership.MarkRound(_state.Now);
+
+        FinishInput();
+    }
+
+    /// <summary>
+    /// Sets how many messages with entries or reads are worth sending to a member in one round trip. With 1, the
+    /// default, they are batched until a reply arrives, which is best if the processor or the disk is the delay. The
+    /// value has no bearing on safety, and lasts until the leader or the term changes.
+    /// </summary>
+    /// <param name="nodeId">A member's id. A follower ignores all but its leader's.</param>
+    /// <param name="depth">1 or more. More than 32 counts as 32.</param>
+    /// <exception cref="ArgumentOutOfRangeException">The depth is less than 1.</exception>
+    public void SetPipelineDepth(int nodeId, int depth)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegativeOrZero(depth);
+        Enter();
+        depth = Math.Min(depth, Pipelining.MaxDepth);
+        _state.Leadership?.Find(nodeId)?.Depth = depth;
+        if (nodeId == _state.Leader)
+            _followerReads.Depth = depth;
+
+        _isBusy = false;
+    }
+
+    /// <summary>
     /// Reports that the log is durable up to an entry. If the log was truncated while a sync was running, the host must
     /// not report that sync for the truncated indexes.
     /// </summary>

@@ -55,6 +55,29 @@ public sealed class AppendBatchingTests
     }
 
     [Test]
+    public void APipelinedLink_GetsEverLargerBatchesUpToALimit()
+    {
+        LoneServer leader = PipeliningLeader(depth: 3);
+        for (int i = 0; i < 100; i++)
+            Propose(leader, 1);
+
+        Assert.That(Sent(leader), Is.EqualTo(new[] { 1, 1, 1, 1, 1, 1, 2, 2, 3 }));
+    }
+
+    [TestCase(1, 1)]
+    [TestCase(2, 5)]
+    [TestCase(3, 10)]
+    public void APipelinedLink_CarriesNoMoreBytesThanFullMessagesWould(int maxInFlight, int messages)
+    {
+        LoneServer leader = PipeliningLeader(depth: 32);
+        leader.Server.Options = new RaftOptions { MaxAppendsInFlight = maxInFlight, MaxAppendBytes = 40 };
+        for (int i = 0; i < 20; i++)
+            Propose(leader, 1);
+
+        Assert.That(Sent(leader).Count(), Is.EqualTo(messages));
+    }
+
+    [Test]
     public void LeaderSyncsOnlyEntriesSentToAVoter()
     {
         LoneServer leader = ReplicatingLeader();
@@ -119,6 +142,14 @@ public sealed class AppendBatchingTests
         Acknowledge(leader, leader.Last.Index);
         Acknowledge(leader, leader.Last.Index, node: 3);
         leader.Sent.Clear();
+        return leader;
+    }
+
+    private static LoneServer PipeliningLeader(int depth)
+    {
+        LoneServer leader = ReplicatingLeader();
+        leader.Server.SetPipelineDepth(2, depth);
+        leader.Server.SetPipelineDepth(3, depth);
         return leader;
     }
 

@@ -26,6 +26,8 @@ public sealed class HostContractTests
         ["Replicate"] = s => s.Replicate(),
         ["RequestRead"] = s => s.RequestRead(1),
         ["BeginRound"] = s => s.BeginRound(),
+        ["MarkRound"] = s => s.MarkRound(),
+        ["SetPipelineDepth"] = s => s.SetPipelineDepth(2, 4),
         ["LogSynced"] = s => s.LogSynced(new EntryId(1, 1)),
         ["EntriesApplied"] = s => s.EntriesApplied(0),
         ["DiskStalled"] = s => s.DiskStalled("slow"),

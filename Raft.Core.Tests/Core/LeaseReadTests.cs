@@ -100,7 +100,7 @@ public sealed class LeaseReadTests
     {
         LoneServer leader = Leader();
         leader.Server.Options = leader.Server.Options with { HeartbeatInterval = Instant };
-        for (int i = 0; i < 63; i++)
+        for (int i = 0; i < 255; i++)
             leader.Server.Periodic(Instant);
 
         Read(leader, 1);

@@ -42,24 +42,23 @@ internal sealed class CommitNotifier(TimeProvider time, Action onDue)
     }
 
     /// <summary>Handles the timer: sends the commit index if the log is idle, and otherwise backs off.</summary>
-    public void Flush(RaftServer server)
+    public void Flush(RaftServer server, PeerRoundTrips roundTrips)
     {
         Affinity.Require(ThreadRole.Consensus);
         _timer.OnFired();
         bool isMoreToCommit = server.Cursors.Last > _committed; // if so, the next commit restarts the timer
-        if (isMoreToCommit || time.GetElapsedTime(_committedAt) < MinQuietTime)
-        {
-            _delay = _delay < MaxDelay ? 2 * _delay : MaxDelay;
-            if (!isMoreToCommit)
-                _timer.Set(_delay);
+        bool isIdle = !isMoreToCommit && time.GetElapsedTime(_committedAt) >= MinQuietTime;
+        _delay = isIdle ? MinDelay : _delay < MaxDelay ? 2 * _delay : MaxDelay;
+        if (!isIdle && !isMoreToCommit)
+            _timer.Set(_delay);
 
-            return;
-        }
-
-        _delay = MinDelay;
+        // On a pipelined link the later entries have left already, and their commit may be a whole round trip away.
         IReadOnlyList<Member> members = server.Configuration.Members;
         for (int i = 0; i < members.Count; i++)
-            server.TellCommitted(members[i].Id);
+        {
+            if (isIdle || roundTrips.IsPipelined(members[i].Id))
+                server.TellCommitted(members[i].Id);
+        }
     }
 
     /// <summary>Called when this member steps down.</summary>

@@ -44,6 +44,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     private readonly ThriftyReadQuorum _readQuorum;
     private readonly CommitNotifier _commitNotifier;
     private readonly StallTimer _commitStall;
+    private readonly PeerRoundTrips _roundTrips;
     private long _resolved; // how many waiters of _pending were resolved or have timed out
     private long _delivered; // the last entry that the host got; 0 after a snapshot, which may be older
     private long _timeouts;
@@ -61,11 +62,12 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _logTrace = new LogTrace(_tracing);
         _forwardedProposalHandler = new ForwardedProposalHandler<TWaiter>(_packer, _links, _header, admission);
         _durability = new DurabilityTracker(_links, time);
+        _roundTrips = new PeerRoundTrips(time, _tracing);
         Steps = new RaftSteps(this, time);
         // Under heavy read load, _readQuorum sends heartbeats to a majority only, and briefly holds back the others.
         Action<RaftServer> sendHeld = _ => SendHeldHeartbeats();
         _readQuorum = new ThriftyReadQuorum(time, () => Steps.Step(sendHeld));
-        Action<RaftServer> flushCommit = server => _commitNotifier!.Flush(server);
+        Action<RaftServer> flushCommit = server => _commitNotifier!.Flush(server, _roundTrips);
         _commitNotifier = new CommitNotifier(time, () => Steps.Step(flushCommit));
         _commitStall = new StallTimer(time);
         Reads = new PendingReads<TWaiter>(host, time);
@@ -224,6 +226,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         Steps.Periodic();
         Steps.Step(server =>
         {
+            server.MarkRound(); // for _roundTrips
             Forwarding.OnTick(server);
             Reads.OnTick(Forwarding.ExpectsLeader);
             EnforceDeadlines(server);
@@ -301,8 +304,14 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         Affinity.Require(ThreadRole.Consensus);
         Counters.Appends += message.Entries.IsEmpty ? 0 : 1;
         Counters.AppendedEntries += message.Entries.Length;
-        if (!_readQuorum.TryHold(to, message))
+        if (!_readQuorum.TryHold(to, message, _roundTrips.IsPipelined(to)))
             Write(to, message);
+    }
+
+    public override void Send(int to, in ReadIndexRequest message)
+    {
+        _roundTrips.OnSent(to, message.Term, message.ReadId);
+        base.Send(to, message);
     }
 
     void IRaftCallbacks.Apply(in LogEntry entry)
@@ -428,6 +437,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
                 _status.Record(from, (PeerStatusFlags)reader.OptionalLong());
                 _links.LinkTo(from)?.Appends.OnReply(answer);
                 _readQuorum.OnReply(from, answer.Round);
+                _roundTrips.OnReply(server, from, answer.Term, answer.Round);
                 server.Receive(from, answer);
                 break;
             case PeerFrame.VoteReply:
@@ -441,6 +451,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
                 if (from == server.Leader)
                     LeaderTime.OnReceived(reader.OptionalLong());
 
+                _roundTrips.OnReply(server, from, confirmation.Term, confirmation.ReadId);
                 server.Receive(from, confirmation);
                 break;
             case PeerFrame.NamedProposals: // proposals that a follower has forwarded
@@ -517,6 +528,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     private void Write(int to, in AppendRequest message)
     {
+        _roundTrips.OnSent(to, message.Term, message.Round);
         if (QueueTo(to, PeerFrame.AppendRequest) is { } queue)
             PeerCodec.Write(queue, _links.LinkTo(to)!.Appends.Route(message, SnapshotPermit), SnapshotPermit);
     }

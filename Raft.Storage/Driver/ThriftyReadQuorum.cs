@@ -26,13 +26,14 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
 
     /// <summary>
     /// Returns true if the message is a heartbeat that is not needed now, and keeps it for later. Returns false if the
-    /// caller must send the message.
+    /// caller must send the message. On a pipelined link it always must, because with several rounds in flight, the
+    /// last confirmation does not show which voters the next one needs.
     /// </summary>
-    public bool TryHold(int to, in AppendRequest message)
+    public bool TryHold(int to, in AppendRequest message, bool isPipelined = false)
     {
         Voter voter = Find(to);
         voter.Held = null;
-        if (!message.Entries.IsEmpty)
+        if (!message.Entries.IsEmpty || isPipelined)
         {
             voter.Sent = default;
             return false;

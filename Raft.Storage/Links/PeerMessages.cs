@@ -116,7 +116,7 @@ internal abstract class PeerMessages
             PeerCodec.Write(queue, message);
     }
 
-    public void Send(int to, in ReadIndexRequest message)
+    public virtual void Send(int to, in ReadIndexRequest message)
     {
         if (QueueTo(to, PeerFrame.ReadIndexRequest) is { } queue)
             PeerCodec.Write(queue, message);

@@ -28,6 +28,9 @@ internal sealed record ClusterSettings
 
     public TimeSpan NetworkLatency { get; init; } = TimeSpan.FromMicroseconds(500);
 
+    /// <summary>A fixed time that is added in each direction between nodes, as between zones.</summary>
+    public TimeSpan LinkDelay { get; init; }
+
     public TimeSpan SyncLatency { get; init; } = TimeSpan.FromMilliseconds(1);
 
     /// <summary>Until a thread that was woken runs.</summary>

@@ -62,6 +62,7 @@ internal sealed class GeneratedRun : IDisposable
             Nodes = random.Next(4) == 0 ? 5 : 3,
             ElectionTimeout = ElectionTimeout,
             NetworkLatency = TimeSpan.FromMicroseconds(random.Next(2) == 0 ? 300 : 3000),
+            LinkDelay = TimeSpan.FromMicroseconds((seed % 7) switch { 1 => 500, 4 => 3000, _ => 0 }),
             SyncLatency = TimeSpan.FromMicroseconds(random.Next(2) == 0 ? 500 : 5000),
             ThreadLatency = TimeSpan.FromMicroseconds(random.Next(2) == 0 ? 50 : 500),
             PreemptionPercent = random.Next(3) * 40,

@@ -15,7 +15,8 @@ internal sealed class Races(Random random, ClusterSettings settings, Action<stri
     // Values and markers differ from those of the workload.
     private int _counter = 1_000_000;
 
-    private int RoundTrip => (int)(2 * settings.NetworkLatency + settings.SyncLatency).TotalMicroseconds;
+    private int RoundTrip =>
+        (int)(2 * (settings.NetworkLatency + settings.LinkDelay) + settings.SyncLatency).TotalMicroseconds;
 
     private int Election => (int)settings.ElectionTimeout.TotalMicroseconds;
 

@@ -66,6 +66,7 @@ internal sealed class SimulatedNetwork
     public bool IsCut(int from, int to) => _cuts.Count > 0 && _cuts.Contains((from, to));
 
     public TimeSpan Latency(int from, int to) => _cluster.RandomTime(_cluster.Settings.NetworkLatency)
+        + (from > 0 && to > 0 ? _cluster.Settings.LinkDelay : TimeSpan.Zero)
         + (_delays.Count > 0 ? _delays.GetValueOrDefault((from, to)) : TimeSpan.Zero);
 
     public IDisposable Listen(SimulatedProcess process, Action<Transport> accept) =>

@@ -51,9 +51,6 @@ internal sealed class NodeWorld : IDisposable
     /// <summary>Whether fault injection has ended.</summary>
     public bool IsHealed { get; private set; }
 
-    /// <summary>The maximum network delay in milliseconds.</summary>
-    public int Latency => IsHealed ? 1 : Settings.MaxLatency;
-
     public SimulatedProcess this[int id] => Nodes[id - 1];
 
     /// <summary>Runs a simulation, ends its faults, and checks the result.</summary>
@@ -95,6 +92,9 @@ internal sealed class NodeWorld : IDisposable
 
         Now = end;
     }
+
+    /// <summary>Draws a network delay in milliseconds.</summary>
+    public int NextLatency() => IsHealed ? Random.Next(2) : Settings.Distance + Random.Next(Settings.MaxLatency + 1);
 
     public bool Chance(int permille) => Random.Next(1000) < permille;
 
@@ -265,6 +265,9 @@ internal sealed record NodeWorldSettings(int Seed)
     /// <summary>Milliseconds between two calls at a node.</summary>
     public int CallInterval { get; init; } = 15;
 
+    /// <summary>Whether entries are too short to fill an append, whose limit is tiny here.</summary>
+    public bool HasOnlyShortWrites { get; init; }
+
     /// <summary>Derives settings from a seed.</summary>
     public static NodeWorldSettings Draw(int seed)
     {
@@ -281,6 +284,7 @@ internal sealed record NodeWorldSettings(int Seed)
             HasLongOutage = random.Next(8) == 0,
             IdleHeartbeats = random.Next(4) == 0 ? 2 : 0,
             Protocol = random.Next(4) == 0 ? NodeCodec.HeadersVersion : NodeCodec.Version,
+            Distance = random.Next(3) switch { 0 => 1, 1 => 10, _ => 0 },
         };
     }
 }

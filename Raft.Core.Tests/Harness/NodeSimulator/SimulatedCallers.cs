@@ -16,8 +16,12 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
     /// <summary>The number of pending calls.</summary>
     public int Waiting => _calls.Count;
 
+    /// <summary>Gets whether a successful call was a read, and the milliseconds until it was collected.</summary>
+    public Action<bool, long>? Succeeded { get; set; }
+
     /// <summary>Proposes a value that no other call has.</summary>
-    public void Write() => Write(world.Chance(30) ? world.Random.Next(2000, 4900) : world.Random.Next(8, 200));
+    public void Write() => Write(world.Settings.HasOnlyShortWrites ? 8
+        : world.Chance(30) ? world.Random.Next(2000, 4900) : world.Random.Next(8, 200));
 
     /// <summary>Proposes a unique value in an entry short enough to be batched.</summary>
     public void WriteShort() => Write(8);
@@ -70,6 +74,9 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
             _calls.Remove(call);
             Request<long> answer = call.Request;
             world.Trace?.WriteLine($"{world.Now,6} n{node.Id} answers {call.Value}: {answer.Verdict} {answer.Value}");
+            if (answer.Verdict == Verdict.Done)
+                Succeeded?.Invoke(call.Value == 0, world.Now - call.Began);
+
             if (call.Value == 0)
                 JudgeRead(call, answer);
             else

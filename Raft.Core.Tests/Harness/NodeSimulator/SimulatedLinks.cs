@@ -150,7 +150,7 @@ internal sealed class SimulatedConnection(NodeWorld world, int from, int to) : I
 
         byte[][] frames = [.. _unsent];
         _unsent.Clear();
-        _arrival = Math.Max(_arrival, world.Now + world.Settings.Distance + world.Random.Next(world.Latency + 1));
+        _arrival = Math.Max(_arrival, world.Now + world.NextLatency());
         world.After(_arrival - world.Now, () => world.Network.Arrive(from, to, () => Receive(frames)));
     }
 

@@ -60,6 +60,7 @@ internal sealed class ScheduleGenerator
             with
         {
             Echo = new SimulationRandom(seed, 'O').Pick(0, 0, 20, 100),
+            PipelineDepth = new SimulationRandom(seed, 'P').Pick(0, 0, 3, 40),
             Rate = new SimulationRandom(seed, 'R').Pick(0, 0, 0, 20, 100),
             IdleHeartbeat = new SimulationRandom(seed, 'Q').Pick(0, 0, 50, 200, 1000),
             LazyTicks = new SimulationRandom(seed, 'Z').Pick(0, 0, 1),

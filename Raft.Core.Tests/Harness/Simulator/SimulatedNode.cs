@@ -417,6 +417,17 @@ internal sealed class SimulatedNode
         History.Contacts.Pass(elapsed);
         Ticks++;
         Give(static (server, microseconds) => server.Periodic(TimeSpan.FromMicroseconds(microseconds)), elapsed);
+        if (_cluster.Settings.PipelineDepth > 0)
+            Give(static (server, node) => node.MeasureLinks(server), this);
+    }
+
+    /// <summary>The depths are arbitrary, because no guarantee may depend on a host's estimate.</summary>
+    private void MeasureLinks(RaftServer server)
+    {
+        foreach (Member member in server.Configuration.Members)
+            server.SetPipelineDepth(member.Id, _random.Between(1, _cluster.Settings.PipelineDepth));
+
+        server.MarkRound();
     }
 
     private void Work()

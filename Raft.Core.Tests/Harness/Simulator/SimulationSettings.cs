@@ -60,6 +60,9 @@ internal sealed record SimulationSettings
     /// <summary>The bandwidth of a link in bytes per millisecond; 0 for unlimited.</summary>
     public int Rate { get; init; }
 
+    /// <summary>At each tick, hosts mark a round and give each link a depth of up to this; 0 for neither.</summary>
+    public int PipelineDepth { get; init; }
+
     // Disk.
     public int MinSync { get; init; }
 

@@ -33,6 +33,45 @@ public sealed class NodeSimulationTests
     public void WithoutFaultsRepliesAreNotDelayed() =>
         Assert.That(NodeWorld.Play(new NodeWorldSettings(1) { FaultInterval = 0 }), Is.Null);
 
+    [TestCase(3, 1.25)]
+    [TestCase(5, 2.25)]
+    public void OnSlowLinks_NoCallWaitsForAnothersRoundTrip(int nodes, double atFollower)
+    {
+        const int roundTrip = 60;
+        using NodeWorld world = new(new NodeWorldSettings(2)
+        {
+            Nodes = nodes,
+            FaultInterval = 0,
+            Distance = roundTrip / 2,
+            MaxLatency = 0,
+            SlowSync = 2,
+            SnapshotInterval = 1_000_000,
+            HasOnlyShortWrites = true,
+        });
+        world.Run(2000);
+        List<(bool Leads, bool IsRead, double RoundTrips)> calls = [];
+        foreach (SimulatedProcess node in world.Nodes)
+            node.Clients.Succeeded = (isRead, time) => calls.Add((node.Leads, isRead, (double)time / roundTrip));
+
+        for (int i = 0; i < 1500; i++)
+        {
+            world.Run(1);
+            Array.ForEach(world.Nodes, node => node.Clients.CollectResults());
+        }
+
+        Assert.That(Median(leads: true, isRead: false), Is.InRange(1, 1.25));
+        Assert.That(Median(leads: true, isRead: true), Is.InRange(1, 1.25));
+        Assert.That(Median(leads: false, isRead: false), Is.InRange(1, atFollower));
+        Assert.That(Median(leads: false, isRead: true), Is.InRange(1, atFollower));
+
+        double Median(bool leads, bool isRead)
+        {
+            double[] times = [.. calls.Where(call => (call.Leads, call.IsRead) == (leads, isRead))
+                .Select(call => call.RoundTrips).Order()];
+            return times[times.Length / 2];
+        }
+    }
+
     [Test]
     public void Proposals_KeepTheirOrderThroughALongOutage([Values(1, 4)] int seed) => Assert.That(
         NodeWorld.Play(new NodeWorldSettings(seed) { FaultInterval = 0, HasLongOutage = true }), Is.Null);

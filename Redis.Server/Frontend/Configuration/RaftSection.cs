@@ -210,7 +210,7 @@ internal sealed class RaftSection(OptionTable table)
 
     private readonly IntegerOption _appendReqMaxCount = table.Add(new IntegerOption(
         "raft.append-req-max-count", 2, 1, int.MaxValue, "messages", OptionFlags.None,
-        "Maximum number of append messages in flight to one node."));
+        "Maximum number of full append messages in flight to one node. 1 turns off their pipelining."));
 
     public int AppendReqMaxCount => (int)_appendReqMaxCount.Value;
 

@@ -16,14 +16,17 @@ namespace Redis.Server.Frontend.Requests;
 internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, CommandMeter meter, Responder responder,
     Consensus consensus)
 {
+    // Enough that a read rarely waits for another's round trip, and a bound while nothing is committed.
+    private const int MaxTicksInFlight = 32;
+
     private static readonly byte[] Loading = "-LOADING Redis is loading the dataset in memory\r\n"u8.ToArray();
 
     private readonly CommandContext _context = runner.Context;
 
-    // Reads that arrived while a tick was in flight. That tick's timestamp may be too early for them, so they share the
-    // next tick.
+    // Reads that arrived at the limit of ticks in flight. Those ticks' timestamps may be too early for them, so they
+    // share the next tick.
     private readonly List<(RequestQueue Queue, long Number)> _forNextTick = [];
-    private bool _isTickInFlight;
+    private int _ticksInFlight;
 
     // Consecutive reads of one client, up to request number _runThrough, form a "run". They share one key prefetch and
     // one timestamp, _now. That timestamp is valid for all of them, because they all arrived before it was taken.
@@ -191,7 +194,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         bool waits = true;
         if (entry is not null)
             waits = consensus.ProposeAsLeader(entry, _ => Wake([waiter]));
-        else if (_isTickInFlight)
+        else if (_ticksInFlight >= MaxTicksInFlight)
             _forNextTick.Add(waiter);
         else
             waits = TryTick([waiter]);
@@ -202,14 +205,18 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         return waits;
     }
 
-    private bool TryTick((RequestQueue, long)[] reads) =>
-        _isTickInFlight = consensus.ProposeViaLeader(EntryPayload.TickBytes, fate => OnTickEnded(reads, fate));
+    private bool TryTick((RequestQueue, long)[] reads)
+    {
+        bool isProposed = consensus.ProposeViaLeader(EntryPayload.TickBytes, fate => OnTickEnded(reads, fate));
+        _ticksInFlight += isProposed ? 1 : 0;
+        return isProposed;
+    }
 
     private void OnTickEnded((RequestQueue, long)[] reads, ProposalFate fate)
     {
         (RequestQueue, long)[] next = [.. _forNextTick];
         _forNextTick.Clear();
-        _isTickInFlight = false;
+        _ticksInFlight--;
         bool isNextProposed = next.Length > 0 && fate == ProposalFate.Committed && TryTick(next);
         Wake(reads);
         if (!isNextProposed)

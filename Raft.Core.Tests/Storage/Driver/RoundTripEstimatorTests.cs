@@ -1,0 +1,42 @@
+using NUnit.Framework;
+using Raft.Storage.Driver;
+
+namespace Raft.Core.Tests.Storage.Driver;
+
+public sealed class RoundTripEstimatorTests
+{
+    [TestCase(100, new[] { 100, 120 }, 1, TestName = "AFastLink_IsNotPipelined")]
+    [TestCase(100, new[] { 2000, 5000, 3000 }, 1, TestName = "Queueing_IsNotMistakenForDistance")]
+    [TestCase(2000, new[] { 9000, 4000, 20_000 }, 10, TestName = "Queueing_DoesNotDeepenAPipeline")]
+    [TestCase(100, new[] { 2000, 2200 }, 10, TestName = "ALinkThatBecomesSlow_IsPipelined")]
+    [TestCase(40_000, new[] { 100, 5000 }, 1, TestName = "ASlowStart_IsForgotten")]
+    public void TheDepthFollowsTheSamples(int firstMicroseconds, int[] laterMicroseconds, int depth)
+    {
+        ManualTime time = new();
+        RoundTripEstimator link = new(time);
+        for (int round = 1; round < 30; round++)
+        {
+            int sample = round == 1 ? firstMicroseconds : laterMicroseconds[round % laterMicroseconds.Length];
+            link.OnSent(1, round);
+            time.Advance(TimeSpan.FromMicroseconds(sample));
+            link.OnReply(1, round);
+            time.Advance(TimeSpan.FromMilliseconds(100));
+        }
+
+        Assert.That(link.Depth, Is.EqualTo(depth));
+    }
+
+    [Test]
+    public void AReplyThatMayAnswerAnEarlierMessage_IsNoSample()
+    {
+        RoundTripEstimator link = new(new ManualTime());
+        link.OnSent(2, 5);
+        link.OnSent(2, 6);
+        Assert.That(link.OnReply(1, 5), Is.Null, "another term");
+        Assert.That(link.OnReply(2, 4), Is.Null, "an earlier round");
+        Assert.That(link.OnReply(2, 5), Is.Not.Null);
+
+        link.OnSent(2, 6);
+        Assert.That(link.OnReply(2, 6), Is.Null, "the first message of the round was not timed");
+    }
+}

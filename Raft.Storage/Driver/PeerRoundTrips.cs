@@ -1,0 +1,94 @@
+using System.Runtime.InteropServices;
+using Raft.Core;
+
+namespace Raft.Storage.Driver;
+
+/// <summary>
+/// Measures the round trip to each peer, and has Raft pipeline its messages where the network is the delay. Raft cannot
+/// measure that itself, because its clock advances only with each tick. Used under the consensus lock.
+/// </summary>
+internal sealed class PeerRoundTrips(TimeProvider time, RaftTracing tracing)
+{
+    private readonly Dictionary<int, RoundTripEstimator> _peers = [];
+
+    public bool IsPipelined(int peer) => _peers.TryGetValue(peer, out RoundTripEstimator? link) && link.Depth > 1;
+
+    /// <inheritdoc cref="RoundTripEstimator.OnSent"/>
+    public void OnSent(int to, long term, long number) =>
+        (CollectionsMarshal.GetValueRefOrAddDefault(_peers, to, out _) ??= new(time)).OnSent(term, number);
+
+    /// <summary>Records a reply with the number that it echoes.</summary>
+    public void OnReply(RaftServer server, int from, long term, long number)
+    {
+        if (_peers.TryGetValue(from, out RoundTripEstimator? link) && link.OnReply(term, number) is { } sample)
+        {
+            server.SetPipelineDepth(from, link.Depth);
+            tracing.Write(RaftTrace.RaftLibrary,
+                $"round trip to node {from}: {(long)sample.TotalMicroseconds} us, pipeline depth {link.Depth}");
+        }
+    }
+}
+
+/// <summary>
+/// Estimates how much of the round trip to one peer is spent in the network, and derives the link's pipeline depth.
+/// </summary>
+/// <remarks>
+/// It times one message at a time, and only those that the peer answers without its disk: the first append of a round,
+/// or a request for a read index. A sample also includes queueing for the processors, which more messages would make
+/// worse. So any sample lowers the estimate, but only a period of nearly equal samples raises it: queueing varies, and
+/// distance does not.
+/// </remarks>
+internal sealed class RoundTripEstimator(TimeProvider time)
+{
+    private const int MinSamples = 5;
+
+    private static readonly TimeSpan MinPeriod = TimeSpan.FromSeconds(1);
+
+    // A shorter round trip consists mostly of system calls and wake-ups.
+    private static readonly TimeSpan MinNetworkDelay = TimeSpan.FromMicroseconds(600);
+
+    // Messages this far apart take a small part of a processor.
+    private static readonly TimeSpan MessageSpacing = TimeSpan.FromMicroseconds(200);
+
+    private TimeSpan? _estimate;
+    private (long Term, long Number) _lastSent;
+    private (long Number, TimeSpan SentAt)? _timed;
+    private (TimeSpan Start, int Samples, TimeSpan Sum, TimeSpan Min) _period;
+
+    /// <summary>The argument for <see cref="RaftServer.SetPipelineDepth"/>.</summary>
+    public int Depth { get; private set; } = 1;
+
+    /// <summary>Records a message with its round number or request id, which never decreases within a term.</summary>
+    public void OnSent(long term, long number)
+    {
+        // Only the first message with a number is timed, because a reply does not say which copy it answers.
+        if (term != _lastSent.Term || (_timed is null && number > _lastSent.Number))
+            _timed = number > 0 ? (number, time.Elapsed()) : null;
+
+        _lastSent = (term, number);
+    }
+
+    /// <summary>Records a reply with the number that it echoes. Returns the round trip, if it was timed.</summary>
+    public TimeSpan? OnReply(long term, long number)
+    {
+        if (_timed is not { } timed || term != _lastSent.Term || number < timed.Number || number > _lastSent.Number)
+            return null;
+
+        _timed = null;
+        TimeSpan now = time.Elapsed();
+        TimeSpan sample = now - timed.SentAt;
+        _estimate = _estimate < sample ? _estimate : sample;
+        _period = _period.Samples == 0 ? (now, 1, sample, sample)
+            : (_period.Start, _period.Samples + 1, _period.Sum + sample, sample < _period.Min ? sample : _period.Min);
+        if (_period.Samples >= MinSamples && now - _period.Start >= MinPeriod)
+        {
+            if (_period.Sum / _period.Samples <= 1.25 * _period.Min)
+                _estimate = _period.Min;
+
+            _period = default;
+        }
+
+        Depth = _estimate < MinNetworkDelay ? 1 : (int)(_estimate.Value / MessageSpacing);
+        return sample;
+    }
+}
