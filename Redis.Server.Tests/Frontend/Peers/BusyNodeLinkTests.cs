@@ -161,9 +161,9 @@ internal sealed class BusyNodeLinkTests
     {
         using SimulatedCluster cluster = SimulatedCluster.Start();
         cluster[2].Post(() => cluster[2].Server.Host.Consensus.Step(
-            server => server.Options = server.Options with { MaxEntryBytes = 1000 }));
+            server => server.Options = server.Options with { MaxEntryBytes = 20_000 }));
 
-        Assert.That(cluster[2].Connect().Pipeline("INCR n", $"SET k {new string('x', 1000)}", "INCR n"),
+        Assert.That(cluster[2].Connect().Pipeline("INCR n", $"SET k {new string('x', 20_000)}", "INCR n"),
             Is.EqualTo(new[] { "1", "-ERR Command is too large for a log entry", "2" }));
     }
 

@@ -122,7 +122,7 @@ internal sealed class DelayedRequestTests
     private void Interrupt(SimulatedClient client, string blocking, params string[] meanwhile)
     {
         client.Send(blocking);
-        _cluster.RunUntil(() => _cluster[2].Server.Host.ApplyLoop.WaiterCount == 1);
+        _cluster.RunUntil(() => _cluster.Nodes.All(node => node.Server.Host.ApplyLoop.WaiterCount == 1));
         _cluster[2].Pause();
         _cluster.RunUntil(() => _cluster[1].Server.Host.ApplyLoop.WaiterCount == 0);
         foreach (string command in meanwhile)
