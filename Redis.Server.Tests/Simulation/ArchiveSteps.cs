@@ -107,12 +107,12 @@ internal static class ArchiveSteps
             GroupReplay replay = new(new History([source]), BackupName.ShortId(DataFeatures.GroupIdOf(cluster.Leader)),
                 RecoveryTarget.Before(index + 1), SimulatedTools.Context, default);
             using OracleEngine restored = new(history.Log, File.ReadAllBytes(replay.Run(directory.FullName).Path));
-            StateDigest digest = StateDigest.Of(restored.Context) with { Waiters = 0 };
+            StateDigest digest = StateDigest.Of(restored.Context) with { Waiters = 0, RecentChanges = "" };
             history.StateRules.Add(oracle =>
             {
                 // A restored cluster has none of the clients, so it puts back what was reserved for them.
                 if (oracle.Last.Index == index && oracle.Context.Databases.Blocked.Reservations.Count == 0
-                    && digest != StateDigest.Of(oracle.Context) with { Waiters = 0 })
+                    && digest != StateDigest.Of(oracle.Context) with { Waiters = 0, RecentChanges = "" })
                 {
                     throw new SimulationException("archive", $"the restore up to entry {index} has other data");
                 }

@@ -51,6 +51,9 @@ internal sealed record ClusterSettings
     /// <summary>The size at which the queues of entries are full; null for the usual sizes.</summary>
     public int? QueueBytes { get; init; }
 
+    /// <summary>How many changes are kept for WATCH, as a power of 2; null for the usual number.</summary>
+    public byte? RecentChangeBits { get; init; }
+
     public Formation Formation { get; init; }
 
     /// <summary>Whether raft.addr is a host name.</summary>

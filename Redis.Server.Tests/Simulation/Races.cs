@@ -58,6 +58,28 @@ internal sealed class Races(Random random, ClusterSettings settings, Action<stri
         Send(Other, "DEL big");
     }
 
+    /// <summary>Writes enter the log just before an EXEC, unseen by its node, while a node takes a snapshot.</summary>
+    public void WritesBeforeExec()
+    {
+        Connect($"{random.Next(settings.Nodes) + 1}");
+        add($"connect {Other} leader");
+        for (int round = 0; round < 8; round++)
+        {
+            string key = $"{{w1}}{++_counter}";
+            Send(Client, random.Next(2) == 0 ? $"SET {key} v" : Write(), $"WATCH {key}");
+            add($"run {6 * RoundTrip}");
+            string[] changes = [Write(), Write(), $"DEL {key}", $"APPEND {key} v", $"PEXPIRE {key} 1"];
+            Send(random.Next(2) == 0 ? Client : Other,
+                [changes[random.Next(changes.Length)], .. Enumerable.Range(0, random.Next(6)).Select(_ => Write())]);
+            Send(Client, "MULTI", $"EXISTS {EntryKeys.MarkerPrefix}{++_counter}{{w1}}", Write(), "EXEC");
+            add($"run {random.Next(2 * RoundTrip)}");
+            if (random.Next(4) == 0)
+                add($"compact {random.Next(settings.Nodes) + 1}");
+
+            add($"run {6 * RoundTrip}");
+        }
+    }
+
     /// <summary>The leader is cut off while a read waits for an entry of its own, with writes after it.</summary>
     public void ReadThatNeedsAnEntry()
     {

@@ -1,6 +1,7 @@
 using Raft.Core;
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Scripting;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
@@ -8,10 +9,15 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Tests.Simulation;
 
 /// <summary>The state of a replica, reduced to what can be compared.</summary>
-internal readonly record struct StateDigest(Digest Data, int Waiters, long FunctionBytes)
+internal readonly record struct StateDigest(Digest Data, int Waiters, long FunctionBytes, string RecentChanges)
 {
-    public static StateDigest Of(CommandContext state) =>
-        new(Digest.Of(state.Databases), state.Databases.Blocked.Count, Scripts.Of(state).Libraries.Bytes);
+    public static StateDigest Of(CommandContext state)
+    {
+        RdbExtras changes = [];
+        state.Databases.RecentChanges.SaveForDigest(changes);
+        return new(Digest.Of(state.Databases), state.Databases.Blocked.Count, Scripts.Of(state).Libraries.Bytes,
+            string.Concat(changes.Select(part => Convert.ToHexString(part.Value))));
+    }
 }
 
 /// <summary>What a generated run has recorded for the checks that follow it.</summary>

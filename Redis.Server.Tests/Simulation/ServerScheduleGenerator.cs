@@ -62,7 +62,7 @@ internal sealed class ServerScheduleGenerator
         Traffic(Election, 60);
         Action[] episodes =
         [
-            CleanStop, _races.JobsOfDepartingWorkers,
+            CleanStop, _races.JobsOfDepartingWorkers, _races.WritesBeforeExec,
             LoseLeader, LoseLeader, InstallSnapshot, InstallSnapshot, LateFrames, Lag, LoseMajority, Disks, Restart,
             Links, Settings, ReplaceNode, () => Add($"transfer {Follower()}"),
             _races.SnapshotUnderClient, _races.ReadThatNeedsAnEntry, _races.WaitWithoutMajority, _races.NearMisses,

@@ -133,6 +133,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
             _stopRequested = new Completion();
             _options = CommandLine.Parse(ModuleList.All, CommandLineOf(), TextReader.Null);
             _options.Raft.QueueBytes = cluster.Settings.QueueBytes;
+            _options.Raft.RecentChangeBits = cluster.Settings.RecentChangeBits ?? _options.Raft.RecentChangeBits;
             Store.Attach(_options);
             _server = new Node(_options, new NodeLogger(cluster, process), sink: null);
             _server.Host.Upgrade.Limit = cluster.VersionLimit;

@@ -148,6 +148,7 @@ internal static class Swarm
     {
         LongAppendBytes = features.HasFlag(Features.TinyLimits) ? 200 << (settings.Seed % 5) : null,
         QueueBytes = features.HasFlag(Features.FullQueues) ? 500 << (settings.Seed % 4) : null,
+        RecentChangeBits = features.HasFlag(Features.TinyLimits) ? (byte)(settings.Seed & 3) : null,
         UsesNames = features.HasFlag(Features.Names),
 
         // Under one name, any node may bootstrap the cluster, so none can bring data.

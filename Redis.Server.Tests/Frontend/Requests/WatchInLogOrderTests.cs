@@ -1,5 +1,6 @@
 using NUnit.Framework;
 using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Frontend.Requests;
@@ -10,7 +11,11 @@ internal sealed class WatchInLogOrderTests
     private SimulatedCluster _cluster = null!;
 
     [SetUp]
-    public void Start() => _cluster = SimulatedCluster.Start();
+    public void Start()
+    {
+        _cluster = SimulatedCluster.Start();
+        BeginRecording();
+    }
 
     [TearDown]
     public void Stop() => _cluster.Dispose();
@@ -49,6 +54,97 @@ internal sealed class WatchInLogOrderTests
 
         Assert.That(Exec(client, before), Is.EqualTo("nil"));
         AssertRuns(0);
+    }
+
+    [Test]
+    public void AfterAnUnappliedWriteOfAnotherKey_ATransactionIsOneEntry([Values(1, 2)] int node)
+    {
+        SimulatedClient client = Watch(node, "k");
+        long before = _cluster.Leader.LastIndex;
+
+        Assert.That(Exec(client, "SET other 1"), Is.EqualTo("[1]"));
+        Assert.That(_cluster.Leader.LastIndex, Is.EqualTo(before + 2));
+    }
+
+    [TestCase("SETNX k w;DEL absent", "[1]", 1)]
+    [TestCase("SELECT 1;SET k w", "[1]", 1)]
+    [TestCase("SET k v", "nil", 1)]
+    [TestCase("DEL k;SET k v", "nil", 1)]
+    [TestCase("SET absent v;DEL absent", "nil", 1)]
+    [TestCase("SET other v;RENAME other absent", "nil", 1)]
+    [TestCase("SELECT 1;SET absent v;MOVE absent 0", "nil", 1)]
+    [TestCase("EXPIRE k 100", "nil", 1)]
+    [TestCase("RAFT.ONCE new SET k v", "nil", 1)]
+    [TestCase("RAFT.ONCE used SET k v", "[1]", 1)]
+    [TestCase("FLUSHALL", "nil", 1)]
+    [TestCase("SWAPDB 1 0;SWAPDB 1 0", "nil", 1)]
+    [TestCase("SELECT 1;FLUSHDB", "[1]", 2)]
+    public void WritesThatItsNodeHasNotSeen_DecideATransactionExactly(string writes, string reply, long entries)
+    {
+        _cluster[1].Call("RAFT.ONCE used SET k v");
+
+        Assert.That(ExecAfter(Watch(2, "k absent"), writes.Split(';')), Is.EqualTo((reply, entries)));
+        AssertRuns(reply == "nil" ? 0 : 1);
+    }
+
+    [TestCase("other", 40_000, "[1]", 1)]
+    [TestCase("other", 70_000, "[1]", 2)]
+    [TestCase("k", 70_000, "nil", 1)]
+    public void MoreChangesThanAreKept_CostOnlyASecondEntry(string first, int changes, string reply, long entries)
+    {
+        string many = "MSET" + string.Concat(Enumerable.Repeat(" a 1", changes));
+
+        Assert.That(ExecAfter(Watch(2, "k"), $"SET {first} v", many), Is.EqualTo((reply, entries)));
+        AssertRuns(reply == "nil" ? 0 : 1);
+    }
+
+    [Test]
+    public void ANodeThatLoadsASnapshotBeforeTheEntry_DecidesAlike(
+        [Values("k", "other")] string written, [Values] bool isFromLeader)
+    {
+        _cluster.Dispose();
+        _cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 5 });
+        BeginRecording();
+        SimulatedClient client = Watch(2, "k");
+        _cluster[2].StallApply(true);
+        if (isFromLeader)
+            _cluster.Network.Partition(3);
+
+        _cluster[1].Call($"SET {written} v");
+        _cluster.RunFor(50);
+        _cluster[isFromLeader ? 1 : 3].Compact();
+        _cluster[3].Restart();
+        _cluster.Network.Heal();
+        client.Send("MULTI", "INCR runs", "EXEC");
+        _cluster.RunFor(50);
+        _cluster[2].StallApply(false);
+
+        Assert.That(new[] { client.Read(), client.Read(), client.Read() },
+            Is.EqualTo(new[] { "OK", "QUEUED", written == "k" ? "nil" : "[1]" }));
+        AssertRuns(written == "k" ? 0 : 1);
+        Assert.That(_cluster[3].Call("INFO raft"), Does.Contain($"raft_snapshots_received:{(isFromLeader ? 1 : 0)}"));
+    }
+
+    [Test]
+    public void AnOlderGroup_NeedsTwoEntries_UntilItIsUpgraded([Values("k", "other")] string written)
+    {
+        _cluster.Dispose();
+        _cluster = new SimulatedCluster(new ClusterSettings()) { VersionLimit = GroupVersion.RecentChanges - 1 };
+        _cluster.Form();
+        BeginRecording();
+        Assert.That(ExecAfter(Watch(2, "k"), "SET other 1"), Is.EqualTo(("[1]", 2L)));
+
+        SimulatedClient client = Watch(2, "k");
+        _cluster[2].WithholdEntries();
+        _cluster[1].Call($"SET {written} v");
+        _cluster.VersionLimit = GroupVersion.Newest;
+        _cluster.RunUntil(() => _cluster[1].Server.Context.Version == GroupVersion.Newest);
+        BeginRecording();
+        Assert.That(ExecWhileLagging(client).Reply, Is.EqualTo(written == "k" ? "nil" : "[2]"));
+
+        _cluster.RunFor(1000);
+        Assert.That(ExecAfter(Watch(2, "k"), "DEL runs"), Is.EqualTo(("[1]", 1L)));
+        AssertRuns(1);
     }
 
     [TestCase("SET k theirs", "nil")]
@@ -144,6 +240,27 @@ internal sealed class WatchInLogOrderTests
     private static string Exec(SimulatedClient client, params string[] before) =>
         client.Pipeline([.. before, "MULTI", "INCR runs", "EXEC"])[^1];
 
+    /// <summary>A group records its changes from its first transaction with WATCH on.</summary>
+    private void BeginRecording() => Watch(1, "first").Pipeline("MULTI", "DEL first", "EXEC");
+
+    /// <summary>Runs a transaction directly after some writes, and counts its entries.</summary>
+    private (string Reply, long Entries) ExecAfter(SimulatedClient client, params string[] writes)
+    {
+        client.Node.WithholdEntries();
+        _cluster[1].Connect().Pipeline(writes);
+        return ExecWhileLagging(client);
+    }
+
+    private (string Reply, long Entries) ExecWhileLagging(SimulatedClient client)
+    {
+        client.Pipeline("MULTI", "INCR runs");
+        long before = _cluster[1].LastIndex;
+        client.Send("EXEC");
+        _cluster.RunUntil(() => _cluster[1].AppliedIndex > before);
+        client.Node.WithholdEntries(false);
+        return (client.Read(), _cluster[1].LastIndex - before);
+    }
+
     private SimulatedClient Watch(int node, string key)
     {
         SimulatedClient client = _cluster[node].Connect();
@@ -162,7 +279,7 @@ internal sealed class WatchInLogOrderTests
 
         SimulatedClient client = Watch(2, "k");
         _cluster[2].WithholdEntries();
-        _cluster[1].Call("SET other 1");
+        _cluster[1].Call("SWAPDB 3 4"); // after which the recent changes prove nothing
         Assert.That(client.Pipeline("MULTI", "INCR runs"), Is.EqualTo(new[] { "OK", "QUEUED" }));
         client.Send("EXEC");
         _cluster.RunUntil(() => _cluster[3].Server.Context.State.ReplicatedWatches.Count == 1);

@@ -80,6 +80,7 @@ internal sealed class EngineStep(CommandContext context)
         IsApplying = true;
         _databases.Now = time;
         _isSeeded = false;
+        _databases.RecentChanges.BeginEntry(entry.Index, time);
         Effects?.BeginEntry();
         _state.Waiting.BeginEntry();
     }
@@ -95,6 +96,7 @@ internal sealed class EngineStep(CommandContext context)
         _databases.StoredReplies.ExpireDue(context.Now);
         _state.Waiting.EndEntry(); // a blocked consumer's stream may have just expired, along with its group
         _state.ReplicatedWatches.EndEntry();
+        _databases.RecentChanges.EndEntry();
         _databases.EndEntry();
         Effects?.EndEntry();
     }

@@ -11,7 +11,11 @@ namespace Redis.Server.Engine.Commands;
 /// </param>
 /// <param name="EarliestExpiry">When the first watched key or hash field expires, which counts as a change.</param>
 /// <param name="Keys">The watched keys, encoded by <see cref="WatchSet.EncodeKeys"/>.</param>
-internal readonly record struct WatchClause(byte Attempt, long Index, long EarliestExpiry, ReadOnlyMemory<byte> Keys);
+/// <param name="CapacityBits">
+/// The base 2 logarithm of the capacity of <see cref="RecentChanges"/>; null if the entry does not use them.
+/// </param>
+internal readonly record struct WatchClause(
+    byte Attempt, long Index, long EarliestExpiry, ReadOnlyMemory<byte> Keys, byte? CapacityBits);
 
 /// <summary>What every node concludes from a <see cref="WatchClause"/>.</summary>
 internal enum WatchVerdict
@@ -35,7 +39,8 @@ internal enum WatchVerdict
 /// </para>
 /// <para>
 /// The transaction's entry therefore carries the watched keys and the node's applied index. If the entry directly
-/// follows that index, no key can have changed and the transaction runs. Otherwise the transaction does not run yet,
+/// follows that index, no key can have changed and the transaction runs. It also runs if <see cref="RecentChanges"/>
+/// proves that the entries in between have modified only other keys. Otherwise the transaction does not run yet,
 /// and all nodes start watching the keys (a "replicated watch"). Once the client's node has applied the entry, it knows
 /// whether a key changed before the entry. If so, EXEC replies null. If not, the node proposes the transaction again,
 /// and this attempt runs if no key has changed since the replicated watch began.
@@ -70,7 +75,7 @@ internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
         if (clause.EarliestExpiry < context.Now)
             return WatchVerdict.Changed;
 
-        if (isIntact || (clause.Attempt == 0 && clause.Index + 1 == context.Step.Entry.Index))
+        if (isIntact || (clause.Attempt == 0 && IsProvenUnchanged(clause)))
             return WatchVerdict.Unchanged;
 
         if (clause.Attempt + 1 >= MaxAttempts)
@@ -129,6 +134,17 @@ internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
         ByteReader reader = new(new ReadOnlySpan<byte>(extras.Find(Field)), 0);
         while (!reader.IsAtEnd)
             Add(reader.Long(), reader.Long(), reader.Take(reader.Int()));
+    }
+
+    private bool IsProvenUnchanged(in WatchClause clause)
+    {
+        long index = context.Step.Entry.Index;
+        if (clause.CapacityBits is not { } bits)
+            return clause.Index + 1 == index;
+
+        RecentChanges changes = context.Databases.RecentChanges;
+        changes.Start(bits, index, context.Now);
+        return clause.Index + 1 == index || changes.ProvesUnchanged(clause.Keys.Span, clause.Index);
     }
 
     private void Add(long index, long deadline, ReadOnlySpan<byte> keys)

@@ -91,6 +91,12 @@ internal static class EntryPayload
     /// <summary>A transaction and the keys that its client watches (<see cref="WatchedPayload"/>).</summary>
     public const byte Watched = 29;
 
+    /// <summary>
+    /// Like <see cref="Watched"/>, for a first attempt that is checked against <see cref="Store.RecentChanges"/>.
+    /// Requires <see cref="Formats.GroupVersion.RecentChanges"/>.
+    /// </summary>
+    public const byte WatchedRecently = 53;
+
     /// <summary>Wraps a payload sent by the default user (<see cref="UserPayload"/>).</summary>
     public const byte DefaultUser = 30;
 

@@ -12,7 +12,9 @@ namespace Redis.Server.Engine.Entries;
 /// <remarks>
 /// Layout: the entry kind (1 byte); the attempt number (1); the log index up to which no watched key has changed (8);
 /// the earliest expiry time of a watched key (8); the length of the keys (4); the keys. The transaction follows. All
-/// members must support <see cref="GroupVersion.ReplicatedWatches"/>.
+/// members must support <see cref="GroupVersion.ReplicatedWatches"/>. The kind
+/// <see cref="EntryPayload.WatchedRecently"/> is always attempt 0, and has <see cref="WatchClause.CapacityBits"/> in
+/// place of that number.
 /// </remarks>
 internal static class WatchedPayload
 {
@@ -21,12 +23,13 @@ internal static class WatchedPayload
     /// <summary>Builds the header of the first attempt.</summary>
     /// <param name="watches">The client's watched keys.</param>
     /// <param name="applied">A log index up to which no watched key has changed.</param>
-    public static byte[] Header(WatchSet watches, long applied)
+    /// <param name="capacityBits">See <see cref="WatchClause.CapacityBits"/>.</param>
+    public static byte[] Header(WatchSet watches, long applied, byte? capacityBits)
     {
         byte[] keys = watches.EncodeKeys();
         byte[] header = new byte[KeysAt + keys.Length];
-        new ByteWriter(header).Put(EntryPayload.Watched).Put((byte)0).Put(applied).Put(watches.EarliestExpiry)
-            .Put(keys.Length).Put(keys);
+        new ByteWriter(header).Put(capacityBits is null ? EntryPayload.Watched : EntryPayload.WatchedRecently)
+            .Put(capacityBits.GetValueOrDefault()).Put(applied).Put(watches.EarliestExpiry).Put(keys.Length).Put(keys);
         return header;
     }
 
@@ -37,14 +40,14 @@ internal static class WatchedPayload
     public static byte[] NextAttempt(ReadOnlySpan<byte> payload, long index)
     {
         byte[] next = payload.ToArray();
-        new ByteWriter(next).Put(EntryPayload.Watched).Put((byte)(payload[1] + 1)).Put(index);
+        new ByteWriter(next).Put(EntryPayload.Watched).Put((byte)(AttemptOf(payload) + 1)).Put(index);
         return next;
     }
 
     /// <summary>Removes the header from the payload and returns it; empty if there is none.</summary>
     public static ReadOnlySpan<byte> Take(scoped ref ReadOnlySpan<byte> payload)
     {
-        if (payload[0] != EntryPayload.Watched)
+        if (payload[0] is not (EntryPayload.Watched or EntryPayload.WatchedRecently))
             return default;
 
         ReadOnlySpan<byte> header = payload[..(KeysAt + new ByteReader(payload, KeysAt - 4).Int())];
@@ -54,7 +57,10 @@ internal static class WatchedPayload
 
     public static WatchClause Read(ReadOnlyMemory<byte> header)
     {
-        ByteReader reader = new(header.Span, 1);
-        return new WatchClause(reader.Byte(), reader.Long(), reader.Long(), header[KeysAt..]);
+        ByteReader reader = new(header.Span, 2);
+        return new WatchClause(AttemptOf(header.Span), reader.Long(), reader.Long(), header[KeysAt..],
+            header.Span[0] == EntryPayload.WatchedRecently ? header.Span[1] : null);
     }
+
+    private static byte AttemptOf(ReadOnlySpan<byte> header) => header[0] == EntryPayload.Watched ? header[1] : (byte)0;
 }

@@ -28,7 +28,7 @@ internal static class EngineState
             new ReservationsPart(context),
             new BlockedClientsPart(context.Databases.Blocked), Scripts.Of(context).Cache, Scripts.Of(context).Libraries,
             new DataOptionsPart(context), new GroupVersionPart(context), new StoredRepliesPart(context.Databases),
-            context.State.ReplicatedWatches, SubscriberCounts.Of(context),
+            context.State.ReplicatedWatches, context.Databases.RecentChanges, SubscriberCounts.Of(context),
         ];
         context.State.EntryKinds.Add(
             EntryPayload.Subscribers, new EntryKind(SubscriberCounts.Of(context).Apply, SubscribersPayload.IsQuick));

@@ -193,6 +193,9 @@ internal static class GroupVersion
     /// <summary>The entry of a transaction carries its watched keys (<see cref="ReplicatedWatches"/>).</summary>
     public const int ReplicatedWatches = 4;
 
+    /// <summary>Watched keys are compared with the latest changes (<see cref="Store.RecentChanges"/>).</summary>
+    public const int RecentChanges = 5;
+
     /// <summary>Entries carry the user who sent the request, so that permissions are checked in log order.</summary>
     public const int OrderedRights = 4;
 

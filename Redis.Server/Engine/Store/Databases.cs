@@ -121,6 +121,9 @@ internal sealed class Databases
     /// <summary>The stored replies to requests with an idempotency token.</summary>
     public StoredReplies StoredReplies { get; } = new();
 
+    /// <summary>The keys that the latest entries have modified, for WATCH.</summary>
+    public RecentChanges RecentChanges { get; } = new();
+
     /// <summary>A counter that is incremented for every modification of a key.</summary>
     public long ChangedKeys { get; set; }
 

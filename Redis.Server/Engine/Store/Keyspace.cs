@@ -350,6 +350,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     {
         _databases.Blocked.OnSwapping(Number, this, other);
         _databases.Blocked.OnSwapping(other.Number, other, this);
+        _databases.RecentChanges.OnDatabaseReplaced();
         _watched?.OnSwapping(other);
         other._watched?.OnSwapping(this);
         BeforeModify();
@@ -370,6 +371,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     public void SignalModified(ReadOnlySpan<byte> key)
     {
         _databases.ChangedKeys++;
+        _databases.RecentChanges.OnModified(Number, key);
         _watched?.OnModified(key);
         _databases.Observer?.OnModified(key);
     }
@@ -413,6 +415,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     public void SignalModified(ReadOnlySpan<byte> key, EventClass kind, ReadOnlySpan<byte> name)
     {
         _databases.ChangedKeys++;
+        _databases.RecentChanges.OnModified(Number, key);
         _watched?.OnModified(key);
         if (_databases.Observer is not { } observer)
             return;
@@ -578,6 +581,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     private void Clear()
     {
         BeforeModify();
+        _databases.RecentChanges.OnDatabaseReplaced();
         _watched?.OnFlushed();
         // A snapshot in progress keeps the old tables, which are now immutable.
         _snapshot = null;

@@ -83,13 +83,21 @@ internal sealed class WatchSet(Action? onChange = null)
         ByteReader reader = new(encoded, 0);
         while (!reader.IsAtEnd)
         {
-            int database = reader.Int();
-            if (database < 0)
-                throw new FormatException($"a watched key is in database {database}");
-
-            bool exists = reader.Byte() != 0;
-            databases[database].Watch(reader.Take(reader.Int()), this, exists, long.MaxValue);
+            ReadOnlySpan<byte> key = ReadKey(ref reader, out int database, out bool exists);
+            databases[database].Watch(key, this, exists, long.MaxValue);
         }
+    }
+
+    /// <summary>Reads the next of the keys that <see cref="EncodeKeys"/> encoded.</summary>
+    /// <exception cref="FormatException">The encoded bytes are corrupt.</exception>
+    public static ReadOnlySpan<byte> ReadKey(scoped ref ByteReader reader, out int database, out bool exists)
+    {
+        database = reader.Int();
+        if (database < 0)
+            throw new FormatException($"a watched key is in database {database}");
+
+        exists = reader.Byte() != 0;
+        return reader.Take(reader.Int());
     }
 
     /// <summary>The keys of this database, or null.</summary>

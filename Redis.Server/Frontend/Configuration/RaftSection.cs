@@ -117,6 +117,9 @@ internal sealed class RaftSection(OptionTable table)
     /// <summary>Replaces the sizes at which the queues of entries are full. Only the simulator sets it.</summary>
     public long? QueueBytes { get; set; }
 
+    /// <summary>The capacity of <see cref="RecentChanges"/> as a power of 2. Only the simulator changes it.</summary>
+    public byte RecentChangeBits { get; set; } = RecentChanges.DefaultCapacityBits;
+
     private readonly IntegerOption _reconnectInterval = table.Add(Milliseconds(
         "raft.reconnect-interval", 100, "Pause between attempts to reach another node."));
 

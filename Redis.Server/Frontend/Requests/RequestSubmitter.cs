@@ -70,9 +70,11 @@ internal sealed class RequestSubmitter(Consensus consensus, RaftReplica<Proposer
     {
         if (write.Watches is { Count: > 0 } watches && consensus.AppliedGroupVersion >= GroupVersion.ReplicatedWatches)
         {
+            byte? bits = consensus.AppliedGroupVersion >= GroupVersion.RecentChanges ? options.RecentChangeBits : null;
+
             // The header states that the watched keys were unchanged up to this applied index. Read the index first,
             // and let Propose check the keys afterwards, so that the check covers every change up to that index.
-            write.Header = [.. WatchedPayload.Header(watches, applyLoop.AppliedIndex), .. write.Header ?? []];
+            write.Header = [.. WatchedPayload.Header(watches, applyLoop.AppliedIndex, bits), .. write.Header ?? []];
             write.CarriesWatches = true;
         }
 

@@ -1,0 +1,238 @@
+using System.Buffers.Binary;
+using System.Numerics;
+using Redis.Server.Engine.Formats;
+
+namespace Redis.Server.Engine.Store;
+
+/// <summary>
+/// The hashes of the keys that the latest log entries have modified. With them, every node can prove that the keys of
+/// a WATCH are unchanged, although only the client's node has watched them (<see cref="Commands.ReplicatedWatches"/>).
+/// </summary>
+/// <remarks>
+/// <para>
+/// The record can prove only the absence of a change. A hash collision, a flush or an overflow therefore costs a
+/// transaction a second entry, and never aborts it. Expired keys are not recorded, because the transaction's entry
+/// carries the earliest expiry of its keys.
+/// </para>
+/// <para>
+/// This is replicated state, and the hash and the rules for forgetting decide what logged entries do. Recording begins
+/// with the first entry that needs it, so a group without WATCH pays nothing.
+/// </para>
+/// </remarks>
+internal sealed class RecentChanges : ISnapshotPart
+{
+    /// <summary>The base 2 logarithm of the usual capacity: enough for 80 ms at 600,000 writes a second.</summary>
+    public const byte DefaultCapacityBits = 16;
+
+    /// <summary>Changes are forgotten after one or two such periods of cluster time, to keep snapshots small.</summary>
+    public const long PeriodMilliseconds = 1000;
+
+    // Ends a period while cluster time stands still, so that the distance between two indexes fits in 32 bits.
+    private const long PeriodEntries = 1 << 24;
+    private const byte MaxCapacityBits = 20;
+
+    // Up to this many keys, a vectorized search for each is faster than a lookup for each change.
+    private const int MaxSearches = 32;
+    private const string Field = "raft-recent-changes";
+    private const byte Format = 1;
+    private const int HeaderBytes = 1 + 1 + (4 * sizeof(long)) + sizeof(int);
+
+    // The first _count items are all changes of the entries after _forgotten, in log order. Empty if not recording.
+    private int[] _hashes = [];
+    private long[] _indexes = [];
+    private int _count;
+    private long _forgotten;
+    private long _entry;
+    private (long Index, long Time) _periodStart;
+
+    // False between entries: a command that bypasses the log runs on one node only, and must not be recorded.
+    private bool _recordsEntry;
+
+    public bool IsRecording => _hashes.Length > 0;
+
+    /// <summary>CRC-32C, which most processors compute in hardware.</summary>
+    public static int HashOf(int database, ReadOnlySpan<byte> key)
+    {
+        uint hash = BitOperations.Crc32C(0, ((ulong)database << 32) | (uint)key.Length);
+        for (; key.Length >= sizeof(ulong); key = key[sizeof(ulong)..])
+            hash = BitOperations.Crc32C(hash, BinaryPrimitives.ReadUInt64LittleEndian(key));
+
+        foreach (byte last in key)
+            hash = BitOperations.Crc32C(hash, last);
+
+        return (int)hash;
+    }
+
+    /// <summary>Records the entries after the current one, unless that is already done with this capacity.</summary>
+    public void Start(byte capacityBits, long index, long time)
+    {
+        if (_hashes.Length == CapacityOf(capacityBits))
+            return;
+
+        Reset(CapacityOf(capacityBits));
+        (_entry, _forgotten, _periodStart, _recordsEntry) = (index, index, (index, time), false);
+    }
+
+    public void BeginEntry(long index, long time)
+    {
+        if (!IsRecording)
+            return;
+
+        if (index < _entry)
+        {
+            Reset(0); // the state was imported from a cluster with another log
+            return;
+        }
+
+        (_entry, _recordsEntry) = (index, true);
+        if (time - _periodStart.Time >= PeriodMilliseconds || index - _periodStart.Index >= PeriodEntries)
+        {
+            ForgetThrough(_periodStart.Index);
+            _periodStart = (index - 1, time);
+        }
+    }
+
+    public void EndEntry() => _recordsEntry = false;
+
+    public void OnModified(int database, ReadOnlySpan<byte> key)
+    {
+        if (_recordsEntry)
+            Add(database, key);
+    }
+
+    /// <summary>A database is flushed, swapped or replaced, which may change any key.</summary>
+    public void OnDatabaseReplaced()
+    {
+        if (_recordsEntry)
+            ForgetThrough(_entry);
+    }
+
+    /// <summary>Whether it is certain that no entry after <paramref name="index"/> has modified the keys.</summary>
+    /// <param name="keys">The keys, encoded by <see cref="WatchSet.EncodeKeys"/>.</param>
+    /// <param name="index">A log index.</param>
+    public bool ProvesUnchanged(ReadOnlySpan<byte> keys, long index)
+    {
+        if (!IsRecording || index < _forgotten)
+            return false;
+
+        ReadOnlySpan<int> changed = _hashes.AsSpan(CountThrough(index).._count);
+        HashSet<int>? remaining = null;
+        ByteReader reader = new(keys, 0);
+        for (int number = 0; !reader.IsAtEnd; number++)
+        {
+            ReadOnlySpan<byte> key = WatchSet.ReadKey(ref reader, out int database, out _);
+            if (number >= MaxSearches)
+                (remaining ??= []).Add(HashOf(database, key));
+            else if (changed.Contains(HashOf(database, key)))
+                return false;
+        }
+
+        for (int i = 0; remaining is not null && i < changed.Length; i++)
+        {
+            if (remaining.Contains(changed[i]))
+                return false;
+        }
+
+        return true;
+    }
+
+    /// <summary>Saves the header, each change's distance from the previous index, and then the hashes.</summary>
+    public void Save(RdbExtras extras)
+    {
+        if (!IsRecording)
+            return;
+
+        byte[] field = new byte[HeaderBytes + (2 * sizeof(int) * _count)];
+        ByteWriter writer = WriteHeader(field);
+        for (int i = 0; i < _count; i++)
+            writer = writer.Put((int)(_indexes[i] - (i == 0 ? _forgotten : _indexes[i - 1])));
+
+        foreach (int hash in _hashes.AsSpan(0, _count))
+            writer = writer.Put(hash);
+
+        extras.Add(Field, field);
+    }
+
+    /// <summary>Saves a sum, because the order of the changes within an entry decides nothing.</summary>
+    public void SaveForDigest(RdbExtras extras)
+    {
+        if (!IsRecording)
+            return;
+
+        long sum = 0;
+        for (int i = 0; i < _count; i++)
+            sum += _hashes[i] * _indexes[i];
+
+        byte[] field = new byte[HeaderBytes + sizeof(long)];
+        WriteHeader(field).Put(sum);
+        extras.Add(Field, field);
+    }
+
+    public void Restore(RdbExtras extras)
+    {
+        if (extras.Find(Field) is not { } field)
+        {
+            Reset(0);
+            return;
+        }
+
+        ByteReader reader = new(new ReadOnlySpan<byte>(field), 0);
+        if (reader.Byte() != Format)
+            throw new FormatException($"{Field} has an unknown format");
+
+        Reset(CapacityOf(reader.Byte()));
+        (_entry, _forgotten, _periodStart) = (reader.Long(), reader.Long(), (reader.Long(), reader.Long()));
+        int count = reader.Count(2 * sizeof(int));
+        if (count > _hashes.Length)
+            throw new FormatException($"{Field} has more changes than its capacity");
+
+        for (int i = 0; i < count; i++)
+            _indexes[i] = (i == 0 ? _forgotten : _indexes[i - 1]) + (uint)reader.Int();
+
+        for (; _count < count; _count++)
+            _hashes[_count] = reader.Int();
+    }
+
+    private static int CapacityOf(byte bits) =>
+        bits <= MaxCapacityBits ? 1 << bits : throw new FormatException($"2^{bits} recent changes are too many");
+
+    private ByteWriter WriteHeader(byte[] field) => new ByteWriter(field).Put(Format)
+        .Put((byte)BitOperations.Log2((uint)_hashes.Length)).Put(_entry).Put(_forgotten).Put(_periodStart.Index)
+        .Put(_periodStart.Time).Put(_count);
+
+    private void Reset(int capacity) => (_hashes, _indexes, _count) = (new int[capacity], new long[capacity], 0);
+
+    private void Add(int database, ReadOnlySpan<byte> key)
+    {
+        if (_count == _hashes.Length)
+            ForgetThrough(_indexes[_count / 4]);
+
+        if (_entry <= _forgotten)
+            return;
+
+        _hashes[_count] = HashOf(database, key);
+        _indexes[_count++] = _entry;
+    }
+
+    private void ForgetThrough(long index)
+    {
+        int dropped = CountThrough(index);
+        _count -= dropped;
+        _hashes.AsSpan(dropped, _count).CopyTo(_hashes);
+        _indexes.AsSpan(dropped, _count).CopyTo(_indexes);
+        _forgotten = Math.Max(_forgotten, index);
+    }
+
+    /// <summary>The number of recorded changes by the entries up to an index.</summary>
+    private int CountThrough(long index)
+    {
+        (int low, int high) = (0, _count);
+        while (low < high)
+        {
+            int middle = (low + high) / 2;
+            (low, high) = _indexes[middle] <= index ? (middle + 1, high) : (low, middle);
+        }
+
+        return low;
+    }
+}
