@@ -10,7 +10,7 @@ var platforms = Argument("platforms", "linux-x64,linux-arm64,osx-arm64,win-x64")
 
 // Forwards the remaining options (--rounds=5 --quick) to one of this repository's programs.
 string PassedOn(params string[] names) => string.Join(' ', names.Where(HasArgument).Select(
-    name => Argument(name, "") is { Length: > 0 } value ? $"--{name} {value}" : $"--{name}"));
+    name => Argument(name, "") is { Length: > 0 } value ? $"--{name} \"{value}\"" : $"--{name}"));
 
 void Benchmarks(string arguments) => DotNetRun("benchmarks/benchmarks.csproj", arguments,
     new DotNetRunSettings { Configuration = configuration, NoBuild = true });
@@ -72,6 +72,16 @@ Task("ClusterBenchmark")
     .Description("Measures three nodes against one fsyncing redis-server; --rounds=N, --quick, --wide, --tls, --open-loop, --baseline=SERVER, --etcd=PROGRAM, --recorded=FILE, --output=FILE; --draw=FILE draws the chart of earlier figures.")
     .IsDependentOn("Build")
     .Does(() => Benchmarks($"cluster {PassedOn("rounds", "quick", "wide", "tls", "open-loop", "baseline", "etcd", "recorded", "only", "output", "draw")}"));
+
+Task("RoundTrips")
+    .Description("Measures latency in round trips between nodes, beside etcd if it is installed; --link=MILLISECONDS, --nodes=5, --only=NAME, --quick, --etcd=PROGRAM, --server=SERVER.")
+    .IsDependentOn("Build")
+    .Does(() => Benchmarks($"round-trips {PassedOn("link", "nodes", "only", "quick", "etcd", "server")}"));
+
+Task("Workloads")
+    .Description("Measures the leader's processor time for scripts and common commands against redis-server; --rounds=N, --only=NAME, --quick, --baseline=SERVER, --server=SERVER.")
+    .IsDependentOn("Build")
+    .Does(() => Benchmarks($"workloads {PassedOn("rounds", "only", "quick", "baseline", "server")}"));
 
 Task("TokenBenchmark")
     .Description("Measures how much longer writes take with a token (RAFT.ONCE); --rounds=N, --quick, --only=NAME.")

@@ -7,13 +7,16 @@ using Benchmarks.Endurance;
 using Benchmarks.Growth;
 using Benchmarks.LargeData;
 using Benchmarks.MemoryBenchmark;
+using Benchmarks.RoundTrips;
 using Benchmarks.StorageBenchmark;
 using Benchmarks.StreamBenchmark;
+using Benchmarks.Workloads;
 
 // The first argument selects a benchmark: "cluster" (against redis-server), "budget" (cost per request), "growth"
 // (scaling), "embedded" (RaftNode), "storage" (snapshots and restarts), "memory" (small values), "streams", "tokens"
 // (RAFT.ONCE), "subscriptions", "endurance" (memory over an hour) or "sockets" (epoll against System.IO.Pipelines).
 // "large-data" and "large-cluster" measure gigabytes of data in one node and in three.
+// "round-trips" measures latency over delayed links, and "workloads" the processor time of applications' requests.
 // "bare-loop" and "embedded-node" are child processes of "cluster" and "embedded". Anything else goes to
 // BenchmarkDotNet (--filter '*Name*', --list flat).
 try
@@ -38,6 +41,8 @@ try
         return MemoryBenchmark.Run(kinds);
     if (args is ["bare-loop", .. string[] node])
         return BareLoopNode.Run(node);
+    if (args is ["round-trips", .. string[] links])
+        return RoundTripBenchmark.Run(links);
     if (args is ["sockets", .. string[] paths])
         return SocketBenchmark.Run(paths);
     if (args is ["storage", .. string[] others])
@@ -48,6 +53,8 @@ try
         return SubscriptionBenchmark.Run(rounds);
     if (args is ["tokens", .. string[] writes])
         return TokenBenchmark.Run(writes);
+    if (args is ["workloads", .. string[] loads])
+        return WorkloadBenchmark.Run(loads);
 }
 catch (ArgumentException badOption)
 {

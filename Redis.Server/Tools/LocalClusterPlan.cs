@@ -31,6 +31,9 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
     /// <summary>Metrics port of the first node; the other nodes use the following ports. 0 disables metrics.</summary>
     public int MetricsPort { get; init; }
 
+    /// <summary>Nodes reach each other this many ports higher, where a benchmark's proxies listen.</summary>
+    public int ProxyOffset { get; init; }
+
     /// <summary>The number of Raft groups (shards) among which the hash slots are divided.</summary>
     public int Groups { get; private init; } = 1;
 
@@ -175,6 +178,8 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
 
     public int PortOf(int node) => FirstPort + node - 1;
 
+    public string PeerAddressOf(int node) => $"{Host}:{PortOf(node) + ProxyOffset}";
+
     public int MetricsPortOf(int node) => MetricsPort + node - 1;
 
     public string DirectoryOf(int node) => Path.Combine(Directory, $"node{node}");
@@ -190,7 +195,7 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
         "--bind", Host,
         "--dir", DirectoryOf(node),
         "--logfile", "node.log",
-        "--raft.addr", $"{Host}:{PortOf(node)}",
+        "--raft.addr", PeerAddressOf(node),
         .. Password.Length > 0 ? (string[])["--raft.cluster-password", Password] : [],
         .. NodeOptions,
         .. MetricsPort > 0 ? (string[])["--metrics-port", MetricsPortOf(node).ToString(CultureInfo.InvariantCulture)]

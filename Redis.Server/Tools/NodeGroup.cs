@@ -52,7 +52,7 @@ internal sealed class NodeGroup(LocalClusterPlan plan, TextWriter progress, Canc
             if (node == member || node.QueryInfo() is not { IsUninitialized: true })
                 continue;
             WaitFor("a leader", () => Leader is not null);
-            Command(node, "RAFT.CLUSTER", "JOIN", $"{LocalClusterPlan.Host}:{member.Port}");
+            Command(node, "RAFT.CLUSTER", "JOIN", plan.PeerAddressOf(member.Number));
             progress.WriteLine($"  node {node.Number} joined");
         }
         // A new node becomes a voter only when it has caught up. Until then the group tolerates no failure.

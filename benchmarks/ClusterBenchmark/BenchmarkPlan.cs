@@ -68,6 +68,14 @@ internal sealed record BenchmarkPlan
         return plan with { NodeOptions = others };
     }
 
+    /// <summary>Like <see cref="Parse"/>, for a benchmark that has only some of the options.</summary>
+    public static BenchmarkPlan ParseOnly(string benchmark, IReadOnlyList<string> arguments, params string[] options)
+    {
+        (BenchmarkPlan plan, IReadOnlyList<string> others) = PlanArguments.Read(benchmark, new BenchmarkPlan(),
+            arguments, (before, option, value) => options.Contains(option) ? With(before, option, value) : null);
+        return plan with { NodeOptions = others };
+    }
+
     /// <summary>This plan with quick mode turned off.</summary>
     public BenchmarkPlan InFull() => this with { IsQuick = false, RoundsGiven = null };
 
@@ -80,7 +88,8 @@ internal sealed record BenchmarkPlan
         "--wide" => plan with { IsWide = true },
         "--tls" => plan with { WithTls = true, HasLimit = false },
         "--open-loop" => plan with { HasOpenLoop = true },
-        "--rounds" => plan with { RoundsGiven = int.Parse(value(), CultureInfo.InvariantCulture) },
+        "--rounds" when int.Parse(value(), CultureInfo.InvariantCulture) is > 0 and int rounds =>
+            plan with { RoundsGiven = rounds },
         "--nodes" => plan with { Nodes = int.Parse(value(), CultureInfo.InvariantCulture) },
         "--output" => plan with { Output = value() },
         "--draw" => plan with { Drawn = value() },

@@ -78,7 +78,7 @@ internal static class ClusterBenchmark
         return measurements;
     }
 
-    private static Figures RunOn(Targets targets, int target, Load load, int requests)
+    public static Figures RunOn(Targets targets, int target, Load load, int requests)
     {
         (string host, int port) = targets.AddressOf(target);
         if (target == Targets.Etcd)

@@ -2,10 +2,10 @@ using System.Diagnostics;
 
 namespace Benchmarks.ClusterBenchmark;
 
-/// <summary>Three members of etcd with its defaults: writes are synced by a majority, reads are linearizable.</summary>
+/// <summary>Members of etcd with its defaults: writes are synced by a majority, reads are linearizable.</summary>
 internal sealed class EtcdCluster : IDisposable
 {
-    /// <summary>The number of ports needed: a client port and a peer port per member.</summary>
+    /// <summary>The number of ports that three members need: a client port and a peer port per member.</summary>
     public const int Ports = 2 * Members;
 
     private const int Members = 3;
@@ -15,16 +15,20 @@ internal sealed class EtcdCluster : IDisposable
     private readonly Process[] _processes;
     private readonly int _firstPort;
 
-    public EtcdCluster(string program, string directory, int firstPort)
+    /// <summary>Starts the members. They reach a peer port at the port that <paramref name="proxyOf"/> gives.</summary>
+    public EtcdCluster(
+        string program, string directory, int firstPort, int members = Members, Func<int, int>? proxyOf = null)
     {
         _firstPort = firstPort;
         Directory.CreateDirectory(directory);
-        string all = string.Join(',', Enumerable.Range(0, Members).Select(i => $"m{i}={UrlOf(Members + i)}"));
-        _processes = [.. Enumerable.Range(0, Members).Select(i => Process.Start(program,
+        string[] peers = [.. Enumerable.Range(firstPort + members, members)
+            .Select(port => $"http://127.0.0.1:{proxyOf?.Invoke(port) ?? port}")];
+        string all = string.Join(',', peers.Select((url, i) => $"m{i}={url}"));
+        _processes = [.. Enumerable.Range(0, members).Select(i => Process.Start(program,
         [
             "--name", $"m{i}", "--data-dir", Path.Combine(directory, $"m{i}"), "--initial-cluster", all,
             "--listen-client-urls", UrlOf(i), "--advertise-client-urls", UrlOf(i),
-            "--listen-peer-urls", UrlOf(Members + i), "--initial-advertise-peer-urls", UrlOf(Members + i),
+            "--listen-peer-urls", UrlOf(members + i), "--initial-advertise-peer-urls", peers[i],
             "--logger", "zap", "--log-level", "error", "--log-outputs", Path.Combine(directory, $"m{i}.log"),
         ]))];
     }
@@ -35,7 +39,7 @@ internal sealed class EtcdCluster : IDisposable
     {
         using HttpClient client = new(new SocketsHttpHandler { UseProxy = false }) { Timeout = MaxWait };
         long start = Stopwatch.GetTimestamp();
-        for (int i = 0; Stopwatch.GetElapsedTime(start) < MaxWait; i = (i + 1) % Members)
+        for (int i = 0; Stopwatch.GetElapsedTime(start) < MaxWait; i = (i + 1) % _processes.Length)
         {
             try
             {

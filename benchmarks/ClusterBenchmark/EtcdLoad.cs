@@ -17,13 +17,9 @@ internal static class EtcdLoad
     /// <exception cref="IOException">A call failed.</exception>
     public static Figures Run(Load load, string host, int port)
     {
-        using HttpClient client = new(new SocketsHttpHandler { UseProxy = false })
-        {
-            DefaultRequestVersion = HttpVersion.Version20,
-            DefaultVersionPolicy = HttpVersionPolicy.RequestVersionExact,
-        };
+        using HttpClient client = CreateClient();
         byte[]? value = load.Command == "SET" ? new byte[load.ValueBytes] : null;
-        Uri method = new($"http://{host}:{port}/etcdserverpb.KV/{(value is null ? "Range" : "Put")}");
+        Uri method = MethodOf(host, port, value);
         long start = Stopwatch.GetTimestamp();
         TimeSpan used = Environment.CpuUsage.TotalTime;
         List<double>[] callers = Task.WhenAll(Enumerable.Range(0, load.Clients * load.Pipeline).Select(async _ =>
@@ -39,8 +35,18 @@ internal static class EtcdLoad
         return new Figures(Math.Round(all.Length / time.TotalSeconds), all[all.Length / 2], all[all.Length * 99L / 100]);
     }
 
+    public static HttpClient CreateClient() => new(new SocketsHttpHandler { UseProxy = false })
+    {
+        DefaultRequestVersion = HttpVersion.Version20,
+        DefaultVersionPolicy = HttpVersionPolicy.RequestVersionExact,
+    };
+
+    /// <summary>Put, or Range if there is no value.</summary>
+    public static Uri MethodOf(string host, int port, byte[]? value) =>
+        new($"http://{host}:{port}/etcdserverpb.KV/{(value is null ? "Range" : "Put")}");
+
     /// <summary>Returns the call's latency in milliseconds.</summary>
-    private static async Task<double> CallAsync(HttpClient client, Uri method, byte[] message)
+    public static async Task<double> CallAsync(HttpClient client, Uri method, byte[] message)
     {
         long start = Stopwatch.GetTimestamp();
         using ByteArrayContent content = new(message);
@@ -51,7 +57,7 @@ internal static class EtcdLoad
     }
 
     /// <summary>A gRPC header, then a protocol buffer with the key as field 1 and the value as field 2.</summary>
-    private static byte[] Message(string key, byte[]? value)
+    public static byte[] Message(string key, byte[]? value)
     {
         const int head = 5;
         using MemoryStream stream = new() { Position = head };

@@ -10,6 +10,7 @@ internal static class LoadGenerator
     private const int PerSecondColumn = 1;
     private const int P50Column = 4;
     private const int P99Column = 6;
+    private const int Numbers = 7;
 
     /// <param name="load">What to send.</param>
     /// <param name="host">The server's host.</param>
@@ -40,8 +41,9 @@ internal static class LoadGenerator
             .LastOrDefault(l => l.StartsWith($"\"{test}", StringComparison.Ordinal));
         if (process.ExitCode != 0 || line is null)
             throw new IOException($"redis-benchmark ended with {process.ExitCode} at {load.Name}: {output} {errors.Result}");
+        // Count from the end, because the test's name is its request, which may contain commas.
         double[] columns =
-            [.. line.Split(',').Skip(1).Select(c => double.Parse(c.Trim('"'), CultureInfo.InvariantCulture))];
+            [.. line.Split(',').TakeLast(Numbers).Select(c => double.Parse(c.Trim('"'), CultureInfo.InvariantCulture))];
         return new Figures(columns[PerSecondColumn - 1], columns[P50Column - 1], columns[P99Column - 1]);
     }
 

@@ -48,7 +48,8 @@ internal sealed class MeasuredCluster : IDisposable
         _group.Dispose();
     }
 
-    private static MeasuredCluster Start(LocalClusterPlan plan)
+    /// <exception cref="IOException">A node did not start.</exception>
+    public static MeasuredCluster Start(LocalClusterPlan plan)
     {
         plan.Prepare();
         MeasuredCluster cluster = new(plan);

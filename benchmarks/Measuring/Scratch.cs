@@ -1,3 +1,5 @@
+using System.ComponentModel;
+
 namespace Benchmarks.Measuring;
 
 /// <summary>
@@ -16,7 +18,7 @@ internal static class Scratch
         {
             return benchmark(directory);
         }
-        catch (IOException e)
+        catch (Exception e) when (e is IOException or Win32Exception or HttpRequestException)
         {
             Console.Error.WriteLine(e.Message);
             return 1;
