@@ -50,6 +50,18 @@ internal sealed class LoginLatencyTests
     }
 
     [Test]
+    public void PipelinedQuestionsForOptions_ShareOneBarrier_AndSeeAnAcknowledgedChange()
+    {
+        _cluster.Network.Delay(1, 2, 5 * RoundTrip);
+        _cluster[1].Call("CONFIG SET maxmemory 123456789");
+        TimeSpan start = _cluster.Now;
+
+        Assert.That(_cluster[2].Connect().Pipeline("CONFIG GET maxmemory", "CONFIG GET port maxmem*"),
+            Has.All.Contains("123456789"));
+        Assert.That(_cluster.Now - start, Is.LessThan(6 * RoundTrip));
+    }
+
+    [Test]
     public void ARevokedPassword_IsRefusedByANodeThatLags([Values("AUTH", "HELLO 3 AUTH")] string login)
     {
         _cluster.Network.Delay(1, 2, 5 * RoundTrip);

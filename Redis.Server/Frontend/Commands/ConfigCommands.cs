@@ -9,8 +9,8 @@ using Local = Redis.Server.Frontend.Requests.LocalCommand<Redis.Server.Frontend.
 namespace Redis.Server.Frontend.Commands;
 
 /// <summary>CONFIG. It concerns this node only, except for the options with <see cref="OptionFlags.Group"/>.</summary>
-internal sealed class ConfigCommands(ServerOptions options, Databases databases, Consensus consensus,
-    NodeStatus nodeStatus, INodeControl control, UserDirectory users, ClientRegistry clients, CommandMeter meter)
+internal sealed class ConfigCommands(ServerOptions options, Databases databases, INodeControl control,
+    UserDirectory users, ClientRegistry clients, CommandMeter meter)
 {
     private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.Loading |
         CommandFlags.Stale;
@@ -19,9 +19,7 @@ internal sealed class ConfigCommands(ServerOptions options, Databases databases,
     [
         new("config", -2, CommandFlags.None, AclCategories.None,
         [
-            new Local("get", -3, Admin, AclCategories.None,
-                self => (client, args, reply) => self.Get(client, args, reply, mayWait: true))
-            { InTransaction = self => (client, args, reply) => self.Get(client, args, reply, mayWait: false) },
+            new Local("get", -3, Admin, AclCategories.None, self => self.Get) { Role = LocalRole.GetOptions },
             new Local("set", -4, Admin, AclCategories.None,
                 self => (client, args, reply) => self.Set(client, args, reply, mayWait: true))
             { InTransaction = self => (client, args, reply) => self.Set(client, args, reply, mayWait: false) },
@@ -31,28 +29,12 @@ internal sealed class ConfigCommands(ServerOptions options, Databases databases,
         ]),
     ];
 
-    private LocalResult Get(ClientConnection client, CommandArgs args, RespWriter reply, bool mayWait)
+    private void Get(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         List<string> patterns = [];
         for (int i = 2; i < args.Count; i++)
             patterns.Add(ByteText.Decode(args[i]));
 
-        // A follower may not have applied a CONFIG SET that another node has acknowledged.
-        OptionTable table = options.Table;
-        if (mayWait && consensus.IsFollower && nodeStatus.State == NodeState.Up
-            && table.Get(patterns).Exists(found => table.Find(found.Name)!.Has(OptionFlags.Group))
-            && consensus.ReadBarrier(
-                _ => client.Complete(later => WriteValues(client, patterns, later))))
-        {
-            return LocalResult.Deferred;
-        }
-
-        WriteValues(client, patterns, reply);
-        return LocalResult.Replied;
-    }
-
-    private void WriteValues(ClientConnection client, List<string> patterns, RespWriter reply)
-    {
         // Passwords are shown only to users who may run CONFIG SET.
         List<(string Name, string Value)> found = options.Table.Get(patterns, users.MaySetOptions(client.Session.User));
         reply.MapHeader(found.Count);

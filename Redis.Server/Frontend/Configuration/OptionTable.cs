@@ -94,6 +94,11 @@ internal sealed class OptionTable
         return found;
     }
 
+    /// <summary>Whether <see cref="Get"/> would return an option of the whole group. Thread-safe.</summary>
+    public bool MatchesGroupOption(IReadOnlyList<string> patterns) => _options.Exists(option =>
+        option.Has(OptionFlags.Group) && Array.Exists([option.Name, option.Alias, option.ValkeyName],
+            name => name is not null && MatchName(option, name, patterns) is not null));
+
     /// <summary>Implements CONFIG SET atomically. Returns null on success, otherwise the error reply.</summary>
     /// <param name="pairs">The option names and their new values.</param>
     /// <param name="mayChangeProtected">

@@ -94,7 +94,7 @@ internal sealed class NodeFrontend : IDisposable
             new PubSubCommands(context, channels, consensus),
             new ServerCommands(scripts, consensus, role, info, replicationInfo, requestShutdown),
             new SaveCommands(consensus, consensus.Replica.Snapshots, nodeStatus),
-            new ConfigCommands(options, databases, consensus, nodeStatus, control, users, clients, meter),
+            new ConfigCommands(options, databases, control, users, clients, meter),
             new SlowLogCommands(meter),
             new LatencyCommands(options, commands, meter),
             new HotKeysCommands(meter, hooks),

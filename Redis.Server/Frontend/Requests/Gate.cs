@@ -211,7 +211,7 @@ internal sealed class Gate(ConnectionContext node, ClientConnection client, Requ
         AclDenial denial = needsAuth || isPublic ? default : _access.Check(command, args);
         bool needsCurrentState =
             (NeedsCurrentUsers(command, args, needsAuth, denial.IsDenied) && node.Users.AreReplicated(node.Status))
-            || (!needsAuth && (MayLackMemory(command) || command is LocalCommand { Role: LocalRole.CountSubscribers }));
+            || (!needsAuth && (MayLackMemory(command) || ShowsReplicatedState(command, args)));
         needsCurrentState |= !needsAuth && Barrier.MayMissFollowersWrite(command);
         if (needsCurrentState && Barrier.TryRequest())
             return false;
@@ -271,6 +271,25 @@ internal sealed class Gate(ConnectionContext node, ClientConnection client, Requ
             ? command != PeerHandshake.Row
                 && (isDenied || node.Users.Replicated.TryFind(UserDirectory.DefaultName, out _))
             : command is LocalCommand local && Barrier.IsDecidedLocally(local, args, client.Session);
+
+    /// <summary>
+    /// Whether a local command shows what another node may just have changed. The barrier covers a whole pipeline, such
+    /// as the login and the CONFIG GETs with which some clients connect.
+    /// </summary>
+    private bool ShowsReplicatedState(Command command, CommandArgs args)
+    {
+        if (command is LocalCommand { Role: LocalRole.GetOptions } && node.Consensus.IsFollower
+            && !client.Transaction.IsOpen)
+        {
+            for (int i = 2; i < args.Count; i++)
+            {
+                if (node.Options.Table.MatchesGroupOption([ByteText.Decode(args[i])]))
+                    return true;
+            }
+        }
+
+        return command is LocalCommand { Role: LocalRole.CountSubscribers };
+    }
 
     /// <summary>
     /// Whether the request could fail because this node exceeds maxmemory. This node may refuse such a request on

@@ -19,6 +19,7 @@ internal enum LocalRole
     Unblock,
     Wait,
     CountSubscribers,
+    GetOptions,
 }
 
 /// <summary>Executes a node-local command.</summary>
