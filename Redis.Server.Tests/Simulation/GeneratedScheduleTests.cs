@@ -22,6 +22,21 @@ public sealed class GeneratedScheduleTests
         Assert.That(GeneratedRun.Run(new ServerSchedule(seed, steps)).Failure, Is.Null);
     }
 
+    [Test]
+    public void WritesJustBeforeExec_DecideItExactly([Range(0, 3)] int seed)
+    {
+        List<ServerStep> steps = [];
+        Races races = new(new Random(seed), GeneratedRun.SettingsOf(seed), line => steps.Add(ServerStep.Parse(line)));
+        for (int episode = 0; episode < 4; episode++)
+        {
+            races.WritesBeforeExec();
+            steps.Add(ServerStep.Parse("crash f1 Killed"));
+        }
+
+        ServerSchedule schedule = new(seed, steps) { Features = seed < 3 ? Features.TinyLimits : Features.None };
+        Assert.That(GeneratedRun.Run(schedule).Failure, Is.Null);
+    }
+
     [TestCase("Restore, Archive, Backups", "The cluster is backed up")]
     [TestCase("ReplicaOf", "the source gets REPLCONF ACK")]
     [TestCase("Groups", "the tool ends: done")]
