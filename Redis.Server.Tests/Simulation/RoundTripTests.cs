@@ -21,7 +21,7 @@ internal sealed class RoundTripTests
     [
         (Write, 1.25, 1.25, 2.25),
         (Read, 1.25, 1.25, 2.25),
-        (Transaction, 4.75, 4.75, 8.75),
+        (Transaction, 3.5, 3.5, 6.5),
         (Login, 2.5, 2.5, 4.5),
     ];
 
