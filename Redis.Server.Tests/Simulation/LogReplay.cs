@@ -122,7 +122,8 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
         {
             Operation operation = operations[cursor.Position];
             if (!operation.NeedsOracle || operation.Session is null || Replies.IsRefusal(reply.Raw)
-                || Replies.IsUnknown(reply.Raw) || (operation.Watches.Count > 0 && reply.IsNull))
+                || Replies.IsUnknown(reply.Raw) || (operation.Watches.Count > 0 && reply.IsNull)
+                || IsDeniedByEarlierRights(operation))
             {
                 continue;
             }
@@ -200,8 +201,15 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
         Command command => !command.EntersLog || command is ScriptCommand,
     };
 
-    private bool IsAllowed(Operation operation) => HasRights(operation)
-        || operation.Sent.Applied < history.IndexOfVersion(GroupVersion.OrderedRights);
+    private bool IsAllowed(Operation operation) => HasRights(operation) || HasUnorderedRights(operation);
+
+    /// <summary>Group version 3 uses the rights that the user had when the node received the request.</summary>
+    private bool HasUnorderedRights(Operation operation) =>
+        operation.Sent.Applied < history.IndexOfVersion(GroupVersion.OrderedRights);
+
+    private bool IsDeniedByEarlierRights(Operation operation) =>
+        operation is { Session.User: Workload.RestrictedUser, Outcomes: [] }
+        && operation.Reply!.Raw.AsSpan().StartsWith("-ERR ACL failure in script"u8) && HasUnorderedRights(operation);
 
     private bool HasRights(Operation operation) => operation.Queued is { } queued
         ? queued.Index().All(one => operation.Reply!.Elements.ElementAtOrDefault(one.Index) is not { Kind: not '-' }
