@@ -265,7 +265,7 @@ jobs:
           sudo apt-get install -y --no-install-recommends etcd-server && sudo service etcd stop
           status=0
           for option in --link=40 --link=2 --link=1 --nodes=5; do
-            dotnet cake --target=RoundTrips --built "$option" | tee -a "history/$(date -u +%F)-${GITHUB_SHA::8}-round-trips.md" || status=1
+            benchmarks/bin/Release/net10.0/benchmarks round-trips "$option" | tee -a "history/$(date -u +%F)-${GITHUB_SHA::8}-round-trips.md" || status=1
           done
           exit "$status"
       - uses: mamba-org/setup-micromamba@v2
@@ -276,7 +276,7 @@ jobs:
         shell: bash
         run: |
           micromamba create -y -p "$RUNNER_TEMP/redis8" -c conda-forge redis-server=8.8
-          PATH="$RUNNER_TEMP/redis8/bin:$PATH" dotnet cake --target=Workloads --built --rounds=5 | tee "history/$(date -u +%F)-${GITHUB_SHA::8}-workloads.md"
+          PATH="$RUNNER_TEMP/redis8/bin:$PATH" benchmarks/bin/Release/net10.0/benchmarks workloads --rounds=5 | tee "history/$(date -u +%F)-${GITHUB_SHA::8}-workloads.md"
       - uses: actions/upload-artifact@v5
         if: always()
         with: {name: benchmark-history, path: history, retention-days: 90}
