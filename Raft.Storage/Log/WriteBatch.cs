@@ -75,8 +75,12 @@ internal sealed class WriteBatch
         for (int i = 0; i < _used; i++)
             _blocks[i].Length = 0;
 
-        if (_blocks.Count > MaxIdleBlocks)
-            _blocks.RemoveRange(MaxIdleBlocks, _blocks.Count - MaxIdleBlocks);
+        // Blocks are large objects, so dropping them after each large batch would cause full garbage collections.
+        while (_blocks.Count > MaxIdleBlocks)
+        {
+            BufferPool.Return(_blocks[^1].Bytes);
+            _blocks.RemoveAt(_blocks.Count - 1);
+        }
 
         _used = 0;
         ChangesLog = false;
@@ -85,7 +89,7 @@ internal sealed class WriteBatch
 
     private sealed class Block
     {
-        public byte[] Bytes { get; } = GC.AllocateUninitializedArray<byte>(BlockSize);
+        public byte[] Bytes { get; } = BufferPool.Rent(BlockSize);
 
         public int Length { get; set; }
     }
