@@ -96,6 +96,16 @@ internal sealed class SocketLoopTests
     }
 
     [Test]
+    public async Task ATransportThatHasEndedItsOutput_StillReceives()
+    {
+        Task<byte[]> receiving = ReceiveAsync(100);
+        _transport.ShutdownSend();
+        Assert.That(await _client.ReceiveAsync(new byte[1]).WaitAsync(MaxWait), Is.Zero);
+        _client.Send([1]);
+        Assert.That(await receiving, Is.EqualTo(new byte[] { 1 }));
+    }
+
+    [Test]
     public void SendingToAClosedPeer_Fails()
     {
         _client.LingerState = new LingerOption(true, 0);
