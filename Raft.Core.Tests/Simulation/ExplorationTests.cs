@@ -17,6 +17,7 @@ public sealed class ExplorationTests
         Explore(networkFaults, events);
 
     [TestCase(0, "write 1 2, write 1 3, read 1, read 2")]
+    [TestCase(0, "pipeline 1 2, write 1 2, write 1 2, read 3")]
     [TestCase(2, "write 1 2, read 1, read 3")]
     [TestCase(0, "write 1 2, read 3, campaign 3, cut 1")]
     [TestCase(0, "write 1 2, read 1, transfer 1 3")]
@@ -46,6 +47,7 @@ public sealed class ExplorationTests
         ["cut", [char node]] => ServerInput.PowerCut(node - '0'),
         ["transfer", [char node], [char to]] => ServerInput.Transfer(node - '0', to - '0'),
         ["remove", [char node], [char member]] => ServerInput.Remove(node - '0', member - '0'),
+        ["pipeline", [char node], [char to]] => ServerInput.Pipeline(node - '0', to - '0'),
         _ => throw new FormatException($"Not an event: {text}"),
     };
 }

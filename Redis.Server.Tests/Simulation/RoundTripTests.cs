@@ -47,6 +47,27 @@ internal sealed class RoundTripTests
         }
     }
 
+    /// <summary>A read index then covers entries that the leader has announced, but not yet committed.</summary>
+    [Test]
+    public void WritesAtAFollower_DelayNoRequestAtAnyNode()
+    {
+        TimeSpan roundTrip = TimeSpan.FromMilliseconds(40);
+        using SimulatedCluster cluster = Start(roundTrip);
+        SlowDownDisks(cluster, 2);
+        for (int i = 0; i < 5; i++)
+            KeepWriting(cluster[2].Connect());
+
+        using IDisposable all = Assert.EnterMultipleScope();
+        for (int node = 1; node <= 3; node++)
+        {
+            Assert.That(Median(cluster, node, Read, 2 * roundTrip) / roundTrip, Is.InRange(1, 1.25), $"node {node}");
+            Assert.That(Median(cluster, node, Write, 2 * roundTrip) / roundTrip, Is.InRange(1, 1.25), $"node {node}");
+        }
+
+        void KeepWriting(SimulatedClient client) => cluster.Scheduler.After(
+            cluster.RandomTime(roundTrip), null, () => Send(client, ["INCR c"], () => KeepWriting(client)));
+    }
+
     [Test]
     public void BurstsLargeValuesAndExpiredKeys_AddNoWait()
     {

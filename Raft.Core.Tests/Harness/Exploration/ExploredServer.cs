@@ -31,6 +31,9 @@ internal sealed class ServerInput(int node, string name, Action<ExploredServer> 
     public static ServerInput Remove(int node, int member) =>
         new(node, $"remove n{member}", host => host.Server.RemoveMember(member, out _));
 
+    public static ServerInput Pipeline(int node, int to) =>
+        new(node, $"pipeline to n{to}", host => host.Server.SetPipelineDepth(to, 2));
+
     public void Run(ExploredServer host)
     {
         run(host);
@@ -97,6 +100,9 @@ internal sealed class ExploredServer : IRaftCallbacks
                     break;
                 case byte[] bytes:
                     Array.ForEach(bytes, each => Add(each));
+                    break;
+                case long[] numbers:
+                    Array.ForEach(numbers, Add);
                     break;
                 case MemoryLog log:
                     Visit(log.Slice(1, int.MaxValue, long.MaxValue).ToArray());

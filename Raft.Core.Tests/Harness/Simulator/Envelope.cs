@@ -41,8 +41,8 @@ internal sealed class AppendRequestEnvelope(int from, int to, AppendRequest mess
     public override void DeliverTo(RaftServer server) => server.Receive(From, message);
 
     public override string ToString() =>
-        $"AppendEntries term={message.Term} prev={message.Previous} entries={message.Entries.Length} commit={message.Committed}"
-        + (message.Announced > 0 ? $" announced={message.Announced}" : "");
+        $"AppendEntries term={message.Term} prev={message.Previous} entries={message.Entries.Length}"
+        + $" commit={message.Committed}" + (message.Announced > 0 ? $" announced={message.Announced}" : "");
 }
 
 internal sealed class AppendReplyEnvelope(int from, int to, AppendReply message) : Envelope(from, to)
