@@ -1,4 +1,5 @@
 using System.Numerics;
+using System.Runtime.CompilerServices;
 
 namespace Redis.Server.Protocol;
 
@@ -15,7 +16,10 @@ internal static class Grisu
     private const int MaxPower = 324;
     private const int PowerStep = 8;
 
-    private const double Log10Of2 = 0.3010299956639812;
+    // In fixed point, precise enough for the integer part of its product with any exponent.
+    private const int Log10Of2 = 315_653;
+    private const int Log10Of2Bits = 20;
+
     private const int FractionBits = 52;
     private const int ExponentBias = 1023 + FractionBits;
 
@@ -35,7 +39,7 @@ internal static class Grisu
         ulong below = significand == 1UL << FractionBits ? above / 2 : above;
 
         // The smallest power that lifts the binary exponent to alpha.
-        int power = (int)Math.Ceiling((Alpha - exponent - 1) * Log10Of2);
+        int power = -(((exponent + 1 - Alpha) * Log10Of2) >> Log10Of2Bits);
         Scale scale = Scales[(power - MinPower + PowerStep - 1) / PowerStep];
 
         // A product can be wrong by one unit, so the interval shrinks by that much at both ends.
@@ -45,6 +49,7 @@ internal static class Grisu
     }
 
     /// <summary>The shortest decimal in an interval whose lowest <c>point</c> bits are a fraction.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private static (ulong Digits, int Exponent) Shortest(Interval interval, int point)
     {
         ulong digits = interval.High >> point, unit = 1UL << point;
@@ -52,6 +57,8 @@ internal static class Grisu
         int exponent = 0;
         if (digits > tooSmall)
         {
+            for (; digits / 1000 > tooSmall / 1000; exponent += 3)
+                (digits, tooSmall, unit) = (digits / 1000, tooSmall / 1000, unit * 1000);
             for (; digits / 10 > tooSmall / 10; exponent++)
                 (digits, tooSmall, unit) = (digits / 10, tooSmall / 10, unit * 10);
             return (digits - interval.StepsToCentre(interval.High - (digits * unit), unit), exponent);
@@ -74,7 +81,7 @@ internal static class Grisu
         /// How many units a candidate that lies <paramref name="gap"/> below the upper end must descend to be nearest
         /// to the centre, without leaving the interval.
         /// </summary>
-        public ulong StepsToCentre(ulong gap, ulong unit) => High - Centre <= gap ? 0
+        public ulong StepsToCentre(ulong gap, ulong unit) => High - Low - gap < unit || High - Centre <= gap ? 0
             : Math.Min(High - Centre - gap + ((unit - 1) / 2), High - Low - gap) / unit;
     }
 

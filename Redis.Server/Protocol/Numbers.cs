@@ -1,5 +1,6 @@
 using System.Buffers.Text;
 using System.Globalization;
+using System.Runtime.CompilerServices;
 
 namespace Redis.Server.Protocol;
 
@@ -13,6 +14,14 @@ internal static class Numbers
 
     /// <summary>Enough for any double printed by <see cref="FormatDouble"/>.</summary>
     public const int MaxDoubleLength = 32;
+
+    /// <summary>10^0 to 10^18, each of which is also exact as a double.</summary>
+    public static ReadOnlySpan<long> PowersOfTen =>
+    [
+        1, 10, 100, 1000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000, 1_000_000_000, 10_000_000_000,
+        100_000_000_000, 1_000_000_000_000, 10_000_000_000_000, 100_000_000_000_000, 1_000_000_000_000_000,
+        10_000_000_000_000_000, 100_000_000_000_000_000, 1_000_000_000_000_000_000,
+    ];
 
     /// <summary>
     /// Parses an integer as Redis's string2ll does. Only the canonical decimal form is accepted: no plus sign, space,
@@ -56,13 +65,85 @@ internal static class Numbers
         return written;
     }
 
+    /// <summary>Writes value / 10^decimals with exactly that many decimals; returns the length.</summary>
+    public static int FormatFixed(long value, int decimals, Span<byte> destination)
+    {
+        ulong rest = (ulong)Math.Abs(value);
+        int sign = value < 0 ? 1 : 0, point = sign + Math.Max(CountDigits(rest) - decimals, 1);
+
+        // For a positive number, the first digit overwrites this sign.
+        destination[0] = (byte)'-';
+        if (decimals > 0)
+        {
+            destination[point] = (byte)'.';
+            rest = WriteLastDigits(rest, destination.Slice(point + 1, decimals));
+        }
+
+        WriteLastDigits(rest, destination[sign..point]);
+        return decimals > 0 ? point + 1 + decimals : point;
+    }
+
+    /// <summary>The number of decimal digits of a positive number below 2^63.</summary>
+    public static int CountDigits(ulong value)
+    {
+        int estimate = (int)(ulong.Log2(value) + 1) * 1233 >> 12; // 1233 / 4096 is just below log10(2)
+        return estimate + (value >= (ulong)PowersOfTen[estimate] ? 1 : 0);
+    }
+
+    /// <summary>Fills the destination with a number's last digits, and returns the number without them.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static ulong WriteLastDigits(ulong value, Span<byte> destination)
+    {
+        int at = destination.Length;
+        for (; at >= 2; at -= 2, value /= 100)
+        {
+            (uint tens, uint ones) = Math.DivRem((uint)(value % 100), 10);
+            destination[at - 2] = (byte)('0' + tens);
+            destination[at - 1] = (byte)('0' + ones);
+        }
+
+        if (at == 0)
+            return value;
+        destination[0] = (byte)('0' + (value % 10));
+        return value / 10;
+    }
+
+    /// <summary>
+    /// Parses the usual numbers quickly: an optional minus sign, then at most 15 characters, which are digits and
+    /// perhaps a point. The digits and the power of ten are exact as doubles, so their quotient is correctly rounded.
+    /// </summary>
+    public static bool TryParseShortDecimal(ReadOnlySpan<byte> text, out double value)
+    {
+        value = 0;
+        bool negative = text.StartsWith((byte)'-');
+        text = negative ? text[1..] : text;
+        if (text.Length is 0 or > 15)
+            return false;
+        long sum = 0;
+        int decimals = 0;
+        for (int i = 0; i < text.Length; i++)
+        {
+            uint digit = (uint)(text[i] - '0');
+            if (digit <= 9)
+                sum = sum * 10 + digit;
+            else if (text[i] == '.' && decimals == 0 && i < text.Length - 1)
+                decimals = text.Length - 1 - i;
+            else
+                return false;
+        }
+
+        value = sum / (double)(negative ? -PowersOfTen[decimals] : PowersOfTen[decimals]);
+        return true;
+    }
+
     /// <summary>
     /// Parses the whole text as Redis's getDoubleFromObject does with strtod: decimal, hexadecimal, "inf" or
     /// "infinity", with an optional sign. NaN, leading space, overflow and underflow to zero are rejected.
     /// </summary>
     public static bool TryParseDouble(ReadOnlySpan<byte> text, out double value)
     {
-        value = 0;
+        if (TryParseShortDecimal(text, out value))
+            return true;
         if (text.IsEmpty)
             return false;
         ReadOnlySpan<byte> digits = text[0] is (byte)'-' or (byte)'+' ? text[1..] : text;

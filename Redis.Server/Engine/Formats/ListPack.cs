@@ -172,10 +172,11 @@ internal struct ListPack
         int skipped = 0;
         while (bytes[position] != ListPackCodec.End)
         {
-            int size = ListPackCodec.SizeAt(bytes[position..]);
+            bool isShort = ListPackCodec.IsShortText(bytes[position], out int length);
+            int size = isShort ? 1 + length : ListPackCodec.SizeAt(bytes[position..]);
             if (skipped == 0)
             {
-                if (ListPackCodec.Read(bytes[position..]).Equals(element))
+                if ((!isShort || length == element.Text.Length) && this[position].Equals(element))
                     return position;
                 skipped = skip;
             }

@@ -105,6 +105,10 @@ internal static class ListPackCodec
         };
     }
 
+    /// <summary>Recognizes the usual entry: a string with one encoding byte and one byte of back length.</summary>
+    public static bool IsShortText(byte encoding, out int length) =>
+        (uint)(length = encoding - Text6) < Integer13 - Text6;
+
     public static PackedElement Read(ReadOnlySpan<byte> at)
     {
         byte encoding = at[0];

@@ -19,6 +19,13 @@ internal static class PackedReplies
     {
         for (ReadOnlySpan<byte> rest = pack.Bytes[ListPack.HeaderSize..^1]; !rest.IsEmpty;)
         {
+            if (ListPackCodec.IsShortText(rest[0], out int length))
+            {
+                reply.BulkString(rest.Slice(1, length));
+                rest = rest[(length + 2)..];
+                continue;
+            }
+
             reply.BulkString(ListPackCodec.Read(rest));
             int size = ListPackCodec.SizeAt(rest);
             rest = rest[(size + ListPackCodec.BackLengthSize(size))..];

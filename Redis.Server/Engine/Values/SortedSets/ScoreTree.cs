@@ -69,7 +69,18 @@ internal sealed class ScoreTree(ElementBlocks members)
 
     /// <summary>How many entries lie below <paramref name="bound"/>.</summary>
     public int CountBelow<TBound>(TBound bound)
-        where TBound : IScoreBound, allows ref struct => _root.CountBelow(bound);
+        where TBound : IScoreBound, allows ref struct
+    {
+        ScoreTreeNode node = _root;
+        int count = 0;
+        while (node is ScoreTreeBranch branch)
+        {
+            (node, int below) = branch.ChildOf(bound);
+            count += below;
+        }
+
+        return count + ((ScoreTreeLeaf)node).CountBelow(bound);
+    }
 
     /// <summary>The entry of <paramref name="rank"/>, which must exist.</summary>
     public ScoreTreeCursor Seek(int rank)

@@ -83,13 +83,14 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
         return removed;
     }
 
-    public override int CountBelow<TBound>(TBound bound)
+    /// <summary>Returns the child in which a bound lies, and the number of entries to the left of that child.</summary>
+    public (ScoreTreeNode Child, int Below) ChildOf<TBound>(TBound bound) where TBound : IScoreBound, allows ref struct
     {
         int index = IndexBelow(bound);
-        int below = _children[index].CountBelow(bound);
-        for (int left = 0; left < index; left++)
-            below += _sizes[left];
-        return below;
+        int below = 0;
+        foreach (int size in _sizes.AsSpan(0, index))
+            below += size;
+        return (_children[index], below);
     }
 
     protected override void MoveToRight(ScoreTreeNode right, int count)

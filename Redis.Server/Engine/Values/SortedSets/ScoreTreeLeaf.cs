@@ -66,7 +66,7 @@ internal sealed class ScoreTreeLeaf(ElementBlocks members) : ScoreTreeNode
         return removed;
     }
 
-    public override int CountBelow<TBound>(TBound bound)
+    public int CountBelow<TBound>(TBound bound) where TBound : IScoreBound, allows ref struct
     {
         int low = 0;
         int high = Count;

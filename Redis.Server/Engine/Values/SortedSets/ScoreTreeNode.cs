@@ -32,8 +32,6 @@ internal abstract class ScoreTreeNode
     /// </summary>
     public abstract int RemoveAt(int rank, int count);
 
-    public abstract int CountBelow<TBound>(TBound bound) where TBound : IScoreBound, allows ref struct;
-
     /// <summary>
     /// Merges the right sibling into this node if there is ample space, or else evens the two out. Returns true if the
     /// sibling is now empty and must be removed.
