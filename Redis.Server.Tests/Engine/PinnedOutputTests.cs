@@ -71,6 +71,7 @@ internal sealed class PinnedOutputTests
     {
         const string Script = "while true do string.find(string.rep('a', redis.call('incr', 'n') % 40), ARGV[1]) end";
         using LocalExecutor executor = new(OracleRelease.Redis88) { ScriptInstructions = 200_000 };
+        executor.Version = GroupVersion.ScriptShortcuts - 1;
         AssertPinned("9dadcc560ea2efba", 40, random =>
         {
             executor.Run("EVAL", Script, "0", $"a*{Join(random, ["a+", ".-", "a?", "(a)", "b?", "b*", "b+"], 3)}b");

@@ -91,7 +91,7 @@ internal sealed class RunHistory
 
     /// <summary>The entry that raised the group to a version. Rules that need the version hold only after it.</summary>
     public long IndexOfVersion(int version) => 1 + Log.FindIndex(entry => entry.Type == EntryType.Application
-        && entry.Payload.Span is [EntryPayload.Version, byte raised] && raised >= version);
+        && entry.Payload.Span is [EntryPayload.Version, byte raised, ..] && raised >= version);
 
     /// <summary>The cluster time of the last entry that was committed at a moment.</summary>
     public long TimeAt(Moment moment) => Log[(int)moment.Committed - 1].Time;

@@ -30,11 +30,14 @@ internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, 
         common = Math.Min(common, Limit);
         int before = Volatile.Read(ref _proposed);
         if (common > consensus.GroupVersion && Interlocked.CompareExchange(ref _proposed, common, before) == before
-            && !consensus.ProposeAsLeader([EntryPayload.Version, (byte)common], OnResolved))
+            && !consensus.ProposeAsLeader(EntryOf(common), OnResolved))
         {
             Volatile.Write(ref _proposed, 0);
         }
     }
+
+    private static byte[] EntryOf(int version) => version >= GroupVersion.ScriptShortcuts
+        ? [EntryPayload.Version, (byte)version, 1] : [EntryPayload.Version, (byte)version];
 
     private void OnResolved(ProposalFate fate)
     {

@@ -225,7 +225,7 @@ internal sealed class SimulatedArchiveTests
         using ArchiveSegment segment = new(GroupId, default);
         byte[] version = [EntryPayload.Version, GroupVersion.ArchivedImports - 1];
         foreach (LogEntry entry in ArchiveSegment.Read(stored).Entries)
-            segment.Add(entry.Payload.Span is [EntryPayload.Version, _] ? entry with { Payload = version } : entry);
+            segment.Add(entry.Payload.Span is [EntryPayload.Version, ..] ? entry with { Payload = version } : entry);
 
         Store.Put(name, segment.WriteTo, _ => { });
     }

@@ -11,6 +11,8 @@ namespace Redis.Server.Engine.Commands;
 /// </summary>
 internal sealed class CommandContext
 {
+    private CurrentRequest _request = new();
+
     public CommandContext()
     {
         Keyspace = Databases[0];
@@ -34,13 +36,16 @@ internal sealed class CommandContext
     /// </summary>
     public int Version { get; set; } = GroupVersion.Newest;
 
+    /// <summary>Whether scripts get the library of <see cref="GroupVersion.ScriptShortcuts"/>.</summary>
+    public bool UsesScriptShortcuts { get => field && Version >= GroupVersion.ScriptShortcuts; set; } = true;
+
     /// <summary>The rest of the replicated state.</summary>
     public ReplicatedState State { get; }
 
     /// <summary>The entry that is being applied, or the read that is running.</summary>
     public EngineStep Step { get; }
 
-    public CurrentRequest Request { get; set; } = new();
+    public ref CurrentRequest Request => ref _request;
 
     /// <summary>The only way from a command to this node's subscribers, client tracking and statistics.</summary>
     public NodeObservers Observers { get; set; } = new();

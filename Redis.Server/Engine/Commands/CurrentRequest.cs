@@ -6,7 +6,7 @@ namespace Redis.Server.Engine.Commands;
 /// The circumstances of the running request. Every entry and every read replaces the whole value, so nothing of a read
 /// on one node can leak into the next entry.
 /// </summary>
-internal readonly struct CurrentRequest()
+internal struct CurrentRequest()
 {
     /// <summary>The instruction and memory limits for scripts of this entry or read.</summary>
     public ScriptLimits ScriptLimits { get; init; } = ScriptLimits.Default;
@@ -27,12 +27,12 @@ internal readonly struct CurrentRequest()
     public bool IsFromSource { get; init; }
 
     /// <summary>Whether the command runs inside MULTI or a script, where nothing blocks.</summary>
-    public bool IsInTransaction { get; init; }
+    public bool IsInTransaction { get; set; }
 
     /// <summary>
     /// Whether the reply being written goes to a script. Every node builds such a reply, not only the client's node.
     /// </summary>
-    public bool RepliesToScript { get; init; }
+    public bool RepliesToScript { get; set; }
 
     /// <summary>During a read, the client's WATCHed keys; null if the client cannot watch keys.</summary>
     public WatchSet? Watches { get; init; }

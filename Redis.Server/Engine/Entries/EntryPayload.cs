@@ -51,6 +51,7 @@ internal static class EntryPayload
     /// <summary>
     /// Raises the group version, the feature level that all members support (<see cref="Formats.GroupVersion"/>, one
     /// byte). A node of release 0.1.0 does not know this kind and stops, so it cannot misapply later entries.
+    /// One more byte announces <see cref="Formats.GroupVersion.ScriptShortcuts"/>.
     /// </summary>
     public const byte Version = 20;
 

@@ -320,6 +320,9 @@ internal sealed class CommandRunner
                     if (_context.Version < GroupVersion.OrderedRights)
                         ReplicatedUsers.Of(_context).ResetRevision(); // earlier releases have no revision of the users
 
+                    if (payload[1] > _context.Version)
+                        _context.UsesScriptShortcuts = payload.Length > 2;
+
                     _context.Version = Math.Max(_context.Version, payload[1]);
                     _context.State.VersionRaised?.Invoke();
                     break;

@@ -237,6 +237,12 @@ internal static class GroupVersion
     /// <summary>What a blocked command pops is put back unless the client's node claims it.</summary>
     public const int Reservations = 5;
 
+    /// <summary>
+    /// Common library functions take fewer Lua instructions (Shortcuts.lua). Early builds wrote version 5 without this,
+    /// so it also requires a third byte in the entry that raises the version.
+    /// </summary>
+    public const int ScriptShortcuts = 5;
+
     /// <summary>The highest version that this release (0.4.0) supports.</summary>
     public const int Newest = 5;
 }

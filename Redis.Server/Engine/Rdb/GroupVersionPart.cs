@@ -10,6 +10,7 @@ namespace Redis.Server.Engine.Rdb;
 internal sealed class GroupVersionPart(CommandContext context) : ISnapshotPart
 {
     private const string Field = "raft-group-version";
+    private const string ShortcutsField = "raft-script-shortcuts";
 
     public void Save(RdbExtras extras)
     {
@@ -21,6 +22,9 @@ internal sealed class GroupVersionPart(CommandContext context) : ISnapshotPart
             extras.Add(System.Text.Encoding.ASCII.GetString(RdbFile.OrderField),
                 RdbFile.OldVersionRejectionMarker.ToArray());
         }
+
+        if (context.UsesScriptShortcuts)
+            extras.Add(ShortcutsField, "1"u8.ToArray());
     }
 
     public void Restore(RdbExtras extras)
@@ -31,5 +35,6 @@ internal sealed class GroupVersionPart(CommandContext context) : ISnapshotPart
             ? version
             : throw new FormatException($"the cluster runs version {version} of its entries, and this release "
                 + $"knows them up to {GroupVersion.Newest}: start a newer one");
+        context.UsesScriptShortcuts = extras.Find(ShortcutsField) is not null;
     }
 }

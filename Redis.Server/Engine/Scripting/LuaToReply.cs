@@ -6,7 +6,7 @@ namespace Redis.Server.Engine.Scripting;
 /// <param name="lua">The script's stack.</param>
 /// <param name="reply">The writer for the client's reply, in the client's RESP version.</param>
 /// <param name="version">The RESP version that the script selected with redis.setresp.</param>
-internal sealed class LuaToReply(LuaThread lua, RespWriter reply, int version)
+internal ref struct LuaToReply(LuaThread lua, RespWriter reply, int version)
 {
     private const int MaxDepth = 2000;
 
@@ -24,7 +24,8 @@ internal sealed class LuaToReply(LuaThread lua, RespWriter reply, int version)
     /// Whether to stop converting: the reply has exceeded a limit of this class, or the writer has dropped it as too
     /// long.
     /// </summary>
-    private bool IsFull => reply.IsDropped || _depthErrors > MaxDepthErrors || reply.Length - _start > MaxReplyLength;
+    private readonly bool IsFull =>
+        reply.IsDropped || _depthErrors > MaxDepthErrors || reply.Length - _start > MaxReplyLength;
 
     /// <summary>Writes the value on top of the stack and pops it.</summary>
     public void Write()

@@ -3,11 +3,13 @@ namespace Redis.Server.Engine.Scripting;
 /// <summary>Prelude.lua, the Lua code that prepares the environment of scripts.</summary>
 internal static class Prelude
 {
-    public static byte[] Text { get; } = Read();
+    public static byte[] Text { get; } = Read("Prelude.lua");
 
-    private static byte[] Read()
+    public static byte[] Shortcuts { get; } = Read("Shortcuts.lua");
+
+    private static byte[] Read(string name)
     {
-        using Stream stream = typeof(Prelude).Assembly.GetManifestResourceStream("Prelude.lua")!;
+        using Stream stream = typeof(Prelude).Assembly.GetManifestResourceStream(name)!;
         byte[] text = new byte[stream.Length];
         stream.ReadExactly(text);
         return text;

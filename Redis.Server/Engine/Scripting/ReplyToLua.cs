@@ -12,23 +12,26 @@ internal ref struct ReplyToLua(LuaThread lua, ReadOnlySpan<byte> reply)
     /// <summary>Parses the next RESP value and pushes it onto the Lua stack.</summary>
     public void Push()
     {
-        // Reserve Lua stack slots for the nested tables and values of one level.
-        lua.TryReserve(5);
         char kind = (char)_reply[_position++];
         ReadOnlySpan<byte> line = Line();
+        if (kind == ':')
+            lua.Push((double)Number(line));
+        else if (kind == '$')
+            PushText(Number(line));
+        else if (kind == '+')
+            PushField("ok"u8, line);
+        else
+            PushOther(kind, line);
+    }
+
+    private void PushOther(char kind, ReadOnlySpan<byte> line)
+    {
+        // Reserve Lua stack slots for the nested tables and values of one level.
+        lua.TryReserve(6);
         switch (kind)
         {
-            case '+':
-                PushField("ok"u8, line);
-                break;
             case '-':
                 PushError(lua, line);
-                break;
-            case ':':
-                lua.Push((double)Number(line));
-                break;
-            case '$':
-                PushText(Number(line));
                 break;
             case '*':
                 PushArray(Number(line));

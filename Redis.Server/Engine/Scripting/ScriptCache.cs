@@ -1,6 +1,8 @@
+using System.Buffers;
 using System.Collections.Concurrent;
 using System.Diagnostics.CodeAnalysis;
 using System.Security.Cryptography;
+using System.Text;
 using Redis.Server.Engine.Formats;
 
 namespace Redis.Server.Engine.Scripting;
@@ -58,12 +60,15 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
     // Estimated overhead per script: the digest string, the object and the dictionary entry.
     private const int EntryBytes = 240;
 
+    private const int DigestSlots = 64;
+
     private readonly ConcurrentDictionary<string, CachedScript> _scripts = new();
     private readonly LinkedList<CachedScript> _lru = new(); // least recently used first
     private long _bytes;
     private long _evicted;
     private long _uses;
     private readonly CachedScript?[] _lookupCache = new CachedScript?[64]; // direct-mapped; see FindBySource
+    private readonly CachedScript?[] _digestCache = new CachedScript?[DigestSlots]; // likewise, by digest
 
     public bool IsUserData => true;
 
@@ -89,11 +94,19 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
     {
         if (sha.Length != DigestLength)
             return null;
+        ref CachedScript? cacheSlot = ref _digestCache[(sha[0] + (17 * sha[1]) + (71 * sha[2])) % DigestSlots];
+        CachedScript? script = Volatile.Read(ref cacheSlot);
+        if (script is { IsRemoved: false } && Ascii.Equals(sha, script.Sha))
+            return script;
         Span<char> name = stackalloc char[DigestLength];
-        for (int i = 0; i < DigestLength; i++)
-            name[i] = char.ToLowerInvariant((char)sha[i]);
-        return _scripts.GetAlternateLookup<ReadOnlySpan<char>>().TryGetValue(name, out CachedScript? script)
-            ? script : null;
+        if (Ascii.ToLower(sha, name, out _) != OperationStatus.Done
+            || !_scripts.GetAlternateLookup<ReadOnlySpan<char>>().TryGetValue(name, out script))
+        {
+            return null;
+        }
+
+        Volatile.Write(ref cacheSlot, script);
+        return script;
     }
 
     /// <summary>Finds a script by its lowercase digest. Thread-safe.</summary>
@@ -172,6 +185,7 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
         _scripts.Clear();
         _lru.Clear();
         Array.Clear(_lookupCache);
+        Array.Clear(_digestCache);
         Volatile.Write(ref _bytes, 0);
     }
 

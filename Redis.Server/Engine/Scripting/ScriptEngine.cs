@@ -49,6 +49,8 @@ internal sealed class ScriptEngine : IDisposable
     // Functions that switch a feature of the group version on or off.
     private readonly int _usePortable;
     private readonly int _useRedis88Details;
+    private readonly int _toggleShortcuts;
+    private bool _hasShortcuts;
 
     // Lua code runs in three situations: loading a library, running a function, and running a script. Each of the next
     // three arrays refers to one Lua table per situation. _versionTables has the tables that hold REDIS_VERSION, and
@@ -115,6 +117,7 @@ internal sealed class ScriptEngine : IDisposable
             throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
         _json.Options.ArrayMetatable = lua.CreateReference();
         _useRedis88Details = lua.CreateReference();
+        _toggleShortcuts = PrepareShortcuts(lua);
         _machine.Reset();
         _machine.CompleteSetup();
     }
@@ -203,7 +206,7 @@ internal sealed class ScriptEngine : IDisposable
         error = outcome switch
         {
             LuaOutcome.Returned => "",
-            LuaOutcome.Failed => ErrorText(lua),
+            LuaOutcome.Failed => ScriptErrors.TextOf(lua),
             _ when _monitor.LastVerdict == ScriptVerdict.OutOfMemory => "ERR not enough memory",
             _ => "ERR FUNCTION LOAD timeout",
         };
@@ -224,6 +227,12 @@ internal sealed class ScriptEngine : IDisposable
     private void PushEntryPoint(int entryPoint, int code)
     {
         LuaThread lua = _machine.Script;
+
+        // The shortcuts cover functions of the other two switches, so they are the first to go and the last to come.
+        bool hasShortcuts = _context.UsesScriptShortcuts;
+        if (_hasShortcuts && !hasShortcuts)
+            _hasShortcuts = Switch(_toggleShortcuts, false);
+
         bool isPortable = _context.Version >= GroupVersion.PortableMath;
         if (_math.IsPortable != isPortable)
             _math.IsPortable = Switch(_usePortable, isPortable);
@@ -232,8 +241,11 @@ internal sealed class ScriptEngine : IDisposable
         if (_json.Options.SupportsArrayMetatable != hasDetails)
             _json.Options.SupportsArrayMetatable = Switch(_useRedis88Details, hasDetails);
 
+        if (hasShortcuts && !_hasShortcuts)
+            _hasShortcuts = Switch(_toggleShortcuts, true);
+
         lua.PushReference(entryPoint);
-        lua.PushReference(isPortable ? _portableVariants.GetValueOrDefault(code, code) : code);
+        lua.PushReference(isPortable && _portableVariants.TryGetValue(code, out int variant) ? variant : code);
     }
 
     /// <summary>Calls a prelude function that switches a feature on or off, and returns the new setting.</summary>
@@ -308,21 +320,21 @@ internal sealed class ScriptEngine : IDisposable
         PushTable(lua, args, 3, keys);
         PushTable(lua, args, 3 + keys, args.Count - 3 - keys);
         bool wasInTransaction = _context.Request.IsInTransaction;
-        _context.Request = _context.Request with { IsInTransaction = true };
+        _context.Request.IsInTransaction = true;
         int database = _context.Keyspace.Number;
         ScriptLimits limits = _context.Request.ScriptLimits;
         _monitor.Begin(this, name, isFunction);
         LuaOutcome outcome = _machine.Run(arguments + 2, limits.Instructions, limits.Memory);
         _monitor.End();
         _context.Select(database); // SELECT in a script does not affect the caller
-        _context.Request = _context.Request with { IsInTransaction = wasInTransaction };
+        _context.Request.IsInTransaction = wasInTransaction;
         switch (outcome)
         {
             case LuaOutcome.Returned:
                 WriteResult(lua);
                 break;
             case LuaOutcome.Failed:
-                WriteError(ErrorText(lua), name, IsCounted(lua));
+                WriteError(ScriptErrors.TextOf(lua), name, ScriptErrors.IsCounted(lua));
                 break;
             case LuaOutcome.Stopped when _monitor.LastVerdict == ScriptVerdict.OutOfMemory:
                 WriteError(
@@ -359,40 +371,6 @@ internal sealed class ScriptEngine : IDisposable
             _context.Reply.RepeatError(Encoding.Latin1.GetBytes(error + location));
         else
             _context.Reply.Error(error + location);
-    }
-
-    /// <summary>
-    /// Whether the error on top of the stack came from a called command, and so is already in the error statistics.
-    /// </summary>
-    private static bool IsCounted(LuaThread lua)
-    {
-        if (lua.TypeOf(-1) != LuaType.Table)
-            return false;
-        bool isCounted = lua.GetField(-1, "ignore_error_stats_update"u8) == LuaType.Boolean && lua.IsTrue(-1);
-        lua.Pop();
-        return isCounted;
-    }
-
-    /// <summary>Formats the error on top of the stack: a table's "err" field, or "ERR" and the value.</summary>
-    private static string ErrorText(LuaThread lua)
-    {
-        if (lua.TypeOf(-1) == LuaType.Table)
-        {
-            bool hasText = lua.GetField(-1, "err"u8) == LuaType.String;
-            string text = hasText ? Encoding.Latin1.GetString(LuaToReply.TruncateAtNul(lua.Bytes(-1)))
-                : "ERR unknown error";
-            lua.Pop();
-            return text;
-        }
-
-        return "ERR " + lua.TypeOf(-1) switch
-        {
-            LuaType.String =>
-                ScriptErrors.ToLua51Message(Encoding.Latin1.GetString(lua.Bytes(-1)), LuaMachine.FindLocation(lua)),
-            LuaType.Number => LuaNumbers.Format(lua.Number(-1), 14),
-            LuaType.Boolean => lua.IsTrue(-1) ? "true" : "false",
-            _ => lua.TypeName(-1),
-        };
     }
 
     private static void PushTable(LuaThread lua, CommandArgs args, int first, int count)
@@ -560,6 +538,30 @@ internal sealed class ScriptEngine : IDisposable
         lua.Pop();
     }
 
+    /// <summary>Runs Shortcuts.lua, and returns the reference of the function that switches them on or off.</summary>
+    private int PrepareShortcuts(LuaThread lua)
+    {
+        if (!LuaMachine.Load(lua, Prelude.Shortcuts, LuaMachine.PreludeChunk))
+            throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
+        lua.NewTable();
+        AddDirect("redis.", _redis.Functions);
+        AddDirect("cjson.", _json.Functions);
+        AddDirect("cmsgpack.", new MessagePackLibrary(_machine, _math).Functions);
+        AddDirect("struct.", new StructLibrary(_machine, _math).Functions);
+        AddDirect("string.", new StringLibrary(_machine).Functions.Where(row => row.Name is "find" or "match"));
+        lua.NewTable();
+        AddDirect("", new Shortcuts(_machine).Functions);
+        lua.PushReference(_globals[2]);
+        lua.PushReference(_globals[1]);
+        if (_machine.Run(4, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
+            throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
+        _machine.ErrorMetatable = lua.CreateReference();
+        return lua.CreateReference();
+
+        void AddDirect(string prefix, IEnumerable<(string Name, LuaFunction Function)> functions) =>
+            Add(lua, functions.Select(row => (prefix + row.Name, row.Function)), isDirect: true);
+    }
+
     /// <summary>
     /// Adds a table of functions as a field of the table on top of the stack, and pushes the new table.
     /// </summary>
@@ -572,11 +574,11 @@ internal sealed class ScriptEngine : IDisposable
         lua.SetField(-3, name);
     }
 
-    private void Add(LuaThread lua, IEnumerable<(string Name, LuaFunction Function)> functions)
+    private void Add(LuaThread lua, IEnumerable<(string Name, LuaFunction Function)> functions, bool isDirect = false)
     {
         foreach ((string name, LuaFunction function) in functions)
         {
-            _machine.PushFunction(lua, function);
+            _machine.PushFunction(lua, function, isDirect);
             lua.SetField(-2, Encoding.ASCII.GetBytes(name));
         }
     }

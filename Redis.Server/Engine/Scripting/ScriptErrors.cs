@@ -1,4 +1,6 @@
+using System.Text;
 using System.Text.RegularExpressions;
+using Redis.Server.Engine.Scripting.Libraries;
 using Redis.Server.Engine.Scripting.Lua;
 
 namespace Redis.Server.Engine.Scripting;
@@ -44,6 +46,40 @@ internal static partial class ScriptErrors
         message = ForLoopBoundError().Replace(message, match => $"'for' {match.Groups[1].Value} must be a number");
         message = message.Replace("to 'for iterator'", "to '(for generator)'", StringComparison.Ordinal);
         return QualifiedName().Replace(message, "to '$1'");
+    }
+
+    /// <summary>
+    /// Whether the error on top of the stack came from a called command, and so is already in the error statistics.
+    /// </summary>
+    public static bool IsCounted(LuaThread lua)
+    {
+        if (lua.TypeOf(-1) != LuaType.Table)
+            return false;
+        bool isCounted = lua.GetField(-1, "ignore_error_stats_update"u8) == LuaType.Boolean && lua.IsTrue(-1);
+        lua.Pop();
+        return isCounted;
+    }
+
+    /// <summary>Formats the error on top of the stack: a table's "err" field, or "ERR" and the value.</summary>
+    public static string TextOf(LuaThread lua)
+    {
+        if (lua.TypeOf(-1) == LuaType.Table)
+        {
+            bool hasText = lua.GetField(-1, "err"u8) == LuaType.String;
+            string text = hasText ? Encoding.Latin1.GetString(LuaToReply.TruncateAtNul(lua.Bytes(-1)))
+                : "ERR unknown error";
+            lua.Pop();
+            return text;
+        }
+
+        return "ERR " + lua.TypeOf(-1) switch
+        {
+            LuaType.String =>
+                ToLua51Message(Encoding.Latin1.GetString(lua.Bytes(-1)), LuaMachine.FindLocation(lua)),
+            LuaType.Number => LuaNumbers.Format(lua.Number(-1), 14),
+            LuaType.Boolean => lua.IsTrue(-1) ? "true" : "false",
+            _ => lua.TypeName(-1),
+        };
     }
 
     /// <summary>Matches messages such as "attempt to call a nil value (global 'f')".</summary>

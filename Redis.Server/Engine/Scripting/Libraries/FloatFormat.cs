@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Numerics;
+using System.Text;
 
 namespace Redis.Server.Engine.Scripting.Libraries;
 
@@ -10,10 +11,50 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 internal static class FloatFormat
 {
     private const int DefaultPrecision = 6;
+    private const int MaxPlainDigits = 14;
 
-    /// <summary>Converts a number to a string as Lua 5.1 does (%.14g).</summary>
-    public static string ToText(double value) => double.IsInteger(value) && Math.Abs(value) is >= 1 and < 1e14
-        ? ((long)value).ToString(CultureInfo.InvariantCulture) : Format("%.14g", value);
+    private static ReadOnlySpan<double> Decades =>
+        [1e-4, 1e-3, 1e-2, 1e-1, 1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14];
+
+    /// <summary>Converts a number to a string as Lua 5.1 does (%.14g). Returns the length.</summary>
+    public static int ToText(double value, Span<byte> destination) =>
+        TryFormatPlain(value, 14, destination, out int length)
+            ? length : Encoding.ASCII.GetBytes(Format("%.14g", value), destination);
+
+    /// <summary>
+    /// Implements %g for the usual numbers without allocating: those that need no exponent and are not a tie, so that
+    /// every rounding rule gives the same text.
+    /// </summary>
+    public static bool TryFormatPlain(double value, int digits, Span<byte> destination, out int length)
+    {
+        length = 0;
+        double magnitude = Math.Abs(value);
+        if (digits > MaxPlainDigits || !(magnitude < Numbers.PowersOfTen[digits]))
+            return false;
+        if (double.IsInteger(value) && (value != 0 || !double.IsNegative(value)))
+        {
+            length = Numbers.FormatInteger((long)value, destination);
+            return true;
+        }
+
+        if (magnitude < Decades[0])
+            return false;
+        int decimals = digits + 3;
+        for (int i = 1; magnitude >= Decades[i]; i++)
+            decimals--;
+
+        // The number is a 53-bit integer divided by 2^shift, so its product with 10^decimals is exact in 128 bits.
+        int shift = 52 - Math.ILogB(magnitude);
+        UInt128 scaled = Math.BigMul((ulong)Math.ScaleB(magnitude, shift), (ulong)Numbers.PowersOfTen[decimals]);
+        long rounded = ((long)(scaled >> (shift - 1)) + 1) >> 1;
+        bool isTie = (int)UInt128.TrailingZeroCount(scaled) == shift - 1;
+        if (isTie || rounded == Numbers.PowersOfTen[digits])
+            return false;
+        for (; decimals > 0 && rounded % 10 == 0; decimals--)
+            rounded /= 10;
+        length = Numbers.FormatFixed(value < 0 ? -rounded : rounded, decimals, destination);
+        return true;
+    }
 
     /// <summary>
     /// Formats a number. <paramref name="specification"/> must be valid: '%', flags, width, precision and one of eEfgG.

@@ -222,6 +222,8 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
     {
         const NumberStyles Style = NumberStyles.AllowDecimalPoint | NumberStyles.AllowExponent |
             NumberStyles.AllowLeadingSign;
+        if (Numbers.TryParseShortDecimal(text, out value))
+            return true;
         value = double.NaN;
         ReadOnlySpan<byte> digits = text[0] is (byte)'-' or (byte)'+' ? text[1..] : text;
         if (digits.Length > 0 && (char.IsAsciiDigit((char)digits[0]) || digits[0] == '.')

@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Text;
 using Redis.Server.Engine.Scripting.Lua;
 
@@ -6,6 +7,9 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// <summary>Implements cjson.encode, compatible with Redis's lua-cjson 2.1.0.</summary>
 internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
 {
+    private static readonly SearchValues<byte> Escaped =
+        SearchValues.Create([.. Enumerable.Range(0, 32).Select(control => (byte)control), .. "\"\\/\x7f"u8]);
+
     private readonly ResultBuffer _output = new(machine);
 
     public int Encode(LuaThread lua)
@@ -175,6 +179,13 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
 
     private void AppendNumber(double value)
     {
+        Span<byte> plain = stackalloc byte[Numbers.MaxDoubleLength];
+        if (FloatFormat.TryFormatPlain(value, options.NumberPrecision, plain, out int length))
+        {
+            _output.Write(plain[..length]);
+            return;
+        }
+
         if (!double.IsFinite(value) && options.InvalidNumbers == InvalidNumberEncoding.Refused)
             throw Unsupported("number", "must not be NaN or Inf");
         string text = !double.IsFinite(value) && options.InvalidNumbers == InvalidNumberEncoding.AsNull ? "null"
@@ -186,29 +197,25 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
     private void AppendString(ReadOnlySpan<byte> text)
     {
         _output.Write("\""u8);
-        int start = 0;
-        for (int i = 0; i < text.Length; i++)
+        while (text.IndexOfAny(Escaped) is >= 0 and int plain)
         {
-            byte c = text[i];
-            if (c is >= 32 and not ((byte)'"' or (byte)'\\' or (byte)'/' or 127))
-                continue;
-            _output.Write(text[start..i]);
-            start = i + 1;
-            _output.Write(Encoding.ASCII.GetBytes(c switch
+            _output.Write(text[..plain]);
+            _output.Write(text[plain] switch
             {
-                (byte)'"' => "\\\"",
-                (byte)'\\' => "\\\\",
-                (byte)'/' => "\\/",
-                (byte)'\b' => "\\b",
-                (byte)'\t' => "\\t",
-                (byte)'\n' => "\\n",
-                (byte)'\f' => "\\f",
-                (byte)'\r' => "\\r",
-                _ => $"\\u{(int)c:x4}",
-            }));
+                (byte)'"' => "\\\""u8,
+                (byte)'\\' => "\\\\"u8,
+                (byte)'/' => "\\/"u8,
+                (byte)'\b' => "\\b"u8,
+                (byte)'\t' => "\\t"u8,
+                (byte)'\n' => "\\n"u8,
+                (byte)'\f' => "\\f"u8,
+                (byte)'\r' => "\\r"u8,
+                byte other => Encoding.ASCII.GetBytes($"\\u{other:x4}"),
+            });
+            text = text[(plain + 1)..];
         }
 
-        _output.Write(text[start..]);
+        _output.Write(text);
         _output.Write("\""u8);
     }
 }

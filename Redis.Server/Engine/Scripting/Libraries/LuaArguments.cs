@@ -38,9 +38,6 @@ internal static class LuaArguments
 /// <summary>Formats and converts numbers as C's printf and casts do.</summary>
 internal static class LuaNumbers
 {
-    private static ReadOnlySpan<double> PowersOfTen =>
-        [1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14];
-
     /// <summary>Formats a number like printf's %g with <paramref name="digits"/> significant digits.</summary>
     public static string Format(double value, int digits)
     {
@@ -50,7 +47,7 @@ internal static class LuaNumbers
             return value > 0 ? "inf" : "-inf";
         // The fast path: an integer that fits in the given digits. Negative zero is excluded, because it keeps its
         // sign.
-        if (value == Math.Floor(value) && Math.Abs(value) < PowersOfTen[Math.Min(digits, 14)]
+        if (value == Math.Floor(value) && Math.Abs(value) < Numbers.PowersOfTen[Math.Min(digits, 14)]
             && (value != 0 || !double.IsNegative(value)))
         {
             return ((long)value).ToString(System.Globalization.CultureInfo.InvariantCulture);

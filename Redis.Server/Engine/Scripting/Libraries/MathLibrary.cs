@@ -110,7 +110,8 @@ internal sealed class MathLibrary(Func<DeterministicRandom> entryRandom)
 
     private static int NumberText(LuaThread lua)
     {
-        lua.Push(FloatFormat.ToText(lua.Number(1)));
+        Span<byte> text = stackalloc byte[Numbers.MaxDoubleLength];
+        lua.Push(text[..FloatFormat.ToText(lua.Number(1), text)]);
         return 1;
     }
 

@@ -94,7 +94,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         _reply.UsesRedis70Format = context.Version < GroupVersion.NewerScriptReplies;
         _reply.UsesShortestDigits = context.Version < GroupVersion.Redis88;
         context.Reply = _reply;
-        context.Request = context.Request with { RepliesToScript = true };
+        context.Request.RepliesToScript = true;
         context.Observers.OnCalling(isInScript: true);
         try
         {
@@ -110,7 +110,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         finally
         {
             context.Reply = outer;
-            context.Request = context.Request with { RepliesToScript = false };
+            context.Request.RepliesToScript = false;
         }
 
         try

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Redis.Server.Engine.Scripting.Lua;
 
 namespace Redis.Server.Engine.Scripting.Libraries;
@@ -28,6 +29,7 @@ internal sealed class ResultBuffer(LuaMachine machine)
         }
     }
 
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public void Write(ReadOnlySpan<byte> bytes)
     {
         if (bytes.Length > _buffer.Length - Length)

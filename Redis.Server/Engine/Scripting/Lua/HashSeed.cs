@@ -100,6 +100,6 @@ internal static unsafe class HashSeed
         return hash;
     }
 
-    private static PlatformNotSupportedException Unexpected() =>
+    public static PlatformNotSupportedException Unexpected() =>
         new("The native Lua library is not the one that comes with this server: scripts cannot be run the same on every node.");
 }

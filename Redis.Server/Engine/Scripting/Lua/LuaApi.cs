@@ -54,6 +54,9 @@ internal static unsafe partial class LuaApi
         int count);
 
     [LibraryImport(Library), SuppressGCTransition]
+    public static partial int lua_gethookcount(nint state);
+
+    [LibraryImport(Library), SuppressGCTransition]
     public static partial int lua_gettop(nint state);
 
     [LibraryImport(Library)]
@@ -68,8 +71,8 @@ internal static unsafe partial class LuaApi
     [LibraryImport(Library)]
     public static partial int lua_checkstack(nint state, int count);
 
-    [LibraryImport(Library), SuppressGCTransition]
-    public static partial int lua_type(nint state, int index);
+    [LibraryImport(Library)]
+    public static partial void lua_toclose(nint state, int index);
 
     [LibraryImport(Library), SuppressGCTransition]
     public static partial double lua_tonumberx(nint state, int index, int* isNumber);
@@ -79,9 +82,6 @@ internal static unsafe partial class LuaApi
 
     [LibraryImport(Library), SuppressGCTransition]
     public static partial int lua_toboolean(nint state, int index);
-
-    [LibraryImport(Library)]
-    public static partial byte* lua_tolstring(nint state, int index, nuint* length);
 
     [LibraryImport(Library), SuppressGCTransition]
     public static partial nint lua_touserdata(nint state, int index);
@@ -108,10 +108,6 @@ internal static unsafe partial class LuaApi
     public static partial nint lua_pushlstring(nint state, byte* text, nuint length);
 
     [LibraryImport(Library)]
-    public static partial void lua_pushcclosure(nint state, delegate* unmanaged[Cdecl]<nint, int> function,
-        int upvalues);
-
-    [LibraryImport(Library)]
     public static partial void lua_pushcclosure(nint state, nint function, int upvalues);
 
     [LibraryImport(Library), SuppressGCTransition]
@@ -123,7 +119,7 @@ internal static unsafe partial class LuaApi
     [LibraryImport(Library)]
     public static partial int lua_rawget(nint state, int index);
 
-    [LibraryImport(Library)]
+    [LibraryImport(Library), SuppressGCTransition]
     public static partial int lua_rawgeti(nint state, int index, long key);
 
     [LibraryImport(Library)]

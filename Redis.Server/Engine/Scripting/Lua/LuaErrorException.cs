@@ -1,7 +1,7 @@
 namespace Redis.Server.Engine.Scripting.Lua;
 
 /// <summary>
-/// An error in a managed function called from Lua. After the function has returned, its wrapper in Prelude.lua raises
+/// An error in a managed function called from Lua. After the function has returned, Lua code of this server raises
 /// the error as a Lua error, prefixed with the location of the call.
 /// </summary>
 internal sealed class LuaErrorException(string message) : Exception(message)

@@ -76,6 +76,7 @@ internal sealed unsafe class LuaHeap : IDisposable
         public int IsGuarded;
         public Attempt Attempt;
         public nint Owner;
+        public BlockCache Blocks;
     }
 
     /// <summary>The allocator function (lua_Alloc).</summary>
@@ -130,6 +131,7 @@ internal sealed unsafe class LuaHeap : IDisposable
 
     public void Dispose()
     {
+        _state->Blocks.Clear();
         NativeMemory.Free(_state);
         _objects?.Dispose();
         _self.Free();
@@ -142,12 +144,12 @@ internal sealed unsafe class LuaHeap : IDisposable
 
         // For a new block, Lua passes the object's type tag in place of the old size.
         if (block == 0)
-            return New(state, kind: oldSize, newSize);
+            return newSize == 0 ? 0 : New(state, kind: oldSize, newSize);
         state->Used += (long)newSize - (long)oldSize;
         if (newSize > 0)
-            return Reallocate(block, newSize);
+            return state->Blocks.Resize(block, oldSize, newSize);
         if (FromState(state)._objects?.TryRelease(block) != true)
-            NativeMemory.Free((void*)block);
+            state->Blocks.Free(block, oldSize);
         return 0;
     }
 
@@ -155,27 +157,13 @@ internal sealed unsafe class LuaHeap : IDisposable
 
     private static nint New(State* state, nuint kind, nuint size)
     {
-        if (size == 0 || !TryCharge(state, kind, size))
+        if (!TryCharge(state, kind, size))
             return 0;
         bool isObject = kind is Table or Function or Thread && FromState(state)._objects is { IsActive: true };
-        nint address = isObject ? FromState(state)._objects!.Allocate((long)size) : Reallocate(0, size);
+        nint address = isObject ? FromState(state)._objects!.Allocate((long)size) : state->Blocks.Allocate(size);
         if (address != 0)
             state->Used += (long)size;
         return address;
-    }
-
-    private static nint Reallocate(nint block, nuint size)
-    {
-        try
-        {
-            return (nint)NativeMemory.Realloc((void*)block, size);
-        }
-        catch (OutOfMemoryException)
-        {
-            // Failing the allocation would fail the script on this replica only, and the replicas would diverge.
-            Environment.FailFast("The system has no memory left for a script that the other nodes run as well.");
-            return 0;
-        }
     }
 
     /// <summary>

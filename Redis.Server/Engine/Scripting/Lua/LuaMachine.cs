@@ -52,8 +52,16 @@ internal sealed unsafe class LuaMachine : IDisposable
     // If a script grows the heap by more than this, a full collection runs before the next script.
     private const long LargeGarbage = 16 << 20;
 
-    private readonly List<LuaFunction> _functions = [];
-    private readonly GCHandle _self;
+    // If a script grows the heap by more than this, its thread's stack may be large, and is shrunk.
+    private const long MaxRetainedStack = 64 << 10;
+
+    // The instructions that a call of a direct function counts as, besides what the function charges.
+    private const int DirectCallCost = 10;
+
+    private static readonly nint Dispatcher = (nint)(delegate* unmanaged[Cdecl]<nint, int>)&Dispatch;
+
+    private readonly List<(LuaFunction Function, bool IsDirect)> _functions = [];
+    private GCHandle<LuaMachine> _self;
     private readonly LuaHeap _heap = new();
     private readonly nint _main;
     private readonly Func<bool> _shouldContinue;
@@ -69,20 +77,23 @@ internal sealed unsafe class LuaMachine : IDisposable
     // The value of WorkDone at which the script pauses next.
     private long _nextPause;
     private bool _isStopping;
+    private bool _hasReturned;
     private NodeFaultException? _failure;
 
     public LuaMachine()
     {
-        _self = GCHandle.Alloc(this);
+        _self = new GCHandle<LuaMachine>(this);
         delegate* unmanaged[Cdecl]<nint, nint, nuint, nuint, nint> allocator = LuaHeap.Allocator;
         _main = LuaApi.lua_newstate(allocator, _heap.Data);
         HashSeed.SetToZero(_main, (nint)allocator, _heap.Data);
+        if (!LuaStack.MatchesLibrary(Main))
+            throw HashSeed.Unexpected();
         _shouldContinue = ShouldContinue;
         _pause = Pause;
         _heap.IsPauseDue = () => WorkDone >= _nextPause;
         _heap.IsOverLimit = () => ScriptMemory > _memoryLimit;
         _heap.RequestAllocation = () => InvokeCallback(_pause);
-        *ExtraSpace(_main) = GCHandle.ToIntPtr(_self);
+        *ExtraSpace(_main) = GCHandle<LuaMachine>.ToIntPtr(_self);
         nint script = LuaApi.lua_newthread(_main); // the main thread's stack keeps it from being collected
         _script = new LuaThread(script);
     }
@@ -98,6 +109,9 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// table.
     /// </summary>
     public nint ErrorSentinel => _heap.Data;
+
+    /// <summary>The registry reference of the metatable that <see cref="RaiseOnReturn"/> uses.</summary>
+    public int ErrorMetatable { get; set; }
 
     /// <summary>The size of the Lua heap in bytes. Thread-safe.</summary>
     public long UsedMemory => _heap.Used;
@@ -146,11 +160,12 @@ internal sealed unsafe class LuaMachine : IDisposable
     private long WorkDone => (_instructionLimit - _instructionsLeft) * InstructionBytes + _heap.Charged;
 
     /// <summary>Pushes <paramref name="function"/> as a Lua function.</summary>
-    public void PushFunction(LuaThread lua, LuaFunction function)
+    /// <remarks>A direct function raises its errors itself. Any other needs a wrapper that looks for them.</remarks>
+    public void PushFunction(LuaThread lua, LuaFunction function, bool isDirect = false)
     {
         LuaApi.lua_pushinteger(lua.Handle, _functions.Count);
-        _functions.Add(function);
-        LuaApi.lua_pushcclosure(lua.Handle, &Dispatch, 1);
+        _functions.Add((function, isDirect));
+        LuaApi.lua_pushcclosure(lua.Handle, Dispatcher, 1);
     }
 
     /// <summary>Opens a Lua standard library by name and registers it as a global.</summary>
@@ -221,6 +236,7 @@ internal sealed unsafe class LuaMachine : IDisposable
         _heap.CanRefuse = true;
         int status = LuaApi.lua_resume(_script.Handle, _main, arguments, &results);
         _heap.CanRefuse = false;
+        _hasReturned = status == LuaApi.Ok;
         if (_failure is not null)
             throw _failure;
         return status switch
@@ -235,8 +251,12 @@ internal sealed unsafe class LuaMachine : IDisposable
     public void Reset()
     {
         _heap.EndScript();
-        if (LuaApi.lua_closethread(_script.Handle, _main) != LuaApi.Ok || _script.Top != 0)
-            _script.Top = 0;
+
+        // A thread that has returned has no frames left. Closing it would only shrink the stack that the next script
+        // needs again.
+        if (!_hasReturned || _heap.Used - _usedAtStart > MaxRetainedStack)
+            _ = LuaApi.lua_closethread(_script.Handle, _main);
+        _script.Top = 0;
         if (_heap.Used - _usedAtStart > LargeGarbage)
             _ = LuaApi.lua_gc(_main, LuaApi.CollectAll);
     }
@@ -250,7 +270,7 @@ internal sealed unsafe class LuaMachine : IDisposable
         _instructionsLeft -= instructions;
         if (_instructionsLeft > 0)
             return true;
-        LuaApi.lua_sethook(lua.Handle, &OnCount, LuaApi.MaskCount, 1);
+        HookNextInstruction(lua);
         return false;
     }
 
@@ -286,7 +306,7 @@ internal sealed unsafe class LuaMachine : IDisposable
             LuaLocation place = LuaActivation.Read(activation) with { IsMethodCall = isMethod, CalledName = name };
             if (place.Line > 0 && place.Source != PreludeChunk)
                 return place;
-            if (place.Line < 0 && level > 0 && !crossesNative)
+            if (place.Line < 0 && level > 0 && !crossesNative && !IsManaged(lua, activation))
                 return null;
             isMethod = LuaActivation.IsMethod(activation);
             name = LuaActivation.NameOf(activation);
@@ -295,11 +315,21 @@ internal sealed unsafe class LuaMachine : IDisposable
         return null;
     }
 
+    /// <summary>Whether a frame is a managed function's. It has a callee only while its error is raised.</summary>
+    private static bool IsManaged(LuaThread lua, byte* activation)
+    {
+        fixed (byte* what = "f\0"u8)
+            LuaApi.lua_getinfo(lua.Handle, what, activation);
+        bool isManaged = LuaApi.lua_tocfunction(lua.Handle, -1) == Dispatcher;
+        lua.Pop();
+        return isManaged;
+    }
+
     public void Dispose()
     {
         LuaApi.lua_close(_main);
         _heap.Dispose();
-        _self.Free();
+        _self.Dispose();
     }
 
     /// <summary>
@@ -308,44 +338,79 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// </summary>
     private static nint* ExtraSpace(nint state) => (nint*)(state - sizeof(nint));
 
-    private static LuaMachine FromState(nint state) => (LuaMachine)GCHandle.FromIntPtr(*ExtraSpace(state)).Target!;
+    private static LuaMachine FromState(nint state) => GCHandle<LuaMachine>.FromIntPtr(*ExtraSpace(state)).Target;
 
     /// <summary>
     /// The entry point of every call from Lua to a managed function. The closure's first upvalue (at RegistryIndex - 1)
     /// is the function's index in <see cref="_functions"/>.
     /// </summary>
     [UnmanagedCallersOnly(CallConvs = [typeof(CallConvCdecl)])]
-    private static int Dispatch(nint state)
+    private static int Dispatch(nint state) => FromState(state).Call(new LuaThread(state));
+
+    // The runtime compiles an entry point only once, without the profile that this method gets.
+    [MethodImpl(MethodImplOptions.NoInlining)]
+    private int Call(LuaThread lua)
     {
-        LuaMachine machine = FromState(state);
-        LuaThread lua = new(state);
-        bool couldRefuse = machine._heap.CanRefuse;
-        machine._heap.CanRefuse = false;
+        bool couldRefuse = _heap.CanRefuse;
+        _heap.CanRefuse = false;
+        (LuaFunction function, bool isDirect) =
+            _functions[(int)LuaApi.lua_tointegerx(lua.Handle, LuaApi.RegistryIndex - 1, null)];
         int results;
         try
         {
             // After a node fault, the script may catch the resulting Lua error with pcall and keep running briefly. So
             // once a fault is recorded, every further call to a managed function fails.
-            results = machine._failure is not null ? machine.RaiseFailure(lua)
-                : machine._functions[(int)LuaApi.lua_tointegerx(state, LuaApi.RegistryIndex - 1, null)](lua);
+            results = _failure is not null ? RaiseFailure(lua) : function(lua);
         }
         catch (LuaErrorException exception)
         {
-            results = machine.Raise(lua, exception.Message);
+            results = Raise(lua, exception.Message);
         }
         catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))
         {
-            results = machine.Raise(lua, $"internal error: {exception.GetType().Name}: {exception.Message}");
+            results = Raise(lua, $"internal error: {exception.GetType().Name}: {exception.Message}");
         }
         catch (Exception exception)
         {
-            machine._failure = NodeFaultException.From(exception); // Run throws it once no Lua frames remain
-            results = machine.RaiseFailure(lua);
+            _failure = NodeFaultException.From(exception); // Run throws it once no Lua frames remain
+            results = RaiseFailure(lua);
         }
 
-        machine._heap.CanRefuse = couldRefuse;
+        if (isDirect)
+            EndDirectCall(lua, results);
+        _heap.CanRefuse = couldRefuse;
         return results;
     }
+
+    private void EndDirectCall(LuaThread lua, int results)
+    {
+        if (results == 2 && lua.TypeOf(-2) == LuaType.LightUserData && lua.Pointer(-2) == ErrorSentinel)
+            RaiseOnReturn(lua);
+
+        // Hundreds of direct calls fit between two hooks, and each may allocate much, so a pause must not wait.
+        if (Charge(lua, DirectCallCost) && WorkDone >= _nextPause)
+            HookNextInstruction(lua);
+    }
+
+    /// <summary>
+    /// Puts the error on top of the stack into a to-be-closed value. Lua calls its __close, which raises the error,
+    /// only after the managed function has returned.
+    /// </summary>
+    [MethodImpl(MethodImplOptions.NoInlining)]
+    private void RaiseOnReturn(LuaThread lua)
+    {
+        lua.NewTable(1);
+        lua.Insert(-2);
+        lua.SetRaw(-2, 1);
+        lua.PushReference(ErrorMetatable);
+        lua.SetMetatable(-2);
+        LuaApi.lua_toclose(lua.Handle, -1);
+    }
+
+    // Inlined, this would make its callers prepare a native call on every path.
+    [MethodImpl(MethodImplOptions.NoInlining)]
+    private static void HookNextInstruction(LuaThread lua) =>
+        LuaApi.lua_sethook(lua.Handle, &OnCount, LuaApi.MaskCount, 1);
 
     /// <summary>Pushes the two results with which a managed function raises a Lua error. Returns their count.</summary>
     private int Raise(LuaThread lua, string message)
@@ -357,10 +422,11 @@ internal sealed unsafe class LuaMachine : IDisposable
     }
 
     /// <summary>Stops the script after a node fault, even if the script catches the error.</summary>
+    [MethodImpl(MethodImplOptions.NoInlining)]
     private int RaiseFailure(LuaThread lua)
     {
         _isStopping = true;
-        LuaApi.lua_sethook(lua.Handle, &OnCount, LuaApi.MaskCount, 1);
+        HookNextInstruction(lua);
         lua.Top = 0;
         lua.PushPointer(ErrorSentinel);
         lua.Push("this node fails"u8);
@@ -405,9 +471,14 @@ internal sealed unsafe class LuaMachine : IDisposable
         machine._hookThread = state;
         machine._instructionsLeft -= HookInterval;
         if (machine._instructionsLeft > 0 && !machine._isStopping && machine.InvokeCallback(machine._shouldContinue))
+        {
+            if (LuaApi.lua_gethookcount(state) != HookInterval)
+                LuaApi.lua_sethook(state, &OnCount, LuaApi.MaskCount, HookInterval);
             return;
+        }
+
         // Stop the script by yielding. Lua cannot yield everywhere, so from now on try after every instruction.
-        LuaApi.lua_sethook(state, &OnCount, LuaApi.MaskCount, 1);
+        HookNextInstruction(new LuaThread(state));
         if (LuaApi.lua_isyieldable(state) != 0)
             LuaApi.lua_yieldk(state, 0, 0, 0);
     }

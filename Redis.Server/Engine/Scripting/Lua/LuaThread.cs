@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using System.Text;
 
 namespace Redis.Server.Engine.Scripting.Lua;
@@ -8,19 +9,31 @@ internal readonly unsafe struct LuaThread(nint handle)
     public nint Handle => handle;
 
     /// <summary>The number of values on the stack. On entry to a function, this is its argument count.</summary>
+    /// <remarks>Setting it can only remove values.</remarks>
     public int Top
     {
-        get => LuaApi.lua_gettop(handle);
-        set => LuaApi.lua_settop(handle, value);
+        get => Stack->Count;
+        set => Pop(Math.Max(Stack->Count - value, 0));
     }
 
-    public LuaType TypeOf(int index) => (LuaType)LuaApi.lua_type(handle, index);
+    private LuaStack* Stack => (LuaStack*)handle;
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public LuaType TypeOf(int index)
+    {
+        LuaSlot* slot = Stack->At(index);
+        return slot == null ? LuaType.None : slot->Type;
+    }
 
     public bool IsNoneOrNil(int index) => TypeOf(index) <= LuaType.Nil;
 
     public bool IsTrue(int index) => LuaApi.lua_toboolean(handle, index) != 0;
 
-    public double Number(int index) => LuaApi.lua_tonumberx(handle, index, null);
+    public double Number(int index)
+    {
+        LuaSlot* slot = Stack->At(index);
+        return slot != null && slot->IsFloat ? slot->Float : LuaApi.lua_tonumberx(handle, index, null);
+    }
 
     /// <summary>Reads a number, or a string that converts to a number.</summary>
     public bool TryNumber(int index, out double value)
@@ -31,14 +44,14 @@ internal readonly unsafe struct LuaThread(nint handle)
     }
 
     /// <summary>
-    /// Returns the string at <paramref name="index"/>. The span is valid while the string is on the stack. Do not call
-    /// this for a number, which Lua would convert in place.
+    /// Returns the string at <paramref name="index"/>. The span is valid while the string is on the stack. It is empty
+    /// for any other type.
     /// </summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public ReadOnlySpan<byte> Bytes(int index)
     {
-        nuint length;
-        byte* text = LuaApi.lua_tolstring(handle, index, &length);
-        return new ReadOnlySpan<byte>(text, (int)length);
+        LuaSlot* slot = Stack->At(index);
+        return slot != null && slot->Type == LuaType.String ? slot->Text : default;
     }
 
     /// <summary>Address of the light userdata at <paramref name="index"/>.</summary>
@@ -66,7 +79,7 @@ internal readonly unsafe struct LuaThread(nint handle)
     /// <summary>Pushes a copy of the value at <paramref name="index"/>.</summary>
     public void PushCopy(int index) => LuaApi.lua_pushvalue(handle, index);
 
-    public void Pop(int count = 1) => LuaApi.lua_settop(handle, -count - 1);
+    public void Pop(int count = 1) => Stack->Free -= count;
 
     /// <summary>Moves the top value to <paramref name="index"/>, shifting the values above up (lua_insert).</summary>
     public void Insert(int index) => LuaApi.lua_rotate(handle, index, 1);

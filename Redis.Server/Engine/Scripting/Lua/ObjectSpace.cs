@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 
 namespace Redis.Server.Engine.Scripting.Lua;
@@ -85,11 +86,7 @@ internal sealed unsafe partial class ObjectSpace : IDisposable
         int chunk = (int)(window.Next / ChunkSize);
         nint at = Address(_current, window.Next);
         if (chunk == window.Chunks.Count)
-        {
-            if (Protect(Address(_current, chunk * ChunkSize), (nuint)ChunkSize, Protection.ReadWrite) != 0)
-                Environment.FailFast("The system has no memory left for a script that the other nodes run as well.");
-            window.Chunks.Add(0);
-        }
+            Commit(chunk);
 
         window.Chunks[chunk]++;
         window.LiveObjects++;
@@ -111,7 +108,7 @@ internal sealed unsafe partial class ObjectSpace : IDisposable
         // because every script starts there.
         bool isFilled = number != _current || (chunk + 1) * ChunkSize <= window.Next;
         if (--window.Chunks[chunk] == 0 && isFilled && chunk > 0)
-            _ = Advise(Address(number, chunk * ChunkSize), (nuint)ChunkSize, Advice.DoNotNeed);
+            Decommit(number, chunk);
         return true;
     }
 
@@ -121,6 +118,19 @@ internal sealed unsafe partial class ObjectSpace : IDisposable
     private static nuint Length => unchecked((nuint)((Windows + 1) * WindowSize));
 
     private nint Address(int window, long offset) => (nint)(_start + window * WindowSize + offset);
+
+    // Inlined, these two would make their callers prepare a native call on every path.
+    [MethodImpl(MethodImplOptions.NoInlining)]
+    private void Commit(int chunk)
+    {
+        if (Protect(Address(_current, chunk * ChunkSize), (nuint)ChunkSize, Protection.ReadWrite) != 0)
+            Environment.FailFast("The system has no memory left for a script that the other nodes run as well.");
+        _windows[_current].Chunks.Add(0);
+    }
+
+    [MethodImpl(MethodImplOptions.NoInlining)]
+    private void Decommit(int window, int chunk) =>
+        _ = Advise(Address(window, chunk * ChunkSize), (nuint)ChunkSize, Advice.DoNotNeed);
 
     [LibraryImport("libc", EntryPoint = "mmap")]
     private static partial nint Map(nint at, nuint length, Protection protection, int flags, int file, nint offset);

@@ -78,7 +78,7 @@ internal sealed class ArchiveSegment : IDisposable
     /// snapshot, and yet kept the entries before that snapshot. The log itself does not show such an import.
     /// </summary>
     public static bool MayLackImport(IEnumerable<LogEntry> entries) => entries
-        .FirstOrDefault(entry => entry is { Type: EntryType.Application, Payload.Span: [EntryPayload.Version, _] })
+        .FirstOrDefault(entry => entry is { Type: EntryType.Application, Payload.Span: [EntryPayload.Version, ..] })
         .Payload.Span is [_, < GroupVersion.ArchivedImports];
 
     /// <summary>Appends a copy of the log's next entry.</summary>

@@ -1,0 +1,150 @@
+using System.Globalization;
+using System.Text;
+using NUnit.Framework;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Rdb;
+using Redis.Server.Engine.Scripting.Libraries;
+using Redis.Server.Protocol;
+
+namespace Redis.Server.Tests.Engine.Scripting;
+
+/// <summary>The fast paths of scripts give the results of the general ones, and old entries keep their cost.</summary>
+[TestFixture]
+internal sealed class ShortcutTests
+{
+    private const string Endless = """
+        while true do
+          local n, t = redis.call('incr', 'n'), {}
+          table.insert(t, tostring(math.max(math.floor(n / 3), tonumber('2.5') + '1')))
+          cjson.encode{string.format('%s:%d', table.concat(t), n):sub(2):match('%d+'), pcall(redis.call)}
+        end
+        """;
+
+    [Test]
+    public void AShortcut_AnswersAsThePrelude(
+        [Values("tostring", "tonumber", "math.floor", "math.ceil", "math.abs", "math.min", "math.max", "string.sub",
+            "string.format", "table.concat", "table.insert", "function(a, b) return a + b, a - b, a * b, a / b end")]
+        string function)
+    {
+        string script = $$$"""
+            local f, results = {{{function}}}, {}
+            local values = {0, -1 / math.huge, 2, -2.5, -0.5, 1e15, -1e300, 0/0, 1/0, '', '-0', '007', '-.25', '3.',
+              '0x10', 'a\0b', '%s:%d%%', '%d%s', '%5s', '%', false, string.rep('x', 4095), redis}
+            local function value(i)
+              if i == -1 then return {'a', 1.5, ''} end
+              if i == -2 then return {'a', true} end
+              if i == -3 then return setmetatable({}, {__tostring = function() return 'own' end, __newindex = {}}) end
+              return values[i]
+            end
+            local function call(...) return {f(...)} end
+            local function try(...)
+              local ok, result = pcall(call, ...)
+              local number = ok and type(result[1]) == 'number' and struct.pack('d', result[1])
+              results[#results + 1] = cmsgpack.pack(result, number, type((...)) == 'table' and (...))
+            end
+            try()
+            for a = -3, #values do
+              try(value(a))
+              for b = -3, #values do
+                try(value(a), value(b))
+                if f ~= table.insert and f ~= table.concat then try(value(a), value(b), value((a + b) % 12)) end
+              end
+            end
+            return results
+            """;
+        using LocalExecutor node = new();
+        string[] Run() => [.. node.Run("EVAL", script, "0").Elements.Select(result => result.AsString)];
+        string[] fast = Run();
+        node.UsesScriptShortcuts = false;
+        Assert.That(fast, Has.Length.GreaterThan(700).And.EqualTo(Run()));
+    }
+
+    [TestCase("local x = redis.call('incr')")]
+    [TestCase("\nreturn cjson.decode('[')")]
+    [TestCase("return {pcall(string.find)}")]
+    [TestCase("return {xpcall(function() cjson.decode('[') end, function(e) return e .. '!' end)}")]
+    [TestCase("return {coroutine.resume(coroutine.create(function() struct.pack('?') end))}")]
+    [TestCase("for _ in redis.call, 'nothing' do end")]
+    [TestCase("return setmetatable({}, {__index = redis.call}).x")]
+    [TestCase("table.sort({'a', 'b'}, redis.call)")]
+    public void ADirectFunction_RaisesTheErrorOfItsWrapper(string script)
+    {
+        using LocalExecutor node = new();
+        string direct = node.Run("EVAL", script, "0").ToString();
+        node.UsesScriptShortcuts = false;
+        Assert.That(direct, Is.EqualTo(node.Run("EVAL", script, "0").ToString()));
+    }
+
+    [Test]
+    public void LargeReplies_StopAScriptBeforeTheNextHook()
+    {
+        using LocalExecutor node = new() { ScriptMemory = 4 << 20 };
+        node.Run("SET", "large", new string('x', 1 << 20));
+        Reply reply = node.Run("EVAL",
+            "local t = {} while true do t[redis.call('incr', 'n')] = redis.call('get', 'large') end", "0");
+        Assert.That(reply.AsString, Does.Contain("not enough memory"));
+        Assert.That(node.Run("GET", "n").AsString, Is.AnyOf("4", "5"), "collected garbage may make room for one");
+    }
+
+    /// <summary>The rounds without shortcuts are those of release 0.3.0.</summary>
+    [TestCase(new byte[] { EntryPayload.Version, 4 }, "1213")]
+    [TestCase(new byte[] { EntryPayload.Version, 5 }, "1213")]
+    [TestCase(new byte[] { EntryPayload.Version, 5, 1 }, "2585")]
+    public void TheEntryThatRaisesTheVersion_DecidesWhereAScriptStops(byte[] entry, string rounds)
+    {
+        using LocalExecutor node = new() { ScriptInstructions = 1_000_000 };
+        foreach (int version in (int[])[GroupVersion.Newest, GroupVersion.OldestPeer])
+        {
+            node.Version = version;
+            node.Run("EVAL", "return 1", "0");
+        }
+
+        node.ApplyPayload(entry);
+        node.Run("EVAL", Endless, "0");
+        Assert.That(node.Run("GET", "n").AsString, Is.EqualTo(rounds));
+    }
+
+    [Test]
+    public void ASnapshot_KeepsTheLibrary([Values] bool hasShortcuts)
+    {
+        CommandTable table = new(Array.Empty<Command>());
+        RdbExtras extras = new();
+        new GroupVersionPart(new CommandContext { Table = table, UsesScriptShortcuts = hasShortcuts }).Save(extras);
+        CommandContext loaded = new() { Table = table, UsesScriptShortcuts = !hasShortcuts };
+        new GroupVersionPart(loaded).Restore(extras);
+        Assert.That(loaded.UsesScriptShortcuts, Is.EqualTo(hasShortcuts));
+    }
+
+    [Test]
+    public void PlainNumbers_AreFormattedAndParsedAsAllOthers()
+    {
+        Random random = new(1);
+        byte[] buffer = new byte[Numbers.MaxDoubleLength];
+        int parsed = 0;
+        for (int i = 0; i < 50_000; i++)
+        {
+            double scale = Numbers.PowersOfTen[random.Next(19)] / 1e4;
+            double value = random.Next(4) switch
+            {
+                0 => random.Next(-9999, 9999) / scale,
+                1 => Math.ScaleB(random.Next(9999), -random.Next(20)),
+                2 => BitConverter.Int64BitsToDouble(BitConverter.DoubleToInt64Bits(scale) + random.Next(-60, 9)),
+                _ => (random.NextDouble() - 0.5) * scale,
+            };
+            int digits = Math.Min(random.Next(1, 28), 14);
+            if (!FloatFormat.TryFormatPlain(value, digits, buffer, out int length))
+                continue;
+            string text = Encoding.ASCII.GetString(buffer, 0, length);
+            Assert.That(text,
+                Is.EqualTo(FloatFormat.Format($"%.{digits}g", value)).And.EqualTo(LuaNumbers.Format(value, digits)));
+            if (!Numbers.TryParseShortDecimal(buffer.AsSpan(0, length), out double read))
+                continue;
+            Assert.That(read, Is.EqualTo(double.Parse(text, CultureInfo.InvariantCulture)));
+            parsed++;
+        }
+
+        Assert.That(parsed, Is.GreaterThan(20_000));
+    }
+}

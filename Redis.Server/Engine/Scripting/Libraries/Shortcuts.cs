@@ -1,0 +1,152 @@
+using Redis.Server.Engine.Scripting.Lua;
+
+namespace Redis.Server.Engine.Scripting.Libraries;
+
+/// <summary>
+/// The usual cases of library functions that Prelude.lua implements in Lua. Each returns one result, or none to leave
+/// the call to the prelude (see Shortcuts.lua).
+/// </summary>
+/// <remarks>Which cases they take decides a script's instruction count, so a change needs a group version.</remarks>
+internal sealed class Shortcuts(LuaMachine machine)
+{
+    // Longer results are left to Lua code, which can pause before it allocates.
+    private const int MaxLength = 4096;
+
+    private readonly byte[] _text = new byte[MaxLength + Numbers.MaxDoubleLength];
+    private int _length;
+
+    public IEnumerable<(string Name, LuaFunction Function)> Functions =>
+    [
+        ("_G.tostring", ToText),
+        ("_G.tonumber", static lua => lua.Top == 1 && TryNumber(lua, 1, out double x) ? Return(lua, x) : 0),
+        ("math.floor", static lua => TryNumber(lua, 1, out double x) ? Return(lua, Math.Floor(x)) : 0),
+        ("math.ceil", static lua => TryNumber(lua, 1, out double x) ? Return(lua, Math.Ceiling(x)) : 0),
+        ("math.abs", static lua => TryNumber(lua, 1, out double x) ? Return(lua, Math.Abs(x)) : 0),
+        ("math.min", Binary(Math.Min)), ("math.max", Binary(Math.Max)),
+        ("operators.__add", Binary(static (x, y) => x + y)), ("operators.__sub", Binary(static (x, y) => x - y)),
+        ("operators.__mul", Binary(static (x, y) => x * y)), ("operators.__div", Binary(static (x, y) => x / y)),
+        ("string.format", Format), ("string.sub", Substring), ("table.concat", Concat), ("table.insert", Append),
+    ];
+
+    /// <summary>Reads a number or a plain decimal string. The prelude has its own rules for NaN and -0.</summary>
+    private static bool TryNumber(LuaThread lua, int index, out double value)
+    {
+        bool isNumber = lua.TypeOf(index) == LuaType.Number;
+        value = isNumber ? lua.Number(index) : 0;
+        return (isNumber || Numbers.TryParseShortDecimal(lua.Bytes(index), out value))
+            && (value == 0 ? !double.IsNegative(value) : !double.IsNaN(value));
+    }
+
+    /// <summary>Whether the first argument is a table without a metatable, which excludes read-only tables.</summary>
+    private static bool HasPlainTable(LuaThread lua) => lua.TypeOf(1) == LuaType.Table && !lua.TryPushMetatable(1);
+
+    private static int Return(LuaThread lua, double value)
+    {
+        lua.Push(value);
+        return 1;
+    }
+
+    private static LuaFunction Binary(Func<double, double, double> function) => lua =>
+        lua.Top == 2 && TryNumber(lua, 1, out double x) && TryNumber(lua, 2, out double y)
+            ? Return(lua, function(x, y)) : 0;
+
+    private static int Append(LuaThread lua)
+    {
+        if (lua.Top != 2 || !HasPlainTable(lua))
+            return 0;
+        lua.SetRaw(1, lua.RawLength(1) + 1);
+        return 1;
+    }
+
+    private static int Substring(LuaThread lua)
+    {
+        double to = -1;
+        if (lua.TypeOf(1) != LuaType.String || !TryNumber(lua, 2, out double from)
+            || !(lua.IsNoneOrNil(3) || TryNumber(lua, 3, out to)))
+        {
+            return 0;
+        }
+
+        ReadOnlySpan<byte> text = lua.Bytes(1);
+        long first = LuaNumbers.Truncate(from), last = LuaNumbers.Truncate(to);
+        int start = (int)Math.Clamp(first < 0 ? first + text.Length : first - 1, 0, text.Length);
+        int end = (int)Math.Clamp(last < 0 ? last + text.Length + 1 : last, start, text.Length);
+        if (end - start > MaxLength)
+            return 0;
+        lua.Push(text[start..end]);
+        return 1;
+    }
+
+    private int ToText(LuaThread lua)
+    {
+        if (lua.Top == 1 && lua.TypeOf(1) == LuaType.String)
+            return 1;
+        _length = 0;
+        return TryWriteValue(lua, 1) ? ReturnText(lua) : 0;
+    }
+
+    private int Concat(LuaThread lua)
+    {
+        if (lua.Top > 2 || !(lua.IsNoneOrNil(2) || lua.TypeOf(2) == LuaType.String) || !HasPlainTable(lua))
+            return 0;
+        ReadOnlySpan<byte> separator = lua.Bytes(2);
+        long count = lua.RawLength(1);
+        if (count > MaxLength)
+            return 0;
+        machine.Charge(lua, count);
+        _length = 0;
+        for (long i = 1; i <= count; i++)
+        {
+            lua.GetRaw(1, i);
+            if (!TryWriteValue(lua, -1) || (i < count && !TryWrite(separator)))
+                return 0;
+            lua.Pop();
+        }
+
+        return ReturnText(lua);
+    }
+
+    /// <summary>Implements string.format for %s, %d and %%, without flags or widths.</summary>
+    private int Format(LuaThread lua)
+    {
+        ReadOnlySpan<byte> rest = lua.Bytes(1);
+        if (rest.Length is 0 or > MaxLength)
+            return 0;
+        machine.Charge(lua, rest.Length);
+        _length = 0;
+        int argument = 1;
+        while (rest.IndexOf((byte)'%') is >= 0 and int at)
+        {
+            bool isWritten = TryWrite(rest[..at]) && rest[(at + 1)..] switch
+            {
+                [(byte)'s', ..] => TryWriteValue(lua, ++argument) && !lua.Bytes(argument).Contains((byte)0),
+                [(byte)'d', ..] => TryNumber(lua, ++argument, out double value)
+                    && TryAdvance(Numbers.FormatInteger(LuaNumbers.Truncate(value), _text.AsSpan(_length))),
+                [(byte)'%', ..] => TryWrite("%"u8),
+                _ => false,
+            };
+            if (!isWritten)
+                return 0;
+            rest = rest[(at + 2)..];
+        }
+
+        return TryWrite(rest) ? ReturnText(lua) : 0;
+    }
+
+    private bool TryWriteValue(LuaThread lua, int index) => lua.TypeOf(index) switch
+    {
+        LuaType.String => TryWrite(lua.Bytes(index)),
+        LuaType.Number => TryAdvance(FloatFormat.ToText(lua.Number(index), _text.AsSpan(_length))),
+        _ => false,
+    };
+
+    private bool TryWrite(ReadOnlySpan<byte> text) => text.TryCopyTo(_text.AsSpan(_length)) && TryAdvance(text.Length);
+
+    private bool TryAdvance(int written) => (_length += written) <= MaxLength;
+
+    private int ReturnText(LuaThread lua)
+    {
+        lua.Push(_text.AsSpan(0, _length));
+        return 1;
+    }
+}

@@ -1,0 +1,65 @@
+-- Faster versions of the library functions that scripts call most. They give the results of those in Prelude.lua, but
+-- take fewer instructions, so old log entries must run without them. This chunk is separate and runs last, because the
+-- prelude's objects must keep their addresses.
+local direct, shortcuts, script_globals, function_globals = ...
+
+local type, error, next, script_assert = type, error, next, script_globals.assert
+
+local function behind(proxy) return getmetatable(proxy).__index end
+
+-- The tables that hold the functions of a library.
+local function tables_of(library)
+  if library == "_G" then return { script_globals, function_globals } end
+  if library == "operators" then return { getmetatable("") } end
+  if library == "redis" then return { behind(script_globals.redis), behind(function_globals.redis) } end
+  return { behind(script_globals[library]) }
+end
+
+local swaps = {}
+
+-- "functions" maps names such as "math.floor" to managed functions.
+local function add_swaps(functions, wrap)
+  for path, f in next, functions do
+    local library, name = string.match(path, "^(.*)%.(.*)$")
+    for _, t in next, tables_of(library) do
+      local swap = { table = t, name = name }
+      swap.other = wrap(f, swap)
+      swaps[#swaps + 1] = swap
+    end
+  end
+end
+
+local function pass(...) return ... end
+
+add_swaps(direct, pass)
+
+-- A shortcut returns nothing unless it gets the usual arguments. The prelude's function then handles conversions,
+-- metamethods and errors. It is not a tail call, because errors name the function that the script has called.
+add_swaps(shortcuts, function(shortcut, swap)
+  if swap.name == "insert" then
+    return function(...)
+      if not shortcut(...) then swap.other(...) end
+    end
+  end
+  return function(...)
+    local result = shortcut(...)
+    if result then return result end
+    return pass(swap.other(...))
+  end
+end)
+
+-- Switches from the prelude's functions to these, or back.
+local function toggle()
+  for _, swap in next, swaps do
+    swap.table[swap.name], swap.other = swap.other, swap.table[swap.name]
+  end
+end
+
+-- Raises the error of a direct function after it has returned (see LuaMachine.RaiseOnReturn).
+local function raise(holder)
+  local problem = holder[1]
+  if type(problem) == "string" then script_assert(false, problem) end -- adds the script's location
+  error(problem, 0)
+end
+
+return toggle, { __close = raise }
