@@ -56,6 +56,7 @@ internal sealed class LocalStateTests
         _cluster.Form();
         _cluster[1].Connect().Pipeline("SCRIPT LOAD \"return 1\"", Library("b"), Library("a"), Library("c"),
             "FUNCTION DELETE b", Library("d"));
+        _cluster[1].Connect().Pipeline("WATCH none", "MULTI", "DEL none", "EXEC"); // modified keys are now recorded
         _cluster.Converge();
         _cluster[3].Compact();
         _cluster[3].Restart();
@@ -179,7 +180,7 @@ internal sealed class LocalStateTests
         }
 
         _cluster.Converge();
-        if (_cluster.Nodes.DistinctBy(node => node.Digest).Count() > 1)
+        if (_cluster.Nodes.DistinctBy(node => StateDigest.Of(node.Server.Context)).Count() > 1)
             _differences.TryAdd(name, $"the digests differ after {string.Join("; ", calls.AsEnumerable())}");
     }
 

@@ -126,6 +126,50 @@ internal sealed class WatchInLogOrderTests
     }
 
     [Test]
+    public void AnExecInTheMiddleOfAPipelinesEntry_SeesItsRemainingWrites([Values("k", "other")] string written)
+    {
+        SimulatedClient client = Watch(2, "k"), writer = _cluster[3].Connect();
+        client.Pipeline("MULTI", "INCR runs");
+        _cluster[1].StallApply(); // the second script waits for the leader's reply to INFO
+        writer.Send("EVAL \"redis.call('incr', 'n')\" 0",
+            $"EVAL \"redis.call('info', 'keyspace') redis.call('set', '{written}', 1)\" 0");
+        _cluster.RunUntil(() => _cluster[2].HasBlockedThread && _cluster[2].Server.Host.ApplyLoop.IsWithinEntry);
+        long pipeline = _cluster[1].LastIndex;
+        client.Send("EXEC");
+        _cluster.RunUntil(() => _cluster[1].LastIndex > pipeline);
+        _cluster[1].StallApply(false);
+
+        Assert.That(client.Read(), Is.EqualTo(written == "k" ? "nil" : "[1]"));
+        AssertRuns(written == "k" ? 0 : 1);
+    }
+
+    [Test]
+    public void ASnapshotWithExpiredFieldsAndANearlyFullRecord_LeadsToTheSameChanges()
+    {
+        _cluster.Dispose();
+        _cluster = SimulatedCluster.Start(new ClusterSettings { Options = "--enable-debug-command yes" });
+        BeginRecording();
+        SimulatedClient client = _cluster[1].Connect();
+        Assert.That(client.Call("DEBUG SET-ACTIVE-EXPIRE 0"), Is.EqualTo("OK"));
+        client.Pipeline([.. Enumerable.Range(0, 100).SelectMany(i => new[]
+        {
+            $"HSETEX h{i} PX {20 + (i % 7)} FIELDS 2 a 1 b 1", $"HSET h{i / 2} a 2", $"SET s{i} v PX 20",
+        })]);
+        _cluster.RunFor(50);
+        client.Call("MSET" + string.Concat(Enumerable.Repeat(" a 1", 65_000)));
+        _cluster.Converge();
+        _cluster[3].Compact();
+        _cluster[3].Restart();
+        Assert.That(client.Call("DBSIZE"), Is.EqualTo("201"));
+        client.Pipeline("HSET h1 c 1", "HSET h99 c 1", "DEBUG SET-ACTIVE-EXPIRE 1");
+        _cluster.RunUntil(() => _cluster[3].IsLoaded && _cluster[3].Server.Context.Databases.Count == 52);
+        _cluster.Converge();
+
+        Assert.That(_cluster.Nodes.Select(node => StateDigest.Of(node.Server.Context)),
+            Has.All.EqualTo(StateDigest.Of(_cluster[1].Server.Context)));
+    }
+
+    [Test]
     public void AnOlderGroup_NeedsTwoEntries_UntilItIsUpgraded([Values("k", "other")] string written)
     {
         _cluster.Dispose();
