@@ -41,6 +41,7 @@ public abstract class ApplyLoop : IDisposable
     private long _appliedIndex;
     private long _lastEntryTime;
     private long _handOvers;
+    private long _appliedParts;
     private bool _hasFailed;
 
     private protected ApplyLoop(string threadName, ApplyThreading threading, SharedThreads? threads)
@@ -81,6 +82,9 @@ public abstract class ApplyLoop : IDisposable
 
     /// <summary>The number of the running item; null while the loop is idle. An estimate on other threads.</summary>
     internal long? RunningItem => _executor is { IsBusy: true } ? ExecutedCount : null;
+
+    /// <summary>The number of calls of <see cref="ReportProgress"/>. Readable from any thread.</summary>
+    internal long AppliedParts => Volatile.Read(ref _appliedParts);
 
     /// <summary>The replica that this loop belongs to.</summary>
     /// <exception cref="InvalidOperationException">No replica has been created with this loop yet.</exception>
@@ -217,6 +221,11 @@ public abstract class ApplyLoop : IDisposable
         Volatile.Write(ref _lastEntryTime, time);
         Volatile.Write(ref _appliedIndex, entry.Index);
     }
+
+    /// <summary>
+    /// Records that one of an entry's several commands has been applied, so that the loop does not count as stalled.
+    /// </summary>
+    protected void ReportProgress() => Volatile.Write(ref _appliedParts, _appliedParts + 1);
 
     /// <summary>Called before each batch.</summary>
     /// <param name="isInline">Whether the batch runs on the thread that submitted the work.</param>

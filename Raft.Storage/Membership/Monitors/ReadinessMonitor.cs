@@ -141,8 +141,9 @@ internal sealed class ReadinessMonitor
         Affinity.Require(ThreadRole.Consensus);
         ApplyLoop loop = _context.Replica.Loop;
         long applied = loop.AppliedIndex;
-        long stalledFor = Math.Max(
-            _items.Sample(loop.RunningItem), _entries.Sample(applied < server.Cursors.Committed ? applied : null));
+        long parts = loop.AppliedParts; // progress within an entry moves both positions
+        long stalledFor = Math.Max(_items.Sample(loop.RunningItem + parts),
+            _entries.Sample(applied < server.Cursors.Committed ? applied + parts : null));
         bool isStalled =
             stalledFor >= Math.Max(MinStallMilliseconds, _context.Options.RequestTimeout.TotalMilliseconds / 2);
         if (isStalled && !_isStalled)

@@ -162,6 +162,18 @@ internal sealed class WriteRunTests
     }
 
     [Test]
+    public void ALongRunOfShortWrites_LeavesAllNodesReady()
+    {
+        _cluster.Network.Delay(1, 2, TimeSpan.FromMilliseconds(250));
+        _cluster.Network.Delay(1, 3, TimeSpan.FromMilliseconds(250));
+        _cluster[1].Connect().Send([.. Enumerable.Repeat(AskingScript, PipelinePayload.MaxRequests)]);
+        _cluster.RunFor(7000);
+
+        Assert.That(_cluster.Nodes.Select(node => node.Call("RAFT.HEALTH")).ToArray(), Has.All.EndsWith(" ready"));
+        Assert.That(_cluster.Nodes.Select(node => node.Server.Host.ApplyLoop.IsWithinEntry), Has.All.True);
+    }
+
+    [Test]
     public void ClientReplySkip_DropsOnlyTheFirstReply()
     {
         SimulatedClient client = _cluster[2].Connect();

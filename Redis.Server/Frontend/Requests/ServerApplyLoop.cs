@@ -346,9 +346,14 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             _requestsInBatch++;
             _next = offset < payload.Length ? (ordinal + 1, offset) : default;
             if (IsWithinEntry)
+            {
                 JoinedRequests++;
+                ReportProgress();
+            }
             else
+            {
                 SetApplied(entry.Id, entry.Time);
+            }
 
             // If a client of this node waits for this entry, reply to it. Otherwise, if the command has blocked, its
             // client may be gone. Tell the reconciler, which removes blocked commands that have lost their clients.
