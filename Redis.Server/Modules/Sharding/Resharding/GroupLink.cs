@@ -191,9 +191,15 @@ internal sealed class GroupLink : IDisposable
     }
 
     /// <summary>The other groups in this group's slot table, with the slots that they serve.</summary>
-    private IEnumerable<ShardGroup> Others() => MappedGroup.Parse(Call("CLUSTER", "NODES").Text, out _)
-        .Where(group => group.Id != Group.Id)
-        .Select(group => group.With(SlotText.ParseRanges(group.Slots, SlotRole.Stable)));
+    private IEnumerable<ShardGroup> Others()
+    {
+        RespReply reply = Call("CLUSTER", "NODES");
+        if (reply.IsError)
+            throw new IOException($"{Name} answers: {reply.Text}");
+
+        return MappedGroup.Parse(reply.Text, out _).Where(group => group.Id != Group.Id)
+            .Select(group => group.With(SlotText.ParseRanges(group.Slots, SlotRole.Stable)));
+    }
 
     /// <summary>
     /// Polls until the group's slots equal <paramref name="before"/> or <paramref name="wanted"/>. The slots may
