@@ -21,7 +21,7 @@ internal sealed class ClientHistory
 
             // Subscribers are dismissed after a snapshot, and the connections of a deleted user are closed.
             if (node is { IsUp: true, IsStopping: false } && node.Server == server && name[0] == Workload.General
-                && !MayBeKilled && !HasTimedOutBehindScript)
+                && !MayBeKilled && !HasTimedOutBehindScript && !KnowsRole)
             {
                 throw new SimulationException("connection closed", $"n{node.Id} closed {name} without cause");
             }
@@ -70,6 +70,9 @@ internal sealed class ClientHistory
 
     /// <summary>The GET of each key that it has cached and for which no invalidation has arrived.</summary>
     public Dictionary<string, Operation> Cached { get; } = [];
+
+    /// <summary>A node disconnects such a client when its role changes.</summary>
+    private bool KnowsRole => Operations.Exists(one => one.Name is "role" or "hello" or "info");
 
     private bool HasTimedOutBehindScript => _answered > 0 && Operations[_answered - 1] is var last
         && Replies.IsUnknown(last.Reply!.Raw) && Node.ScriptOverdueAt >= last.Sent.Time;

@@ -1,5 +1,4 @@
 using System.Text;
-using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -12,7 +11,7 @@ internal static class Replies
     private static readonly byte[][] Refusals = Prefixes(
         "CLUSTERDOWN", "LOADING", "TRYAGAIN Leader", "TRYAGAIN Too many", "TIMEOUT no quorum", "MISCONF", "OOM command",
         "NOPERM", "NOAUTH", "NOSCRIPT", "BUSY ", "EXECABORT", "NOCLUSTER", "NOTLEADER", "ERR the token belongs",
-        "READONLY", "CROSSSLOT", Refusal.KeysMigrating.Text, Refusal.NoCoordinator.Text);
+        "READONLY", "CROSSSLOT", "TRYAGAIN\r");
 
     private static readonly byte[][] Unknown =
         Prefixes("TIMEOUT not committed", "TIMEOUT no reply", "UNBLOCKED", "ERR done in this shard group");

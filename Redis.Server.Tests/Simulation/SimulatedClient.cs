@@ -122,7 +122,20 @@ internal sealed class SimulatedClient : IDisposable
 
     public override string ToString() => $"c{Socket?.Peer.Handle - 10_000}@n{Node.Id}";
 
+    /// <summary>Nobody awaits this task, so it reports a broken rule to the scheduler.</summary>
     private async Task ReceiveAsync(SimulatedSocket socket)
+    {
+        try
+        {
+            await ReceiveUntilEndAsync(socket).ConfigureAwait(false);
+        }
+        catch (Exception exception)
+        {
+            _cluster.Scheduler.Fail(exception);
+        }
+    }
+
+    private async Task ReceiveUntilEndAsync(SimulatedSocket socket)
     {
         try
         {
@@ -137,10 +150,6 @@ internal sealed class SimulatedClient : IDisposable
         catch (IOException)
         {
             // A reset ends the connection like an orderly close.
-        }
-        catch (Exception exception)
-        {
-            _cluster.Scheduler.Fail(exception);
         }
 
         if (!IsClosed)

@@ -40,6 +40,57 @@ public sealed class SimulatorFindingTests
     }
 
     [Test]
+    public void AClientThatIsDisconnectedForANewRole_PopsNothingWithoutAReply([Values] bool isPipelined)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        using SimulatedClient worker = cluster[2].Connect();
+        Assert.That(worker.Call("ROLE"), Does.StartWith("[slave"));
+        worker.Send("BLPOP jobs 0");
+        if (isPipelined)
+            worker.Send("LPOP jobs");
+
+        cluster.RunFor(100);
+        Assert.That(cluster[1].Call($"RAFT.TRANSFER_LEADER {cluster[2].MemberId}"), Is.EqualTo("OK"));
+        cluster.RunFor(100);
+        cluster[3].Call("RPUSH jobs a b");
+        cluster.RunFor(2000);
+
+        Assert.That(worker.Read(), Is.EqualTo("[jobs, a]"));
+        Assert.That(worker.IsClosed);
+        Assert.That(cluster[3].Call("LRANGE jobs 0 -1"), Is.EqualTo("[b]"));
+    }
+
+    [Test]
+    public void InGroupVersion3_AWriteAfterAFailedSelect_AbortsExec([Values(-1, 99)] int database)
+    {
+        using SimulatedCluster cluster = new(new ClusterSettings()) { VersionLimit = GroupVersion.OldestPeer };
+        cluster.Form();
+        using SimulatedClient watcher = cluster[2].Connect(), writer = cluster[1].Connect();
+        watcher.Pipeline("WATCH k", "MULTI", "INCR runs");
+        cluster[2].WithholdEntries();
+        writer.Pipeline("MULTI", $"SELECT {database}", "INCR k", "EXEC");
+
+        watcher.Send("EXEC");
+        cluster.RunFor(50);
+        cluster[2].WithholdEntries(false);
+
+        Assert.That(watcher.Read(), Is.EqualTo("nil"));
+    }
+
+    [Test]
+    public void AnAbortedReadOutsideDatabase0_GetsOneReply_OnceTheClusterIsSharded()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new() { Nodes = 1, Options = "--raft.sharding yes" });
+        using SimulatedClient client = cluster[1].Connect();
+        client.Pipeline("WATCH k", "SET k v");
+        Assert.That(client.Call("SELECT 1"), Is.EqualTo("OK"));
+        string id = new('b', 32);
+        Assert.That(cluster[1].Call($"RAFT.SHARDGROUP ADD {id} 0 1 {id}00000001 10.0.0.9:6379"), Is.EqualTo("OK"));
+
+        Assert.That(client.Pipeline("MULTI", "GET k", "EXEC", "PING")[2..], Is.EqualTo((string[])["nil", "PONG"]));
+    }
+
+    [Test]
     public void ABusyNodeThatIsStopped_DeliversThePopsBehindItsScript()
     {
         using SimulatedCluster cluster = SimulatedCluster.Start(new() { Options = "--busy-reply-threshold 1" });

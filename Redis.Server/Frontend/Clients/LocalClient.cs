@@ -260,7 +260,10 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
 
     private void CloseIfIdle()
     {
-        if (_closesWhenIdle && Requests.InFlight == 0 && !connection.IsPaused && !ReceivesPushes)
-            CloseAfterPending();
+        if (_closesWhenIdle && Requests.InFlight == 0
+            && (connection.IgnoresInput || (!connection.IsPaused && !ReceivesPushes)))
+        {
+            connection.EndBetweenRequests();
+        }
     }
 }

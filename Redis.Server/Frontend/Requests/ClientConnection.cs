@@ -17,7 +17,7 @@ internal sealed class ClientConnection
     // The approximate memory of an idle connection's objects.
     private const int BaseBytes = 2 * 1024;
 
-    // How long a client whose user was deleted may take to read its last replies.
+    // How long a client that this node disconnects may take to read its last replies.
     private static readonly TimeSpan GraceForReplies = TimeSpan.FromSeconds(1);
 
     private readonly ConnectionContext _node;
@@ -254,6 +254,30 @@ internal sealed class ClientConnection
         ApplySide.CloseWhenIdle();
     }
 
+    /// <summary>Whether the connection is about to end, so that no further request may run. Thread-safe.</summary>
+    public bool IgnoresInput { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
+
+    /// <summary>
+    /// Ends a connection that has no request in flight. Every request either gets its reply or does not run, because a
+    /// pop without a reply would lose its element.
+    /// </summary>
+    public void EndBetweenRequests()
+    {
+        if (!_socket.Lingers)
+        {
+            // The network thread either sees the flag, or is seen as submitting and then asks for another attempt.
+            IgnoresInput = true;
+            Interlocked.MemoryBarrierProcessWide();
+            if (Requests.IsSubmitting || Requests.InFlight > 0)
+                return;
+
+            _socket.Lingers = true;
+            _ = KillAfterGraceAsync();
+        }
+
+        Output.ShutdownWhenSent();
+    }
+
     /// <summary>Ends the connection without further replies.</summary>
     public void Abandon()
     {
@@ -321,6 +345,14 @@ internal sealed class ClientConnection
             _node.Consensus.ApplyLoop.Post(ApplySide.EndPushes);
     }
 
+    private async Task KillAfterGraceAsync()
+    {
+        await Output.WaitUntilEmptyAsync().ConfigureAwait(false);
+        _node.Clients.Remove(this);
+        await Platform.Delay(GraceForReplies).ConfigureAwait(false);
+        Kill();
+    }
+
     /// <summary>Backpressure: waits until Raft, or else the shard router, has capacity for more writes.</summary>
     private Task WaitForCapacityAsync()
     {
@@ -336,6 +368,9 @@ internal sealed class ClientConnection
             Requests.IsSubmitting = true;
             bool needsInput = Pipeline.SubmitBatch();
             Requests.IsSubmitting = false;
+            if (IgnoresInput && !_socket.Lingers)
+                _node.Consensus.ApplyLoop.Post(ApplySide.CloseWhenIdle);
+
             // A connection beyond maxclients is closed unless its first input was the handshake of another node.
             // The apply thread may be setting _closing for QUIT, so false must never be written back.
             if (needsInput && _isOverLimit && _peer is null)

@@ -147,6 +147,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         if (read.Watches is not { } watches || (!watches.AbortsExec && watches.EarliestExpiry >= now))
             return false;
 
+        _context.Reply.Clear(); // decoding the request may have written an error
         _context.Reply.NullArray();
         return true;
     }

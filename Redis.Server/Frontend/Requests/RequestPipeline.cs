@@ -282,6 +282,12 @@ internal sealed class RequestPipeline
 
     private bool StageBatch()
     {
+        if (_client.IgnoresInput)
+        {
+            _socket.Clear();
+            return true;
+        }
+
         IdentifyUser();
         _parser.IsAuthenticated = _client.Session.IsAuthenticated || _node.Users.AllowsAnonymous;
         _route = _node.Hooks.Router?.RouteOf(_client);

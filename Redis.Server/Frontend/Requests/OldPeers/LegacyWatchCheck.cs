@@ -78,7 +78,7 @@ internal sealed class LegacyWatchCheck(ServerApplyLoop applyLoop, CommandTable t
     {
         payload = ProposalIdPayload.Header.Unwrap(payload);
         Envelope envelope = new(payload);
-        int database = envelope.Database;
+        int? database = envelope.Database;
         payload = envelope.Request;
         switch (payload[0])
         {
@@ -102,7 +102,7 @@ internal sealed class LegacyWatchCheck(ServerApplyLoop applyLoop, CommandTable t
         }
     }
 
-    private bool MayCommandChange(WatchSet watches, ReadOnlySpan<byte> frames, ref int database, out int length)
+    private bool MayCommandChange(WatchSet watches, ReadOnlySpan<byte> frames, ref int? database, out int length)
     {
         _parser.Parse(frames, out length);
         CommandArgs args = _parser.Args(frames[..length]);
@@ -115,18 +115,19 @@ internal sealed class LegacyWatchCheck(ServerApplyLoop applyLoop, CommandTable t
             command = table.Lookup(args);
         }
 
+        // SELECT may fail, so later commands can run in any database.
         if (command?.Has(CommandTraits.SelectsDatabase) == true)
-            database = Numbers.TryParseInteger(args[1], out long number) ? (int)number : database;
+            database = null;
 
         if (command is null || !command.EntersLog)
             return false;
 
         _keys.Clear();
-        if (command.Has(CommandTraits.EmptiesAll))
+        if (command.Has(CommandTraits.EmptiesAll) || (command.Has(CommandTraits.EmptiesDatabase) && database is null))
             return watches.Databases.Any(static keys => keys.AnyExisted);
 
         if (command.Has(CommandTraits.EmptiesDatabase))
-            return watches.GetKeys(database) is { AnyExisted: true };
+            return watches.GetKeys(database!.Value) is { AnyExisted: true };
 
         if (command.ReachesOtherDatabaseIf?.Invoke(args) == true)
             return true;
@@ -134,9 +135,17 @@ internal sealed class LegacyWatchCheck(ServerApplyLoop applyLoop, CommandTable t
         if ((command.Categories & AclCategories.Scripting) != 0 || !KeyFinder.TryFind(command, args, _keys))
             return true; // a script may change keys it does not name
 
-        if (watches.GetKeys(database) is not { } watched)
-            return false;
+        foreach (WatchedKeys watched in watches.Databases)
+        {
+            if ((database is not { } number || watched == watches.GetKeys(number)) && WritesAny(watched, args))
+                return true;
+        }
 
+        return false;
+    }
+
+    private bool WritesAny(WatchedKeys watched, CommandArgs args)
+    {
         foreach (KeyPosition key in _keys)
         {
             if ((key.Flags & KeyFlags.ReadOnly) == 0 && watched.Keys.Contains(args[key.Position]))
