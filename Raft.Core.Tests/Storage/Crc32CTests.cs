@@ -17,6 +17,19 @@ internal sealed class Crc32CTests
     }
 
     [Test]
+    public void ALongInput_HasTheChecksumOfItsSingleBytes()
+    {
+        byte[] bytes = new byte[2500];
+        new Random(1).NextBytes(bytes);
+        uint expected = 7;
+        for (int end = 1; end < bytes.Length; end++)
+        {
+            expected = Crc32C.Append(expected, bytes.AsSpan(end, 1));
+            Assert.That(Crc32C.Append(7, bytes.AsSpan(1, end)), Is.EqualTo(expected));
+        }
+    }
+
+    [Test]
     public void Incremental_checksum_equals_the_checksum_of_the_whole()
     {
         byte[] bytes = new byte[100];

@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.ComponentModel;
 using System.Numerics;
+using System.Runtime.InteropServices;
 
 namespace Raft.Storage;
 
@@ -8,6 +9,12 @@ namespace Raft.Storage;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public static class Crc32C
 {
+    // The instruction takes three cycles, but one can begin in each. So three adjacent lanes are summed side by side.
+    private const int LaneBytes = 256;
+
+    // For each byte of the CRC register and each of its values: the register after a lane of zeros.
+    private static readonly uint[] AfterZeros = CreateTable();
+
     /// <summary>Computes the checksum of the bytes.</summary>
     public static uint Of(ReadOnlySpan<byte> bytes) => Append(0, bytes);
 
@@ -15,6 +22,9 @@ public static class Crc32C
     public static uint Append(uint crc, ReadOnlySpan<byte> bytes)
     {
         crc = ~crc;
+        for (; bytes.Length >= 3 * LaneBytes; bytes = bytes[(3 * LaneBytes)..])
+            crc = AppendLanes(crc, bytes);
+
         while (bytes.Length >= sizeof(ulong))
         {
             crc = BitOperations.Crc32C(crc, BinaryPrimitives.ReadUInt64LittleEndian(bytes));
@@ -25,5 +35,41 @@ public static class Crc32C
             crc = BitOperations.Crc32C(crc, b);
 
         return ~crc;
+    }
+
+    private static uint AppendLanes(uint first, ReadOnlySpan<byte> bytes)
+    {
+        const int count = LaneBytes / sizeof(ulong);
+        ReadOnlySpan<ulong> words = MemoryMarshal.Cast<byte, ulong>(bytes)[..(3 * count)];
+        uint second = 0;
+        uint third = 0;
+        for (int i = 0; i < count; i++)
+        {
+            first = BitOperations.Crc32C(first, LittleEndian(words[i]));
+            second = BitOperations.Crc32C(second, LittleEndian(words[i + count]));
+            third = BitOperations.Crc32C(third, LittleEndian(words[i + (2 * count)]));
+        }
+
+        // A CRC is linear: that of two parts is that of the first followed by zeros, XOR that of the second.
+        return SkipLane(SkipLane(first) ^ second) ^ third;
+    }
+
+    private static ulong LittleEndian(ulong word) =>
+        BitConverter.IsLittleEndian ? word : BinaryPrimitives.ReverseEndianness(word);
+
+    private static uint SkipLane(uint crc) => AfterZeros[(byte)crc] ^ AfterZeros[256 + (byte)(crc >> 8)]
+        ^ AfterZeros[512 + (byte)(crc >> 16)] ^ AfterZeros[768 + (crc >> 24)];
+
+    private static uint[] CreateTable()
+    {
+        uint[] table = new uint[sizeof(uint) * 256];
+        for (int i = 0; i < table.Length; i++)
+        {
+            table[i] = (uint)(i % 256) << (8 * (i / 256));
+            for (int done = 0; done < LaneBytes; done += sizeof(ulong))
+                table[i] = BitOperations.Crc32C(table[i], 0UL);
+        }
+
+        return table;
     }
 }
