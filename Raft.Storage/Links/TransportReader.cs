@@ -33,6 +33,9 @@ public sealed class TransportReader
 
     private const int MaxPipeRead = 256 * 1024;
 
+    // While reads fill the buffer, it grows up to this size, so that a pipeline takes one system call and one batch.
+    private const int MaxAdaptiveCapacity = 16 * 1024;
+
     private readonly Transport _transport;
     private readonly EpollTransport? _epoll;
     private int _minCapacity = 1024;
@@ -161,6 +164,9 @@ public sealed class TransportReader
     private ValueTask<int> StartRead(int needed)
     {
         _needed = needed;
+        if (_epoll is not null && _end == _buffer.Length && _minCapacity < MaxAdaptiveCapacity)
+            _minCapacity = (int)Math.Clamp(2L * _buffer.Length, _minCapacity, MaxAdaptiveCapacity);
+
         if (_segmentEnd is { } segmentEnd)
         {
             _segmentEnd = null;
@@ -245,7 +251,8 @@ public sealed class TransportReader
         // after each read. Compacting each time would be quadratic, so a buffer that is more than half full grows
         // instead.
         ReadOnlySpan<byte> unread = Unread.Span;
-        if (length + wanted <= _buffer.Length && (_areLengthsExact || length <= _buffer.Length / 2))
+        if (length + wanted <= _buffer.Length && _buffer.Length >= _minCapacity
+            && (_areLengthsExact || length <= _buffer.Length / 2))
         {
             unread.CopyTo(_buffer);
         }

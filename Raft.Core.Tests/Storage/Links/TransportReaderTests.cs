@@ -110,6 +110,30 @@ internal sealed class TransportReaderTests
         }
     }
 
+    [Test]
+    public async Task ARepeatedBurst_ComesToFitIntoOneRead()
+    {
+        TimeSpan limit = TimeSpan.FromSeconds(30);
+        using Socket listener = new(SocketType.Stream, ProtocolType.Tcp);
+        listener.Bind(new IPEndPoint(IPAddress.Loopback, 0));
+        listener.Listen();
+        Transport near = await TcpDialer.ConnectAsync("127.0.0.1", ((IPEndPoint)listener.LocalEndPoint!).Port,
+            limit, tls: null, CancellationToken.None, avoidsSocketLoop: false);
+        using Socket far = await listener.AcceptAsync();
+        byte[] burst = new byte[3000];
+        for (int round = 0; round < 4; round++)
+        {
+            for (int left = await far.SendAsync(burst); left > 0; near.Reader.Consume(near.Reader.Length))
+            {
+                Assert.That(await near.Reader.ReadAsync().AsTask().WaitAsync(limit));
+                left -= near.Reader.Length;
+            }
+        }
+
+        Assert.That(near.Reader.Capacity, Is.InRange(burst.Length, Math.Max(4096, Transport.SegmentSize)));
+        near.Close();
+    }
+
     private int Consume(Random random)
     {
         int count = random.Next(3) == 0 ? Reader.Length : random.Next(Reader.Length + 1);
