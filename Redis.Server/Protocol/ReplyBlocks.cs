@@ -86,6 +86,12 @@ internal sealed class ReplyBlocks
 
     public void Clear()
     {
+        if (_blocks.Count > 0)
+            ReturnBlocks();
+    }
+
+    private void ReturnBlocks()
+    {
         foreach (Block block in _blocks)
             BufferPool.Return(block.Buffer);
 

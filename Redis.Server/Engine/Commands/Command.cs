@@ -202,7 +202,7 @@ internal class Command
     public CallPredicate? QuickIf { get; init; }
 
     /// <summary>Whether this call is quick.</summary>
-    public bool IsQuickCall(CommandArgs args) => IsQuick || QuickIf?.Invoke(args) == true;
+    public bool IsQuickCall(in CommandArgs args) => IsQuick || QuickIf?.Invoke(args) == true;
 
     /// <inheritdoc cref="CommandTraits.NeedsCallerRights"/>
     public virtual bool NeedsCallerRights => Has(CommandTraits.NeedsCallerRights);

@@ -77,7 +77,7 @@ internal sealed class CommandContext
     }
 
     /// <summary>Runs a data command, and records its effects if <see cref="EngineStep.Effects"/> is set.</summary>
-    public void Run(Command command, CommandArgs args)
+    public void Run(Command command, in CommandArgs args)
     {
         if (Step.Effects is { } effects && Step.IsApplying)
             effects.Run(command, args);

@@ -51,7 +51,7 @@ internal sealed class CommandTable
     /// <summary>
     /// Looks up the command or subcommand of a request without checking its arity; null if it is unknown.
     /// </summary>
-    public Command? Lookup(CommandArgs args)
+    public Command? Lookup(in CommandArgs args)
     {
         ref readonly Slot slot = ref _slots[SlotOf(args[0], out _)];
         return slot.Subcommands is { } subcommands && args.Count > 1 ? subcommands.Find(args[1]) : slot.Command;

@@ -9,7 +9,7 @@ namespace Redis.Server.Engine.Commands;
 internal struct CurrentRequest()
 {
     /// <summary>The instruction and memory limits for scripts of this entry or read.</summary>
-    public ScriptLimits ScriptLimits { get; init; } = ScriptLimits.Default;
+    public ScriptLimits ScriptLimits { get; set; } = ScriptLimits.Default;
 
     /// <summary>
     /// The calling user, or null if that user is unrestricted. Set only for commands that check permissions while they
@@ -35,13 +35,13 @@ internal struct CurrentRequest()
     public bool RepliesToScript { get; set; }
 
     /// <summary>During a read, the client's WATCHed keys; null if the client cannot watch keys.</summary>
-    public WatchSet? Watches { get; init; }
+    public WatchSet? Watches { get; set; }
 
     /// <summary>
     /// Set for reads on a follower, which are never proposed as entries. They may still wait for another entry to
     /// advance cluster time.
     /// </summary>
-    public bool SkipsWriteBack { get; init; }
+    public bool SkipsWriteBack { get; set; }
 
     /// <summary>
     /// Set by a read that computed something worth storing, such as the estimate of PFCOUNT. The command is then
@@ -54,4 +54,11 @@ internal struct CurrentRequest()
     /// timeout.
     /// </summary>
     public long ResumedDeadline { get; init; }
+
+    /// <summary>Restores the defaults in place. Assigning a new value costs a call into the runtime.</summary>
+    public void Reset()
+    {
+        this = default;
+        ScriptLimits = ScriptLimits.Default;
+    }
 }

@@ -13,7 +13,7 @@ internal sealed class EngineStep(CommandContext context)
     private readonly ReplicatedState _state = context.State;
     private readonly DeterministicRandom _random = new();
     private bool _isSeeded;
-    private long _ordinal;
+    private long _seed; // beside the term; the generator is seeded only when it is used
     private long _reads;
 
     /// <summary>The entry being applied; for a read, the last applied one.</summary>
@@ -54,7 +54,7 @@ internal sealed class EngineStep(CommandContext context)
         get
         {
             if (!_isSeeded)
-                _random.Seed(Entry.Term, Entry.Index + (_ordinal << OrdinalShift));
+                _random.Seed(Entry.Term, _seed);
             _isSeeded = true;
             return _random;
         }
@@ -76,7 +76,7 @@ internal sealed class EngineStep(CommandContext context)
     public void BeginEntry(EntryPosition entry, long time, int ordinal = 0)
     {
         Entry = entry;
-        _ordinal = ordinal;
+        _seed = entry.Index + ((long)ordinal << OrdinalShift);
         IsApplying = true;
         _databases.Now = time;
         _isSeeded = false;
@@ -110,7 +110,7 @@ internal sealed class EngineStep(CommandContext context)
         Entry = at;
         IsApplying = false;
         _databases.Now = time;
-        _random.Seed(Entry.Term, long.MinValue + _reads++);
-        _isSeeded = true;
+        _seed = long.MinValue + _reads++;
+        _isSeeded = false;
     }
 }

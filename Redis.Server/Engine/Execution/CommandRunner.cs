@@ -13,7 +13,7 @@ namespace Redis.Server.Engine.Execution;
 
 /// <summary>
 /// The entry point of the engine: applies log entries to the replicated state, and runs reads, which have the same
-/// payload format as entries. Call <see cref="Prepare"/> with a payload, and then <see cref="Apply"/> or
+/// payload format as entries. Call <c>Prepare</c> with a payload, and then <see cref="Apply"/> or
 /// <see cref="Read"/>. The reply is left in <see cref="CommandContext.Reply"/>. Not thread-safe.
 /// </summary>
 internal sealed class CommandRunner
@@ -86,13 +86,21 @@ internal sealed class CommandRunner
         request.Command is ScriptCommand { IsReadStateDependent: true } call && !call.IsRead(_scripts, request.Args);
 
     /// <summary>Decodes the next payload to be run.</summary>
+    public PreparedRequest Prepare(ReadOnlyMemory<byte> payload)
+    {
+        Prepare(payload, command: null, ranges: default, out PreparedRequest request);
+        return request;
+    }
+
+    /// <summary>Decodes the next payload in place, which saves a copy of the large result.</summary>
     /// <param name="payload">The payload of a log entry or of a read.</param>
     /// <param name="command">Its command, if <paramref name="ranges"/> is given.</param>
     /// <param name="ranges">Its arguments, if they are known (<see cref="ParsedCommand"/>).</param>
-    public PreparedRequest Prepare(
-        ReadOnlyMemory<byte> payload, Command? command = null, scoped ReadOnlySpan<ArgRange> ranges = default)
+    /// <param name="request">The result.</param>
+    public void Prepare(ReadOnlyMemory<byte> payload, Command? command, scoped ReadOnlySpan<ArgRange> ranges,
+        out PreparedRequest request)
     {
-        PreparedRequest request = new();
+        request = default;
         int replyAt = _context.Reply.Length;
         try
         {
@@ -103,10 +111,9 @@ internal sealed class CommandRunner
             // If it were not caught, the exception would stop every node, now and after each restart. Reply with an
             // error instead, and replace the payload with a tick, an entry that only advances time.
             ReplyInternalError(exception, replyAt);
-            request = new PreparedRequest { Payload = EntryPayload.TickBytes, IsQuick = true };
+            request = default;
+            (request.Payload, request.IsQuick) = (EntryPayload.TickBytes, true);
         }
-
-        return request;
     }
 
     /// <summary>
@@ -116,8 +123,7 @@ internal sealed class CommandRunner
     public void Apply(
         in PreparedRequest request, EntryPosition entry, long time, EngineClient? client = null, int ordinal = 0)
     {
-        _context.Request = request.Circumstances;
-        _context.Select(request.Database);
+        Enter(request);
         _context.Step.BeginEntry(entry, time, ordinal);
         Run(request, client);
         _context.Step.EndEntry(ExpiresActively ? MaxExpiriesPerEntry : 0);
@@ -158,8 +164,9 @@ internal sealed class CommandRunner
     public bool Read(in PreparedRequest request, EntryPosition at, long clusterTime, long now, bool isByClusterTime,
         EngineClient? client, bool skipsWriteBack = false)
     {
-        _context.Request = request.Circumstances with { Watches = client?.Watches, SkipsWriteBack = skipsWriteBack };
-        _context.Select(request.Database);
+        Enter(request);
+        _context.Request.Watches = client?.Watches;
+        _context.Request.SkipsWriteBack = skipsWriteBack;
         Databases databases = _context.Databases;
         _context.Step.BeginRead(at, clusterTime);
         databases.Clock = now;
@@ -207,7 +214,7 @@ internal sealed class CommandRunner
     }
 
     /// <summary>Runs one data command of the current request.</summary>
-    public void RunMeasured(Command command, CommandArgs args, EngineClient? client)
+    public void RunMeasured(Command command, in CommandArgs args, EngineClient? client)
     {
         if (_context.State.Forbids(command))
         {
@@ -243,6 +250,16 @@ internal sealed class CommandRunner
         _onDefect?.Invoke(exception);
         _context.Reply.Truncate(replyAt);
         _context.Reply.Error("ERR internal error, see the server's log"u8);
+    }
+
+    private void Enter(in PreparedRequest request)
+    {
+        if (request.Circumstances.HasValue)
+            _context.Request = request.Circumstances.Value;
+        else
+            _context.Request.Reset();
+
+        _context.Select(request.Database);
     }
 
     private void Run(in PreparedRequest request, EngineClient? client)
@@ -405,7 +422,7 @@ internal sealed class CommandRunner
             RequestFingerprint fingerprint = OnceCommand.FingerprintOf(_context, single, innerArgs);
             fingerprint =
                 request.ResumedFingerprint is { } original ? new RequestFingerprint(original, original) : fingerprint;
-            ReadOnlySpan<byte> token = request.Words[1];
+            ReadOnlySpan<byte> token = request.Token.Span;
             return new OnceRequest(token, Prefetcher.HashOf(token, _context.Step.Entry), fingerprint, slot, version);
         }
 

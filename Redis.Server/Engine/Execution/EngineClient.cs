@@ -50,7 +50,7 @@ internal interface ICommandMeter
 
     /// <summary>Records a finished command. The client is null if it is connected to another node.</summary>
     void OnExecuted(
-        Command command, CommandArgs args, long started, bool failed, EngineClient? client, long replyBytes = 0);
+        Command command, in CommandArgs args, long started, bool failed, EngineClient? client, long replyBytes = 0);
 
     /// <summary>
     /// Shows MONITOR clients the command that starts a script. Returns an observer that also shows them the commands

@@ -45,7 +45,11 @@ internal sealed class KeyPrefetcher(CommandContext context)
     public void Note(ReadOnlySpan<byte> payload, EntryPosition entry)
     {
         // Strip the headers that name the ACL user and the database.
-        UserPayload.Take(ref payload, out _);
+        if (payload[0] == EntryPayload.User)
+            UserPayload.Take(ref payload, out _);
+        else
+            payload = payload[UserPayload.LengthIfDefault(payload[0])..];
+
         int database = DatabasePayload.Take(ref payload);
         if (database < 0)
             return; // an invalid entry that release 0.2.0 could write; it accesses no key

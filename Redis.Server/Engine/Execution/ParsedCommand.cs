@@ -9,8 +9,8 @@ namespace Redis.Server.Engine.Execution;
 /// </summary>
 internal struct ParsedCommand
 {
-    // Enough for SET key value EX seconds. Longer commands are parsed again.
-    private const int MaxArguments = 5;
+    // Enough for SET key value NX EX seconds. Longer commands are parsed again.
+    private const int MaxArguments = 6;
 
     private ArgRanges _ranges;
     private int _count;
@@ -19,7 +19,7 @@ internal struct ParsedCommand
     [UnscopedRef]
     public readonly ReadOnlySpan<ArgRange> Ranges => ((ReadOnlySpan<ArgRange>)_ranges)[.._count];
 
-    public void Set(CommandArgs args)
+    public void Set(in CommandArgs args)
     {
         ReadOnlySpan<ArgRange> ranges = args.Ranges;
         _count = ranges.Length <= MaxArguments ? ranges.Length : 0;

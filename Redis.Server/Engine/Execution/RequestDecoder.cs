@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Redis.Server.Engine.Acl;
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Entries;
@@ -6,23 +7,20 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Execution;
 
 /// <summary>A decoded payload. It is valid until the next one is decoded, which reuses the parser.</summary>
-internal ref struct PreparedRequest()
+internal ref struct PreparedRequest
 {
     public ReadOnlyMemory<byte> Payload; // without its headers
     public Command? Command; // null for a transaction, for a payload that is not a request, and for a rejected command
-    public CommandArgs Words; // of a single command, including RAFT.ONCE and its token
+    public CommandArgs Args; // of a single command, without RAFT.ONCE and its token
     public bool IsQuick; // cheap enough to run on a network thread
     public int Database;
-    public CurrentRequest Circumstances = new();
+    public CurrentRequest? Circumstances; // null if the payload has no headers
     public UserToCheck? User; // null unless the users have changed since the request was received
     public bool HasToken; // the request runs at most once (RAFT.ONCE); retries get its stored reply
     public int StoredReplyVersion; // the RESP version of the stored reply; 0 if unspecified
     public ulong? ResumedFingerprint; // for a blocking command that is proposed again: the original request's hash
-    public ReadOnlyMemory<byte> Token; // a transaction's idempotency token
+    public ReadOnlyMemory<byte> Token; // the idempotency token
     public ReadOnlyMemory<byte> Watched; // a transaction's WATCHed keys, encoded
-
-    /// <summary>The arguments of a single command, without its token.</summary>
-    public readonly CommandArgs Args => HasToken ? Words.From(OnceCommand.PrefixArgumentCount) : Words;
 }
 
 /// <summary>Decodes the payloads of entries and reads, and writes the error for one that cannot run.</summary>
@@ -55,24 +53,33 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
         }
 
         request.Payload = payload;
+        if (bytes[0] != EntryPayload.Command || ranges.IsEmpty || known!.Since > context.Version)
+            return DecodeUnparsed(bytes, ref request);
+
+        _parser.Restore(ranges);
+        request.Command = known;
+        request.Args = _parser.Args(bytes);
+        return bytes.Length < LongPayload && known.IsQuickCall(request.Args);
+    }
+
+    [MethodImpl(MethodImplOptions.NoInlining)] // or every caller would have to clear its locals
+    private bool DecodeUnparsed(ReadOnlySpan<byte> bytes, ref PreparedRequest request)
+    {
         switch (bytes[0])
         {
-            case EntryPayload.Command when !ranges.IsEmpty && known!.Since <= context.Version:
-                _parser.Restore(ranges);
-                request.Command = known;
-                request.Words = _parser.Args(bytes);
-                return payload.Length < LongPayload && known.IsQuickCall(request.Words);
             case EntryPayload.Command:
-                CommandArgs args = request.Words = Parse(bytes, out _);
+                CommandArgs args = Parse(bytes, out _);
                 request.Command = Resolve(args);
                 request.HasToken = OnceCommand.WrapsCommand(request.Command, args);
                 if (request.HasToken)
                 {
+                    request.Token = request.Payload.Slice(args.Ranges[1].Offset, args.Ranges[1].Length);
                     args = OnceCommand.Unwrap(request.Command, args);
                     request.Command = Resolve(args);
                 }
 
-                return request.Command is null || (payload.Length < LongPayload && request.Command.IsQuickCall(args));
+                request.Args = args;
+                return request.Command is null || (bytes.Length < LongPayload && request.Command.IsQuickCall(args));
             case EntryPayload.Transaction or EntryPayload.Options:
                 return false;
             default:
@@ -105,6 +112,7 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
     /// <summary>
     /// Copies the headers of a payload into <paramref name="request"/>, and returns the request inside.
     /// </summary>
+    [MethodImpl(MethodImplOptions.NoInlining)]
     private ReadOnlyMemory<byte> Unwrap(ReadOnlyMemory<byte> payload, ref PreparedRequest request)
     {
         Envelope envelope = new(payload.Span);

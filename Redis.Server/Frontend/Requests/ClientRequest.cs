@@ -167,7 +167,7 @@ internal sealed class ClientRequest
             Keep(header, database, bytes.Span);
     }
 
-    public void KeepArguments(CommandArgs args) => _parsed.Set(args);
+    public void KeepArguments(in CommandArgs args) => _parsed.Set(args);
 
     /// <summary>Replaces the payload of a staged write by a copy that includes its headers.</summary>
     public void ReplacePayload(ReadOnlyMemory<byte> copy) => (Payload, Header, Database) = (copy, null, 0);
@@ -318,7 +318,11 @@ internal sealed class ClientRequest
     {
         if (header is not null)
         {
-            header.CopyTo(destination);
+            if (header is [byte only])
+                destination[0] = only; // the usual header, which is not worth a call
+            else
+                header.CopyTo(destination);
+
             destination = destination[header.Length..];
         }
 

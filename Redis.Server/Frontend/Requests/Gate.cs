@@ -116,7 +116,7 @@ internal sealed class Gate(ConnectionContext node, ClientConnection client, Requ
     /// that do not depend on the command are made once for consecutive plain commands. Returns false, and does nothing,
     /// if the request needs the full checks.
     /// </summary>
-    public bool TryStagePlain(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame)
+    public bool TryStagePlain(Command? command, in CommandArgs args, ReadOnlyMemory<byte> frame)
     {
         Affinity.Require(ThreadRole.Network);
         if (command is null || !RequestClassifier.IsPlain(command) || !command.Accepts(args.Count))

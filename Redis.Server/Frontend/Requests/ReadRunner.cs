@@ -52,7 +52,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
 
         responder.BeginReply(queue);
 
-        PreparedRequest prepared = runner.Prepare(read.Payload, read.Command, read.Arguments);
+        runner.Prepare(read.Payload, read.Command, read.Arguments, out PreparedRequest prepared);
         if (!prepared.IsQuick && isInline)
             return DeferToApplyThread(queue);
 
@@ -104,7 +104,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         responder.BeginReply(queue);
         if (!IsAborted(read, time))
         {
-            PreparedRequest prepared = runner.Prepare(read.Payload, read.Command, read.Arguments);
+            runner.Prepare(read.Payload, read.Command, read.Arguments, out PreparedRequest prepared);
             runner.Read(prepared, loop.LastApplied.Position, time, time, isByClusterTime: true, queue);
         }
 

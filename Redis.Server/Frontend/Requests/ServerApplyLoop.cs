@@ -329,8 +329,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             ClientRequest? request =
                 queue is null ? null : _responder.AdvanceTo(queue, work.Number + ordinal, entry.Time);
             _responder.BeginReply(queue);
-            PreparedRequest prepared =
-                _runner.Prepare(entry.Payload, request?.Command, request is null ? default : request.Arguments);
+            _runner.Prepare(entry.Payload, request?.Command, request is null ? default : request.Arguments,
+                out PreparedRequest prepared);
             if (!prepared.IsQuick && isInline)
                 return false;
 

@@ -65,7 +65,7 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
     /// <param name="failed">Whether it replied with an error.</param>
     /// <param name="client">The client; null if the command came from another node.</param>
     /// <param name="replyBytes">The length of the reply.</param>
-    public void RecordExecuted(Command command, CommandArgs args, long started, bool failed, IClientIdentity? client,
+    public void RecordExecuted(Command command, in CommandArgs args, long started, bool failed, IClientIdentity? client,
         long replyBytes = 0)
     {
         if (Monitors.Count > 0 && client is not null)
@@ -97,7 +97,7 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
     }
 
     void ICommandMeter.OnExecuted(
-        Command command, CommandArgs args, long started, bool failed, EngineClient? client, long replyBytes) =>
+        Command command, in CommandArgs args, long started, bool failed, EngineClient? client, long replyBytes) =>
         RecordExecuted(command, args, started, failed, (IClientIdentity?)client, replyBytes);
 
     IScriptCallObserver? ICommandMeter.OnScriptStarting(Command command, CommandArgs args, EngineClient client)
@@ -181,7 +181,7 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
         return nanoseconds - shared;
     }
 
-    private void LogIfSlow(Command command, CommandArgs args, long microseconds, IClientIdentity? client)
+    private void LogIfSlow(Command command, in CommandArgs args, long microseconds, IClientIdentity? client)
     {
         // The unsigned comparison makes -1 disable the slow log.
         if ((ulong)_options.SlowLogSlowerThanMicroseconds <= (ulong)microseconds
