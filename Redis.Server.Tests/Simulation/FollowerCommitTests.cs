@@ -58,15 +58,63 @@ public sealed class FollowerCommitTests
         Assert.That(cluster.Leader.Call("GET k"), Is.EqualTo("v"));
     }
 
-    [Test]
-    public void ASaveAtTheLeader_ContainsTheWrite()
+    [TestCase("SAVE")]
+    [TestCase("RAFT.DEBUG COMPACT")]
+    public void ASaveAtTheLeader_ContainsTheWrite(string save)
     {
         using SimulatedCluster cluster = StartApart();
         CommitAtFollower(cluster, "SET k acknowledged");
 
-        Assert.That(cluster.Leader.Call("SAVE"), Is.EqualTo("OK"));
+        Assert.That(cluster.Leader.Call(save), Is.EqualTo("OK"));
 
         Assert.That(cluster.Leader.ReadSnapshot().AsSpan().IndexOf("acknowledged"u8), Is.Positive);
+    }
+
+    [Test]
+    public void AShutdownOfTheLeader_SavesTheWrite()
+    {
+        using SimulatedCluster cluster = StartApart();
+        SimulatedNode leader = cluster.Leader;
+        CommitAtFollower(cluster, "SET k acknowledged");
+
+        leader.Connect().Send("SHUTDOWN SAVE");
+        cluster.RunFor(2000);
+
+        Assert.That(leader.ReadSnapshot().AsSpan().IndexOf("acknowledged"u8), Is.Positive);
+    }
+
+    [TestCase("WAIT 2 100", "1")]
+    [TestCase("WAITAOF 1 2 100", "[1, 1]")]
+    public void AWaitAtTheLeader_CountsOnlyNodesWithTheWrite(string wait, string expected)
+    {
+        using SimulatedCluster cluster = StartApart();
+        cluster.Network.Hold(cluster.Leader.Id, cluster.Followers[1].Id);
+        CommitAtFollower(cluster, "SET k v");
+
+        Assert.That(cluster.Leader.Call(wait), Is.EqualTo(expected));
+    }
+
+    [Test]
+    public void TheLeadersKeyspaceSection_CountsTheWrite()
+    {
+        using SimulatedCluster cluster = StartApart();
+        CommitAtFollower(cluster, "SET k v");
+
+        Assert.That(cluster.Leader.Call("INFO keyspace"), Does.Contain("db0:keys=1"));
+    }
+
+    [Test]
+    public void AGroupThatAFollowerMadeWritable_AcceptsWritesAtAnyNode([Range(1, 3)] int node, [Values] bool inMulti)
+    {
+        using SimulatedCluster cluster = StartApart();
+        Assert.That(cluster.Leader.Call("REPLICAOF 127.0.0.1 1"), Is.EqualTo("OK"));
+        cluster.RunFor(500);
+        Assert.That(cluster[node].Call("SET k v"), Does.Contain("READONLY"));
+        CommitAtFollower(cluster, "REPLICAOF NO ONE");
+
+        string[] requests = inMulti ? ["MULTI", "SET k v", "EXEC"] : ["SET k v"];
+
+        Assert.That(cluster[node].Connect().Pipeline(requests)[^1], Is.EqualTo(inMulti ? "[OK]" : "OK"));
     }
 
     [TestCase("ACL SETUSER u on >secret", "AUTH u secret", "OK")]
@@ -76,6 +124,9 @@ public sealed class FollowerCommitTests
     [TestCase("SCRIPT LOAD 'return 1'", "EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0", "1")]
     [TestCase("SUBSCRIBE news", "PUBSUB NUMSUB news", "[news, 1]")]
     [TestCase("SET k v", "DBSIZE", "1")]
+    [TestCase("SCRIPT LOAD 'return 1'", "SCRIPT EXISTS e0e1f9fabfc9d4800c877a703b823ac0578ff8db", "[1]")]
+    [TestCase("FUNCTION LOAD \"#!lua name=l\\nredis.register_function('f', function() return 1 end)\"",
+        "FCALL f 0", "1")]
     public void TheLeader_KnowsWhatAFollowerHasAcknowledged(string write, string query, string expected)
     {
         using SimulatedCluster cluster = StartApart();

@@ -212,7 +212,7 @@ internal sealed class Gate(ConnectionContext node, ClientConnection client, Requ
         bool needsCurrentState =
             (NeedsCurrentUsers(command, args, needsAuth, denial.IsDenied) && node.Users.AreReplicated(node.Status))
             || (!needsAuth && (MayLackMemory(command) || ShowsReplicatedState(command, args)));
-        needsCurrentState |= !needsAuth && Barrier.MayMissFollowersWrite(command);
+        needsCurrentState |= !needsAuth && (Barrier.MayMissFollowersWrite(command, args) || SeemsReadOnly(command));
         if (needsCurrentState && Barrier.TryRequest())
             return false;
 
@@ -300,6 +300,10 @@ internal sealed class Gate(ConnectionContext node, ClientConnection client, Requ
             || (TransactionControl.IsExec(command) && client.Transaction.HasScript))
         && IsOutOfMemoryHere;
 
+    /// <summary>Whether this node would reply READONLY, a state that another node may just have ended.</summary>
+    private bool SeemsReadOnly(Command command) =>
+        DataReplacement.Of(node.Engine).IsReadOnly && ChangesKeys(command) && IsReadOnlyStateCurrent;
+
     /// <summary>Why the command cannot run here or now, whatever the client's rights; null if it can.</summary>
     /// <param name="command">The command.</param>
     /// <param name="hasIdempotencyToken">
@@ -323,11 +327,8 @@ internal sealed class Gate(ConnectionContext node, ClientConnection client, Requ
         if (MayAddData(command) && IsOutOfMemoryHere && !hasIdempotencyToken)
             return OutOfMemoryReply.Build(node.Engine.Databases);
 
-        if (DataReplacement.Of(node.Engine).IsReadOnly && ChangesKeys(command) && !hasIdempotencyToken
-            && IsReadOnlyStateCurrent)
-        {
+        if (!hasIdempotencyToken && SeemsReadOnly(command))
             return ReadOnly;
-        }
 
         if (client.IsInSubscribedMode && command is not LocalCommand { IsAllowedToSubscribers: true })
         {

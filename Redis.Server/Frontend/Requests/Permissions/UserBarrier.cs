@@ -50,9 +50,8 @@ internal sealed class UserBarrier(ServerOptions options, Scripts scripts, Consen
     /// Whether this is a command such as SAVE or CONFIG REWRITE at a leader that may trail a follower. Operators expect
     /// the leader to have every acknowledged write. Commands that run or repair the cluster never wait for that.
     /// </summary>
-    public bool MayMissFollowersWrite(Command command) =>
-        command.Has(CommandFlags.Admin) && command is LocalCommand && !command.Has(CommandFlags.AllowBusy)
-        && !command.FullName.StartsWith("raft.", StringComparison.Ordinal) && consensus.MayTrailFollower;
+    public bool MayMissFollowersWrite(Command command, CommandArgs args) =>
+        command is LocalCommand local && ExpectsAllWrites(local, args) && consensus.MayTrailFollower;
 
     /// <summary>Records where the next request ends in the client's input.</summary>
     public void SetRequestEnd(long end) => _requestEnd = end;
@@ -82,6 +81,27 @@ internal sealed class UserBarrier(ServerOptions options, Scripts scripts, Consen
             await passed.Task.WaitAsync(options.Raft.ProxyResponseTimeout, Platform.Time)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
+    }
+
+    private static bool ExpectsAllWrites(LocalCommand command, CommandArgs args) => command.FullName switch
+    {
+        "wait" or "waitaof" => true, // they cover the writes of other connections too
+        "info" => HasArgument(args, "keyspace"u8), // monitors send a plain INFO, and need it most when commits stall
+        "shutdown" => HasArgument(args, "save"u8),
+        "raft.debug" => args.Is(1, "compact"u8) || args.Is(1, "exec"u8),
+        _ => command.Has(CommandFlags.Admin) && !command.Has(CommandFlags.AllowBusy)
+            && !command.FullName.StartsWith("raft.", StringComparison.Ordinal),
+    };
+
+    private static bool HasArgument(CommandArgs args, ReadOnlySpan<byte> word)
+    {
+        for (int i = 1; i < args.Count; i++)
+        {
+            if (args.Is(i, word))
+                return true;
+        }
+
+        return false;
     }
 
     /// <summary>

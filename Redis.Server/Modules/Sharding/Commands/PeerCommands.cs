@@ -55,7 +55,9 @@ internal sealed class PeerCommands(CommandContext context, Consensus consensus, 
             return reply.Fail(Invalid);
 
         // The follower may have applied its change before this leader, which compares the groups with its own state.
-        return consensus.MayTrailFollower && consensus.ReadBarrier(_ => ShardCommands.Defer(client, WaitAsync()))
+        bool mayTrail = consensus.Read(static (server, _) => server.AnnouncedIndex, 0L)
+            > consensus.ApplyLoop.AppliedIndex;
+        return mayTrail && consensus.ReadBarrier(_ => ShardCommands.Defer(client, WaitAsync()))
             ? LocalResult.Deferred : ShardCommands.Defer(client, WaitAsync());
 
         async Task<Action<RespWriter>> WaitAsync()
