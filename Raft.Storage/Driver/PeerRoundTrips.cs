@@ -36,11 +36,12 @@ internal sealed class PeerRoundTrips(TimeProvider time, RaftTracing tracing)
 /// It times one message at a time, and only those that the peer answers without its disk: the first append of a round,
 /// or a request for a read index. A sample also includes queueing for the processors, which more messages would make
 /// worse. So any sample lowers the estimate, but only a period of nearly equal samples raises it: queueing varies, and
-/// distance does not.
+/// distance does not. A link with jitter has no such period, but the least samples of many periods are nearly equal.
 /// </remarks>
 internal sealed class RoundTripEstimator(TimeProvider time)
 {
     private const int MinSamples = 5;
+    private const int PeriodsWithJitter = 10;
 
     private static readonly TimeSpan MinPeriod = TimeSpan.FromSeconds(1);
 
@@ -53,7 +54,9 @@ internal sealed class RoundTripEstimator(TimeProvider time)
     private TimeSpan? _estimate;
     private (long Term, long Number) _lastSent;
     private (long Number, TimeSpan SentAt)? _timed;
-    private (TimeSpan Start, int Samples, TimeSpan Sum, TimeSpan Min) _period;
+    private TimeSpan _periodStart;
+    private Samples _period;
+    private Samples _periodMinima;
 
     /// <summary>The argument for <see cref="RaftServer.SetPipelineDepth"/>.</summary>
     public int Depth { get; private set; } = 1;
@@ -78,17 +81,32 @@ internal sealed class RoundTripEstimator(TimeProvider time)
         TimeSpan now = time.Elapsed();
         TimeSpan sample = now - timed.SentAt;
         _estimate = _estimate < sample ? _estimate : sample;
-        _period = _period.Samples == 0 ? (now, 1, sample, sample)
-            : (_period.Start, _period.Samples + 1, _period.Sum + sample, sample < _period.Min ? sample : _period.Min);
-        if (_period.Samples >= MinSamples && now - _period.Start >= MinPeriod)
-        {
-            if (_period.Sum / _period.Samples <= 1.25 * _period.Min)
-                _estimate = _period.Min;
-
-            _period = default;
-        }
+        _periodStart = _period.Count == 0 ? now : _periodStart;
+        _period = _period.With(sample);
+        if (_period.Count >= MinSamples && now - _periodStart >= MinPeriod)
+            EndPeriod();
 
         Depth = _estimate < MinNetworkDelay ? 1 : (int)(_estimate.Value / MessageSpacing);
         return sample;
+    }
+
+    private void EndPeriod()
+    {
+        _periodMinima = _periodMinima.With(_period.Min);
+        if (_periodMinima.Count == PeriodsWithJitter)
+        {
+            _estimate = _periodMinima.AreNearlyEqual ? _periodMinima.Min : _estimate;
+            _periodMinima = default;
+        }
+
+        _estimate = _period.AreNearlyEqual ? _period.Min : _estimate;
+        _period = default;
+    }
+
+    private readonly record struct Samples(int Count, TimeSpan Sum, TimeSpan Min)
+    {
+        public bool AreNearlyEqual => Sum / Count <= 1.25 * Min;
+
+        public Samples With(TimeSpan sample) => new(Count + 1, Sum + sample, Count == 0 || sample < Min ? sample : Min);
     }
 }

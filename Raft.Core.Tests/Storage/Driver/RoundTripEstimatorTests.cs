@@ -26,6 +26,27 @@ public sealed class RoundTripEstimatorTests
         Assert.That(link.Depth, Is.EqualTo(depth));
     }
 
+    [TestCase(40_000, 25_000, 30_000, 0, true, TestName = "ALinkWithJitter_IsPipelinedFromTheStart")]
+    [TestCase(100, 25_000, 30_000, 21, true, TestName = "ALinkThatBecomesSlowWithJitter_IsPipelined")]
+    [TestCase(100, 800, 1500, 21, true, TestName = "ALinkThatMovesToANearbyZone_IsPipelined")]
+    [TestCase(100, 700, 50_000, 0, false, TestName = "LastingQueueing_IsNotMistakenForJitter")]
+    public void TheDepthFollowsRandomSamples(int first, int least, int jitter, int settlingSeconds, bool isPipelined)
+    {
+        ManualTime time = new();
+        RoundTripEstimator link = new(time);
+        Random random = new(1);
+        long began = time.GetTimestamp();
+        for (int round = 1; round < 1500; round++)
+        {
+            link.OnSent(1, round);
+            time.Advance(TimeSpan.FromMicroseconds(round == 1 ? first : least + random.Next(jitter)));
+            link.OnReply(1, round);
+            time.Advance(TimeSpan.FromMilliseconds(25));
+            if (time.GetElapsedTime(began).TotalSeconds > settlingSeconds)
+                Assert.That(link.Depth > 1, Is.EqualTo(isPipelined), $"round {round}");
+        }
+    }
+
     [Test]
     public void AReplyThatMayAnswerAnEarlierMessage_IsNoSample()
     {
