@@ -118,6 +118,41 @@ internal sealed class ShortcutTests
     }
 
     [Test]
+    public void AFunctionLibrary_ThatNeedsTheShortcuts_IsRestoredBeforeTheVersion()
+    {
+        // Plain searches are charged by length, so they use most of the instructions in little time.
+        const string Library = """
+            #!lua name=costly
+            local long = ('x'):rep(1000000)
+            for i = 1, 1500 do long:find('x', 1, true) end
+            for i = 1, 20000 do ('%d%d%d%d'):format(i, i, i, i) end
+            redis.register_function('f', function() return 7 end)
+            """;
+        using LocalExecutor node = new(), restarted = new() { Version = GroupVersion.Oldest };
+        Assert.That(node.Run("FUNCTION", "LOAD", Library).AsString, Is.EqualTo("costly"));
+        Assert.That(restarted.Run("FUNCTION", "LOAD", Library).AsString, Does.Contain("timeout"));
+        RdbExtras extras = new();
+        node.Scripts.Libraries.Save(extras);
+        restarted.Scripts.Libraries.Restore(extras);
+        Assert.That(restarted.Scripts.Libraries.FunctionCount, Is.EqualTo(1));
+
+        restarted.ScriptInstructions = 1_000_000;
+        restarted.Version = GroupVersion.ScriptShortcuts - 1;
+        restarted.Run("EVAL", Endless, "0");
+        Assert.That(restarted.Run("GET", "n").AsString, Is.EqualTo("1213"), "the shortcuts are off again");
+    }
+
+    [TestCase("local s = ('x'):rep(4000) .. '%d' for i = 1, 5000 do s:format(i) end return 'done'", "done")]
+    [TestCase("return tostring(setmetatable({}, {__tostring = tostring}))", "script-max-instructions")]
+    public void AScript_MeetsTheInstructionLimit_AsWithoutShortcuts(string script, string expected)
+    {
+        using LocalExecutor node = new() { ScriptInstructions = 10_000_000 };
+        Assert.That(node.Run("EVAL", script, "0").AsString, Does.Contain(expected));
+        node.UsesScriptShortcuts = false;
+        Assert.That(node.Run("EVAL", script, "0").AsString, Does.Contain(expected));
+    }
+
+    [Test]
     public void PlainNumbers_AreFormattedAndParsedAsAllOthers()
     {
         Random random = new(1);

@@ -160,7 +160,7 @@ internal sealed class ScriptEngine : IDisposable
     public void RunScript(int reference, string name, ScriptRun run, CommandArgs args, int keys)
     {
         LuaThread lua = _machine.Script;
-        PushEntryPoint(_startScript, reference);
+        PushEntryPoint(_startScript, reference, _context.Version, _context.UsesScriptShortcuts);
         Execute(lua, 1, name, isFunction: false, run, args, keys);
     }
 
@@ -178,7 +178,7 @@ internal sealed class ScriptEngine : IDisposable
     {
         LuaThread lua = _machine.Script;
         _registered.Clear();
-        PushEntryPoint(isPart ? _startPart : _startFunction, library);
+        PushEntryPoint(isPart ? _startPart : _startFunction, library, _context.Version, _context.UsesScriptShortcuts);
         lua.Push(name);
         Execute(lua, 2, name, isFunction: true, run, args, keys);
     }
@@ -192,9 +192,27 @@ internal sealed class ScriptEngine : IDisposable
     /// <param name="error">The error message, if loading failed.</param>
     public IReadOnlyList<RegisteredFunction>? LoadLibrary(int library, bool isRequested, out string error)
     {
+        LuaOutcome outcome =
+            RunLibrary(library, isRequested, _context.Version, _context.UsesScriptShortcuts, out error);
+
+        // The shortcuts change instruction counts, and nothing records whether a restored library first ran with them.
+        if (!isRequested && outcome == LuaOutcome.Stopped)
+            outcome = RunLibrary(library, isRequested, GroupVersion.Newest, !_context.UsesScriptShortcuts, out error);
+
+        return outcome == LuaOutcome.Returned ? [.. _registered] : null;
+    }
+
+    public void Dispose()
+    {
+        _machine.Dispose();
+        _redis.Dispose();
+    }
+
+    private LuaOutcome RunLibrary(int library, bool isRequested, int version, bool hasShortcuts, out string error)
+    {
         LuaThread lua = _machine.Script;
         _registered.Clear();
-        PushEntryPoint(_startLibrary, library);
+        PushEntryPoint(_startLibrary, library, version, hasShortcuts);
         Begin(new ScriptRun(IsReadOnly: true, IsOverMaxMemory: false));
         if (!isRequested)
             SetRedisVersion(RedisVersion.Text); // a snapshot may carry a newer group version than the current one
@@ -211,33 +229,26 @@ internal sealed class ScriptEngine : IDisposable
             _ => "ERR FUNCTION LOAD timeout",
         };
         _machine.Reset();
-        return outcome == LuaOutcome.Returned ? [.. _registered] : null;
-    }
-
-    public void Dispose()
-    {
-        _machine.Dispose();
-        _redis.Dispose();
+        return outcome;
     }
 
     /// <summary>
-    /// Switches Lua's built-in libraries to the behavior of the current group version. Then pushes an entry function of
+    /// Switches Lua's built-in libraries to the behavior of the given group version. Then pushes an entry function of
     /// Prelude.lua, and the compiled code as its argument.
     /// </summary>
-    private void PushEntryPoint(int entryPoint, int code)
+    private void PushEntryPoint(int entryPoint, int code, int version, bool hasShortcuts)
     {
         LuaThread lua = _machine.Script;
 
         // The shortcuts cover functions of the other two switches, so they are the first to go and the last to come.
-        bool hasShortcuts = _context.UsesScriptShortcuts;
         if (_hasShortcuts && !hasShortcuts)
             _hasShortcuts = Switch(_toggleShortcuts, false);
 
-        bool isPortable = _context.Version >= GroupVersion.PortableMath;
+        bool isPortable = version >= GroupVersion.PortableMath;
         if (_math.IsPortable != isPortable)
             _math.IsPortable = Switch(_usePortable, isPortable);
 
-        bool hasDetails = _context.Version >= GroupVersion.Redis88Details;
+        bool hasDetails = version >= GroupVersion.Redis88Details;
         if (_json.Options.SupportsArrayMetatable != hasDetails)
             _json.Options.SupportsArrayMetatable = Switch(_useRedis88Details, hasDetails);
 

@@ -41,9 +41,12 @@ add_swaps(shortcuts, function(shortcut, swap)
       if not shortcut(...) then swap.other(...) end
     end
   end
+  local calls_metamethod = swap.name == "tostring"
   return function(...)
     local result = shortcut(...)
     if result then return result end
+    -- __tostring may be tostring itself. Searching a full stack of these frames for the script would take minutes.
+    if calls_metamethod and ... then return swap.other(...) end
     return pass(swap.other(...))
   end
 end)

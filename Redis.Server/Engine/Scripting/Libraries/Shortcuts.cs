@@ -12,6 +12,9 @@ internal sealed class Shortcuts(LuaMachine machine)
     // Longer results are left to Lua code, which can pause before it allocates.
     private const int MaxLength = 4096;
 
+    // The prelude copies a format's literal text in a few instructions, and the shortcut must not cost more.
+    private const int MaxLiteralCost = 32;
+
     private readonly byte[] _text = new byte[MaxLength + Numbers.MaxDoubleLength];
     private int _length;
 
@@ -112,7 +115,7 @@ internal sealed class Shortcuts(LuaMachine machine)
         ReadOnlySpan<byte> rest = lua.Bytes(1);
         if (rest.Length is 0 or > MaxLength)
             return 0;
-        machine.Charge(lua, rest.Length);
+        machine.Charge(lua, Math.Min(rest.Length, MaxLiteralCost + rest.Count((byte)'%')));
         _length = 0;
         int argument = 1;
         while (rest.IndexOf((byte)'%') is >= 0 and int at)
