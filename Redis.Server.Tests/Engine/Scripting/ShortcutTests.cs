@@ -153,6 +153,24 @@ internal sealed class ShortcutTests
     }
 
     [Test]
+    public void AnErrorHandler_IsStoppedAtTheLimit()
+    {
+        using LocalExecutor node = new() { ScriptInstructions = 1_000_000 };
+        Reply reply = node.Run("EVAL",
+            "xpcall(error, function() for i = 1, 2e6 do end redis.call('incr', 'n') end)", "0");
+        Assert.That(reply.AsString, Does.Contain("script-max-instructions"));
+        Assert.That(node.Run("TYPE", "n").AsString, Is.EqualTo("none"));
+    }
+
+    [Test]
+    public void AnIteration_KeepsALibraryReadOnly([Values("pairs", "ipairs")] string function)
+    {
+        using LocalExecutor node = new();
+        Reply reply = node.Run("EVAL_RO", $"local _, state = {function}(string) state.added = 1", "0");
+        Assert.That(reply.AsString, Does.Contain("readonly table"));
+    }
+
+    [Test]
     public void PlainNumbers_AreFormattedAndParsedAsAllOthers()
     {
         Random random = new(1);

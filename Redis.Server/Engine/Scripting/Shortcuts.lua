@@ -17,7 +17,7 @@ end
 
 local swaps = {}
 
--- "functions" maps names such as "math.floor" to managed functions.
+-- "functions" maps names such as "math.floor" to the functions that "wrap" receives.
 local function add_swaps(functions, wrap)
   for path, f in next, functions do
     local library, name = string.match(path, "^(.*)%.(.*)$")
@@ -48,6 +48,38 @@ add_swaps(shortcuts, function(shortcut, swap)
     -- __tostring may be tostring itself. Searching a full stack of these frames for the script would take minutes.
     if calls_metamethod and ... then return swap.other(...) end
     return pass(swap.other(...))
+  end
+end)
+
+-- The prelude's pairs and ipairs return the table behind a read-only proxy, which a script could change on one node.
+add_swaps({ ["_G.pairs"] = script_globals.next, ["_G.ipairs"] = function() end }, function(next_readonly, swap)
+  local getmetatable, next_plain, _, first = getmetatable, swap.table[swap.name]({})
+  return function(...)
+    local t = ...
+    if type(t) == "table" and not getmetatable(t) then return next_plain, t, first end
+    local step, state, start = swap.other(...)
+    return rawequal(state, t) and step or next_readonly, t, start
+  end
+end)
+
+-- Lua cannot yield in a message handler, so a script could not be stopped there. Its handler runs after the unwinding.
+local MAX_NESTED_ERRORS <const> = 200 -- LUAI_MAXCCALLS
+
+local function handle(protect, handler, ok, ...)
+  if ok then return ok, ... end
+  local problem = ...
+  for _ = 1, MAX_NESTED_ERRORS do
+    ok, problem = protect(function() return handler(problem) end, pass)
+    if ok then return false, problem end
+  end
+  return false, "error in error handling"
+end
+
+add_swaps({ ["_G.xpcall"] = script_globals.xpcall }, function(protect)
+  return function(...)
+    if select("#", ...) < 2 then protect(...) end -- raises the error
+    local f, handler = ...
+    return handle(protect, handler, protect(f, pass))
   end
 end)
 
