@@ -6,7 +6,7 @@ namespace Raft.Storage.Driver;
 /// Reduces the heartbeats that confirm reads (ReadIndex) under heavy load. While heartbeat rounds are less than a
 /// millisecond apart, a round is sent only to the majority that answered the previous round fastest. The other voters
 /// are sent the latest round a millisecond later. If a voter of the fast majority stalls, reads are therefore delayed
-/// by a millisecond, and the next round uses a different majority.
+/// by at most <see cref="ReleaseDelay"/>, and the next round uses a different majority.
 /// </summary>
 /// <remarks>
 /// Used under the consensus lock. Holding heartbeats back cannot affect safety. To Raft it looks like a delayed
@@ -16,6 +16,12 @@ namespace Raft.Storage.Driver;
 /// <param name="onDue">Called outside the lock when the held heartbeats are due (<see cref="TryRelease"/>).</param>
 internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
 {
+    /// <summary>
+    /// When held heartbeats are sent if no further round comes. The runtime's timers follow a clock that usually ticks
+    /// this often, so a shorter one would gain little, and wake the timer thread several times.
+    /// </summary>
+    public static readonly TimeSpan ReleaseDelay = TimeSpan.FromMilliseconds(4);
+
     private static readonly TimeSpan HoldTime = TimeSpan.FromMilliseconds(1);
 
     private readonly List<Voter> _voters = [];
@@ -49,7 +55,7 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
             && message == voter.Sent with { Round = message.Round })
         {
             voter.Held = message;
-            _timer.Set(HoldTime);
+            _timer.Set(ReleaseDelay);
             return true;
         }
 

@@ -30,7 +30,7 @@ public sealed class ThriftyReadQuorumTests
     public void A_spare_voter_gets_only_the_latest_round_after_a_delay()
     {
         Assert.That((Ask(2), Ask(3)), Is.EqualTo(("2", "2")));
-        _time.Advance(10 * Soon);
+        _time.Advance(ThriftyReadQuorum.ReleaseDelay);
         Assert.That(_released, Is.EqualTo([(3, 3L)]));
     }
 
@@ -38,11 +38,11 @@ public sealed class ThriftyReadQuorumTests
     public void A_spare_voter_replaces_a_stalled_one()
     {
         Ask(2);
-        _time.Advance(10 * Soon);
+        _time.Advance(ThriftyReadQuorum.ReleaseDelay);
         _spare.OnReply(3, 2);
         _spare.OnRoundConfirmed();
         Assert.That((Ask(3), Ask(4)), Is.EqualTo(("2 3", "3")));
-        _time.Advance(10 * Soon);
+        _time.Advance(ThriftyReadQuorum.ReleaseDelay);
         Assert.That(_released, Is.EqualTo([(3, 2L), (2, 4L)]));
     }
 
@@ -52,7 +52,7 @@ public sealed class ThriftyReadQuorumTests
         Ask(2);
         Assert.That(_spare.TryHold(3, hasEntries
             ? Heartbeat(2) with { Entries = new LogEntry[1] } : Heartbeat(2) with { Committed = 5 }), Is.False);
-        _time.Advance(20 * Soon);
+        _time.Advance(2 * ThriftyReadQuorum.ReleaseDelay);
         Assert.That(_released, Is.Empty);
     }
 
@@ -64,7 +64,7 @@ public sealed class ThriftyReadQuorumTests
     {
         Ask(2);
         _spare.Reset();
-        _time.Advance(20 * Soon);
+        _time.Advance(2 * ThriftyReadQuorum.ReleaseDelay);
         Assert.That(_released, Is.Empty);
     }
 
