@@ -72,6 +72,8 @@ internal sealed class Comparison(Plan plan, string directory)
         await cluster.RunAsync(await cluster.LeaderAsync(), Load.Read(16), plan.Milliseconds);
         foreach (Load load in Loads.Where(load => load.Name.Contains(plan.Only, StringComparison.Ordinal)))
         {
+            // Larger batches and payloads reach code that the first warm-up has not.
+            await cluster.RunAsync(await cluster.LeaderAsync(), load, plan.Milliseconds / 2);
             int leader = await cluster.LeaderAsync();
             Usage before = await cluster.UsageAsync();
             LoadResult result = await cluster.RunAsync(leader, load, plan.Milliseconds);
