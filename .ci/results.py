@@ -47,9 +47,10 @@ def merge(first, second):
 def report(default, rest):
     problems, seconds = [], Counter()
     for directory in (default, rest):
-        passed = {case.get("classname") for case in read(directory, ".//test-case[@result='Passed']")}
+        assemblies = read(directory, ".//test-suite[@type='Assembly']")
+        passed = {suite.get("name") for suite in assemblies if suite.get("passed") != "0"}
         problems += [f"No test of {project} passed in {directory}." for project in PROJECTS
-                     if not any(name.startswith(project) for name in passed)]
+                     if f"{project}.dll" not in passed]
         for suite in read(directory, ".//test-suite[@type='TestFixture']"):
             seconds[suite.get("fullname")] += float(suite.get("duration", 0))
             if suite.get("result") == "Failed" and suite.get("site") == "TearDown":
@@ -60,7 +61,7 @@ def report(default, rest):
     cases = merge(read(default, ".//test-case"), read(rest, ".//test-case"))
     for case in cases:
         if case.get("result") == "Failed":
-            problems.append(f"Failed: {case.get('fullname')}")
+            problems.append(f"Failed: {case.get('fullname')}\n{case.findtext('failure/message', '')[:1000]}")
         elif is_skipped(case) and expected.isdisjoint([fixture(case), f"{fixture(case)}.{case.get('methodname')}"]):
             problems.append(f"Unexpected skip: {case.get('fullname')}: {case.findtext('reason/message')}")
 
