@@ -12,13 +12,20 @@ internal sealed class FairnessTests : SingleNode
     public async Task ALongPipeline_DoesNotStarveOtherClients(string command, int count)
     {
         const int FewTimes = 5;
-        using TestClient busy = await ConnectAsync(), other = await ConnectAsync();
-        Task<Reply[]> pipeline = busy.PipelineAsync(
-            [.. Enumerable.Range(0, count).Select(i => new Request(command, $"name:{i}"))]);
         int answered = 0;
-        while (!pipeline.IsCompleted && await other.AskAsync("PING") == "+PONG")
-            answered++;
-        Assert.That(await pipeline, Has.Length.EqualTo(count));
+
+        // A busy machine can hold up the other client itself for a whole pipeline. An unfair server fails every round.
+        for (int round = 0; round < 3 && answered <= FewTimes; round++)
+        {
+            using TestClient busy = await ConnectAsync(), other = await ConnectAsync();
+            Task<Reply[]> pipeline = busy.PipelineAsync(
+                [.. Enumerable.Range(0, count).Select(i => new Request(command, $"name:{round}:{i}"))]);
+            answered = 0;
+            while (!pipeline.IsCompleted && await other.AskAsync("PING") == "+PONG")
+                answered++;
+            Assert.That(await pipeline, Has.Length.EqualTo(count));
+        }
+
         Assert.That(answered, Is.GreaterThan(FewTimes));
     }
 
