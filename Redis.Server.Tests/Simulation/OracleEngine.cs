@@ -129,8 +129,10 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
         if (_state.Users.Find(operation.Session!.User) is { Rights.IsUnrestricted: false } user)
             request = CallerPayload.Build(CallerCache.Serialize(user, Context.Version), request.Span);
 
+        // A malformed request is refused as such, also in a database that a sharded cluster does not have.
+        int database = operation.Command is null ? 0 : operation.Session.Database;
         Begin(_reply, operation);
-        _runner.Read(_runner.Prepare(DatabasePayload.Wrap(operation.Session.Database, request)),
+        _runner.Read(_runner.Prepare(DatabasePayload.Wrap(database, request)),
             Last, clusterTime, now, isByClusterTime: !isDueByNow, client: null);
         Context.Databases.Now = Time;
         return isDueByNow && Context.Databases.SawExpiredKey ? null : _reply.Written.ToArray();
