@@ -25,7 +25,7 @@ internal sealed class IsolatedNode : IIsolatedNode
 
     public async Task OpenAsync()
     {
-        _host.Open();
+        _host.OpenForReplay();
         while (_host.Status is { State: NodeState.Loading, HasStarted: false } && !_host.Ended.IsCompleted)
             await Platform.Delay(PollInterval).ConfigureAwait(false);
 

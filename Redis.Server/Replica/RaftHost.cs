@@ -73,7 +73,6 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         Consensus.LogFailed += logEvents.OnFailed;
         Consensus.Failed += Fail;
         ApplyLoop.ConfigurationApplied += OnConfigurationApplied;
-        Replica.Ticked += Tick;
         Replica.Digests.DivergedChanged += isDiverged => Status.IsDiverged = isDiverged;
     }
 
@@ -128,9 +127,20 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
 
     /// <summary>Opens the data directory (<see cref="NodeStartup.Open"/>), and starts Raft's tick timer.</summary>
     /// <exception cref="StorageException">The directory is in use or cannot be used.</exception>
-    public void Open(bool formsAlone = false)
+    public void Open(bool formsAlone)
     {
+        Replica.Ticked += Tick;
         Startup.Open(formsAlone);
+        Replica.StartClock();
+    }
+
+    /// <summary>
+    /// Like <see cref="Open"/>, but without a leader's periodic proposals. They would put a tool's default options into
+    /// its result, depending on when a tick falls.
+    /// </summary>
+    public void OpenForReplay()
+    {
+        Startup.Open(formsAlone: false);
         Replica.StartClock();
     }
 
