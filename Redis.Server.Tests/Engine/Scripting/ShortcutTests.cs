@@ -162,6 +162,47 @@ internal sealed class ShortcutTests
         Assert.That(node.Run("TYPE", "n").AsString, Is.EqualTo("none"));
     }
 
+    /// <summary>The scripts are finite, so that old entries can show that they still reach their write.</summary>
+    [TestCase("unpack(slow, 1, 1)")]
+    [TestCase("ipairs({})(slow, 0)")]
+    [TestCase("local t = {1} for _ in ipairs(t) do setmetatable(t, getmetatable(slow)) end")]
+    [TestCase("while true do pcall(unpack, slow, 1, 1) end")]
+    [TestCase("unpack(setmetatable({}, {__index = function() pcall(work) end}), 1, 1)")]
+    [TestCase("xpcall(function() unpack(slow, 1, 1) end, work)")]
+    [TestCase("coroutine.wrap(function() unpack(slow, 1, 1) end)() while true do end")]
+    [TestCase("deep(5000, function() for i = 1, 100 do pcall(redis.call) end end) write()")]
+    [TestCase("deep(5000, function() for i = 1, 100 do xpcall(error, type) end end) write()")]
+    [TestCase("tree(5, function(f, ...) coroutine.wrap(f)(...) end) write()")]
+    [TestCase("tree(5, function(f, ...) coroutine.resume(coroutine.create(f), ...) end) write()")]
+    public void HiddenWork_IsStoppedAtTheLimit_ExceptInOldEntries(string code)
+    {
+        string script = $$"""
+            local function write() redis.call('set', 'k', 'v') end
+            local function work() for i = 1, 2e5 do end write() end
+            local function deep(n, f) if n == 0 then f() else deep(n - 1, f) end end
+            local function tree(n, run) if n > 0 then for i = 1, 5 do run(tree, n - 1, run) end end end
+            local slow = setmetatable({}, {__index = work})
+            {{code}}
+            """;
+        using LocalExecutor node = new() { ScriptInstructions = 100_000 };
+        Assert.That(node.Run("EVAL", script, "0").AsString, Does.Contain("script-max-instructions"));
+        Assert.That(node.Run("GET", "k").IsNull);
+        Assert.That(node.Run("EVAL", "for i = 1, 2e5 do end return 1", "0").AsString,
+            Does.Contain("script-max-instructions"), "the next script has its hook");
+
+        node.UsesScriptShortcuts = false;
+        node.Run("EVAL", script, "0");
+        Assert.That(node.Run("GET", "k").AsString, Is.EqualTo("v"));
+    }
+
+    [TestCase("pcall(redis.call) local a, b = pcall(r) return b", "script-max-instructions")]
+    [TestCase("local function f() end f = table.foreach return f({1}, r)", "user_script:2: stack overflow")]
+    public void AnEndlessRecursion_Ends(string body, string expected)
+    {
+        using LocalExecutor node = new() { ScriptInstructions = 20_000_000 };
+        Assert.That(node.Run("EVAL", $"local function r() {body} end\nr()", "0").AsString, Does.Contain(expected));
+    }
+
     [Test]
     public void AnIteration_KeepsALibraryReadOnly([Values("pairs", "ipairs")] string function)
     {

@@ -277,6 +277,7 @@ internal sealed class ScriptEngine : IDisposable
         // Release 0.1.0 has no limit on result size, so a script in a log entry is limited only from a later group
         // version on.
         _machine.LimitsResultLength = !_context.Step.IsApplying || _context.Version >= GroupVersion.ScriptResultLimit;
+        _machine.StopsByErrors = _hasShortcuts;
         _redis.Begin(run);
         _json.Begin();
         _math.Begin();
@@ -561,10 +562,13 @@ internal sealed class ScriptEngine : IDisposable
         AddDirect("struct.", new StructLibrary(_machine, _math).Functions);
         AddDirect("string.", new StringLibrary(_machine).Functions.Where(row => row.Name is "find" or "match"));
         lua.NewTable();
-        AddDirect("", new Shortcuts(_machine).Functions);
+        Shortcuts shortcuts = new(_machine);
+        AddDirect("", shortcuts.Functions);
+        lua.NewTable();
+        Add(lua, [("fix", FixMessage), ("caught", shortcuts.Caught), ("charge_coroutine", shortcuts.ChargeCoroutine)]);
         lua.PushReference(_globals[2]);
         lua.PushReference(_globals[1]);
-        if (_machine.Run(4, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
+        if (_machine.Run(5, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
             throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
         _machine.ErrorMetatable = lua.CreateReference();
         return lua.CreateReference();

@@ -1,7 +1,7 @@
 -- Faster versions of the library functions that scripts call most. They give the results of those in Prelude.lua, but
 -- take fewer instructions, so old log entries must run without them. This chunk is separate and runs last, because the
 -- prelude's objects must keep their addresses.
-local direct, shortcuts, script_globals, function_globals = ...
+local direct, shortcuts, raw, script_globals, function_globals = ...
 
 local type, error, next, script_assert = type, error, next, script_globals.assert
 
@@ -62,6 +62,40 @@ add_swaps({ ["_G.pairs"] = script_globals.next, ["_G.ipairs"] = function() end }
   end
 end)
 
+-- Each coroutine counts toward its own hook, so a tree of short ones would never reach any.
+add_swaps({ ["coroutine.create"] = raw.charge_coroutine, ["coroutine.wrap"] = raw.charge_coroutine },
+  function(charge, swap)
+    return function(f)
+      charge()
+      return (swap.other(f))
+    end
+  end)
+
+-- The prelude's pcall, except that an error is charged by the depth of the stack, as its time grows with that.
+local select, caught = select, raw.caught
+
+local function fix(message)
+  if type(message) ~= "string" then return message end
+  return raw.fix(message)
+end
+
+local function after_pcall(ok, e, ...)
+  if ok then return ok, e, ... end
+  if caught(e) then
+    local text = e.err
+    if type(text) == "string" then return false, text end
+    return false, e
+  end
+  return false, fix(e)
+end
+
+add_swaps({ ["_G.pcall"] = pcall }, function(native_pcall)
+  return function(...)
+    if select("#", ...) == 0 then return false, "attempt to call a boolean value" end
+    return after_pcall(native_pcall(...))
+  end
+end)
+
 -- Lua cannot yield in a message handler, so a script could not be stopped there. Its handler runs after the unwinding.
 local MAX_NESTED_ERRORS <const> = 200 -- LUAI_MAXCCALLS
 
@@ -69,6 +103,7 @@ local function handle(protect, handler, ok, ...)
   if ok then return ok, ... end
   local problem = ...
   for _ = 1, MAX_NESTED_ERRORS do
+    caught(problem)
     ok, problem = protect(function() return handler(problem) end, pass)
     if ok then return false, problem end
   end

@@ -15,6 +15,9 @@ internal sealed class Shortcuts(LuaMachine machine)
     // The prelude copies a format's literal text in a few instructions, and the shortcut must not cost more.
     private const int MaxLiteralCost = 32;
 
+    // Stands for a coroutine's instructions after its last hook, which nothing counts.
+    private const int CoroutineCost = 100;
+
     private readonly byte[] _text = new byte[MaxLength + Numbers.MaxDoubleLength];
     private int _length;
 
@@ -30,6 +33,20 @@ internal sealed class Shortcuts(LuaMachine machine)
         ("operators.__mul", Binary(static (x, y) => x * y)), ("operators.__div", Binary(static (x, y) => x / y)),
         ("string.format", Format), ("string.sub", Substring), ("table.concat", Concat), ("table.insert", Append),
     ];
+
+    /// <summary>Charges for catching the error in the first argument, and returns whether it is a table.</summary>
+    public int Caught(LuaThread lua)
+    {
+        machine.ChargeCaughtError(lua);
+        lua.Push(lua.TypeOf(1) == LuaType.Table);
+        return 1;
+    }
+
+    public int ChargeCoroutine(LuaThread lua)
+    {
+        machine.ChargePromptly(lua, CoroutineCost);
+        return 0;
+    }
 
     /// <summary>Reads a number or a plain decimal string. The prelude has its own rules for NaN and -0.</summary>
     private static bool TryNumber(LuaThread lua, int index, out double value)

@@ -8,6 +8,10 @@ internal static unsafe class LuaActivation
     /// <summary>A buffer size that is large enough for lua_Debug on every platform.</summary>
     public const int Size = 512;
 
+    // The offsets of i_ci in lua_Debug, and of previous in the CallInfo that it points to.
+    private const int Call = 128;
+    private const int Previous = 16;
+
     [StructLayout(LayoutKind.Sequential)]
     private struct Layout
     {
@@ -36,6 +40,16 @@ internal static unsafe class LuaActivation
         string source = Marshal.PtrToStringUTF8((nint)layout->Source, (int)layout->SourceLength);
         return new LuaLocation(source, Marshal.PtrToStringUTF8((nint)(&layout->ShortSource)) ?? "", layout->CurrentLine,
             false, null);
+    }
+
+    /// <summary>
+    /// Selects the calling frame, or returns false if there is none. lua_getstack would start from the top each time.
+    /// </summary>
+    public static bool MoveToCaller(byte* activation)
+    {
+        byte** call = (byte**)(activation + Call);
+        *call = *(byte**)(*call + Previous);
+        return *(byte**)(*call + Previous) != null; // the first CallInfo belongs to no function
     }
 
     /// <summary>Returns the name by which the function was called, or null if it is unknown.</summary>

@@ -58,6 +58,13 @@ internal sealed unsafe class LuaMachine : IDisposable
     // The instructions that a call of a direct function counts as, besides what the function charges.
     private const int DirectCallCost = 10;
 
+    // The depth of calls up to which catching an error costs nothing extra.
+    private const int FreeFrames = 1000;
+
+    // A hook that raises an error without a managed frame. luaL_error reads the hook's lua_Debug as its format. That
+    // begins with the int LUA_HOOKCOUNT, which makes a constant, terminated string without conversions.
+    private static readonly nint RaisingHook = Export("luaL_error");
+
     private static readonly nint Dispatcher = (nint)(delegate* unmanaged[Cdecl]<nint, int>)&Dispatch;
 
     private readonly List<(LuaFunction Function, bool IsDirect)> _functions = [];
@@ -143,6 +150,12 @@ internal sealed unsafe class LuaMachine : IDisposable
         }
     }
 
+    /// <summary>
+    /// Whether a script that must stop where it cannot yield is unwound by errors. Lua then runs message handlers
+    /// without the hook, so none may be the script's own.
+    /// </summary>
+    public bool StopsByErrors { get; set; }
+
     /// <summary>Whether <see cref="MaxResultLength"/> is enforced.</summary>
     public bool LimitsResultLength { get; set; } = true;
 
@@ -171,12 +184,14 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// <summary>Opens a Lua standard library by name and registers it as a global.</summary>
     public void OpenLibrary(string name)
     {
-        nint library = NativeLibrary.Load("lua54", typeof(LuaApi).Assembly, null);
-        nint open = NativeLibrary.GetExport(library, "luaopen_" + name);
+        nint open = Export("luaopen_" + name);
         fixed (byte* text = Encoding.ASCII.GetBytes((name == "base" ? "_G" : name) + '\0'))
             LuaApi.luaL_requiref(_main, text, open, 1);
         Main.Pop();
     }
+
+    private static nint Export(string name) =>
+        NativeLibrary.GetExport(NativeLibrary.Load(LuaApi.Library, typeof(LuaApi).Assembly, null), name);
 
     /// <summary>Compiles Lua 5.4 source and pushes the function. On failure, pushes the error message.</summary>
     public static bool Load(LuaThread lua, ReadOnlySpan<byte> text, string chunk)
@@ -256,6 +271,7 @@ internal sealed unsafe class LuaMachine : IDisposable
         // needs again.
         if (!_hasReturned || _heap.Used - _usedAtStart > MaxRetainedStack)
             _ = LuaApi.lua_closethread(_script.Handle, _main);
+        ((LuaStack*)_script.Handle)->AllowsHook = 1;
         _script.Top = 0;
         if (_heap.Used - _usedAtStart > LargeGarbage)
             _ = LuaApi.lua_gc(_main, LuaApi.CollectAll);
@@ -272,6 +288,26 @@ internal sealed unsafe class LuaMachine : IDisposable
             return true;
         HookNextInstruction(lua);
         return false;
+    }
+
+    /// <summary>Charges instructions, and lets a pause that is due happen at the next instruction.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public void ChargePromptly(LuaThread lua, long instructions)
+    {
+        if (Charge(lua, instructions) && WorkDone >= _nextPause)
+            HookNextInstruction(lua);
+    }
+
+    /// <summary>Charges for a caught error, after which Lua visits every frame to shrink the stack.</summary>
+    public void ChargeCaughtError(LuaThread lua)
+    {
+        byte* activation = stackalloc byte[LuaActivation.Size];
+        if (LuaApi.lua_getstack(lua.Handle, FreeFrames, activation) == 0)
+            return;
+        int frames = 1;
+        while (LuaActivation.MoveToCaller(activation))
+            frames++;
+        ChargePromptly(lua, frames);
     }
 
     /// <summary>Checks the size of a result against <see cref="MaxResultLength"/>.</summary>
@@ -299,7 +335,8 @@ internal sealed unsafe class LuaMachine : IDisposable
         byte* activation = stackalloc byte[LuaActivation.Size];
         bool isMethod = false;
         string? name = null;
-        for (int level = 0; LuaApi.lua_getstack(lua.Handle, level, activation) != 0; level++)
+        bool hasFrame = LuaApi.lua_getstack(lua.Handle, 0, activation) != 0;
+        for (int level = 0; hasFrame; level++, hasFrame = LuaActivation.MoveToCaller(activation))
         {
             fixed (byte* what = "nSl\0"u8)
                 LuaApi.lua_getinfo(lua.Handle, what, activation);
@@ -388,8 +425,7 @@ internal sealed unsafe class LuaMachine : IDisposable
             RaiseOnReturn(lua);
 
         // Hundreds of direct calls fit between two hooks, and each may allocate much, so a pause must not wait.
-        if (Charge(lua, DirectCallCost) && WorkDone >= _nextPause)
-            HookNextInstruction(lua);
+        ChargePromptly(lua, DirectCallCost);
     }
 
     /// <summary>
@@ -480,6 +516,15 @@ internal sealed unsafe class LuaMachine : IDisposable
         // Stop the script by yielding. Lua cannot yield everywhere, so from now on try after every instruction.
         HookNextInstruction(new LuaThread(state));
         if (LuaApi.lua_isyieldable(state) != 0)
+        {
             LuaApi.lua_yieldk(state, 0, 0, 0);
+        }
+        else if (machine.StopsByErrors)
+        {
+            // A C function has called the script, which may never return. Every further instruction of this thread
+            // raises an error, so pcall does not help it.
+            machine._isStopping = true;
+            LuaApi.lua_sethook(state, (delegate* unmanaged[Cdecl]<nint, nint, void>)RaisingHook, LuaApi.MaskCount, 1);
+        }
     }
 }

@@ -10,6 +10,10 @@ namespace Redis.Server.Engine.Scripting.Lua;
 [StructLayout(LayoutKind.Explicit)]
 internal unsafe struct LuaStack
 {
+    /// <summary>0 while a hook runs. Lua leaves it so if the hook's error ends the thread.</summary>
+    [FieldOffset(11)]
+    public byte AllowsHook;
+
     /// <summary>The first free slot.</summary>
     [FieldOffset(16)]
     public LuaSlot* Free;
@@ -36,7 +40,7 @@ internal unsafe struct LuaStack
         bool matches = lua.Top == top + 3 && *((LuaStack*)lua.Handle)->At(top + 1) is { IsFloat: true, Float: 1.5 }
             && lua.Bytes(-2).SequenceEqual(text) && lua.Bytes(-1).SequenceEqual(text[..6]);
         LuaApi.lua_settop(lua.Handle, top);
-        return matches;
+        return matches && ((LuaStack*)lua.Handle)->AllowsHook == 1;
     }
 }
 
