@@ -74,6 +74,10 @@ public sealed class RaftLog : IRaftLog, IDisposable
     /// Called on the syncer's thread when more entries are durable; consensus then reads <see cref="Durable"/>. The
     /// next sync waits for it to return. Set it before the first append.
     /// </summary>
+    /// <remarks>
+    /// It must not throw. It can run until <see cref="Dispose"/> returns, even if <see cref="Durable"/> already shows
+    /// the last entry, so dispose of the log before anything that the callback uses.
+    /// </remarks>
     public Action? Synced
     {
         get => _syncer.Synced;

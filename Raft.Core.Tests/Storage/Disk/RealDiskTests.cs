@@ -21,9 +21,9 @@ internal sealed class RealDiskTests
     {
         using TemporaryDirectory temporary = new();
         using (DataDirectory directory = DataDirectory.Open(temporary.Path, new PosixDisk()))
+        using (AutoResetEvent synced = new(false)) // outlives the log, whose thread sets it
         using (RaftLog log = RaftLog.Open(directory, Options))
         {
-            using AutoResetEvent synced = new(false);
             log.Synced = () => synced.Set();
             for (int i = 1; i <= 5000; i++)
             {
@@ -59,8 +59,8 @@ internal sealed class RealDiskTests
     {
         using TemporaryDirectory temporary = new();
         using DataDirectory directory = DataDirectory.Open(temporary.Path, new PosixDisk());
+        using AutoResetEvent synced = new(false); // outlives the log, whose thread sets it
         using RaftLog log = RaftLog.Open(directory, Options with { IdleMark = TimeSpan.FromMilliseconds(1) });
-        using AutoResetEvent synced = new(false);
         log.Synced = () => synced.Set();
         Random random = new(1);
         long index = 0;
