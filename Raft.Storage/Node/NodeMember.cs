@@ -184,8 +184,8 @@ internal sealed class NodeMember
         : ProposeResult.NotLeader;
 
     /// <summary>Whether a member is known to keep the cluster below a protocol version.</summary>
-    public bool IsUpgradeBlocked(int version) => Protocol.Required < version
-        && Inspect(server => _protocol.IsUpgradeBlocked(server.Configuration, version), false);
+    public bool IsUpgradeBlocked(int version) => Protocol.Required < version && Inspect(
+        server => _protocol.IsUpgradeBlocked(server.Configuration, version), otherwise: Protocol.Announced < version);
 
     /// <summary>Upgrades the cluster's protocol now, if possible, instead of at the next tick.</summary>
     public void UpdateProtocol() => Step(server => _protocol.Update(server, IsBootstrapping));

@@ -219,6 +219,15 @@ public sealed class TypedSafetyTests
         Assert.That(() => machine.ProposeAsync(boxed), Throws.InstanceOf<SerializationException>());
     }
 
+    [Test]
+    public async Task AllowDowngrade_AppliesBeforeTheClusterHasFormed()
+    {
+        _options = _options with { AllowDowngrade = true, Members = ["node:1", "node:2"] };
+        TypedMachine<int, (string, int), int> machine = new(0, (_, _) => 0);
+        await using RaftNode<int> node = await StartAsync(machine);
+        Assert.That(() => machine.ProposeAsync(("a", 1)), Refused("AllowDowngrade"));
+    }
+
     [TestCase("_byPosition", TypeArgs = [typeof(LazyIndex)])]
     [TestCase("_best", TypeArgs = [typeof(DataBesideFlag)])]
     [TestCase("_last", TypeArgs = [typeof(DataBesideFlag)])]
