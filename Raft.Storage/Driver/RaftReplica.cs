@@ -309,20 +309,14 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     {
         using Affinity.Scope role = Affinity.Enter(ThreadRole.Clock);
         using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline(); // this thread sends the heartbeats
-        SocketLoop.ReplaceStalledThreads(LongestInlineWork);
-        AdvanceTime();
-        long now = _options.TimeProvider.Milliseconds();
-        if (IsStarted
-            && (now - _lastHousekeepingAt >= _options.HousekeepingInterval.TotalMilliseconds || Disk.IsFilling))
+        try
         {
-            _lastHousekeepingAt = now;
-            Files!.Log!.LookForRoom();
-            Step(RunHousekeeping);
+            RunTick();
         }
-
-        Snapshots.TakeIfDue();
-        Scrubber.Tick(now);
-        Ticked?.Invoke();
+        catch (Exception exception)
+        {
+            Fail(exception); // on the clock's thread, it would end the process with all of its nodes
+        }
     }
 
     /// <summary>Replaces the files after a failed start.</summary>
@@ -379,6 +373,24 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         }
 
         return _host.TickInterval;
+    }
+
+    private void RunTick()
+    {
+        SocketLoop.ReplaceStalledThreads(LongestInlineWork);
+        AdvanceTime();
+        long now = _options.TimeProvider.Milliseconds();
+        if (IsStarted
+            && (now - _lastHousekeepingAt >= _options.HousekeepingInterval.TotalMilliseconds || Disk.IsFilling))
+        {
+            _lastHousekeepingAt = now;
+            Files!.Log!.LookForRoom();
+            Step(RunHousekeeping);
+        }
+
+        Snapshots.TakeIfDue();
+        Scrubber.Tick(now);
+        Ticked?.Invoke();
     }
 
     private void RunHousekeeping(RaftServer server)

@@ -1,3 +1,4 @@
+using System.Runtime.ExceptionServices;
 using Raft.Core;
 
 namespace Raft.Storage.Log;
@@ -45,6 +46,7 @@ internal sealed class LogSyncer : IDisposable
     private int _isRequested;
     private volatile bool _stop;
     private volatile bool _failed;
+    private volatile ExceptionDispatchInfo? _maintenanceFault;
 
     public LogSyncer(DataDirectory directory, RaftLogOptions options, LogWriter writer, SegmentSet segments,
         FreeSpaceTracker freeSpace, LogPosition next)
@@ -217,6 +219,7 @@ internal sealed class LogSyncer : IDisposable
         Statistics.Begin();
         try
         {
+            _maintenanceFault?.Throw();
             CheckDirectory();
             Write();
             Sync();
@@ -225,7 +228,7 @@ internal sealed class LogSyncer : IDisposable
             return true;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or StorageException
-            or RaftInvariantException)
+            or RaftInvariantException || _options.HasThread) // on that thread, no caller could catch it
         {
             _failed = true;
             _writer.Close();
@@ -413,6 +416,11 @@ internal sealed class LogSyncer : IDisposable
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
+        }
+        catch (Exception e) when (_options.HasThread)
+        {
+            // The state of the files is unknown, so the next batch fails the log instead of being written.
+            _maintenanceFault = ExceptionDispatchInfo.Capture(e);
         }
     });
 }
