@@ -221,6 +221,24 @@ public sealed class SimulatorFindingTests
         Assert.That(payloads.Count(payload => commands.Any(payload, static _ => true)), Is.Zero);
     }
 
+    [TestCase("GET k")]
+    [TestCase("SET k v")]
+    [TestCase("WAIT 0 1")]
+    public void AFollowerThatFailsToCatchUp_RedirectsNoClient(string request)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        cluster[3].Crash();
+        cluster[1].Call("RAFT.TRANSFER_LEADER 2");
+        cluster[1].Call("SET k v");
+        cluster[2].Call("RAFT.TRANSFER_LEADER 1");
+        cluster[3].Start();
+        cluster.RunUntil(() => cluster[3].IsLoaded && cluster[3].KnowsLeader);
+        cluster.Network.Delay(3, 1, TimeSpan.FromMinutes(1));
+        cluster.RunFor(10_500);
+
+        Assert.That(cluster[3].Call(request), Does.StartWith("-LOADING"));
+    }
+
     [Test]
     public void FailedCampaignsDoNotExtendTheWaitForALeader()
     {

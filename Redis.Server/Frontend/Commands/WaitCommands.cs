@@ -112,7 +112,7 @@ internal sealed class WaitCommands(Consensus consensus, ServerApplyLoop applyLoo
     private bool TryParse(CommandArgs args, RespWriter reply, out WaitCondition wanted)
     {
         wanted = default;
-        if (!consensus.ForwardsRequests && consensus.RefusalUnlessLeader() is { } refusal)
+        if (consensus.RefusalUnlessServing() is { } refusal)
         {
             reply.Raw(refusal);
             return false;

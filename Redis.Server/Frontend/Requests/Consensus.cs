@@ -279,6 +279,14 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
         Read((server, _) => _nodeStatus.RefusalUnlessLeader(server)?.Reply, _nodeStatus.NotRunningReply);
 
     /// <summary>
+    /// Null if this node leads or forwards. One that will forward once it has caught up redirects nobody, because its
+    /// clients may not understand MOVED.
+    /// </summary>
+    public byte[]? RefusalUnlessServing() => ForwardsRequests ? null
+        : _options.FollowerProxy && State is { Role: not RaftRole.Leader, Leader: not 0 } ? Refusal.Loading.Reply
+        : RefusalUnlessLeader();
+
+    /// <summary>
     /// Raft hands the apply thread only a limited amount of committed entries at a time. True removes that limit, for
     /// when the apply thread has to find an entry far ahead in its queue. False restores it.
     /// </summary>

@@ -171,7 +171,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         if (queue.HasLaterWrite() || _context.Version < GroupVersion.ProposalIds)
             return false;
 
-        if (!consensus.ForwardsRequests && consensus.RefusalUnlessLeader() is { } refusal)
+        if (consensus.RefusalUnlessServing() is { } refusal)
         {
             read.Resolve(refusal);
             return true;

@@ -169,10 +169,10 @@ internal sealed class RequestSubmitter(Consensus consensus, RaftReplica<Proposer
 
     /// <summary>
     /// Whether the requests are held up only because this node is still catching up after its start. If it had caught
-    /// up, it would forward them or let them wait for a leader.
+    /// up, it would forward them or let them wait for a leader. That can outlast the pause.
     /// </summary>
-    private bool IsCatchingUp(RequestQueue queue, RaftServer? server) => pause.IsCatchingUp
-        && (pause.IsActive || (server is { Leader: not 0 } && (options.FollowerProxy || OnlyPublishes(queue))));
+    private bool IsCatchingUp(RequestQueue queue, RaftServer? server) => (pause.IsCatchingUp && pause.IsActive)
+        || (server is { Leader: not 0 } && (options.FollowerProxy || OnlyPublishes(queue)));
 
     /// <summary>
     /// Whether the batch's reads and writes are all PUBLISH commands. These are forwarded even if raft.follower-proxy
