@@ -1,5 +1,6 @@
 using System.Text;
 using Raft.Core;
+using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
 
 namespace Redis.Server.Tests.Simulation;
@@ -33,7 +34,8 @@ internal sealed class HistoryChecker
 
     /// <summary>Whether the entry ran its request, or made it wait.</summary>
     private static bool TookEffect(Operation operation, Outcome outcome) => outcome.Reply is not { } reply
-        || (reply.Length > 0 && !Replies.IsRefusal(reply) && !(operation.Name == "exec" && Replies.IsNullArray(reply)));
+        || (reply.Length > 0 && !Replies.IsRefusal(reply) && !(operation.Name == "exec" && Replies.IsNullArray(reply))
+            && !reply.AsSpan(1).StartsWith(Errors.NoSelectInCluster));
 
     private static bool IsResult(Operation operation) =>
         operation.Reply is { } reply && !Replies.IsRefusal(reply.Raw) && !Replies.IsUnknown(reply.Raw)

@@ -178,11 +178,13 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
         // While there has been no fault, a read never sees a key that had expired before it was sent.
         long earliest = WallClock(operation.Sent) + history.LeaderSkew.Least - ClockSlack;
         bool isPunctual = operation.Answered.Time < history.FirstFaultAt && earliest > time && operation.Queued is null;
-        if (engine.Read(operation, time, isPunctual ? earliest : time, isPunctual) is not { } expected
-            || !ReplyMatch.Matches(operation, expected))
-        {
+        long now = isPunctual ? earliest : time;
+        byte[]? expected = engine.Read(operation, time, now, isPunctual);
+        if (IsDenialInScript(expected) && !IsDenialInScript(operation.Reply!.Raw) && HasUnorderedRights(operation))
+            expected = engine.Read(operation, time, now, isPunctual, hasAllRights: true);
+
+        if (expected is null || !ReplyMatch.Matches(operation, expected))
             return false;
-        }
 
         if (operation.Name != "pttl" || operation.Reply!.Kind != ':')
             return true;
@@ -209,7 +211,9 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
 
     private bool IsDeniedByEarlierRights(Operation operation) =>
         operation is { Session.User: Workload.RestrictedUser, Outcomes: [] }
-        && operation.Reply!.Raw.AsSpan().StartsWith("-ERR ACL failure in script"u8) && HasUnorderedRights(operation);
+        && IsDenialInScript(operation.Reply!.Raw) && HasUnorderedRights(operation);
+
+    private static bool IsDenialInScript(ReadOnlySpan<byte> reply) => reply.StartsWith("-ERR ACL failure in script"u8);
 
     private bool HasRights(Operation operation) => operation.Queued is { } queued
         ? queued.Index().All(one => operation.Reply!.Elements.ElementAtOrDefault(one.Index) is not { Kind: not '-' }

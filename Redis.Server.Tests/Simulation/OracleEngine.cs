@@ -120,13 +120,15 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
     /// <param name="clusterTime">By which keys have expired.</param>
     /// <param name="now">From which times to live are counted.</param>
     /// <param name="isDueByNow">Whether to look for keys that are due by <paramref name="now"/>.</param>
-    public byte[]? Read(Operation operation, long clusterTime, long now, bool isDueByNow = false)
+    /// <param name="hasAllRights">Whether to ignore the user's current restrictions.</param>
+    public byte[]? Read(
+        Operation operation, long clusterTime, long now, bool isDueByNow = false, bool hasAllRights = false)
     {
         ReadOnlyMemory<byte> request = operation.Queued is { } queued
             ? TransactionPayload.Build(
                 [.. queued.Select(one => one.Frame)], operation.IsConditional ? operation.Frame : [])
             : operation.Frame;
-        if (_state.Users.Find(operation.Session!.User) is { Rights.IsUnrestricted: false } user)
+        if (_state.Users.Find(operation.Session!.User) is { Rights.IsUnrestricted: false } user && !hasAllRights)
             request = CallerPayload.Build(CallerCache.Serialize(user, Context.Version), request.Span);
 
         // A malformed request is refused as such, also in a database that a sharded cluster does not have.
