@@ -49,7 +49,10 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
                 && sample.Index == entry.Index)
             {
                 if (digests.Dequeue().Digest != (digest ??= StateDigest.Of(engine.Context)))
-                    throw new SimulationException("replicas differ", $"n{sample.Node} at entry {entry.Id}");
+                {
+                    throw new SimulationException("replicas differ",
+                        $"n{sample.Node} at entry {entry.Id}: {sample.Digest.DescribeDifference(digest.Value)}");
+                }
             }
 
             while (checkpoints.TryPeek(out (long Index, TimeSpan) checkpoint) && checkpoint.Index == entry.Index)

@@ -18,6 +18,20 @@ internal readonly record struct StateDigest(Digest Data, int Waiters, long Funct
         return new(Digest.Of(state.Databases), state.Databases.Blocked.Count, Scripts.Of(state).Libraries.Bytes,
             string.Concat(changes.Select(part => Convert.ToHexString(part.Value))));
     }
+
+    /// <summary>Names the parts that differ, each with both values.</summary>
+    public string DescribeDifference(StateDigest expected)
+    {
+        (string Name, object Actual, object Expected)[] parts =
+        [
+            (nameof(Data), Data, expected.Data),
+            (nameof(Waiters), Waiters, expected.Waiters),
+            (nameof(FunctionBytes), FunctionBytes, expected.FunctionBytes),
+            (nameof(RecentChanges), RecentChanges, expected.RecentChanges),
+        ];
+        return string.Join("; ", parts.Where(part => !part.Actual.Equals(part.Expected))
+            .Select(part => $"{part.Name} is '{part.Actual}' instead of '{part.Expected}'"));
+    }
 }
 
 /// <summary>What a generated run has recorded for the checks that follow it.</summary>
