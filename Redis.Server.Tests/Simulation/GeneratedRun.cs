@@ -362,9 +362,11 @@ internal sealed class GeneratedRun : IDisposable
             _history.LeaderSkew = (Math.Min(_history.LeaderSkew.Least, skew), Math.Max(_history.LeaderSkew.Most, skew));
         }
 
+        // A script that was abandoned for a snapshot leaves some of its writes, until that snapshot is installed.
         (Node?, long, long) sample = (node.Server, host.Snapshots.ReceivedCount, node.AppliedIndex / DigestInterval);
         if (sample != _sampled.GetValueOrDefault(node.Id) && node.AppliedIndex > 0
             && host.Status.State == NodeState.Up && !host.ApplyLoop.IsWithinEntry
+            && !host.ApplyLoop.ScriptAnswers.IsStale
             && !node.HasBlockedThread && node.Server.Context.Databases.Now == host.ApplyLoop.ClusterTime)
         {
             _sampled[node.Id] = sample;
