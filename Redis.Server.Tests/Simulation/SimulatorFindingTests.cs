@@ -117,6 +117,21 @@ public sealed class SimulatorFindingTests
         Assert.That(caller.Read(TimeSpan.FromSeconds(1)), Is.EqualTo("1"));
     }
 
+    // The first size fills the apply queue. The second also makes the leader refuse the answer as overloaded.
+    [Test]
+    public void AScriptInAFullQueue_GetsItsAnswerPromptly([Values(1, 2)] int node, [Values(600, 3000)] int size)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new() { QueueBytes = 500 });
+        using SimulatedClient caller = cluster[node].Connect();
+        string value = new('v', size);
+
+        caller.Send($"EVAL \"redis.call('incr', 'n') redis.call('info', 'keyspace') return 1\" 0 {value}",
+            $"SET k {value}");
+
+        TimeSpan limit = TimeSpan.FromMilliseconds(100);
+        Assert.That((caller.Read(limit), caller.Read(limit)), Is.EqualTo(("1", "OK")));
+    }
+
     [Test]
     public void AClientWithTheNodesNewPassword_GetsItsRightsOnceItsNodeHasCaughtUp()
     {

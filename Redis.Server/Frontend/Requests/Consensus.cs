@@ -291,7 +291,11 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
     /// when the apply thread has to find an entry far ahead in its queue. False restores it.
     /// </summary>
     public void LiftUnappliedLimit(bool isLifted) => Step(server =>
-        server.Options = isLifted ? RaftOptions with { MaxUnappliedBytes = long.MaxValue } : RaftOptions);
+    {
+        server.Options = isLifted ? RaftOptions with { MaxUnappliedBytes = long.MaxValue } : RaftOptions;
+        if (isLifted)
+            server.EntriesApplied(server.Cursors.Applied); // delivers now, instead of at the next tick or message
+    });
 
     /// <summary>Called at each tick of the Raft clock.</summary>
     public void OnTick()

@@ -70,31 +70,33 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, Consensus conse
     {
         long proposedAt = long.MinValue / 2; // long ago, so that the first proposal is made at once
         long proposedInTerm = 0;
+        bool wasRefused = false;
         StallTimer? timer = null;
         Answer? answer;
         while ((answer = Find(entry, number)) is null)
         {
             long now = Platform.TickCount;
             long ledTerm = consensus.State is { Role: RaftRole.Leader } state ? state.Term : 0;
-            if (now - proposedAt >= ProposeInterval || ledTerm > proposedInTerm)
+            if (now - proposedAt >= (wasRefused ? WaitInterval : ProposeInterval) || ledTerm > proposedInTerm)
             {
-                // Raft delivers only a limited amount of committed entries ahead of the apply thread. An overdue answer
-                // may lie beyond that limit, so lift the limit. A change of options restores it, so do that each time.
-                if (proposedAt > 0)
-                {
-                    _isLimitLifted = true;
-                    consensus.LiftUnappliedLimit(true);
-                }
-
                 (proposedAt, proposedInTerm) = (now, ledTerm);
                 // Only the leader can propose. A follower keeps trying anyway, because it may become the leader.
-                consensus.ProposeAsLeader(
+                bool isProposed = consensus.ProposeAsLeader(
                     ScriptAnswerPayload.Build(entry, number, scriptMonitor.LocalVerdict, reply), static _ => { });
+                wasRefused = ledTerm > 0 && !isProposed; // for example, because too many bytes wait to be committed
                 continue;
             }
 
             lock (_lock)
                 Platform.Wait(_lock, () => Find(entry, number) is not null, WaitInterval);
+
+            // Raft delivers only a limited amount of committed entries ahead of the apply thread. An overdue answer
+            // may lie beyond that limit, so lift the limit. A change of options restores it, so do that each time.
+            if (Find(entry, number) is null)
+            {
+                _isLimitLifted = true;
+                consensus.LiftUnappliedLimit(true);
+            }
 
             timer ??= new StallTimer(Platform.Time);
             bool isOverdue = timer.HasExpired(1, options.ProxyResponseTimeout);
