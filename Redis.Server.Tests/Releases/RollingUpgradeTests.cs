@@ -5,12 +5,13 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Tests.Releases;
 
 /// <summary>
-/// A cluster of 0.2.0 or 0.3.0 is upgraded under load. With either release as the leader, the requests whose entries
+/// An earlier cluster is upgraded under load. With either release as the leader, the requests whose entries
 /// differ between group versions work at every node, and all nodes keep the same data.
 /// </summary>
 [Category("Long")]
-[TestFixture("238df452", 3)]
+[TestFixture("238df452", 3, Category = "Nightly")]
 [TestFixture("b567e63b", 4)]
+[TestFixture("3c98f16b", 5)]
 internal sealed class RollingUpgradeTests(string release, int version) : RollingUpgrade(release)
 {
     private int _round;

@@ -243,6 +243,6 @@ internal static class GroupVersion
     /// </summary>
     public const int ScriptShortcuts = 5;
 
-    /// <summary>The highest version that this release (0.4.0) supports.</summary>
-    public const int Newest = 5;
+    /// <summary>The highest version that this release (0.5.0) supports.</summary>
+    public const int Newest = 6;
 }
