@@ -25,6 +25,23 @@ internal static class ConfigurationReference
         the file as UTF-8, or as UTF-16 with a byte-order mark. In double quotes `\xHH` is one byte.
         """;
 
+    private const string WithoutEffect = """
+        ## Accepted without effect
+
+        The other options of Redis 8.8 and Valkey 9.1 are checked and shown as in Redis, so that existing files and tools
+        work, but have no effect; [`redis-raft-full.conf`](deploy/redis-raft-full.conf) lists them. Some are set for safety:
+
+        | option | here |
+        |---|---|
+        | `min-replicas-to-write`, `min-replicas-max-lag` | A write needs a majority of the voters, no more and no less |
+        | `hide-user-data-from-log` | Log messages may name keys, users and commands |
+        | `stop-writes-on-bgsave-error` | Writes are refused only when [the disks fill](operations.md#full-disks) |
+        | `replica-serve-stale-data`, `replica-read-only` | Every node serves writes and linearizable reads |
+
+        `loadmodule PATH` has no effect either, nor have `list-max-ziplist-entries`, `list-max-ziplist-value` and
+        `lua-replicate-commands` of older files. `include PATH` reads another file, or all files that match a pattern.
+        """;
+
     private static readonly (OptionSection Section, string Title, string Text)[] Chapters =
     [
         (OptionSection.Raft, "Consensus", "Options that RedisRaft has mean the same as there."),
@@ -56,11 +73,7 @@ internal static class ConfigurationReference
             foreach (Option option in options.Where(o => o.Section == section))
                 page.Append(Row(option)).Append('\n');
         }
-        page.Append("\n## Accepted without effect\n\nThese options of Redis 8.8 and Valkey 9.1 have no effect here. They are checked and shown as in Redis, so existing files and tools work:\n\n");
-        page.Append(string.Join(", ",
-            options.Where(o => o.Section == OptionSection.Accepted).Select(o => $"`{o.Name}`"))).Append(".\n");
-        page.Append("\n`loadmodule PATH` has no effect either, nor have `list-max-ziplist-entries`, `list-max-ziplist-value` and\n");
-        page.Append("`lua-replicate-commands` of older files. `include PATH` reads another file, or all files that match a pattern.\n");
+        page.Append("\n" + WithoutEffect + "\n");
         return page.ToString();
     }
 
@@ -75,9 +88,12 @@ internal static class ConfigurationReference
         {
             file.Append($"\n### {title}\n");
             foreach (Option option in options.Where(o => o.Section == section))
-                file.Append($"\n# {option.Summary} ({option.Accepts})\n{string.Concat(LinesOf(option).Select(line => $"#{line}\n"))}");
+                file.Append($"\n# {option.Summary} ({ValuesOf(option)})\n{string.Concat(LinesOf(option).Select(line => $"#{line}\n"))}");
         }
 
+        file.Append("\n### Accepted without effect\n\n");
+        foreach (Option[] line in options.Where(o => o.Section == OptionSection.Accepted).Chunk(3))
+            file.Append($"# {string.Join(", ", line.Select(o => o.Name))}\n");
         return file.ToString();
     }
 
@@ -90,8 +106,13 @@ internal static class ConfigurationReference
             $"`{option.Name}`" + ((option.Alias ?? option.ValkeyName) is { } other ? $"<br>also `{other}`" : "");
         string initial = option.Name == "dir" ? "current directory" : option.DefaultText.Length > 0
             ? $"`{option.DefaultText}`" : "empty";
-        return $"| {name} | {Escape(option.Accepts)} | {Escape(initial)} | {When(option)} | {Escape(option.Summary)} |";
+        return $"| {name} | {Escape(ValuesOf(option))} | {Escape(initial)} | {When(option)} | {Escape(option.Summary)} |";
     }
+
+    /// <summary>An option of Redis that is parsed but refused with any other value offers only its default.</summary>
+    private static string ValuesOf(Option option) =>
+        option.Summary.EndsWith($"; only {option.DefaultText}.", StringComparison.Ordinal)
+            ? option.DefaultText : option.Accepts;
 
     private static string When(Option option) =>
         option.Has(OptionFlags.Immutable) ? "start"

@@ -8,7 +8,7 @@ using Redis.Server.Tools;
 namespace Benchmarks.StorageBenchmark;
 
 /// <summary>
-/// Measures the storage figures of docs/performance.md with a million keys on three nodes: pauses, memory and speed of
+/// Measures storage with a million keys on three nodes: pauses, memory and speed of
 /// snapshots under load, restarts from snapshot and from log, and the time for a new node to join.
 /// </summary>
 internal sealed class StorageBenchmark(StoragePlan plan, string directory)

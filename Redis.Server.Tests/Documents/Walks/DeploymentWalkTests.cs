@@ -16,7 +16,7 @@ internal sealed class DeploymentWalkTests
     private const string ByItself = "Let a cluster form itself";
     private const string Growing = "Add nodes";
     private const string Replacing = "Replace a node";
-    private const string Upgrading = "Upgrade";
+    private const string Upgrading = "Upgrade the server";
     private const string Recovering = "Recover from a lost majority";
     private const string BackingUp = "Back up and restore by hand";
 
@@ -34,7 +34,7 @@ internal sealed class DeploymentWalkTests
         if (OperatingSystem.IsWindows())
             Assert.Ignore("Machines are made of namespaces, which Linux has.");
         _steps = 0;
-        _page = Page.ReadAll("deployment.md", "operations.md", "backups.md");
+        _page = Page.ReadAll("deployment.md", "operations.md", "upgrades.md", "backups.md");
         _machines = await Machines.StartAsync(5, machine => $"10.0.0.{machine}");
     }
 

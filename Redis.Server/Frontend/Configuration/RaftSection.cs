@@ -248,7 +248,7 @@ internal sealed class RaftSection(OptionTable table)
 
     private readonly WordsOption _ignoredCommands = table.Add(new WordsOption(
         "raft.ignored-commands", [], ',', "command,command,...", OptionFlags.None,
-        "Commands that run only on the node that is asked, not through the log."));
+        "Commands that run only on the node that is asked, not through the log. A write among them makes nodes differ."));
 
     /// <summary>
     /// The lower-case names of the commands that bypass the log and run only on the node that receives them.
