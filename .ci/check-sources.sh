@@ -14,6 +14,10 @@ budget=3560
 lines=$(search -hv '^\s*(//|$)' Raft.Core | wc -l)
 [ "$lines" -lt "$budget" ] || forbid "Raft.Core must have fewer than $budget lines of code" "$lines"
 
+# Commands, modules and tools reach Raft only through the interfaces in Frontend/Cluster.
+forbid "Only the host may name Consensus or RaftServer" \
+    "$(search -n '^[^/"]*(\bRaftServer\b|[^.[:alnum:]_]Consensus\b)' Redis.Server/{Frontend,Modules,Tools})"
+
 for project in Raft.Core Raft.Storage Redis.Server; do
     forbid "Unfinished work" \
         "$(search -n '\b(TODO|FIXME|HACK|XXX)\b|NotImplementedException|#pragma warning disable' "$project")"

@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Logging.Abstractions;
+using Raft.Core;
 using Raft.Storage;
 using Redis.Server.Replica;
 using Redis.Server.Tools.Subcommands;
@@ -15,7 +16,9 @@ internal sealed class IsolatedNode : IIsolatedNode
     public IsolatedNode(ServerOptions options) =>
         (_host, State) = Node.CreateIsolated(options, NullLoggerFactory.Instance);
 
-    public Consensus Consensus => _host.Consensus;
+    public RaftReplica Replica => _host.Replica;
+
+    public RaftStatus? Status => _host.Group.Status;
 
     public CommandContext State { get; }
 
@@ -32,6 +35,8 @@ internal sealed class IsolatedNode : IIsolatedNode
         if (_host.Ended.IsCompleted)
             await _host.Ended.ConfigureAwait(false);
     }
+
+    public void Receive(int leader, AppendRequest request) => Replica.Step(server => server.Receive(leader, request));
 
     public async Task RecoverAloneAsync()
     {

@@ -43,11 +43,12 @@ internal sealed class Node : INode
             _host.Ticked += _host.Startup.WarnIfNotAlone;
 
         // As in Redis, each log line shows the node's role: M for master, S for replica.
-        _host.Consensus.StateChanged += change => sink?.Role = change.Role == RaftRole.Leader ? 'M' : 'S';
+        _host.Group.StateChanged += change => sink?.Role = change.Role == RaftRole.Leader ? 'M' : 'S';
 
         ModuleContext parts = new(options, RenamedCommands.BuildTable(engine.Table, options.Security.RenamedCommands),
-            Context, _host.Consensus, _host.Status, _host.Capacity, _host.Membership, _host, _host.NodeClient, tls,
-            engine.Users, new ClientRegistry(_host.Membership.Instance), _host.Meter, _host.Hooks, loggers);
+            Context, _host.Group, Proposer: _host.Consensus, ReadBarrier: _host.Consensus, Submitter: _host.Consensus,
+            _host.ApplyLoop, _host.Status, _host.Capacity, _host.Membership, _host, _host.NodeClient, tls, engine.Users,
+            new ClientRegistry(_host.Membership.Instance), _host.Meter, _host.Hooks, loggers);
         _frontend = new NodeFrontend(parts, ModuleList.All, engine.UserEntries, RequestShutdown);
         _host.Ticked += _frontend.OnTick;
         _cleanStop = new CleanStop(_host, _frontend.Listener, _frontend.Drain, Scripts.Of(Context).Monitor,

@@ -63,7 +63,7 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
                 break;
             case "compact":
                 history.ForcedCompactions.Add(cluster.Now);
-                node.Post(() => node.Server.Host.Snapshots.TakeAsync(keepsTail: false));
+                node.Post(() => _ = node.Server.Host.Snapshots.TakeAsync(keepsTail: false));
                 break;
             case "config":
                 node.Configure(step.Words[1], step.Words[2]);

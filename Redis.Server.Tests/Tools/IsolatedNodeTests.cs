@@ -20,7 +20,7 @@ internal sealed class IsolatedNodeTests
         using IsolatedNode replay = await OpenAsync(directory.Path);
         await replay.RecoverAloneAsync();
         int ticks = 0;
-        replay.Consensus.Replica.Ticked += () => Interlocked.Increment(ref ticks);
+        replay.Replica.Ticked += () => Interlocked.Increment(ref ticks);
         await Eventually.TrueAsync("ticks", () => Task.FromResult(Volatile.Read(ref ticks) >= 2));
         await replay.RecoverAloneAsync();
 

@@ -64,7 +64,7 @@ internal sealed class ClusterBootstrap(
     {
         // A snapshot records the encodings of all values only once the group version has been applied.
         long last = consensus.Read((server, _) => server.Cursors.Last, 0L);
-        while (applyLoop.AppliedIndex < last && consensus.IsStarted)
+        while (applyLoop.AppliedIndex < last && consensus.Replica.IsStarted)
             await Platform.Delay(TimeSpan.FromMilliseconds(1)).ConfigureAwait(false);
 
         if (await snapshots.TakeAsync(keepsTail: false, waits: true).ConfigureAwait(false) is { } failure)

@@ -29,7 +29,7 @@ internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, 
         common = Math.Max(common, GroupVersion.OldestPeer);
         common = Math.Min(common, Limit);
         int before = Volatile.Read(ref _proposed);
-        if (common > consensus.GroupVersion && Interlocked.CompareExchange(ref _proposed, common, before) == before
+        if (common > consensus.Group.Version && Interlocked.CompareExchange(ref _proposed, common, before) == before
             && !consensus.ProposeAsLeader(EntryOf(common), OnResolved))
         {
             Volatile.Write(ref _proposed, 0);

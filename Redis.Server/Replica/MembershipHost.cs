@@ -54,7 +54,7 @@ internal sealed class MembershipHost(RaftHost host, ServerOptions options) : IMe
     public ProposeResult Propose(EntryProposal propose, Action<ProposalFate> done) =>
         host.Consensus.Propose(propose, done);
 
-    public bool CatchUp(Action<bool> done) => host.Consensus.ReadBarrier(done);
+    public bool CatchUp(Action<bool> done) => host.Consensus.TryBegin(done);
 
     public void Fail(Exception exception) => host.Fail(exception);
 }

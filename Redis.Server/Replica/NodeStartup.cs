@@ -151,7 +151,7 @@ internal sealed class NodeStartup(
         catch (Exception exception)
         {
             // If Raft could not start, the node may be able to join its cluster again as a new member.
-            bool canRejoin = !consensus.IsStarted
+            bool canRejoin = !consensus.Replica.IsStarted
                 && await membership.CanRejoinAsync(exception, options.Raft.ElectionTimeout).ConfigureAwait(false);
             fail(canRejoin ? new RejoinException(exception) : exception);
         }

@@ -57,7 +57,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         SharedOptions = new SharedOptions(options, context, Consensus);
         _groupOptions = new GroupOptions(options.Table, context, Consensus, SharedOptions, Self, _logger);
         _upgrade = new GroupUpgrade(context, Consensus, Mesh);
-        Consensus.ProposedVersion = () => _upgrade.Proposed;
+        Consensus.Group.ProposedVersion = () => _upgrade.Proposed;
         NodeClient = new NodeClient(options, dial);
         Membership = new ClusterMembership(Replica, Mesh, new MembershipHost(this, options),
             new RespMembershipProtocol(NodeClient, Self.ForPeers), MembershipHost.OptionsFrom(options.Raft), _logger);
@@ -92,6 +92,8 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     /// <summary>Submits requests to the replica, and queues committed entries for the apply loop.</summary>
     public Consensus Consensus { get; }
 
+    public IGroupView Group => Consensus.Group;
+
     public RaftReplica Replica => Consensus.Replica;
 
     /// <summary>Replicates the options that affect data, so that all nodes apply entries alike.</summary>
@@ -101,7 +103,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     /// The group version: the feature level of this Raft group. The leader raises it with a log entry once all members
     /// support a newer one.
     /// </summary>
-    public int GroupVersion => Consensus.GroupVersion;
+    public int GroupVersion => Group.Version;
 
     public GroupUpgrade Upgrade => _upgrade;
 
@@ -111,10 +113,15 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
 
     public ClusterMembership Membership { get; }
 
-    /// <summary>Decides from the node's state and role whether it can serve data.</summary>
     public NodeStatus Status { get; } = new();
 
     public SnapshotManager Snapshots => Replica.Snapshots;
+
+    public StateDigests Digests => Replica.Digests;
+
+    public bool HasPeers => Mesh.Links.Count > 0 || (Status.State == NodeState.Loading && !Replica.IsStarted);
+
+    public string? AnnouncedAddress => Mesh.OwnAddress;
 
     public RdbSnapshots SnapshotFormat { get; }
 
@@ -142,6 +149,38 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     {
         Startup.Open(formsAlone: false);
         Replica.StartClock();
+    }
+
+    public void AnnounceAddress() => Replica.Step(server => Mesh.AnnounceAddress(server.Configuration, Self.NodeId));
+
+    public Task ServePeerAsync(Transport transport, int from, string address, ILogger logger)
+    {
+        Consensus.Connected(from, address);
+        return PeerSession.RunAsync(transport, from, Consensus, logger);
+    }
+
+    public long TermAt(long index) => Replica.Read((_, log) => index == log.Base.Index ? log.Base.Term
+        : index > log.Base.Index && index <= log.Last.Index ? log.TermAt(index) : 0, 0L);
+
+    public bool? ReadLog(long first, int maxCount, long maxBytes, Action<LogEntry> visit) => Replica.Read<bool?>(
+        (_, log) =>
+        {
+            ReadOnlySpan<LogEntry> entries = log.Slice(first, maxCount, maxBytes).Span;
+            foreach (LogEntry entry in entries)
+                visit(entry);
+
+            return !entries.IsEmpty;
+        }, null);
+
+    public void Campaign() => Replica.Step(server => server.Campaign());
+
+    public void AllowPromotion(int nodeId) => Replica.Step(server => server.AllowPromotion(nodeId));
+
+    public bool SendSnapshot(int nodeId)
+    {
+        bool isSent = false;
+        Replica.Step(server => isSent = server.SendSnapshot(nodeId));
+        return isSent;
     }
 
     public void OverrideDataOptions(Func<DataOptions, DataOptions> change) => SharedOptions.Override(change);
@@ -184,7 +223,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     {
         Membership.Dispose();
         Startup.Dispose();
-        Consensus.Dispose();
+        Consensus.Stop();
         Mesh.Dispose();
         Replica.Close();
         // If the node was removed, or must rejoin because its files are damaged, move the files into a subdirectory.

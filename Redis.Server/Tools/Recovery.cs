@@ -76,8 +76,7 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
         string address;
         using (IIsolatedNode node = await OpenAsync(arguments).ConfigureAwait(false))
         {
-            RaftStatus status = node.Consensus.Read<RaftStatus?>((server, _) => server.Status(), null)
-                ?? throw new StorageException("The node's state could not be restored.");
+            RaftStatus status = node.Status ?? throw new StorageException("The node's state could not be restored.");
             Describe(survivor, status);
             if (!isConfirmed && !Confirm())
             {

@@ -61,6 +61,9 @@ internal enum CommandTraits
     /// <summary>The first argument is the SHA-1 of a script that may write.</summary>
     TakesScriptDigest = 1 << 14,
 
+    /// <summary>The command may give a user a password (ACL SETUSER).</summary>
+    SetsUser = 1 << 15,
+
     /// <summary>
     /// The reply differs from node to node (MEMORY USAGE, OBJECT IDLETIME). A script that stored its own node's reply
     /// would make the replicas diverge, so scripts get the leader's reply instead.

@@ -14,7 +14,7 @@ namespace Redis.Server.Frontend.Clients;
 /// (<see cref="RefusalOf"/>).
 /// </summary>
 internal sealed class AccessComparison(
-    Consensus consensus, NodeStatus nodeStatus, NodeClient client, UserDirectory users,
+    IGroupView group, NodeStatus nodeStatus, NodeClient client, UserDirectory users,
     ServerOptions options, ILogger logger)
     : IDisposable
 {
@@ -33,7 +33,7 @@ internal sealed class AccessComparison(
     private volatile Dictionary<int, AuthConfigSummary>? _stricterPeers;
 
     /// <summary>What this node requires of clients.</summary>
-    public AuthConfigSummary LocalSummary => AuthConfigSummary.Compute(users, options.Raft, consensus.Self.ClusterId);
+    public AuthConfigSummary LocalSummary => AuthConfigSummary.Compute(users, options.Raft, group.Self.ClusterId);
 
     /// <summary>
     /// Returns the error for a client's reads and writes, or null if they are allowed. They are refused if the leader
@@ -49,7 +49,7 @@ internal sealed class AccessComparison(
         // Nothing is refused in three cases: (1) the leader is no stricter than this node; (2) this node itself
         // requires a password, either for the default user or for the client's user; (3) the client's user is
         // replicated through the log, and is therefore the same on all nodes.
-        if (_stricterPeers is not { } peers || !peers.TryGetValue(consensus.State.Leader, out AuthConfigSummary? leader)
+        if (_stricterPeers is not { } peers || !peers.TryGetValue(group.State.Leader, out AuthConfigSummary? leader)
             || !users.AllowsAnonymous || !login.User.Rights.NeedsNoPassword
             || (!users.UsesFile && users.Replicated.TryFind(login.User.Name, out _)))
         {
@@ -59,7 +59,7 @@ internal sealed class AccessComparison(
         if (login.Password.Length == 0 || login.User != users.Default)
             return Refusal.Final(RemoteLogin.NoPassword(UserDirectory.DefaultName));
 
-        return AuthConfigSummary.Compute(users, options.Raft, consensus.Self.ClusterId, login.Password) == leader ? null
+        return AuthConfigSummary.Compute(users, options.Raft, group.Self.ClusterId, login.Password) == leader ? null
             : Refusal.Final(RemoteLogin.OtherPassword(UserDirectory.DefaultName));
     }
 
@@ -77,10 +77,10 @@ internal sealed class AccessComparison(
                 // a password and this node does not.
                 bool isSettled = _lastDifferences.Count == _reportedDifferences.Count && _stricterPeers is null;
                 await Platform.Delay(isSettled ? Interval : ShortInterval, _stop.Token).ConfigureAwait(false);
-                GroupView group = consensus.Group;
-                if (nodeStatus.State == NodeState.Up && group.Leader is not null)
+                GroupMembers members = group.Members;
+                if (nodeStatus.State == NodeState.Up && members.Leader is not null)
                 {
-                    await CompareAsync([.. group.LeaderFirst.Where(member => member.Id != group.Self)])
+                    await CompareAsync([.. members.LeaderFirst.Where(member => member.Id != members.Self)])
                         .ConfigureAwait(false);
                 }
             }

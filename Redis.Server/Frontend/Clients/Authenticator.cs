@@ -6,7 +6,7 @@ using Redis.Server.Frontend.Security;
 namespace Redis.Server.Frontend.Clients;
 
 /// <summary>Logs connections in. Thread-safe.</summary>
-internal sealed class Authenticator(Consensus consensus, NodeStatus nodeStatus, UserDirectory users,
+internal sealed class Authenticator(IGroupView group, NodeStatus nodeStatus, UserDirectory users,
     NodeLogin nodeLogin, AccessComparison access, PeerRefusalLog refusals)
 {
     public PeerRefusalLog Refusals => refusals;
@@ -22,7 +22,7 @@ internal sealed class Authenticator(Consensus consensus, NodeStatus nodeStatus, 
 
         // Record the time of this login by the leader's clock. This node may lag behind the leader. If it later learns
         // that a password was already required at that time, it logs the connection out.
-        session.AdmittedAt = session.IsAuthenticated && users.AreReplicated(nodeStatus) ? consensus.ReadTime() : 0;
+        session.AdmittedAt = session.IsAuthenticated && users.AreReplicated(nodeStatus) ? group.ReadTime() : 0;
     }
 
     /// <summary>Logs the client in. Returns false, and does nothing, if the credentials are wrong.</summary>

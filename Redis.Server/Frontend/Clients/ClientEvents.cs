@@ -1,4 +1,5 @@
 using Raft.Core;
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Requests;
 using Redis.Server.Frontend.Security;
@@ -7,7 +8,7 @@ namespace Redis.Server.Frontend.Clients;
 
 /// <summary>Applies changes of users, options and leaders to the connected clients.</summary>
 internal sealed class ClientEvents(ServerOptions options, Databases databases, Channels channels,
-    Invalidations invalidations, Consensus consensus, ServerApplyLoop applyLoop, UserDirectory users,
+    Invalidations invalidations, IGroupView group, ServerApplyLoop applyLoop, UserDirectory users,
     ClientRegistry clients, ReportedRole role)
 {
     // As of the previous Raft state change: whether this node was the leader, and whether it knew of any leader.
@@ -27,7 +28,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         invalidations.EnforceLimit(options.TrackingTableMaxKeys);
         options.Table.Changed += _ => applyLoop.Post(() => invalidations.EnforceLimit(options.TrackingTableMaxKeys));
         NotifyAsConfigured();
-        consensus.StateChanged += change => OnLeaderChanged(change);
+        group.StateChanged += change => OnLeaderChanged(change);
     }
 
     /// <summary>

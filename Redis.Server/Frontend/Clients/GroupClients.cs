@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text;
 using Raft.Core;
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Peers;
 using Redis.Server.Frontend.Requests;
@@ -27,7 +28,7 @@ internal readonly record struct MemberReply(Member Member, RespReply? Reply);
 /// different nodes. The request is <c>RAFT.NODE CLIENTS cluster-id node-id verb …</c>. The verbs LIST, KILL and UNBLOCK
 /// are those of CLIENT, and INVALIDATE belongs to <see cref="InvalidationRelay"/>. Apply thread only.
 /// </summary>
-internal sealed class GroupClients(Consensus consensus, ServerApplyLoop applyLoop, NodeClient nodeClient,
+internal sealed class GroupClients(IGroupView group, ServerApplyLoop applyLoop, NodeClient nodeClient,
     ClientRegistry clients, RaftSection options)
 {
     public const string NoAnswer = "TIMEOUT a node that may have the client did not answer";
@@ -38,8 +39,8 @@ internal sealed class GroupClients(Consensus consensus, ServerApplyLoop applyLoo
     public bool CoversGroup => options.IsClientScopeGroup && Peers.Any();
 
     /// <summary>The members that are connected and understand the request.</summary>
-    private IEnumerable<Member> Peers => consensus.Group.LeaderFirst.OrderBy(static member => member.Id).Where(
-        member => consensus.Mesh.LinkTo(member.Id) is { IsConnected: true, Version: >= GroupVersion.GroupClients });
+    private IEnumerable<Member> Peers => group.Members.LeaderFirst.OrderBy(static member => member.Id).Where(
+        member => group.LinkTo(member.Id) is { IsConnected: true, Version: >= GroupVersion.GroupClients });
 
     public static LocalCommand Row<T>(
         string name, int arity, CommandFlags flags, Func<T, GroupClientHandler> run, LocalRole role = LocalRole.None) =>
@@ -76,7 +77,7 @@ internal sealed class GroupClients(Consensus consensus, ServerApplyLoop applyLoo
         request.ArrayHeader(VerbPosition + words.Count);
         request.BulkString("RAFT.NODE"u8);
         request.BulkString("CLIENTS"u8);
-        request.BulkString(consensus.Self.ClusterId);
+        request.BulkString(group.Self.ClusterId);
         request.BulkInteger(member.Id);
         foreach (byte[] word in words)
             request.BulkString(word);

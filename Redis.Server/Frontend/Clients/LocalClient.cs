@@ -36,7 +36,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     /// <summary>
     /// The channels that the client can subscribe to. A module that listens on a separate port may have its own.
     /// </summary>
-    public Channels Channels => connection.Session.ModulePort?.Channels ?? node.Consensus.ApplyLoop.Observers.Channels;
+    public Channels Channels => connection.Session.ModulePort?.Channels ?? node.ApplyLoop.Observers.Channels;
 
     /// <summary>Whether the client has sent MONITOR.</summary>
     public bool IsMonitor { get; set; }
@@ -95,7 +95,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         if (node.Handlers.Find(command) is { } local)
             return local.Run(connection, args, reply);
 
-        node.Consensus.ApplyLoop.RunLocally(command, args, Requests.Database);
+        node.ApplyLoop.RunLocally(command, args, Requests.Database);
         return LocalResult.Replied;
     }
 
@@ -148,7 +148,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     {
         // Only clients with queued work get BUSY, and a read without a leader has none.
         if (Requests.Head is { State: RequestState.Confirming })
-            node.Consensus.ApplyLoop.Add(Work.Advance(Requests));
+            node.ApplyLoop.Add(Work.Advance(Requests));
 
         bool waits = Requests.Head is { WasRelayed: true }
             or { State: not (RequestState.Confirming or RequestState.Ready or RequestState.Resolved) };
@@ -191,7 +191,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     public void Push(ReadOnlySpan<byte> message, bool beforeReply = false)
     {
         Affinity.Require(ThreadRole.Apply);
-        node.Consensus.ApplyLoop.Push(Requests, message, beforeReply);
+        node.ApplyLoop.Push(Requests, message, beforeReply);
         KillIfTooSlow();
     }
 
@@ -224,7 +224,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         Affinity.Require(ThreadRole.Apply);
         if (Requests.Tracking is { } session)
         {
-            node.Consensus.ApplyLoop.Observers.Invalidations.Disable(session);
+            node.ApplyLoop.Observers.Invalidations.Disable(session);
             Requests.Tracking = null;
         }
     }

@@ -23,9 +23,9 @@ internal sealed record InboundPeer(
 /// that command, and then receives the peer's frames: Raft messages, or with PROXY, client requests that the peer
 /// relays.
 /// </summary>
-internal sealed class PeerAcceptor(ServerOptions options, Consensus consensus, ServerApplyLoop applyLoop,
-    NodeStatus nodeStatus, ClusterMembership membership, UserDirectory users, Authenticator logins, CommandMeter meter,
-    ModuleHooks hooks, ILogger logger)
+internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IReadBarrier readBarrier,
+    INodeControl control, ServerApplyLoop applyLoop, NodeStatus nodeStatus, ClusterMembership membership,
+    UserDirectory users, Authenticator logins, CommandMeter meter, ModuleHooks hooks, ILogger logger)
 {
     /// <summary>
     /// Logs a connection in if its first request is a valid login of a node. Otherwise does nothing and returns false.
@@ -83,7 +83,7 @@ internal sealed class PeerAcceptor(ServerOptions options, Consensus consensus, S
         string clusterId = Encoding.Latin1.GetString(args[2]);
         refusal = FindRefusal(args, client, version, clusterId, (int)from, to) ?? "";
         PeerPurpose purpose = args.Count > 6 ? PeerPurpose.Proxy : PeerPurpose.Raft;
-        if (purpose == PeerPurpose.Raft && consensus.IsStarted && clusterId != consensus.Self.ClusterId)
+        if (purpose == PeerPurpose.Raft && group.IsStarted && clusterId != group.Self.ClusterId)
             membership.ReportForeignCluster(clusterId, Encoding.Latin1.GetString(args[5]));
 
         handshake = refusal.Length == 0
@@ -125,7 +125,7 @@ internal sealed class PeerAcceptor(ServerOptions options, Consensus consensus, S
         membership.MemberRemoved += OnMemberRemoved;
         try
         {
-            if (consensus.WasRemoved(from))
+            if (group.WasRemoved(from))
                 return; // removed after its handshake
 
             Task receiving = ReceiveAsync(transport, from, peer.Address, peer.Purpose);
@@ -157,7 +157,7 @@ internal sealed class PeerAcceptor(ServerOptions options, Consensus consensus, S
         {
             Completion<bool> caughtUp = new();
             if (nodeStatus.State == NodeState.Up
-                && consensus.ReadBarrier(hasPassed => caughtUp.SetResult(hasPassed))
+                && readBarrier.TryBegin(hasPassed => caughtUp.SetResult(hasPassed))
                 && await caughtUp.Task.ConfigureAwait(false))
             {
                 AclRights rights = login.User.Rights;
@@ -183,32 +183,31 @@ internal sealed class PeerAcceptor(ServerOptions options, Consensus consensus, S
         if (transport.Remote is IPEndPoint source && HostPort.TryParse(address, out string host, out _))
             TcpDialer.AddHint(host, source.Address);
 
-        consensus.Connected(from, address);
-        return PeerSession.RunAsync(transport, from, consensus, logger);
+        return control.ServePeerAsync(transport, from, address, logger);
     }
 
     private string? FindRefusal(
         CommandArgs args, ClientConnection client, long version, string clusterId, int from, long to)
     {
-        if (PeerHandshake.VersionRefusal(version, consensus.GroupVersion) is { } tooOld)
+        if (PeerHandshake.VersionRefusal(version, group.Version) is { } tooOld)
             return tooOld;
 
-        // A node that is loading or joining has no RaftServer yet that could take messages.
-        if (!consensus.IsStarted)
+        // A node that is loading or joining cannot take messages yet.
+        if (!group.IsStarted)
         {
             return nodeStatus.State == NodeState.Loading
                 ? "this node is loading its data" : "this node is not a member of a cluster";
         }
 
-        if (clusterId != consensus.Self.ClusterId)
-            return $"this node belongs to cluster {consensus.Self.ClusterId}, not to {clusterId}";
+        if (clusterId != group.Self.ClusterId)
+            return $"this node belongs to cluster {group.Self.ClusterId}, not to {clusterId}";
 
-        if (consensus.WasRemoved(from))
+        if (group.WasRemoved(from))
             return $"{PeerHandshake.RemovedErrorPrefix["ERR ".Length..]}: it goes on without node {from}";
 
         // A node of another shard group sends OtherGroup in place of node ids.
-        if (to != consensus.Self.NodeId && from != PeerHandshake.OtherGroup)
-            return $"this node is {consensus.Self.NodeId}, not {to}";
+        if (to != group.Self.NodeId && from != PeerHandshake.OtherGroup)
+            return $"this node is {group.Self.NodeId}, not {to}";
 
         if (args.Count > 6 && !args.Is(6, "proxy"u8))
             return $"connections for {Encoding.Latin1.GetString(args[6])} are not known here: run the same version on all nodes";

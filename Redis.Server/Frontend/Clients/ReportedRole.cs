@@ -24,7 +24,7 @@ internal enum RoleQuery
 /// answers agree.
 /// </summary>
 internal sealed class ReportedRole(ServerOptions options, CommandContext context, Channels channels,
-    Consensus consensus, ServerApplyLoop applyLoop, NodeStatus nodeStatus, ClientRegistry clients, ModuleHooks hooks)
+    IGroupView group, ServerApplyLoop applyLoop, NodeStatus nodeStatus, ClientRegistry clients, ModuleHooks hooks)
 {
     /// <summary>StackExchange.Redis subscribes to this channel, and queries all its nodes again on a message.</summary>
     public static readonly byte[] StackExchangeChannel = "__Booksleeve_MasterChanged"u8.ToArray();
@@ -57,7 +57,7 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
     /// </summary>
     private bool ServesWrites =>
         options.Raft.FollowerProxy && nodeStatus.State == NodeState.Up
-        && (consensus.State.Leader != 0
+        && (group.State.Leader != 0
             || Platform.TickCount - Volatile.Read(ref _leaderKnownAt)
                 < options.Raft.ProxyResponseTimeout.TotalMilliseconds);
 
@@ -66,7 +66,7 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
     /// Redis (<c>Context.State.IsReplica</c>), a follower is always reported that way.
     /// </summary>
     public bool IsFollower(ClientSession session, RoleQuery query) =>
-        consensus.IsFollower && (context.State.IsReplica || !IsMaster(session, query));
+        group.IsFollower && (context.State.IsReplica || !IsMaster(session, query));
 
     /// <summary>
     /// Like <see cref="IsFollower"/>, but also records the answer in the session, so that the client is disconnected
@@ -80,7 +80,7 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
         if (!isMaster && !ServesWrites)
             _hasReportedOutage = true;
 
-        return !isMaster || (consensus.IsFollower && context.State.IsReplica);
+        return !isMaster || (group.IsFollower && context.State.IsReplica);
     }
 
     /// <summary>
@@ -95,7 +95,7 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
     /// <summary>Detects that this node has begun or ceased to serve writes. Called by one timer.</summary>
     public void OnTick()
     {
-        if (consensus.State.Leader != 0)
+        if (group.State.Leader != 0)
             Volatile.Write(ref _leaderKnownAt, Platform.TickCount);
 
         (bool Serves, FollowerRole Option) current = (ServesWrites, options.Raft.FollowerRole);
@@ -132,7 +132,7 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
             channels.PublishServerEvent(StackExchangeChannel, "*"u8.ToArray(), null);
     }
 
-    private bool IsMaster(ClientSession session, RoleQuery query) => !consensus.IsFollower
+    private bool IsMaster(ClientSession session, RoleQuery query) => !group.IsFollower
         || (ServesWrites && !session.KnowsTopology && options.Raft.FollowerRole switch
         {
             FollowerRole.Auto => query == RoleQuery.Routing || session.IsStackExchange || IsStandalone,

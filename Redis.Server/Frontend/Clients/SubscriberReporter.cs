@@ -1,5 +1,6 @@
 using Raft.Core;
 using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Requests;
 
 namespace Redis.Server.Frontend.Clients;
@@ -13,8 +14,8 @@ namespace Redis.Server.Frontend.Clients;
 /// state may not be what this node has proposed, the next report is a complete one. That one rule covers a lost
 /// proposal, a restart, a snapshot, the end of an upgrade, and a leader that wrongly presumed this node dead.
 /// </remarks>
-internal sealed class SubscriberReporter(Consensus consensus, NodeStatus nodeStatus, Channels channels,
-    SubscriberCounts replicated)
+internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, NodeStatus nodeStatus, Channels channels,
+    SubscriberCounts replicated, RaftSection options)
 {
     // A complete report must fit in a log entry, and those of all nodes in one field of a snapshot.
     private const long MaxReportBytes = 128 * 1024 * 1024;
@@ -37,7 +38,7 @@ internal sealed class SubscriberReporter(Consensus consensus, NodeStatus nodeSta
     private int _inFlight;
 
     /// <summary>Whether all members understand reports.</summary>
-    public bool IsSupported => consensus.AppliedGroupVersion >= GroupVersion.SubscriberCounts;
+    public bool IsSupported => group.AppliedVersion >= GroupVersion.SubscriberCounts;
 
     /// <summary>Whether there is nothing to check periodically. Other threads may read it as a hint.</summary>
     public bool IsIdle => channels.IsEmpty && replicated.IsEmpty;
@@ -95,16 +96,16 @@ internal sealed class SubscriberReporter(Consensus consensus, NodeStatus nodeSta
         if (!IsSupported || _inFlight >= MaxInFlight)
             return false;
 
-        int node = consensus.Self.NodeId;
+        int node = group.Self.NodeId;
         _isInSync &= _inFlight > 0 || replicated.LastOf(node) == _last;
         if (_isInSync)
             _changed.RemoveWhere(topic => CountOf(topic) == _proposed.GetValueOrDefault(topic));
 
         bool isNeeded = _isInSync ? _changed.Count > 0 : !channels.IsEmpty || replicated.LastOf(node) is not null;
-        if (!(isNeeded || isAwaited) || consensus.State.Leader == 0 || nodeStatus.State != NodeState.Up)
+        if (!(isNeeded || isAwaited) || group.State.Leader == 0 || nodeStatus.State != NodeState.Up)
             return false;
 
-        ReportId id = _last = new ReportId(node, consensus.Session, _last.Number + 1);
+        ReportId id = _last = new ReportId(node, proposer.Session, _last.Number + 1);
         if (!_isInSync)
         {
             _lastComplete = id.Number;
@@ -115,7 +116,7 @@ internal sealed class SubscriberReporter(Consensus consensus, NodeStatus nodeSta
 
         byte[] payload =
             SubscribersPayload.Build(_isInSync ? ReportKind.Changes : ReportKind.Complete, id, TakeChanges());
-        _isInSync = consensus.ProposeViaLeader(payload, _ =>
+        _isInSync = proposer.ProposeViaLeader(payload, _ =>
         {
             _inFlight--;
             bool isAccepted = replicated.LastOf(node) == id;
@@ -130,12 +131,12 @@ internal sealed class SubscriberReporter(Consensus consensus, NodeStatus nodeSta
     public void DropSilentNodes()
     {
         Affinity.Require(ThreadRole.Apply);
-        if (replicated.IsEmpty || !consensus.IsUpToDateLeader)
+        if (replicated.IsEmpty || !group.IsUpToDateLeader)
             return;
 
-        foreach (ReportId last in consensus.Read((server, _) => ReportsOfSilentNodes(server), []))
+        foreach (ReportId last in ReportsOfSilentNodes())
         {
-            if (!_beingDropped.Contains(last.Node) && consensus.ProposeAsLeader(
+            if (!_beingDropped.Contains(last.Node) && proposer.ProposeAsLeader(
                 SubscribersPayload.Build(ReportKind.Dropped, last, []), _ => _beingDropped.Remove(last.Node)))
             {
                 _beingDropped.Add(last.Node);
@@ -143,12 +144,14 @@ internal sealed class SubscriberReporter(Consensus consensus, NodeStatus nodeSta
         }
     }
 
-    private ReportId[] ReportsOfSilentNodes(RaftServer server)
+    private ReportId[] ReportsOfSilentNodes()
     {
+        if (group.Status is not { } status)
+            return [];
+
         // A closed connection usually means that the process has ended, so the leader waits less.
-        HashSet<int> responsive = [server.NodeId, .. server.Status().Peers
-            .Where(peer => peer.Silence
-                < server.Options.ElectionTimeout / (consensus.Mesh.IsConnected(peer.Id) ? 1 : 2))
+        HashSet<int> responsive = [status.NodeId, .. status.Peers
+            .Where(peer => peer.Silence < options.ElectionTimeout / (group.IsConnected(peer.Id) ? 1 : 2))
             .Select(static peer => peer.Id)];
         return [.. replicated.Reports.Where(last => !responsive.Contains(last.Node))];
     }

@@ -37,7 +37,8 @@ internal sealed class SubscriptionChange(ClientConnection client, Action<RespWri
 /// </summary>
 internal sealed class SubscriptionBarrier
 {
-    private readonly Consensus _consensus;
+    private readonly IGroupView _group;
+    private readonly IReadBarrier _readBarrier;
     private readonly ServerApplyLoop _applyLoop;
     private readonly NodeStatus _nodeStatus;
     private readonly Channels _channels;
@@ -55,14 +56,16 @@ internal sealed class SubscriptionBarrier
     private volatile bool _isAnyPending;
     private volatile bool _isTickPosted;
 
-    public SubscriptionBarrier(Consensus consensus, ServerApplyLoop applyLoop, NodeStatus nodeStatus,
-        CommandContext context, Channels channels, RaftSection options)
+    public SubscriptionBarrier(IGroupView group, IProposer proposer, IReadBarrier readBarrier,
+        ServerApplyLoop applyLoop, NodeStatus nodeStatus, CommandContext context, Channels channels,
+        RaftSection options)
     {
-        (_consensus, _applyLoop, _nodeStatus) = (consensus, applyLoop, nodeStatus);
+        (_group, _readBarrier, _applyLoop, _nodeStatus) = (group, readBarrier, applyLoop, nodeStatus);
         (_channels, _options) = (channels, options);
-        Reporter = new SubscriberReporter(consensus, nodeStatus, _channels, SubscriberCounts.Of(context));
+        Reporter = new SubscriberReporter(group, proposer, nodeStatus, _channels, SubscriberCounts.Of(context),
+            options);
         context.State.VersionRaised += SubmitSoon;
-        _channels.NodeId = () => consensus.Self.NodeId;
+        _channels.NodeId = () => group.Self.NodeId;
         _channels.Changed = topic =>
         {
             Reporter.OnChanged(topic);
@@ -72,7 +75,7 @@ internal sealed class SubscriptionBarrier
 
     public SubscriberReporter Reporter { get; }
 
-    private bool HasLeader => _consensus.State.Leader != 0;
+    private bool HasLeader => _group.State.Leader != 0;
 
     /// <summary>Whether the end of a client's subscriptions must be in the log before it is confirmed.</summary>
     public bool DelaysUnsubscribing(ClientConnection client) =>
@@ -100,7 +103,7 @@ internal sealed class SubscriptionBarrier
     public void OnTick()
     {
         // The subscribers of a node that is cut off get no messages. Disconnecting them lets them try another node.
-        bool missesMessages = !_channels.IsEmpty && (!_consensus.Replica.ReachesLeader || _nodeStatus.IsDiverged);
+        bool missesMessages = !_channels.IsEmpty && (!_group.ReachesLeader || _nodeStatus.IsDiverged);
         if (_cutOffTimer.HasExpired(missesMessages ? 1 : 0, _options.ProxyResponseTimeout))
             _applyLoop.Post(_channels.DisconnectAll);
 
@@ -121,7 +124,7 @@ internal sealed class SubscriptionBarrier
             if (change.Client.Requests.HasInputEnded)
                 Finish(change, refusal: []);
             else if (now >= change.Deadline || !(change.Subscribes || HasLeader))
-                Finish(change, _consensus.RefusalUnlessLeader() ?? Refusal.NoLeader.Reply);
+                Finish(change, _group.RefusalFor(Need.Leader) ?? Refusal.NoLeader.Reply);
         }
 
         _waiting.RemoveAll(change => !_pending.Contains(change));
@@ -150,7 +153,7 @@ internal sealed class SubscriptionBarrier
         bool isSubmitted = Reporter.IsSupported
             ? Reporter.TryReport(isAwaited: batch.Count > 0, isAccepted => OnEnded(batch, isAccepted))
             : batch.Count > 0
-                && _consensus.ReadBarrier(isCaughtUp => OnEnded(batch, isCaughtUp && !Reporter.IsSupported));
+                && _readBarrier.TryBegin(isCaughtUp => OnEnded(batch, isCaughtUp && !Reporter.IsSupported));
         if (isSubmitted)
             _waiting = [];
     }

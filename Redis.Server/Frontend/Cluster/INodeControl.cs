@@ -1,3 +1,5 @@
+using Microsoft.Extensions.Logging;
+using Raft.Core;
 using Redis.Server.Frontend.Configuration;
 
 namespace Redis.Server.Frontend.Cluster;
@@ -7,6 +9,43 @@ internal interface INodeControl
 {
     /// <summary>Progress of the current or last loading of a snapshot.</summary>
     LoadingProgress Loading { get; }
+
+    SnapshotManager Snapshots { get; }
+
+    StateDigests Digests { get; }
+
+    /// <summary>
+    /// Whether the cluster has other nodes. Also true while this node is still loading its log and does not yet know
+    /// the membership, so that it does not refuse connections from peers.
+    /// </summary>
+    bool HasPeers { get; }
+
+    /// <summary>The address that the other members were given; null if it is not known.</summary>
+    string? AnnouncedAddress { get; }
+
+    /// <summary>Reconnects to the other members, so that they learn this node's current address.</summary>
+    void AnnounceAddress();
+
+    /// <summary>Serves a member's Raft connection after its handshake, until it ends.</summary>
+    Task ServePeerAsync(Transport transport, int from, string address, ILogger logger);
+
+    /// <summary>The term of an entry; 0 if the log does not have it.</summary>
+    long TermAt(long index);
+
+    /// <summary>
+    /// Visits consecutive entries, whose payloads are valid only during the call. Returns false if the first one has
+    /// been compacted away, and null if the node has stopped.
+    /// </summary>
+    bool? ReadLog(long first, int maxCount, long maxBytes, Action<LogEntry> visit);
+
+    /// <summary>Starts an election now.</summary>
+    void Campaign();
+
+    /// <summary>On the leader: lets a demoted member become a voter again.</summary>
+    void AllowPromotion(int nodeId);
+
+    /// <summary>On the leader: sends a member the latest snapshot; false if there is none.</summary>
+    bool SendSnapshot(int nodeId);
 
     /// <summary>Stops this node after its removal from the cluster, and archives its files.</summary>
     void OnRemoved();

@@ -1,5 +1,3 @@
-using Raft.Core;
-
 namespace Redis.Server.Frontend.Cluster;
 
 /// <summary>The stages by which a node becomes a member of a cluster.</summary>
@@ -18,10 +16,7 @@ internal enum NodeState
     Up,
 }
 
-/// <summary>
-/// Decides from the node's state and role whether the node can serve data, and provides the error replies for when it
-/// cannot.
-/// </summary>
+/// <summary>The node's stage, and the conditions under which its data cannot be served.</summary>
 internal sealed class NodeStatus
 {
     private volatile int _state;
@@ -66,22 +61,4 @@ internal sealed class NodeStatus
 
     /// <summary>How other nodes' users or passwords differ from this node's; empty if they do not.</summary>
     public string AccessWarning { get; set; } = "";
-
-    /// <summary>
-    /// Returns the error reply to a request for data, or null if this node is up and is the leader.
-    /// <paramref name="server"/> is null if Raft is not running; otherwise the caller must hold its lock.
-    /// </summary>
-    public Refusal? RefusalUnlessLeader(RaftServer? server) => State switch
-    {
-        NodeState.Uninitialized => Refusal.NoCluster,
-        NodeState.Joining => Refusal.Joining,
-        NodeState.Loading => Refusal.Loading,
-        _ when server?.Role == RaftRole.Leader => null,
-        _ when server?.Configuration.Find(server.Leader) is { } leader =>
-            Refusal.Moved.To(slot: 0, HostPort.WithoutBrackets(leader.Address)),
-        _ => Refusal.NoLeader,
-    };
-
-    /// <summary>The error reply of a node whose Raft is not running.</summary>
-    public byte[] NotRunningReply => RefusalUnlessLeader(null)!.Reply;
 }

@@ -32,20 +32,20 @@ internal sealed record ShardView(string Id, IReadOnlyList<SlotRange> Ranges, IRe
     public static IReadOnlyList<SlotRange> RangesOf(ITopology? topology) => topology?.Own.Ranges ?? AllSlots;
 
     /// <summary>All groups, ordered by id.</summary>
-    public static IReadOnlyList<ShardView> Of(GroupView group, ITopology? topology, PeerMesh mesh)
+    public static IReadOnlyList<ShardView> Of(GroupMembers members, ITopology? topology, IGroupView group)
     {
         ShardView own = new(
-            group.ClusterId, RangesOf(topology), [.. group.LeaderFirst.Select(member => Of(group, member, mesh))],
-            IsOwn: true);
-        IEnumerable<ShardView> others = topology?.Groups.Where(other => other.Id != group.ClusterId).Select(Of) ?? [];
+            members.ClusterId, RangesOf(topology), [.. members.LeaderFirst.Select(member => Of(members, member,
+            group))], IsOwn: true);
+        IEnumerable<ShardView> others = topology?.Groups.Where(other => other.Id != members.ClusterId).Select(Of) ?? [];
         return [.. others.Append(own).OrderBy(shard => shard.Id, StringComparer.Ordinal)];
     }
 
-    private static NodeView Of(GroupView group, Raft.Core.Member member, PeerMesh mesh) =>
-        new(group.NameOf(member.Id), member.Address, member.Id == group.Leader?.Id)
+    private static NodeView Of(GroupMembers members, Raft.Core.Member member, IGroupView group) =>
+        new(members.NameOf(member.Id), member.Address, member.Id == members.Leader?.Id)
         {
-            IsDisconnected = member.Id != group.Self && !mesh.IsConnected(member.Id),
-            HasFailed = group.Leader is not null && mesh.LinkTo(member.Id) is { IsDown: true },
+            IsDisconnected = member.Id != members.Self && !group.IsConnected(member.Id),
+            HasFailed = members.Leader is not null && group.LinkTo(member.Id) is { IsDown: true },
         };
 
     private static ShardView Of(ShardGroup group) =>

@@ -18,7 +18,10 @@ internal sealed class AclCommands(CommandTable commands, UserDirectory users)
     private const int MaxPasswordBits = 4096;
 
     public static LocalCommand SetUser { get; } =
-        new Local("setuser", -3, Admin, AclCategories.None, self => self.Set) { Role = LocalRole.SetUser };
+        new Local("setuser", -3, Admin, AclCategories.None, self => self.Set)
+        {
+            Role = LocalRole.SetUser, Traits = CommandTraits.SetsUser,
+        };
 
     public static LocalCommand DelUser { get; } =
         new Local("deluser", -3, Admin, AclCategories.None, self => self.Delete) { Role = LocalRole.DeleteUser };

@@ -8,8 +8,8 @@ using Local = Redis.Server.Frontend.Requests.LocalCommand<Redis.Server.Frontend.
 namespace Redis.Server.Frontend.Commands;
 
 /// <summary>CLIENT and its subcommands.</summary>
-internal sealed class ClientCommands(Consensus consensus, ServerApplyLoop applyLoop, UserDirectory users,
-    ClientRegistry clients, ModuleHooks hooks, GroupClients group, InvalidationRelay relay)
+internal sealed class ClientCommands(IGroupView group, IProposer proposer, ServerApplyLoop applyLoop,
+    UserDirectory users, ClientRegistry clients, ModuleHooks hooks, GroupClients groupClients, InvalidationRelay relay)
 {
     private const CommandFlags Connection = CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale;
 
@@ -54,7 +54,7 @@ internal sealed class ClientCommands(Consensus consensus, ServerApplyLoop applyL
     /// <summary>Handles RAFT.NODE CLIENTS.</summary>
     public LocalResult RunForPeer(ClientConnection peer, CommandArgs args, RespWriter reply)
     {
-        NodeIdentity self = consensus.Self;
+        NodeIdentity self = group.Self;
         if (args.Count <= GroupClients.VerbPosition || !Ascii.Equals(args[2], self.ClusterId)
             || !args[3].SequenceEqual(GroupClients.Digits(self.NodeId)))
         {
@@ -182,9 +182,11 @@ internal sealed class ClientCommands(Consensus consensus, ServerApplyLoop applyL
         }
 
         string[] lines = [.. chosen.Select(ClientDescription.Describe)];
-        if (call == ClientCall.Direct && (ids.Count > 0 ? ids.Exists(group.MayBeElsewhere) : group.CoversGroup))
+        if (call == ClientCall.Direct
+            && (ids.Count > 0 ? ids.Exists(groupClients.MayBeElsewhere) : groupClients.CoversGroup))
         {
-            return group.Ask(client, GroupClients.WordsOf(args), found => ids.Count == 1 && found.Text.Length > 0,
+            return groupClients.Ask(client, GroupClients.WordsOf(args),
+                found => ids.Count == 1 && found.Text.Length > 0,
                 (replies, writer) => WriteList(writer, Merge(lines, replies, ids)));
         }
 
@@ -215,9 +217,9 @@ internal sealed class ClientCommands(Consensus consensus, ServerApplyLoop applyL
         {
             string address = Encoding.Latin1.GetString(args[2]);
             ClientConnection? found = clients.All.FirstOrDefault(c => c.Session.Address == address);
-            if (found is null && call == ClientCall.Direct && group.CoversGroup)
+            if (found is null && call == ClientCall.Direct && groupClients.CoversGroup)
             {
-                return group.AskForCount(
+                return groupClients.AskForCount(
                     client, [[.. "KILL"u8], [.. "ADDR"u8], args[2].ToArray()], namesOneClient: true,
                     static (count, writer) => writer.Raw(count > 0 ? "+OK\r\n"u8 : "-ERR No such client\r\n"u8));
             }
@@ -233,7 +235,7 @@ internal sealed class ClientCommands(Consensus consensus, ServerApplyLoop applyL
         if (!ClientFilter.TryParse(args, users, reply, out ClientFilter? filter))
             return LocalResult.Replied;
 
-        bool isElsewhere = filter.Id is { } id && group.MayBeElsewhere(id);
+        bool isElsewhere = filter.Id is { } id && groupClients.MayBeElsewhere(id);
         if (isElsewhere && call == ClientCall.InTransaction)
             return GroupClients.RefuseInTransaction(reply);
 
@@ -241,9 +243,9 @@ internal sealed class ClientCommands(Consensus consensus, ServerApplyLoop applyL
         foreach (ClientConnection target in targets)
             Disconnect(client, target);
 
-        if (call == ClientCall.Direct && (filter.Id is null ? group.CoversGroup : isElsewhere))
+        if (call == ClientCall.Direct && (filter.Id is null ? groupClients.CoversGroup : isElsewhere))
         {
-            return group.AskForCount(client, GroupClients.WordsOf(args), namesOneClient: isElsewhere,
+            return groupClients.AskForCount(client, GroupClients.WordsOf(args), namesOneClient: isElsewhere,
                 (count, writer) => writer.Integer(targets.Length + count));
         }
 
@@ -326,10 +328,10 @@ internal sealed class ClientCommands(Consensus consensus, ServerApplyLoop applyL
         if (!Numbers.TryParseInteger(args[2], out long id))
             return reply.Fail(Errors.NotInteger);
 
-        if (call != ClientCall.FromPeer && group.MayBeElsewhere(id))
+        if (call != ClientCall.FromPeer && groupClients.MayBeElsewhere(id))
         {
             return call == ClientCall.InTransaction ? GroupClients.RefuseInTransaction(reply)
-                : group.AskForCount(client, GroupClients.WordsOf(args), namesOneClient: true,
+                : groupClients.AskForCount(client, GroupClients.WordsOf(args), namesOneClient: true,
                     static (count, writer) => writer.Integer(count));
         }
 
@@ -341,7 +343,7 @@ internal sealed class ClientCommands(Consensus consensus, ServerApplyLoop applyL
                 || hooks.Router?.Unblock(found.Requests, reason) == true);
 
         // The caller's next write must not overtake the entry that ends the wait, so reply after a later entry.
-        if (wasWaiting && call == ClientCall.FromPeer && consensus.ProposeViaLeader(EntryPayload.TickBytes,
+        if (wasWaiting && call == ClientCall.FromPeer && proposer.ProposeViaLeader(EntryPayload.TickBytes,
             _ => client.Complete(static writer => writer.Integer(1))))
         {
             return LocalResult.Deferred;

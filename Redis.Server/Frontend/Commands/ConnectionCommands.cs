@@ -1,5 +1,6 @@
 using System.Text;
 using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Peers;
 using Redis.Server.Frontend.Requests;
@@ -10,7 +11,7 @@ namespace Redis.Server.Frontend.Commands;
 
 /// <summary>Connection management: https://redis.io/docs/latest/commands/?group=connection</summary>
 internal sealed class ConnectionCommands(ServerOptions options, CommandContext context, Scripts scripts,
-    Consensus consensus, ServerApplyLoop applyLoop, UserDirectory users, Authenticator logins, ModuleHooks hooks,
+    IGroupView group, ServerApplyLoop applyLoop, UserDirectory users, Authenticator logins, ModuleHooks hooks,
     ReportedRole role, SubscriptionBarrier barrier)
 {
     private const CommandFlags Always = CommandFlags.Fast | CommandFlags.Loading | CommandFlags.Stale;
@@ -118,7 +119,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
     /// </summary>
     private bool IsDatabase(long number) => number >= 0
         && (number < options.Data.Databases || context.Databases.HasKeysIn(number)
-            || (consensus.IsFollower && number < context.Options.Databases));
+            || (group.IsFollower && number < context.Options.Databases));
 
     private void Auth(ClientConnection client, CommandArgs args, RespWriter reply)
     {
@@ -228,7 +229,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
         reply.BulkString("server"u8);
         reply.BulkString("redis"u8);
         reply.BulkString("version"u8);
-        reply.BulkString(RedisVersion.ForClients(consensus.GroupVersion));
+        reply.BulkString(RedisVersion.ForClients(group.Version));
         reply.BulkString("proto"u8);
         reply.Integer(version);
         reply.BulkString("id"u8);

@@ -1,3 +1,4 @@
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Requests;
 
 namespace Redis.Server.Frontend.Commands;
@@ -6,7 +7,7 @@ namespace Redis.Server.Frontend.Commands;
 /// PUBSUB and its subcommands. They add the other nodes' <see cref="SubscriberCounts"/> to this node's subscribers. A
 /// script gets the leader's reply.
 /// </summary>
-internal sealed class PubSubCommands(CommandContext context, Channels channels, Consensus consensus)
+internal sealed class PubSubCommands(CommandContext context, Channels channels, IGroupView group)
 {
     private const CommandFlags Flags = CommandFlags.PubSub | CommandFlags.Loading | CommandFlags.Stale;
 
@@ -29,7 +30,7 @@ internal sealed class PubSubCommands(CommandContext context, Channels channels, 
             name => channels.SubscribersOf(kind, name) == 0 && CountElsewhere(kind, name) > 0));
 
     private int CountElsewhere(SubscriptionKind kind, ReadOnlySpan<byte> name) =>
-        SubscriberCounts.Of(context).SubscribersOf(kind, name, exceptNode: consensus.Self.NodeId);
+        SubscriberCounts.Of(context).SubscribersOf(kind, name, exceptNode: group.Self.NodeId);
 
     private static LocalCommand<PubSubCommands> Row(string name, int arity,
         Func<PubSubCommands, NodeReplyHandler> run) =>

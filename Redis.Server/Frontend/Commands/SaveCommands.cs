@@ -11,7 +11,7 @@ namespace Redis.Server.Frontend.Commands;
 /// <remarks>
 /// With <c>keepsTail</c>, compaction keeps the newest entries for followers that lag a little.
 /// </remarks>
-internal sealed class SaveCommands(Consensus consensus, SnapshotManager snapshots, NodeStatus nodeStatus)
+internal sealed class SaveCommands(IGroupView group, SnapshotManager snapshots)
 {
     private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoAsyncLoading;
 
@@ -58,10 +58,10 @@ internal sealed class SaveCommands(Consensus consensus, SnapshotManager snapshot
     /// <summary>BGREWRITEAOF: takes a snapshot, after the one in progress if there is one.</summary>
     private void RewriteLog(RespWriter reply, bool isInTransaction)
     {
-        if (!consensus.IsStarted)
+        if (group.RefusalFor(Need.Member) is { } notRunning)
         {
             // Raft is not running on this node yet. Reply with the error that a data command would get.
-            reply.Raw(nodeStatus.NotRunningReply);
+            reply.Raw(notRunning);
             return;
         }
 
@@ -75,8 +75,8 @@ internal sealed class SaveCommands(Consensus consensus, SnapshotManager snapshot
     /// <summary>Whether a snapshot can be taken now. If not, writes the error reply.</summary>
     private bool IsReady(RespWriter reply)
     {
-        if (!consensus.IsStarted)
-            reply.Raw(nodeStatus.NotRunningReply);
+        if (group.RefusalFor(Need.Member) is { } notRunning)
+            reply.Raw(notRunning);
         else if (snapshots.IsInProgress)
             reply.Error("ERR Background save already in progress"u8);
         else

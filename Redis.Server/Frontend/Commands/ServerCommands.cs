@@ -1,5 +1,6 @@
 using System.Text;
 using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Info;
 using Redis.Server.Frontend.Requests;
 using Local = Redis.Server.Frontend.Requests.LocalCommand<Redis.Server.Frontend.Commands.ServerCommands>;
@@ -7,8 +8,8 @@ using Local = Redis.Server.Frontend.Requests.LocalCommand<Redis.Server.Frontend.
 namespace Redis.Server.Frontend.Commands;
 
 /// <summary>Server management: https://redis.io/docs/latest/commands/?group=server</summary>
-internal sealed class ServerCommands(Scripts scripts, Consensus consensus, ReportedRole role, ServerInfo info,
-    ReplicationInfo replicationInfo, Action<bool> requestShutdown)
+internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeControl control, ReportedRole role,
+    ServerInfo info, ReplicationInfo replicationInfo, Action<bool> requestShutdown)
 {
     private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.Loading |
         CommandFlags.Stale;
@@ -40,7 +41,7 @@ internal sealed class ServerCommands(Scripts scripts, Consensus consensus, Repor
     /// <summary>LOLWUT, with only the version line.</summary>
     private void Lolwut(CommandArgs args, RespWriter reply)
     {
-        string line = $"Redis ver. {RedisVersion.ForClients(consensus.GroupVersion)}\n";
+        string line = $"Redis ver. {RedisVersion.ForClients(group.Version)}\n";
         if (args.Count > 2 && args.Is(1, "version"u8) && !Numbers.TryParseInteger(args[2], out _))
             reply.Error(Errors.NotInteger);
         else
@@ -61,7 +62,7 @@ internal sealed class ServerCommands(Scripts scripts, Consensus consensus, Repor
     }
 
     private void InfoForScript(CommandArgs args, RespWriter reply) =>
-        WriteText(info.Write(SectionsIn(args), consensus.IsFollower), reply);
+        WriteText(info.Write(SectionsIn(args), group.IsFollower), reply);
 
     private static HashSet<string> SectionsIn(CommandArgs args)
     {
@@ -114,8 +115,8 @@ internal sealed class ServerCommands(Scripts scripts, Consensus consensus, Repor
     /// </summary>
     private async Task ShutdownAsync(ClientConnection client, bool saves, bool isNow, bool isForced)
     {
-        if (saves && consensus.IsStarted
-            && await consensus.Replica.Snapshots.TakeAsync(keepsTail: true, waits: true)
+        if (saves && group.IsStarted
+            && await control.Snapshots.TakeAsync(keepsTail: true, waits: true)
                 .ConfigureAwait(false) is not null
             && !isForced)
         {

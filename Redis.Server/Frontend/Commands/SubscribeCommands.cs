@@ -9,7 +9,7 @@ namespace Redis.Server.Frontend.Commands;
 /// SUBSCRIBE, UNSUBSCRIBE and their variants, which work on any node.
 /// https://redis.io/docs/latest/develop/interact/pubsub/
 /// </summary>
-internal sealed class SubscribeCommands(CommandContext context, Consensus consensus, NodeStatus nodeStatus,
+internal sealed class SubscribeCommands(CommandContext context, IGroupView group, NodeStatus nodeStatus,
     UserDirectory users, SubscriptionBarrier barrier)
 {
     private const CommandFlags Flags = CommandFlags.PubSub | CommandFlags.NoScript | CommandFlags.Loading |
@@ -67,7 +67,7 @@ internal sealed class SubscribeCommands(CommandContext context, Consensus consen
         if (nodeStatus.State is (NodeState.Uninitialized or NodeState.Joining)
             && client.Session.ModulePort is null)
         {
-            return reply.Refuse(consensus.RefusalUnlessLeader()!);
+            return reply.Refuse(group.RefusalFor(Need.Leader)!);
         }
 
         if (kind == SubscriptionKind.ShardChannel

@@ -1,3 +1,4 @@
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Requests;
 
 namespace Redis.Server.Frontend.Commands;
@@ -7,7 +8,7 @@ namespace Redis.Server.Frontend.Commands;
 /// have everything that had been applied at the time of the call. They count the replicas that INFO replication lists:
 /// the other Raft members, including learners, and external replicas (Redis servers that replicate from this node).
 /// </summary>
-internal sealed class WaitCommands(Consensus consensus, ServerApplyLoop applyLoop, ModuleHooks hooks)
+internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, ModuleHooks hooks)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(2);
 
@@ -104,7 +105,7 @@ internal sealed class WaitCommands(Consensus consensus, ServerApplyLoop applyLoo
     /// <summary>Whether this node has the awaited entry on disk, and how many replicas have it.</summary>
     private (bool IsLocal, int Others) Count(WaitCondition wanted)
     {
-        (bool isLocal, int others) = consensus.Replica.CountCopies(wanted.Index);
+        (bool isLocal, int others) = group.CountCopies(wanted.Index);
         int external = hooks.ExternalReplication?.CountAcknowledged(wanted.Offset, wanted.Arguments.IsAof) ?? 0;
         return (isLocal, others + external);
     }
@@ -112,7 +113,7 @@ internal sealed class WaitCommands(Consensus consensus, ServerApplyLoop applyLoo
     private bool TryParse(CommandArgs args, RespWriter reply, out WaitCondition wanted)
     {
         wanted = default;
-        if (consensus.RefusalUnlessServing() is { } refusal)
+        if (group.RefusalFor(Need.LeaderOrProxy) is { } refusal)
         {
             reply.Raw(refusal);
             return false;

@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Requests;
 
@@ -13,17 +14,17 @@ namespace Redis.Server.Frontend.Connections;
 internal sealed class Listener : IDisposable
 {
     private readonly ServerOptions _options;
-    private readonly Consensus _consensus;
+    private readonly INodeControl _control;
     private readonly ModuleHooks _hooks;
     private readonly ILogger _logger;
     private readonly List<BoundAddress> _bound = [];
     private readonly ClientAcceptor _acceptor;
     private volatile bool _stopped;
 
-    public Listener(ServerOptions options, Consensus consensus, ModuleHooks hooks, ILogger logger,
+    public Listener(ServerOptions options, INodeControl control, ModuleHooks hooks, ILogger logger,
         ClientAcceptor acceptor)
     {
-        (_options, _consensus, _hooks, _logger) = (options, consensus, hooks, logger);
+        (_options, _control, _hooks, _logger) = (options, control, hooks, logger);
         _acceptor = acceptor;
         options.Table.OnApply(option => option.Name is "port" or "tls-port" or "bind", Rebind);
     }
@@ -96,8 +97,8 @@ internal sealed class Listener : IDisposable
                 Bind(address, port, withTls);
             }
 
-            if (_consensus.HasPeers && _options.Raft.Address.Length == 0)
-                _consensus.AnnounceAddress();
+            if (_control.HasPeers && _options.Raft.Address.Length == 0)
+                _control.AnnounceAddress();
 
             return null;
         }
@@ -119,7 +120,7 @@ internal sealed class Listener : IDisposable
     /// </summary>
     private string? CheckReachableByPeers(IReadOnlyList<(string Address, int Port, bool WithTls)> wanted)
     {
-        if (!_consensus.HasPeers)
+        if (!_control.HasPeers)
             return null;
 
         string fixedAddress = _options.Raft.Address;
@@ -130,7 +131,7 @@ internal sealed class Listener : IDisposable
                 : "the other nodes reach this one at its port, and there would be none";
         }
 
-        string announced = HostPort.Parse(_consensus.Mesh.OwnAddress ?? fixedAddress).Host;
+        string announced = HostPort.Parse(_control.AnnouncedAddress ?? fixedAddress).Host;
         IEnumerable<string> before = _bound.Where(bound => bound.Port > 0).Select(bound => bound.Address);
         IEnumerable<string> after = wanted.Select(one => one.Address);
 

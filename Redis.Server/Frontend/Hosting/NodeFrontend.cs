@@ -14,7 +14,7 @@ using Redis.Server.Frontend.Statistics;
 namespace Redis.Server.Frontend.Hosting;
 
 /// <summary>
-/// Creates everything between a node's sockets and its consensus: the services for clients, the local commands, the
+/// Creates everything between a node's sockets and Raft: the services for clients, the local commands, the
 /// modules and the listener. Each of them is created here, once, with the parts that it uses.
 /// </summary>
 internal sealed class NodeFrontend : IDisposable
@@ -32,11 +32,11 @@ internal sealed class NodeFrontend : IDisposable
     public NodeFrontend(ModuleContext node, IEnumerable<ServerModule> modules, UserEntries userEntries,
         Action<bool> requestShutdown)
     {
-        (ServerOptions options, CommandTable commands, CommandContext context, Consensus consensus,
+        (ServerOptions options, CommandTable commands, CommandContext context, IGroupView group, IProposer proposer,
+            IReadBarrier readBarrier, IRequestSubmitter submitter, ServerApplyLoop applyLoop,
             NodeStatus nodeStatus, NodeCapacity capacity, ClusterMembership membership, INodeControl control,
             NodeClient nodeClient, TlsEndpoint tls, UserDirectory users, ClientRegistry clients, CommandMeter meter,
             ModuleHooks hooks, ILoggerFactory loggers) = node;
-        ServerApplyLoop applyLoop = consensus.ApplyLoop;
         (Databases databases, Scripts scripts) = (context.Databases, Scripts.Of(context));
         (Channels channels, Invalidations invalidations) =
             (applyLoop.Observers.Channels, applyLoop.Observers.Invalidations);
@@ -48,52 +48,55 @@ internal sealed class NodeFrontend : IDisposable
                 options.Security.AclFile);
         }
 
-        _access = new AccessComparison(consensus, nodeStatus, nodeClient, users, options,
+        _access = new AccessComparison(group, nodeStatus, nodeClient, users, options,
             loggers.CreateRaftLogger<AccessComparison>());
         _certificates = new CertificateExpiryMonitor(() => tls.CertificateExpiries,
             loggers.CreateLogger<CertificateExpiryMonitor>());
-        Authenticator logins = new(consensus, nodeStatus, users, new NodeLogin(options.Raft, users), _access,
+        Authenticator logins = new(group, nodeStatus, users, new NodeLogin(options.Raft, users), _access,
             new PeerRefusalLog(options, () => Platform.TickCount, _logger));
         PeerAcceptor peers =
-            new(options, consensus, applyLoop, nodeStatus, membership, users, logins, meter, hooks, _logger);
+            new(options, group, readBarrier, control, applyLoop, nodeStatus, membership, users, logins, meter, hooks,
+                _logger);
 
-        ReportedRole role = new(options, context, channels, consensus, applyLoop, nodeStatus, clients, hooks);
-        SubscriptionBarrier barrier = new(consensus, applyLoop, nodeStatus, context, channels, options.Raft);
-        GroupClients group = new(consensus, applyLoop, nodeClient, clients, options.Raft);
-        _relay = new InvalidationRelay(applyLoop, nodeClient, group, clients, invalidations, options.Raft);
+        ReportedRole role = new(options, context, channels, group, applyLoop, nodeStatus, clients, hooks);
+        SubscriptionBarrier barrier = new(group, proposer, readBarrier, applyLoop, nodeStatus, context, channels,
+            options.Raft);
+        GroupClients groupClients = new(group, applyLoop, nodeClient, clients, options.Raft);
+        _relay = new InvalidationRelay(applyLoop, nodeClient, groupClients, clients, invalidations, options.Raft);
         _slotIndexer = new SlotIndexer(databases, applyLoop, hooks);
         Drain = new ClientDrain(applyLoop, clients, hooks);
         _maintenance = new ClientMaintenance(clients, barrier, role,
             () => meter.Sampler.Sample(clients.Traffic, meter.Statistics.Processed, capacity.UsedMemory), options,
             _logger);
         ClientEvents events =
-            new(options, databases, channels, invalidations, consensus, applyLoop, users, clients, role);
+            new(options, databases, channels, invalidations, group, applyLoop, users, clients, role);
         events.Subscribe();
 
         _modules = [.. modules.Select(module => module.Attach(node)).OfType<IModuleService>()];
+        applyLoop.Router = hooks.Router;
         foreach (IModuleService module in _modules)
-            consensus.StateChanged += change => module.OnLeaderChanged(change);
+            group.StateChanged += change => module.OnLeaderChanged(change);
 
-        MemoryInfo memoryInfo = new(options, databases, scripts, consensus, capacity, clients, meter);
-        ReplicationInfo replicationInfo = new(options, context, consensus, applyLoop, nodeStatus, hooks, role);
+        MemoryInfo memoryInfo = new(options, databases, scripts, group, capacity, clients, meter);
+        ReplicationInfo replicationInfo = new(options, context, group, applyLoop, nodeStatus, hooks, role);
         StatisticsInfo statistics = new(databases, scripts, channels, invalidations, users, clients, meter, hooks);
-        RaftInfoSection raftInfo = new(options, databases, consensus, applyLoop, consensus.Replica.Snapshots,
+        RaftInfoSection raftInfo = new(options, databases, group, control, applyLoop,
             nodeStatus, membership, meter, hooks);
-        ServerInfo info = new(options, databases, invalidations, consensus, applyLoop, consensus.Replica.Snapshots,
+        ServerInfo info = new(options, databases, invalidations, group, applyLoop, control.Snapshots,
             nodeStatus, control, clients, meter, hooks, role, memoryInfo, statistics, replicationInfo, raftInfo);
-        ClientCommands clientCommands = new(consensus, applyLoop, users, clients, hooks, group, _relay);
+        ClientCommands clientCommands = new(group, proposer, applyLoop, users, clients, hooks, groupClients, _relay);
         HealthCommand health = new(membership);
         LocalHandlers handlers = new(context.Table,
         [
             clientCommands, health, .. hooks.CommandFamilies,
-            new ConnectionCommands(options, context, scripts, consensus, applyLoop, users, logins, hooks, role,
+            new ConnectionCommands(options, context, scripts, group, applyLoop, users, logins, hooks, role,
                 barrier),
-            new TrackingCommands(options, invalidations, clients, hooks, group, _relay),
-            new SubscribeCommands(context, consensus, nodeStatus, users, barrier),
+            new TrackingCommands(options, invalidations, clients, hooks, groupClients, _relay),
+            new SubscribeCommands(context, group, nodeStatus, users, barrier),
             new MonitorCommands(meter),
-            new PubSubCommands(context, channels, consensus),
-            new ServerCommands(scripts, consensus, role, info, replicationInfo, requestShutdown),
-            new SaveCommands(consensus, consensus.Replica.Snapshots, nodeStatus),
+            new PubSubCommands(context, channels, group),
+            new ServerCommands(scripts, group, control, role, info, replicationInfo, requestShutdown),
+            new SaveCommands(group, control.Snapshots),
             new ConfigCommands(options, databases, control, users, clients, meter),
             new SlowLogCommands(meter),
             new LatencyCommands(options, commands, meter),
@@ -103,23 +106,24 @@ internal sealed class NodeFrontend : IDisposable
             new AclLogCommand(users),
             new AclFileCommands(options, users, _logger),
             new CommandCommands(commands),
-            new ClusterCommands(options, databases, consensus, applyLoop, nodeStatus, hooks, role, _slotIndexer),
-            new RaftCommands(options, consensus, nodeStatus, membership),
+            new ClusterCommands(options, databases, group, applyLoop, nodeStatus, hooks, role, _slotIndexer),
+            new RaftCommands(options, group, control, nodeStatus, membership),
             new BootstrapCommand(membership),
-            new CompareCommand(consensus, nodeStatus),
-            new MemberCommands(options, consensus, membership, nodeClient, hooks, Drain, clientCommands),
-            new NodeShutdownCommand(consensus, nodeStatus, membership, control),
+            new CompareCommand(group, control),
+            new MemberCommands(options, group, membership, nodeClient, hooks, Drain, clientCommands),
+            new NodeShutdownCommand(group, membership, control),
             new AccessCommand(_access),
             new RaftConfigCommand(options, users),
-            new WaitCommands(consensus, applyLoop, hooks),
+            new WaitCommands(group, applyLoop, hooks),
         ]);
 
         // Let scripts call commands that describe this node, such as INFO.
         scripts.NodeLocalHandlers = command => handlers.Find(command)?.InScript is { } answer ? answer.Invoke : null;
 
-        ConnectionContext connections = new(options, commands, handlers, context, consensus, nodeStatus, capacity,
-            users, userEntries, logins, peers, clients, meter, hooks, _logger);
-        Listener = new Listener(options, consensus, hooks, _logger, new ClientAcceptor(connections, tls, health.Reply));
+        ConnectionContext connections = new(options, commands, handlers, context, group, readBarrier, submitter,
+            applyLoop, control, nodeStatus, capacity, users, userEntries, logins, peers, clients, meter, hooks,
+            _logger);
+        Listener = new Listener(options, control, hooks, _logger, new ClientAcceptor(connections, tls, health.Reply));
     }
 
     /// <summary>The commands that the client's node handles itself.</summary>

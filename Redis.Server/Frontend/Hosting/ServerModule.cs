@@ -83,6 +83,7 @@ internal interface IModuleService : IDisposable
 
 /// <summary>The parts of a node that a module may use. It extends the node through the hooks.</summary>
 internal sealed record ModuleContext(
-    ServerOptions Options, CommandTable Commands, CommandContext Engine, Consensus Consensus, NodeStatus Status,
+    ServerOptions Options, CommandTable Commands, CommandContext Engine, IGroupView Group, IProposer Proposer,
+    IReadBarrier ReadBarrier, IRequestSubmitter Submitter, ServerApplyLoop ApplyLoop, NodeStatus Status,
     NodeCapacity Capacity, ClusterMembership Membership, INodeControl Control, NodeClient NodeClient, TlsEndpoint Tls,
     UserDirectory Users, ClientRegistry Clients, CommandMeter Meter, ModuleHooks Hooks, ILoggerFactory Loggers);

@@ -1,5 +1,6 @@
 using System.Text;
 using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Requests;
 using Redis.Server.Frontend.Statistics;
@@ -7,10 +8,10 @@ using Redis.Server.Frontend.Statistics;
 namespace Redis.Server.Frontend.Info;
 
 /// <summary>INFO memory. Fields that have no counterpart in this server are constants.</summary>
-internal sealed class MemoryInfo(ServerOptions options, Databases databases, Scripts scripts, Consensus consensus,
+internal sealed class MemoryInfo(ServerOptions options, Databases databases, Scripts scripts, IGroupView group,
     NodeCapacity capacity, ClientRegistry clients, CommandMeter meter)
 {
-    public MemoryUsage Measure() => new(options, databases, scripts, consensus, capacity, clients, meter);
+    public MemoryUsage Measure() => new(options, databases, scripts, group, capacity, clients, meter);
 
     public void Write(StringBuilder text)
     {

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Requests;
 using Redis.Server.Frontend.Statistics;
@@ -13,7 +14,7 @@ namespace Redis.Server.Frontend.Info;
 /// </summary>
 internal sealed class MemoryUsage
 {
-    public MemoryUsage(ServerOptions options, Databases databases, Scripts scripts, Consensus consensus,
+    public MemoryUsage(ServerOptions options, Databases databases, Scripts scripts, IGroupView group,
         NodeCapacity capacity, ClientRegistry clients, CommandMeter meter)
     {
         using Process process = Process.GetCurrentProcess();
@@ -28,7 +29,7 @@ internal sealed class MemoryUsage
         Committed = Math.Max(heap.TotalCommittedBytes, Allocated);
         System = heap.TotalAvailableMemoryBytes;
         Clients = clients.BufferBytes;
-        LogCache = consensus.Read((_, log) => log.CacheBytes, 0L);
+        LogCache = group.Statistics.CacheBytes;
         Limit = options.Data.MaxMemory;
         CachedScripts = scripts.Cache.Bytes;
         Functions = scripts.Libraries.Bytes;

@@ -10,8 +10,8 @@ using Redis.Server.Frontend.Statistics;
 namespace Redis.Server.Frontend.Info;
 
 /// <summary>Writes INFO raft. The field names follow RedisRaft, the Raft module for Redis.</summary>
-internal sealed class RaftInfoSection(ServerOptions options, Databases databases, Consensus consensus,
-    ServerApplyLoop applyLoop, SnapshotManager snapshots, NodeStatus nodeStatus, ClusterMembership membership,
+internal sealed class RaftInfoSection(ServerOptions options, Databases databases, IGroupView group,
+    INodeControl control, ServerApplyLoop applyLoop, NodeStatus nodeStatus, ClusterMembership membership,
     CommandMeter meter, ModuleHooks hooks)
 {
     public void Write(StringBuilder text)
@@ -19,10 +19,14 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
         text.Append("# raft_version\r\n");
         Field(text, "version", ServerVersion.Text);
         Field(text, "git_sha1", ServerVersion.GitSha1);
-        // Read returns the fallback value, false, while this node runs no Raft server.
-        if (!consensus.Read((server, log) => WriteMember(text, server, log), false))
+        long applied = applyLoop.AppliedIndex; // before the status, so that it is not above the commit index
+        ReplicaStatistics figures = group.Statistics;
+        if (group.Status is { } status)
+            WriteMember(text, status, figures, applied);
+        else
             WriteNonMember(text);
 
+        WriteSnapshot(text, figures.Scrubber);
         Section(text, "clients");
         ProxyCounters proxied = meter.Proxy;
         Field(text, "proxy_reqs", proxied.Requests);
@@ -38,16 +42,16 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
         // Optional features of the server insert their own fields at named places like this one.
         hooks.InfoRows.Write("raft_warnings", text);
         Section(text, "stats");
-        Field(text, "appendreq_received", consensus.Replica.Counters.AppendsReceived);
-        Field(text, "appendreq_with_entry_received", consensus.Replica.Counters.AppendsWithEntriesReceived);
-        Field(text, "snapshotreq_received", consensus.Replica.Counters.SnapshotPartsReceived);
-        Field(text, "snapshotreq_received_bytes", consensus.Replica.Files?.Snapshots.ReceivedBytes ?? 0);
+        Field(text, "appendreq_received", figures.Counters.AppendsReceived);
+        Field(text, "appendreq_with_entry_received", figures.Counters.AppendsWithEntriesReceived);
+        Field(text, "snapshotreq_received", figures.Counters.SnapshotPartsReceived);
+        Field(text, "snapshotreq_received_bytes", figures.SnapshotBytesReceived);
         Field(text, "disk_free_bytes", DiskSpace.FreeBytes(options.Directory));
-        Field(text, "clock_ahead_milliseconds", -consensus.Replica.Clocks.Correction);
+        Field(text, "clock_ahead_milliseconds", -figures.Clocks.Correction);
         // How often applying entries had to move from a network thread to the dedicated apply thread.
         Field(text, "exec_throttled", applyLoop.HandOverCount);
         Field(text, "num_sessions", databases.Watchers);
-        WriteDigests(text, consensus.Replica.Digests);
+        WriteDigests(text, control.Digests);
         hooks.InfoRows.Write("raft_stats", text);
     }
 
@@ -102,66 +106,65 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
         _ => "follower",
     };
 
-    private bool WriteMember(StringBuilder text, RaftServer server, RaftLog log)
+    private void WriteMember(StringBuilder text, RaftStatus status, ReplicaStatistics figures, long applied)
     {
-        IReadOnlyList<Raft.Core.Member> members = server.Configuration.Members;
+        IReadOnlyList<Raft.Core.Member> members = status.Configuration.Members;
         Section(text, "general");
-        Field(text, "dbid", consensus.Self.ClusterId);
-        Field(text, "node_id", consensus.Self.NodeId);
+        Field(text, "dbid", group.Self.ClusterId);
+        Field(text, "node_id", group.Self.NodeId);
         Field(text, "state", NameOf(nodeStatus.State));
-        Field(text, "role", NameOf(server.Role));
-        Field(text, "is_voting", server.Configuration.Find(consensus.Self.NodeId) is { IsVoter: true } ? "yes" : "no");
-        if (server.Configuration.Find(consensus.Self.NodeId) is { Role: MemberRole.Learner })
+        Field(text, "role", NameOf(status.Role));
+        Field(text, "is_voting", status.Configuration.Find(group.Self.NodeId) is { IsVoter: true } ? "yes" : "no");
+        if (status.Configuration.Find(group.Self.NodeId) is { Role: MemberRole.Learner })
             Field(text, "is_learner", "yes");
 
-        Field(text, "voted_for", server.VotedFor == 0 ? -1 : server.VotedFor);
-        Field(text, "leader_id", server.Leader == 0 ? -1 : server.Leader);
-        Field(text, "current_term", server.Term);
+        Field(text, "voted_for", status.VotedFor == 0 ? -1 : status.VotedFor);
+        Field(text, "leader_id", status.Leader == 0 ? -1 : status.Leader);
+        Field(text, "current_term", status.Term);
         Field(text, "num_nodes", members.Count);
         Field(text, "num_voting_nodes", members.Count(m => m.IsVoter));
-        Field(text, "group_version", consensus.GroupVersion);
+        Field(text, "group_version", group.Version);
         if (options.Raft.ClusterName.Length > 0)
             Field(text, "cluster_name", options.Raft.ClusterName);
 
         int number = 0; // counts the lines; it is not the node id
-        foreach (Raft.Core.Member member in members.Where(m => m.Id != consensus.Self.NodeId))
-            WritePeer(text, ++number, member);
+        foreach (Raft.Core.Member member in members.Where(m => m.Id != group.Self.NodeId))
+            WritePeer(text, ++number, member, figures.Clocks);
 
         Section(text, "log");
-        LogCursors cursors = server.Cursors;
-        Field(text, "log_entries", cursors.Last - log.Base.Index);
+        LogCursors cursors = status.Cursors;
+        Field(text, "log_entries", cursors.Last - status.LogBase.Index);
         Field(text, "current_index", cursors.Last);
         Field(text, "commit_index", cursors.Committed);
-        Field(text, "last_applied_index", applyLoop.AppliedIndex);
-        Field(text, "file_size", log.FileSize);
-        Field(text, "cache_memory_size", log.CacheBytes);
-        Field(text, "cache_entries", log.CacheEntries);
-        Field(text, "client_attached_entries", consensus.Replica.PendingCount);
-        Field(text, "fsync_count", log.Statistics.FsyncCount);
-        Field(text, "fsync_max_microseconds", log.Statistics.FsyncMaxMicroseconds);
-        Field(text, "fsync_avg_microseconds", log.Statistics.FsyncAverageMicroseconds);
+        Field(text, "last_applied_index", applied);
+        Field(text, "file_size", figures.LogBytes);
+        Field(text, "cache_memory_size", figures.CacheBytes);
+        Field(text, "cache_entries", figures.CacheEntries);
+        Field(text, "client_attached_entries", figures.PendingProposals);
+        Field(text, "fsync_count", figures.Syncs!.FsyncCount);
+        Field(text, "fsync_max_microseconds", figures.Syncs.FsyncMaxMicroseconds);
+        Field(text, "fsync_avg_microseconds", figures.Syncs.FsyncAverageMicroseconds);
         // The index of an entry that this node acknowledged, but lost when its data was restored from an old copy.
         // Normally 0.
-        Field(text, "forgotten_index", server.Status().Forgotten.Index);
-        WriteSnapshot(text);
-        return true;
+        Field(text, "forgotten_index", status.Forgotten.Index);
     }
 
-    private void WritePeer(StringBuilder text, int number, Raft.Core.Member member)
+    private void WritePeer(StringBuilder text, int number, Raft.Core.Member member, PeerClocks clocks)
     {
         (string address, int port) = HostPort.Parse(member.Address);
-        PeerLink? link = consensus.Mesh.LinkTo(member.Id);
+        PeerLink? link = group.LinkTo(member.Id);
         string state = link is { IsConnected: true } ? "connected" : "disconnected";
         Field(text, $"node{number}", string.Create(CultureInfo.InvariantCulture,
             $"id={member.Id},state={state},voting={(member.IsVoter ? "yes" : "no")},addr={address},port={port}," +
             $"last_conn_secs={link?.SecondsInState ?? -1},conn_errors={link?.ConnectionsFailed ?? 0},conn_oks={link?.ConnectionsMade ?? 0},"
             + $"version={link?.Version ?? 0}")
-            + (consensus.Replica.Clocks.OffsetOf(member.Id) is not 0 and long clockOffset
+            + (clocks.OffsetOf(member.Id) is not 0 and long clockOffset
                 ? string.Create(CultureInfo.InvariantCulture, $",clock_ahead_ms={clockOffset}") : ""));
     }
 
-    private void WriteSnapshot(StringBuilder text)
+    private void WriteSnapshot(StringBuilder text, DiskScrubber scrubber)
     {
+        SnapshotManager snapshots = control.Snapshots;
         SnapshotId latest = snapshots.Latest;
         Section(text, "snapshot");
         Field(text, "snapshot_filename", options.DbFileName);
@@ -174,17 +177,17 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
         Field(text, "snapshot_in_progress", snapshots.IsInProgress ? "yes" : "no");
         Field(text, "snapshot_in_progress_last_idx", snapshots.InProgress.Index);
         Field(text, "snapshot_in_progress_last_term", snapshots.InProgress.Term);
-        Field(text, "scrub_passes", consensus.Replica.Scrubber.PassCount);
-        Field(text, "disk_damage_found", consensus.Replica.Scrubber.DamageCount);
-        Field(text, "disk_damaged_files", consensus.Replica.Scrubber.DamagedFiles);
+        Field(text, "scrub_passes", scrubber.PassCount);
+        Field(text, "disk_damage_found", scrubber.DamageCount);
+        Field(text, "disk_damaged_files", scrubber.DamagedFiles);
     }
 
     /// <summary>The fields of a node that has not yet run INIT or JOIN.</summary>
     private void WriteNonMember(StringBuilder text)
     {
         Section(text, "general");
-        Field(text, "dbid", consensus.Self.ClusterId);
-        Field(text, "node_id", consensus.Self.NodeId);
+        Field(text, "dbid", group.Self.ClusterId);
+        Field(text, "node_id", group.Self.NodeId);
         Field(text, "state", NameOf(nodeStatus.State));
         Field(text, "role", "(none)");
         Field(text, "is_voting", "-");
@@ -196,7 +199,6 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
             text, "log_entries", "current_index", "commit_index", "last_applied_index", "file_size",
             "cache_memory_size", "cache_entries", "client_attached_entries", "fsync_count", "fsync_max_microseconds",
             "fsync_avg_microseconds");
-        WriteSnapshot(text);
     }
 
     private static void WriteZeros(StringBuilder text, params ReadOnlySpan<string> names)

@@ -16,7 +16,7 @@ namespace Redis.Server.Frontend.Info;
 /// offsets are byte positions in their replication stream instead, so that members and external replicas can be
 /// compared. "Upstream" is an external Redis that this cluster replicates from.
 /// </remarks>
-internal sealed class ReplicationInfo(ServerOptions options, CommandContext context, Consensus consensus,
+internal sealed class ReplicationInfo(ServerOptions options, CommandContext context, IGroupView group,
     ServerApplyLoop applyLoop, NodeStatus nodeStatus, ModuleHooks hooks, ReportedRole role)
 {
     private const string Online = "online";
@@ -24,7 +24,7 @@ internal sealed class ReplicationInfo(ServerOptions options, CommandContext cont
     public void Write(StringBuilder text, bool asFollower)
     {
         Affinity.Require(ThreadRole.Apply);
-        RaftStatus? status = ReadStatus();
+        RaftStatus? status = group.Status;
         ReplicationOffsets offsets = OffsetsOf(status);
         InfoText.Section(text, "Replication", ("role", asFollower || context.State.IsReplica ? "slave" : "master"));
         if (asFollower)
@@ -52,7 +52,7 @@ internal sealed class ReplicationInfo(ServerOptions options, CommandContext cont
     public void WriteRole(RespWriter reply, bool asFollower)
     {
         Affinity.Require(ThreadRole.Apply);
-        RaftStatus? status = ReadStatus();
+        RaftStatus? status = group.Status;
         ReplicationOffsets offsets = OffsetsOf(status);
         if (asFollower)
         {
@@ -118,16 +118,13 @@ internal sealed class ReplicationInfo(ServerOptions options, CommandContext cont
         WriteReplicaSettings(text);
     }
 
-    /// <summary>Null until the node is a member of a cluster.</summary>
-    private RaftStatus? ReadStatus() => consensus.Read((server, _) => server.Status(), null);
-
     private ReplicationOffsets OffsetsOf(RaftStatus? status) =>
         hooks.ExternalReplication?.Offsets ?? new ReplicationOffsets(
-            consensus.Self.ClusterId.PadRight(40, '0'),
+            group.Self.ClusterId.PadRight(40, '0'),
             BeforeOldest: status?.LogBase.Index ?? 0,
             Last: status?.Cursors.Last ?? 0,
             applyLoop.AppliedIndex,
-            consensus.Read((_, log) => log.FileSize, 0L),
+            group.Statistics.LogBytes,
             IndexToOffset: static index => index);
 
     private static (string Host, int Port) LeaderOf(RaftStatus? status) =>
@@ -142,7 +139,7 @@ internal sealed class ReplicationInfo(ServerOptions options, CommandContext cont
 
         foreach (PeerStatus peer in status?.Peers ?? [])
         {
-            if (!consensus.Mesh.IsConnected(peer.Id) || peer.Silence > 2 * options.Raft.ElectionTimeout)
+            if (!group.IsConnected(peer.Id) || peer.Silence > 2 * options.Raft.ElectionTimeout)
                 continue;
 
             (string host, int port) = HostPort.Parse(peer.Address);

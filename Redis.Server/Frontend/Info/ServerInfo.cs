@@ -22,7 +22,7 @@ internal sealed class ServerInfo
     private readonly ServerOptions _options;
     private readonly Databases _databases;
     private readonly Invalidations _invalidations;
-    private readonly Consensus _consensus;
+    private readonly IGroupView _group;
     private readonly ServerApplyLoop _applyLoop;
     private readonly SnapshotManager _snapshots;
     private readonly NodeStatus _nodeStatus;
@@ -33,12 +33,12 @@ internal sealed class ServerInfo
         Convert.ToHexStringLower(System.Security.Cryptography.RandomNumberGenerator.GetBytes(20));
     private bool _asFollower;
 
-    public ServerInfo(ServerOptions options, Databases databases, Invalidations invalidations, Consensus consensus,
+    public ServerInfo(ServerOptions options, Databases databases, Invalidations invalidations, IGroupView group,
         ServerApplyLoop applyLoop, SnapshotManager snapshots, NodeStatus nodeStatus, INodeControl control,
         ClientRegistry clients, CommandMeter meter, ModuleHooks hooks, ReportedRole role, MemoryInfo memory,
         StatisticsInfo stats, ReplicationInfo replication, RaftInfoSection raft)
     {
-        (_options, _databases, _invalidations, _consensus) = (options, databases, invalidations, consensus);
+        (_options, _databases, _invalidations, _group) = (options, databases, invalidations, group);
         (_applyLoop, _snapshots, _nodeStatus, _control) = (applyLoop, snapshots, nodeStatus, control);
         (_clients, _meter) = (clients, meter);
         CommandStatistics statistics = meter.Statistics;
@@ -110,7 +110,7 @@ internal sealed class ServerInfo
     {
         long uptime = (Platform.UnixMilliseconds - _nodeStatus.StartedAt) / 1000;
         InfoText.Section(text, "Server",
-            ("redis_version", RedisVersion.ForClients(_consensus.GroupVersion)),
+            ("redis_version", RedisVersion.ForClients(_group.Version)),
             ("redis_git_sha1", ServerVersion.GitSha1),
             ("redis_git_dirty", 0),
             ("redis_build_id", 0),
@@ -228,7 +228,7 @@ internal sealed class ServerInfo
             ("aof_last_cow_size", 0),
             ("module_fork_in_progress", 0),
             ("module_fork_last_cow_size", 0),
-            ("aof_current_size", _consensus.Read(static (_, log) => log.FileSize, 0L)),
+            ("aof_current_size", _group.Statistics.LogBytes),
             ("aof_base_size", 0),
             ("aof_pending_rewrite", 0),
             ("aof_buffer_length", 0),
@@ -269,7 +269,7 @@ internal sealed class ServerInfo
     private void WriteKeyspace(StringBuilder text)
     {
         InfoText.Section(text, "Keyspace");
-        long now = _consensus.Time;
+        long now = _group.Time;
         foreach (Keyspace keyspace in _databases.Used)
         {
             if (keyspace.Count > 0)

@@ -191,7 +191,7 @@ internal sealed class ClientConnection
     /// <summary>
     /// Finishes a command that has deferred its reply: runs <paramref name="write"/> on the apply thread.
     /// </summary>
-    public void Complete(Action<RespWriter> write) => _node.Consensus.ApplyLoop.Complete(Requests, write);
+    public void Complete(Action<RespWriter> write) => _node.ApplyLoop.Complete(Requests, write);
 
     /// <summary>Answers an idle client from the network thread.</summary>
     public void AnswerAtOnce(ReadOnlySpan<byte> reply)
@@ -320,10 +320,10 @@ internal sealed class ClientConnection
         Requests.HasInputEnded = true;
         if (Requests.InFlight > 0 || ApplySide.ReceivesPushes || Requests.Tracking is not null)
         {
-            _node.Consensus.ApplyLoop.Post(() =>
+            _node.ApplyLoop.Post(() =>
             {
                 ApplySide.EndPushes();
-                _node.Consensus.ApplyLoop.Unblock(Requests, UnblockReason.Disconnected);
+                _node.ApplyLoop.Unblock(Requests, UnblockReason.Disconnected);
             });
         }
 
@@ -339,10 +339,10 @@ internal sealed class ClientConnection
         await Pipeline.DrainAsync(continuesInline: false).ConfigureAwait(false);
         Transaction.Close();
         if (Requests.Watches is { } watches)
-            _node.Consensus.ApplyLoop.Post(() => _node.Consensus.ApplyLoop.Unwatch(watches));
+            _node.ApplyLoop.Post(() => _node.ApplyLoop.Unwatch(watches));
 
         if (ApplySide.ReceivesPushes || Requests.Tracking is not null)
-            _node.Consensus.ApplyLoop.Post(ApplySide.EndPushes);
+            _node.ApplyLoop.Post(ApplySide.EndPushes);
     }
 
     private async Task KillAfterGraceAsync()
@@ -356,7 +356,7 @@ internal sealed class ClientConnection
     /// <summary>Backpressure: waits until Raft, or else the shard router, has capacity for more writes.</summary>
     private Task WaitForCapacityAsync()
     {
-        Task capacity = _node.Consensus.Backpressure.WaitForCapacityAsync();
+        Task capacity = _node.Submitter.WaitForCapacityAsync();
         return capacity.IsCompleted && _node.Hooks.Router is { } router ? router.WaitForCapacityAsync() : capacity;
     }
 
@@ -369,7 +369,7 @@ internal sealed class ClientConnection
             bool needsInput = Pipeline.SubmitBatch();
             Requests.IsSubmitting = false;
             if (IgnoresInput && !_socket.Lingers)
-                _node.Consensus.ApplyLoop.Post(ApplySide.CloseWhenIdle);
+                _node.ApplyLoop.Post(ApplySide.CloseWhenIdle);
 
             // A connection beyond maxclients is closed unless its first input was the handshake of another node.
             // The apply thread may be setting _closing for QUIT, so false must never be written back.

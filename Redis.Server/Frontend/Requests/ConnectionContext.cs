@@ -12,6 +12,7 @@ namespace Redis.Server.Frontend.Requests;
 /// connection get it; commands and modules cannot reach it.
 /// </summary>
 internal sealed record ConnectionContext(
-    ServerOptions Options, CommandTable Commands, LocalHandlers Handlers, CommandContext Engine, Consensus Consensus,
+    ServerOptions Options, CommandTable Commands, LocalHandlers Handlers, CommandContext Engine, IGroupView Group,
+    IReadBarrier ReadBarrier, IRequestSubmitter Submitter, ServerApplyLoop ApplyLoop, INodeControl Control,
     NodeStatus Status, NodeCapacity Capacity, UserDirectory Users, UserEntries UserEntries, Authenticator Logins,
     PeerAcceptor Peers, ClientRegistry Clients, CommandMeter Meter, ModuleHooks Hooks, ILogger Logger);

@@ -58,7 +58,8 @@ internal sealed class Gate(ConnectionContext node, ClientConnection client, Requ
     /// <summary>
     /// Holds back a request until this node has caught up, if stale ACL users could lead to a wrong decision.
     /// </summary>
-    public UserBarrier Barrier { get; } = new(node.Options, Scripts.Of(node.Engine), node.Consensus, node.Status);
+    public UserBarrier Barrier { get; } = new(node.Options, Scripts.Of(node.Engine), node.Group, node.ReadBarrier,
+        node.Status);
 
     private bool IsLoggedIn => client.Session.IsAuthenticated || node.Users.AllowsAnonymous;
 
@@ -166,7 +167,7 @@ internal sealed class Gate(ConnectionContext node, ClientConnection client, Requ
             return false;
         }
 
-        if (node.Consensus.ElectionPause.IsActive && NeedsLeader(command, args))
+        if (node.Submitter.ElectionPause.IsActive && NeedsLeader(command, args))
             return true;
 
         return node.Clients.Pause.Kind switch
@@ -278,7 +279,7 @@ internal sealed class Gate(ConnectionContext node, ClientConnection client, Requ
     /// </summary>
     private bool ShowsReplicatedState(Command command, CommandArgs args)
     {
-        if (command is LocalCommand { Role: LocalRole.GetOptions } && node.Consensus.IsFollower
+        if (command is LocalCommand { Role: LocalRole.GetOptions } && node.Group.IsFollower
             && !client.Transaction.IsOpen)
         {
             for (int i = 2; i < args.Count; i++)
@@ -351,7 +352,7 @@ internal sealed class Gate(ConnectionContext node, ClientConnection client, Requ
     /// </summary>
     private bool IsReadOnlyStateCurrent =>
         client.Transaction.IsOpen
-            ? !node.Consensus.ElectionPause.IsCatchingUp : node.Consensus.IsUpToDateLeader;
+            ? !node.Submitter.ElectionPause.IsCatchingUp : node.Group.IsUpToDateLeader;
 
     private bool MayAddData(Command command) =>
         command.Has(CommandFlags.DenyOom) || (TransactionControl.IsExec(command) && client.Transaction.MayAddData);
@@ -419,7 +420,7 @@ internal sealed class Gate(ConnectionContext node, ClientConnection client, Requ
         else
         {
             // A node that has not started refuses only temporarily, which is not worth logging.
-            if (node.Consensus.IsStarted)
+            if (node.Group.IsStarted)
             {
                 node.Logins.Refusals.LogHandshake(client.Session.Address, refusal, node: AclText.Decode(args[5]));
             }
@@ -455,7 +456,7 @@ internal sealed class Gate(ConnectionContext node, ClientConnection client, Requ
 
         // Of the node-local commands, only the WAIT commands need a leader, and only if this node does not forward
         // requests. A data command needs a leader unless it is a read after READONLY.
-        return command is LocalCommand local ? local.Role == LocalRole.Wait && !node.Consensus.ForwardsRequests
+        return command is LocalCommand local ? local.Role == LocalRole.Wait && !node.Group.ForwardsRequests
             : command.EntersLog || !client.Requests.AllowsFollowerReads;
     }
 }

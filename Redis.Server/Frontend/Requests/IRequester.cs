@@ -2,6 +2,14 @@ using Redis.Server.Frontend.Security;
 
 namespace Redis.Server.Frontend.Requests;
 
+internal enum LocalResult
+{
+    Replied,
+
+    /// <summary>The reply follows through <see cref="ClientConnection.Complete"/>.</summary>
+    Deferred,
+}
+
 /// <summary>Whether a blocked client can still receive its reply.</summary>
 internal enum ClientPresence : byte
 {

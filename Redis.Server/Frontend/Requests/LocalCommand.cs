@@ -2,14 +2,6 @@ using System.Text;
 
 namespace Redis.Server.Frontend.Requests;
 
-internal enum LocalResult
-{
-    Replied,
-
-    /// <summary>The reply follows through <see cref="ClientConnection.Complete"/>.</summary>
-    Deferred,
-}
-
 /// <summary>The local commands for which the request path has a rule of their own.</summary>
 internal enum LocalRole
 {

@@ -14,7 +14,7 @@ namespace Redis.Server.Frontend.Requests;
 /// the read index is already confirmed.
 /// </remarks>
 internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, CommandMeter meter, Responder responder,
-    Consensus consensus)
+    IGroupView group, IProposer proposer, IRequestSubmitter submitter)
 {
     // Enough that a read rarely waits for another's round trip, and a bound while nothing is committed.
     private const int MaxTicksInFlight = 32;
@@ -130,8 +130,8 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         }
 
         _runThrough = last;
-        _now = consensus.ReadTime();
-        _isLeader = consensus.State.Role == RaftRole.Leader;
+        _now = group.ReadTime();
+        _isLeader = group.State.Role == RaftRole.Leader;
     }
 
     /// <summary>Leaves the client's read to the dedicated apply thread. Always returns false (not answered).</summary>
@@ -171,7 +171,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         if (queue.HasLaterWrite() || _context.Version < GroupVersion.ProposalIds)
             return false;
 
-        if (consensus.RefusalUnlessServing() is { } refusal)
+        if (group.RefusalFor(Need.LeaderOrProxy) is { } refusal)
         {
             read.Resolve(refusal);
             return true;
@@ -179,7 +179,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
 
         byte[] payload = read.Payload.ToArray();
         read.MarkProposed();
-        consensus.ProposeAgain(queue, payload);
+        submitter.ProposeAgain(queue, payload);
         return true;
     }
 
@@ -194,7 +194,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         (RequestQueue, long) waiter = (queue, read.Number);
         bool waits = true;
         if (entry is not null)
-            waits = consensus.ProposeAsLeader(entry, _ => Wake([waiter]));
+            waits = proposer.ProposeAsLeader(entry, _ => Wake([waiter]));
         else if (_ticksInFlight >= MaxTicksInFlight)
             _forNextTick.Add(waiter);
         else
@@ -208,7 +208,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
 
     private bool TryTick((RequestQueue, long)[] reads)
     {
-        bool isProposed = consensus.ProposeViaLeader(EntryPayload.TickBytes, fate => OnTickEnded(reads, fate));
+        bool isProposed = proposer.ProposeViaLeader(EntryPayload.TickBytes, fate => OnTickEnded(reads, fate));
         _ticksInFlight += isProposed ? 1 : 0;
         return isProposed;
     }

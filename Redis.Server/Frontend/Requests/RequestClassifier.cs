@@ -60,7 +60,7 @@ internal sealed class RequestClassifier(ConnectionContext node, ClientConnection
         bool setsUser = role == LocalRole.SetUser && node.Users.AreReplicated(node.Status)
             && !node.UserEntries.HasInvalidRule(args);
         bool changesUsers = setsUser || (role == LocalRole.DeleteUser && node.Users.AreReplicated(node.Status));
-        if (changesUsers && node.Consensus.HasPeers
+        if (changesUsers && node.Control.HasPeers
             && node.UserEntries.CheckPeerLockout(args, node.Options) is { } reason)
         {
             Gate.Refuse(client, command, AclText.Bytes($"-{reason}\r\n"));
@@ -72,12 +72,12 @@ internal sealed class RequestClassifier(ConnectionContext node, ClientConnection
         if (changesUsers)
         {
             client.Session.OriginalAclRules = setsUser ? UserEntries.TypedRulesByHash(args) : [];
-            (command, frame) = node.UserEntries.Rewrite(args, node.Consensus.GroupVersion);
+            (command, frame) = node.UserEntries.Rewrite(args, node.Group.Version);
             if (token.AclChangeToken is { } userToken)
                 frame = OnceRules.WithToken(client, userToken, frame);
         }
         else if (role == LocalRole.Unblock && !client.Transaction.IsOpen
-            && UnblockEntry.Rewrite(node.Clients, node.Consensus, args) is { } unblock)
+            && UnblockEntry.Rewrite(node.Clients, node.Group, args) is { } unblock)
         {
             (command, frame) = (UnblockEntry.RowIn(node.Engine.Table), unblock);
         }
@@ -99,7 +99,7 @@ internal sealed class RequestClassifier(ConnectionContext node, ClientConnection
 
         // Scripts and SORT check permissions while they are applied, so their entries carry the user's ACL rules.
         frame = command.NeedsCallerRights
-            ? AccessCheck.WithCallerRights(client, node.Consensus.GroupVersion, frame) : frame;
+            ? AccessCheck.WithCallerRights(client, node.Group.Version, frame) : frame;
         Classify(command, args, token.IsInFrame ? OnceRules.WithLimits(node.Capacity, command, frame) : frame);
         client.Requests[client.Requests.LastStaged].HasToken = token.IsInFrame;
         if (changesUsers)

@@ -79,7 +79,7 @@ internal sealed class RequestPipeline
         _socket = socket;
         _requests = client.Requests;
         _gate = new Gate(node, client, this);
-        _userHeaders = new UserHeaders(node.Consensus, node.Consensus.ApplyLoop, node.Status, node.Users);
+        _userHeaders = new UserHeaders(node.Group, node.ApplyLoop, node.Status, node.Users);
         _parser.MaxBulkLength = node.Options.ProtoMaxBulkLength;
     }
 
@@ -130,7 +130,7 @@ internal sealed class RequestPipeline
         if (_route is { IsRemote: true })
             _route.Submit();
         else
-            _node.Consensus.Submit(_requests);
+            _node.Submitter.Submit(_requests);
 
         return needsInput;
     }
@@ -354,7 +354,7 @@ internal sealed class RequestPipeline
         _route is not null || Math.Max(_writesWaitFor, _lastSubscription) > _requests.LastAnswered || IsAnyPauseActive;
 
     private bool IsAnyPauseActive =>
-        _node.Clients.Pause.Kind != PauseKind.None || _node.Consensus.ElectionPause.IsActive;
+        _node.Clients.Pause.Kind != PauseKind.None || _node.Submitter.ElectionPause.IsActive;
 
     /// <summary>
     /// Stages a request with all checks. Returns false if the request has to wait; it then stays in the input and is
@@ -438,7 +438,7 @@ internal sealed class RequestPipeline
                 await ReadAheadAsync(unpaused).ConfigureAwait(false);
 
             if (unpaused.IsCompleted)
-                await ReceiveUntilAsync(_node.Consensus.ElectionPause.WaitForEndAsync()).ConfigureAwait(false);
+                await ReceiveUntilAsync(_node.Submitter.ElectionPause.WaitForEndAsync()).ConfigureAwait(false);
             else
                 _socket.Clear();
         }

@@ -1,3 +1,4 @@
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Statistics;
 
 namespace Redis.Server.Frontend.Requests;
@@ -29,7 +30,6 @@ internal sealed class Responder
     private static readonly byte[] NoReplyFromGroup = [(byte)'-', .. Errors.NoReplyFromLeader, .. "\r\n"u8];
 
     private readonly ServerApplyLoop _loop;
-    private readonly ModuleHooks _hooks;
     private readonly CommandContext _context;
     private readonly CommandMeter _meter;
     private readonly RespWriter _reply;
@@ -37,11 +37,10 @@ internal sealed class Responder
     private readonly RespWriter _pushesAfterReply;
     private readonly List<RequestQueue> _unflushed = [];
 
-    public Responder(ServerApplyLoop loop, CommandRunner runner, CommandMeter meter, Consensus consensus,
-        ModuleHooks hooks)
+    public Responder(ServerApplyLoop loop, CommandRunner runner, CommandMeter meter, IGroupView group,
+        IProposer proposer, IRequestSubmitter submitter)
     {
         _loop = loop;
-        _hooks = hooks;
         _context = runner.Context;
         _meter = meter;
         Invalidations = runner.Observers.Invalidations;
@@ -50,7 +49,7 @@ internal sealed class Responder
         _reply.MayGrowTo = length => Running?.Client.MayReceive(length) != false;
         _reply.CanBeDropped = true;
         _pushesAfterReply = CreateWriter(canBeDropped: false);
-        _reads = new ReadRunner(loop, runner, meter, this, consensus);
+        _reads = new ReadRunner(loop, runner, meter, this, group, proposer, submitter);
     }
 
     public Invalidations Invalidations { get; }
@@ -185,7 +184,7 @@ internal sealed class Responder
     /// </summary>
     public bool TryRedirect(RequestQueue queue, ReadOnlyMemory<byte> payload) =>
         _context.State.Slots is { LastRefusal: { Length: > 0 } refusal } && queue.InFlight == 1
-            && _hooks.Router?.TryRedirect(queue, refusal, payload) == true;
+            && _loop.Router?.TryRedirect(queue, refusal, payload) == true;
 
     /// <summary>
     /// If the write has just given the default user a password, delays its reply briefly and returns true.
@@ -202,7 +201,7 @@ internal sealed class Responder
         // request until such a command is answered, so deferring the reply is safe. LockedAt is the timestamp of the
         // entry that set the password.
         bool mayChangeUsers = write.Command is null ? !queue.Client.IsProxied
-            : write.Command.Form?.ClientCommand is LocalCommand { Role: LocalRole.SetUser };
+            : write.Command.Form?.ClientCommand?.Has(CommandTraits.SetsUser) == true;
         if (!mayChangeUsers || ReplicatedUsers.Of(_context).LockedAt != entryTime)
             return false;
 
@@ -282,7 +281,7 @@ internal sealed class Responder
             case RequestState.Ready:
                 return TryRunLocal(queue, request);
             case RequestState.Resolved
-                when request.WasRelayed && _hooks.Router!.TryRedirect(queue, request.Reply.Span, request.Payload):
+                when request.WasRelayed && _loop.Router!.TryRedirect(queue, request.Reply.Span, request.Payload):
                 return false;
             case RequestState.Resolved:
                 AnswerResolved(queue, request);
@@ -321,7 +320,7 @@ internal sealed class Responder
         BeginReply(queue);
         _meter.RecordAnswered(request.Command, request.Reply.Span, request.IsFailedCall, queue);
         if (request.WasRelayed)
-            _hooks.Router!.WriteRelayedReply(queue, request, _reply);
+            _loop.Router!.WriteRelayedReply(queue, request, _reply);
         else
             _reply.Raw(request.Reply.Span);
 

@@ -18,8 +18,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     // The base class limits the entries that a network thread applies in one batch. This limits their requests.
     private const int MaxInlineRequests = 1024;
 
-    private readonly Consensus _consensus;
-    private readonly ModuleHooks _hooks;
+    private readonly IRequestSubmitter _submitter;
     private readonly CommandRunner _runner;
     private readonly CommandContext _context;
     private readonly CommandMeter _meter;
@@ -32,19 +31,22 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     // continues there, before any other work.
     private (int Ordinal, int Offset) _next;
 
-    public ServerApplyLoop(Consensus consensus, CommandRunner runner, CommandMeter meter, UserDirectory users,
-        ModuleHooks hooks, ServerOptions options)
+    public ServerApplyLoop(IGroupView group, IProposer proposer, IReadBarrier readBarrier, IRequestSubmitter submitter,
+        Action<bool> liftUnappliedLimit, CommandRunner runner, CommandMeter meter, UserDirectory users,
+        ServerOptions options)
         : base("application", ApplyThreading.Inline)
     {
-        (_consensus, _hooks) = (consensus, hooks);
+        _submitter = submitter;
         _runner = runner;
         _context = runner.Context;
         _meter = meter;
-        _responder = new Responder(this, runner, meter, consensus, hooks);
-        Blocked = new BlockedRequests(this, _context, _responder, users, consensus, hooks, options.Raft);
-        ScriptAnswers = new ScriptAnswers(Scripts.Of(_context).Monitor, consensus, options.Raft);
+        _responder = new Responder(this, runner, meter, group, proposer, submitter);
+        Blocked = new BlockedRequests(this, _context, _responder, users, group, proposer, readBarrier, submitter,
+            options.Raft);
+        ScriptAnswers = new ScriptAnswers(Scripts.Of(_context).Monitor, group, proposer, liftUnappliedLimit,
+            options.Raft);
         Scripts.Of(_context).Monitor.Host =
-            new ScriptHost(this, runner, _responder, ScriptAnswers, meter, consensus, options.Data);
+            new ScriptHost(this, runner, _responder, ScriptAnswers, meter, group, options.Data);
         Observers.CallMeter = meter;
     }
 
@@ -52,6 +54,12 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
 
     /// <summary>Raised on the apply thread.</summary>
     public event Action<ClusterConfiguration>? ConfigurationApplied;
+
+    /// <summary>Raised on the apply thread after a batch with entries.</summary>
+    public event Action? EntriesApplied;
+
+    /// <summary>Null if the server has no sharding module.</summary>
+    public IReplyRouter? Router { get; set; }
 
     /// <summary>The blocked commands of this node's clients. Apply thread only.</summary>
     public BlockedRequests Blocked { get; }
@@ -272,7 +280,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         if (hasApplied)
         {
             Volatile.Write(ref _nextDue, _runner.NextDueTime);
-            _consensus.OnApplied();
+            EntriesApplied?.Invoke();
         }
     }
 
@@ -396,7 +404,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             if (!write.Watches!.AbortsExec)
             {
                 queue.ForgetEntry(write.Number);
-                _consensus.ProposeAgain(queue, WatchedPayload.NextAttempt(entry.Payload.Span, entry.Index));
+                _submitter.ProposeAgain(queue, WatchedPayload.NextAttempt(entry.Payload.Span, entry.Index));
                 return;
             }
 
@@ -408,7 +416,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             return;
         }
         else if (_context.State.Slots is not null && (_responder.TryRedirect(queue, entry.Payload)
-            || _hooks.Router?.TryHoldReply(queue, _context.Reply) == true))
+            || Router?.TryHoldReply(queue, _context.Reply) == true))
         {
             // With sharding: the request belongs to another group, or the reply waits until all groups have the change.
             return;

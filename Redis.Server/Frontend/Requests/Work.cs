@@ -2,34 +2,6 @@ using Raft.Core;
 
 namespace Redis.Server.Frontend.Requests;
 
-/// <summary>
-/// Identifies what waits for a proposed entry or a read index: a client's request, or an internal callback.
-/// </summary>
-/// <param name="Queue">The queue of the client's unanswered requests; null for a callback.</param>
-/// <param name="Number">
-/// The request's sequence number within its connection. For a batch of pipelined reads, which share one read index,
-/// this is the number of the batch's last request.
-/// </param>
-/// <param name="Done">Receives the outcome on the apply thread.</param>
-/// <param name="SurvivesLeaderChange">Whether the callback goes on waiting when the leader changes.</param>
-/// <param name="IsRead">Whether the client waits for a read index.</param>
-/// <param name="Count">How many consecutive writes share the entry, from <paramref name="Number"/> on.</param>
-internal readonly record struct Proposer(
-    RequestQueue? Queue, long Number, Action<ProposalFate>? Done = null, bool SurvivesLeaderChange = false,
-    bool IsRead = false, int Count = 1)
-{
-    /// <summary>
-    /// The client's write request. It is valid until Raft has reported the outcome; after that the object is reused.
-    /// </summary>
-    public ClientRequest? Request => Queue?[Number];
-
-    /// <summary>
-    /// The client's WATCH keys, if the request is an EXEC whose log entry does not include them. The leader then has to
-    /// check the keys. Null for any other request.
-    /// </summary>
-    public WatchSet? UncarriedWatches => Request is { CarriesWatches: false } request ? request.Watches : null;
-}
-
 internal enum WorkKind : byte
 {
     /// <summary>Apply a committed entry, and answer the request that proposed it.</summary>
@@ -65,15 +37,9 @@ internal readonly record struct Work(
     WorkKind Kind, RequestQueue? Queue, long Number, LogEntry Entry = default, Action? Action = null,
     ProposalId Proposal = default)
 {
-    public static Work Apply(in LogEntry entry, in Proposer proposer, ProposalId proposalId, Action? then) =>
-        new(WorkKind.Apply, proposer.Queue, proposer.Number, entry, then, proposalId);
-
     public static Work ConfirmReads(RequestQueue queue, long through) => new(WorkKind.ConfirmReads, queue, through);
 
     public static Work Advance(RequestQueue queue) => new(WorkKind.Advance, queue, 0);
-
-    public static Work Fail(in Proposer waiter, long number) =>
-        new(waiter.IsRead ? WorkKind.FailReads : WorkKind.FailWrite, waiter.Queue, number);
 
     public static Work Resolve(RequestQueue queue, long number, ReadOnlyMemory<byte> reply) =>
         new(WorkKind.Resolve, queue, number, new LogEntry(default, default, 0, reply));

@@ -10,8 +10,6 @@ namespace Redis.Server.Frontend.Requests;
 /// <param name="Length">The number of bytes that <see cref="CopyTo"/> writes.</param>
 internal readonly record struct WriteRun(RequestQueue Queue, ClientRequest First, int Count, int Length)
 {
-    public Proposer Proposer => new(Queue, First.Number, Count: Count);
-
     public ClientRequest this[int ordinal] => Queue[First.Number + ordinal];
 
     /// <summary>The longest run that begins with a write.</summary>

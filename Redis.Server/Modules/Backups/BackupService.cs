@@ -21,7 +21,7 @@ internal sealed class BackupService : IModuleService
         _backups = new ScheduledBackups(node, node.Loggers.CreateLogger<ScheduledBackups>());
         _archiver = new LogArchiver(node, node.Loggers.CreateLogger<LogArchiver>());
         _restoreLog = new RestoreLog(
-            RestoreState.Of(node.Engine), () => node.Consensus.Time,
+            RestoreState.Of(node.Engine), () => node.Group.Time,
             node.Loggers.CreateLogger<RestoreLog>()).Attach();
         RestoreAdmission.Attach(node);
         BackupMetrics.Register(node, _archiver);
@@ -47,7 +47,7 @@ internal sealed class BackupService : IModuleService
     private void WriteWarnings(StringBuilder text)
     {
         if (RestoreState.Of(_node.Engine).Progress is { } restore)
-            InfoText.Fields(text, ("raft_restore_warning", restore.Warning(_node.Consensus.Time)));
+            InfoText.Fields(text, ("raft_restore_warning", restore.Warning(_node.Group.Time)));
 
         if (_archiver.Warning is { } warning)
             InfoText.Fields(text, ("raft_archive_warning", warning));

@@ -29,7 +29,7 @@ internal sealed partial class ScheduledBackups(ModuleContext node, ILogger logge
     private TimeSpan Interval => Options.Backups.Interval;
 
     private bool IsDue => Interval > TimeSpan.Zero && node.Status.State == NodeState.Up
-        && node.Consensus.Time - BackupTimes.Of(node.Engine).LastAt >= Interval.TotalMilliseconds;
+        && node.Group.Time - BackupTimes.Of(node.Engine).LastAt >= Interval.TotalMilliseconds;
 
     /// <summary>Starts the schedule now, or later when backup-every is set.</summary>
     public void Start()
@@ -137,7 +137,7 @@ internal sealed partial class ScheduledBackups(ModuleContext node, ILogger logge
 
     /// <summary>Acquires or renews the backup lease. Returns false if the leader does not grant it.</summary>
     private bool TryAcquireLease(LeaderLink leader) => leader.Call("RAFT.BACKUP", "BEGIN",
-        node.Consensus.Group.NameOf(node.Consensus.Self.NodeId), ((long)Interval.TotalMilliseconds).ToString()) switch
+        node.Group.Members.NameOf(node.Group.Self.NodeId), ((long)Interval.TotalMilliseconds).ToString()) switch
     {
         { IsError: true } refusal => throw new IOException(refusal.Text),
         var reply => reply.Text == "1",

@@ -29,7 +29,7 @@ internal sealed class DebugCommands
     public DebugCommands(ModuleContext node)
     {
         _node = node;
-        _subcommands = CreateTable(new DebugValues(node.Options, node.Engine.Databases, node.Consensus));
+        _subcommands = CreateTable(new DebugValues(node.Options, node.Engine.Databases, node.Group));
     }
 
     private Dictionary<string, Subcommand> CreateTable(DebugValues values) => new(StringComparer.OrdinalIgnoreCase)
@@ -62,7 +62,8 @@ internal sealed class DebugCommands
         ["loadaof"] = new(2, 2, Immediate(Reload)),
         ["object"] = new(3, 3, Immediate(values.Object)),
         ["pause-cron"] = new(3, 3, Immediate(Ignore)),
-        ["populate"] = new(3, 5, (client, args, reply) => DebugPopulate.Run(_node.Consensus, client, args, reply)),
+        ["populate"] = new(3, 5,
+            (client, args, reply) => DebugPopulate.Run(_node.Group, _node.Proposer, client, args, reply)),
         ["protocol"] = new(3, 3, Immediate(DebugProtocol.Run)),
         ["quicklist"] = new(3, 4, Immediate(DebugValues.QuickList)),
         ["quicklist-packed-threshold"] = new(3, 3, Immediate(PackedThreshold)),
@@ -204,11 +205,11 @@ internal sealed class DebugCommands
         {
             reply.Error("ERR not supported by RedisRaft: only this node would have the data of the older file"u8);
         }
-        else if (!_node.Consensus.IsStarted)
+        else if (_node.Group.RefusalFor(Need.Member) is { } notRunning)
         {
-            reply.Raw(_node.Status.NotRunningReply);
+            reply.Raw(notRunning);
         }
-        else if (_node.Consensus.Replica.Snapshots.IsInProgress)
+        else if (_node.Control.Snapshots.IsInProgress)
         {
             reply.Error("ERR Background save already in progress"u8);
         }

@@ -12,7 +12,7 @@ internal sealed class DebugModule : ServerModule
     {
         node.Hooks.CommandFamilies.Add(new DebugCommands(node));
         node.Hooks.CommandFamilies.Add(new RaftDebugCommands(node.Options, node.Commands, node.Engine.Databases,
-            node.Consensus, node.Status, node.Membership));
+            node.Group, node.Proposer, node.Control, node.Membership));
         return null;
     }
 }

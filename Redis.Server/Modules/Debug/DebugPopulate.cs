@@ -12,27 +12,28 @@ internal sealed class DebugPopulate
     private const int KeysPerEntry = 1000;
 
     private readonly ClientConnection _client;
-    private readonly Consensus _consensus;
+    private readonly IProposer _proposer;
     private readonly string _prefix;
     private readonly long _count;
     private readonly int _size;
     private long _next;
 
-    private DebugPopulate(Consensus consensus, ClientConnection client, long count, string prefix, int size)
+    private DebugPopulate(IProposer proposer, ClientConnection client, long count, string prefix, int size)
     {
-        (_consensus, _client) = (consensus, client);
+        (_proposer, _client) = (proposer, client);
         _count = count;
         _prefix = prefix;
         _size = size;
     }
 
     /// <summary>Starts populating.</summary>
-    public static LocalResult Run(Consensus consensus, ClientConnection client, CommandArgs args, RespWriter reply)
+    public static LocalResult Run(IGroupView group, IProposer proposer, ClientConnection client, CommandArgs args,
+        RespWriter reply)
     {
-        if (!TryParse(consensus, client, args, reply, out DebugPopulate? populate))
+        if (!TryParse(proposer, client, args, reply, out DebugPopulate? populate))
             return LocalResult.Replied;
 
-        if (consensus.RefusalUnlessLeader() is { } refusal)
+        if (group.RefusalFor(Need.Leader) is { } refusal)
             return reply.Refuse(refusal);
 
         populate!.Continue(ProposalFate.Committed); // proposes the first entry
@@ -40,10 +41,10 @@ internal sealed class DebugPopulate
     }
 
     /// <summary>Populates only this node, bypassing the log (RAFT.DEBUG EXEC).</summary>
-    public static void RunLocally(Consensus consensus, Databases databases, ClientConnection client, CommandArgs args,
+    public static void RunLocally(IProposer proposer, Databases databases, ClientConnection client, CommandArgs args,
         RespWriter reply)
     {
-        if (!TryParse(consensus, client, args, reply, out DebugPopulate? populate))
+        if (!TryParse(proposer, client, args, reply, out DebugPopulate? populate))
             return;
 
         for (long i = 0; i < populate!._count; i++)
@@ -57,7 +58,7 @@ internal sealed class DebugPopulate
         reply.Ok();
     }
 
-    private static bool TryParse(Consensus consensus, ClientConnection client, CommandArgs args, RespWriter reply,
+    private static bool TryParse(IProposer proposer, ClientConnection client, CommandArgs args, RespWriter reply,
         out DebugPopulate? populate)
     {
         populate = null;
@@ -69,7 +70,7 @@ internal sealed class DebugPopulate
             return false;
         }
 
-        populate = new DebugPopulate(consensus, client, count,
+        populate = new DebugPopulate(proposer, client, count,
             args.Count > 3 ? Encoding.Latin1.GetString(args[3]) : "key",
             (int)size);
         return true;
@@ -93,7 +94,7 @@ internal sealed class DebugPopulate
             _client.Complete(reply => reply.Ok());
         }
         else if (fate != ProposalFate.Committed
-            || !_consensus.ProposeAsLeader(NextEntry(), Continue))
+            || !_proposer.ProposeAsLeader(NextEntry(), Continue))
         {
             _client.Complete(reply => reply.Error(Errors.NotCommitted));
         }

@@ -4,7 +4,7 @@ using System.Text;
 namespace Redis.Server.Modules.Debugging;
 
 /// <summary>The DEBUG subcommands that inspect values on this node.</summary>
-internal sealed class DebugValues(ServerOptions options, Databases databases, Consensus consensus)
+internal sealed class DebugValues(ServerOptions options, Databases databases, IGroupView group)
 {
     // A DUMP payload wraps the value in a type byte, a version and a checksum.
     private const int DumpOverhead = 1 + 2 + 8;
@@ -25,7 +25,7 @@ internal sealed class DebugValues(ServerOptions options, Databases databases, Co
             return;
 
         using DumpPayload dump = new();
-        int idle = client.Keyspace.IdleSeconds(args[2], consensus.Time);
+        int idle = client.Keyspace.IdleSeconds(args[2], group.Time);
         // Redis's LRU clock: the time of the last access in seconds, truncated to 24 bits.
         long lruClock = ((Platform.UnixMilliseconds / 1000) - idle) & 0xFFFFFF;
         string list = value.Object is QuickList quickList && value.Encoding == "quicklist"

@@ -5,7 +5,7 @@ namespace Redis.Server.Modules.Debugging;
 
 /// <summary>RAFT.DEBUG, for operators and tests.</summary>
 internal sealed class RaftDebugCommands(ServerOptions options, CommandTable commands, Databases databases,
-    Consensus consensus, NodeStatus nodeStatus, ClusterMembership membership)
+    IGroupView group, IProposer proposer, INodeControl control, ClusterMembership membership)
 {
     private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti |
         CommandFlags.Loading | CommandFlags.Stale;
@@ -48,7 +48,7 @@ internal sealed class RaftDebugCommands(ServerOptions options, CommandTable comm
                 WriteMember(args, reply);
                 return LocalResult.Replied;
             case ("nodecfg", 4):
-                return new RaftVoteCommands(consensus, nodeStatus, membership).Configure(client, args, reply);
+                return new RaftVoteCommands(group, control, membership).Configure(client, args, reply);
             case ("sendsnapshot", 3):
                 SendSnapshot(args, reply);
                 return LocalResult.Replied;
@@ -82,7 +82,7 @@ internal sealed class RaftDebugCommands(ServerOptions options, CommandTable comm
             case null:
                 return LocalResult.Replied;
             case { Name: "debug" } when args.Is(1, "populate"u8) && args.Count is >= 3 and <= 5:
-                DebugPopulate.RunLocally(consensus, databases, client, args, reply);
+                DebugPopulate.RunLocally(proposer, databases, client, args, reply);
                 return LocalResult.Replied;
             default:
                 return client.ApplySide.Run(command, args, reply);
@@ -95,8 +95,8 @@ internal sealed class RaftDebugCommands(ServerOptions options, CommandTable comm
     /// </summary>
     private LocalResult Compact(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (!consensus.IsStarted)
-            return reply.Refuse(nodeStatus.NotRunningReply);
+        if (group.RefusalFor(Need.Member) is { } notRunning)
+            return reply.Refuse(notRunning);
 
         long number = 0;
         bool isAsync = args.Count > 2
@@ -104,7 +104,7 @@ internal sealed class RaftDebugCommands(ServerOptions options, CommandTable comm
         if (args.Count > 2 && !isAsync && !args.Is(2, "0"u8))
             return reply.Fail("ERR invalid compact async value"u8);
 
-        Task<string?> taking = consensus.Replica.Snapshots.TakeAsync(keepsTail: false);
+        Task<string?> taking = control.Snapshots.TakeAsync(keepsTail: false);
         if (isAsync)
         {
             reply.Ok();
@@ -117,40 +117,39 @@ internal sealed class RaftDebugCommands(ServerOptions options, CommandTable comm
     /// <summary>SENDSNAPSHOT id: makes the leader send its latest snapshot to a member.</summary>
     private void SendSnapshot(CommandArgs args, RespWriter reply)
     {
-        if (!consensus.IsStarted)
+        if (group.RefusalFor(Need.Member) is { } notRunning)
         {
-            reply.Raw(nodeStatus.NotRunningReply);
+            reply.Raw(notRunning);
         }
         else if (!Numbers.TryParseInteger(args[2], out long id))
         {
             reply.Error("ERR invalid node id"u8);
         }
-        else if (id == consensus.Self.NodeId)
+        else if (id == group.Self.NodeId)
         {
             reply.Error("ERR cannot send snapshot itself"u8);
         }
-        else if (!consensus.Read((server, _) => server.Configuration.Find((int)id) is not null, false))
+        else if (group.Status?.Configuration.Find((int)id) is null)
         {
             reply.Error("ERR node does not exist"u8);
         }
-        else if (consensus.RefusalUnlessLeader() is { } refusal)
+        else if (group.RefusalFor(Need.Leader) is { } refusal)
         {
             reply.Raw(refusal);
         }
+        else if (control.SendSnapshot((int)id))
+        {
+            reply.Ok();
+        }
         else
         {
-            bool isSent = false;
-            consensus.Step(server => isSent = server.SendSnapshot((int)id));
-            if (isSent)
-                reply.Ok();
-            else
-                reply.Error("ERR there is no snapshot to send"u8);
+            reply.Error("ERR there is no snapshot to send"u8);
         }
     }
 
     private void WriteUsedIds(RespWriter reply)
     {
-        int[] ids = consensus.Read<int[]>((server, _) => [.. server.Configuration.UsedIds], []);
+        int[] ids = [.. group.Status?.Configuration.UsedIds ?? []];
         reply.ArrayHeader(ids.Length);
         foreach (int id in ids)
             reply.Integer(id);
@@ -187,7 +186,7 @@ internal sealed class RaftDebugCommands(ServerOptions options, CommandTable comm
         {
             reply.Error("ERR invalid node id"u8);
         }
-        else if (consensus.Group.LeaderFirst.FirstOrDefault(one => one.Id == id) is not { } member)
+        else if (group.Members.LeaderFirst.FirstOrDefault(one => one.Id == id) is not { } member)
         {
             reply.Error("ERR node does not exist"u8);
         }

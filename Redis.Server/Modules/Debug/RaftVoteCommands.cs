@@ -8,21 +8,21 @@ namespace Redis.Server.Modules.Debugging;
 /// changes only the local node's view. Here it is a replicated membership change, because nodes that disagree about the
 /// majority could elect two leaders.
 /// </summary>
-internal sealed class RaftVoteCommands(Consensus consensus, NodeStatus nodeStatus, ClusterMembership membership)
+internal sealed class RaftVoteCommands(IGroupView group, INodeControl control, ClusterMembership membership)
 {
     /// <summary>Runs the command.</summary>
     public LocalResult Configure(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (!consensus.IsStarted)
-            return reply.Refuse(nodeStatus.NotRunningReply);
+        if (group.RefusalFor(Need.Member) is { } notRunning)
+            return reply.Refuse(notRunning);
 
         if (!Numbers.TryParseInteger(args[2], out long id))
             return reply.Fail("ERR invalid node id"u8);
 
-        if (consensus.Read((server, _) => server.Configuration.Find((int)id), null) is not { } member)
+        if (group.Status?.Configuration.Find((int)id) is not { } member)
             return reply.Fail("ERR node does not exist"u8);
 
-        if (consensus.RefusalUnlessLeader() is { } refusal)
+        if (group.RefusalFor(Need.Leader) is { } refusal)
             return reply.Refuse(refusal);
 
         switch (Encoding.ASCII.GetString(args[3]).Trim().ToLowerInvariant())
@@ -30,7 +30,7 @@ internal sealed class RaftVoteCommands(Consensus consensus, NodeStatus nodeStatu
             case "+voting" when member.Role == MemberRole.Learner:
                 return reply.Fail($"ERR the node is a learner: RAFT.NODE ROLE {member.Id} VOTER");
             case "+voting":
-                consensus.Step(server => server.AllowPromotion(member.Id));
+                control.AllowPromotion(member.Id);
                 reply.Ok();
                 return LocalResult.Replied;
             case "-voting" when !member.IsVoter:

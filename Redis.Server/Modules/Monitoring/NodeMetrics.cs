@@ -15,7 +15,7 @@ internal static class NodeMetrics
 
     public static void Register(ModuleContext node)
     {
-        AddConsensus(node, node.Hooks.Metrics);
+        AddRaft(node, node.Hooks.Metrics);
         AddSnapshots(node, node.Hooks.Metrics);
         AddPeers(node, node.Hooks.Metrics.Meter);
         AddDisk(node, node.Hooks.Metrics);
@@ -27,16 +27,15 @@ internal static class NodeMetrics
     public static double SnapshotAge(ModuleContext node)
     {
         FileInfo file = new(node.Options.ResolvePath(node.Options.DbFileName));
-        return file.Exists && node.Consensus.Replica.Snapshots.Latest.Size > 0
+        return file.Exists && node.Control.Snapshots.Latest.Size > 0
             ? (Platform.UtcNow.UtcDateTime - file.LastWriteTimeUtc).TotalSeconds
             : (Platform.UnixMilliseconds - node.Status.StartedAt) / 1000.0;
     }
 
-    private static void AddConsensus(ModuleContext node, MetricRegistry metrics)
+    private static void AddRaft(ModuleContext node, MetricRegistry metrics)
     {
-        Consensus consensus = node.Consensus;
-        ServerApplyLoop applyLoop = node.Consensus.ApplyLoop;
-        ReplicaCounters counters = consensus.Replica.Counters;
+        ServerApplyLoop applyLoop = node.ApplyLoop;
+        ReplicaCounters counters = node.Group.Statistics.Counters;
         metrics.Gauge("raft.role", "3 leader, 2 candidate, 1 pre-candidate, 0 follower, -1 not a member",
             () => RoleNumber(Status()?.Role));
         metrics.Gauge("raft.term", "Current term", () => Status()?.Term ?? 0);
@@ -48,9 +47,9 @@ internal static class NodeMetrics
         metrics.Gauge("raft.apply.lag", "Committed entries that are not yet applied",
             () => Status() is { } status ? status.Cursors.Committed - applyLoop.AppliedIndex : 0);
         metrics.Gauge("raft.pending.bytes", "Uncommitted bytes on the leader",
-            () => consensus.Read((server, _) => server.WaitingBytes, 0L));
+            () => node.Group.Statistics.UncommittedBytes);
         metrics.Counter("raft.intake.held", "Times that backpressure from uncommitted writes paused clients",
-            () => node.Consensus.Backpressure.HoldCount);
+            () => node.Group.Statistics.BackpressureHolds);
         metrics.Counter("raft.proposals", "Entries proposed by this node for its clients", () => counters.Proposals);
         metrics.Counter("raft.reads", "Batches of reads confirmed for this node", () => counters.Reads);
         metrics.Counter("raft.read.rounds", "Heartbeat rounds that confirmed reads", () => counters.ReadRounds);
@@ -64,25 +63,25 @@ internal static class NodeMetrics
         metrics.Counter("raft.proxy.failures", "Requests that could not be forwarded or got no reply",
             () => node.Meter.Proxy.FailedRequests + node.Meter.Proxy.FailedResponses);
 
-        RaftStatus? Status() => StatusOf(node);
+        RaftStatus? Status() => node.Group.Status;
     }
 
     private static void AddSnapshots(ModuleContext node, MetricRegistry metrics)
     {
         metrics.Gauge("raft.snapshot.running", "1 while a snapshot is being written",
-            () => node.Consensus.Replica.Snapshots.IsInProgress ? 1 : 0);
+            () => node.Control.Snapshots.IsInProgress ? 1 : 0);
         metrics.Gauge("raft.snapshot.index", "Index of the last entry in the latest snapshot",
-            () => node.Consensus.Replica.Snapshots.Latest.Last.Index);
+            () => node.Control.Snapshots.Latest.Last.Index);
         metrics.Gauge("raft.snapshot.bytes", "Size of the latest snapshot",
-            () => node.Consensus.Replica.Snapshots.Latest.Size);
+            () => node.Control.Snapshots.Latest.Size);
         metrics.Gauge("raft.snapshot.age.seconds",
             "Seconds since the latest snapshot was written, or since startup if there is none",
             () => SnapshotAge(node), "s");
         metrics.Gauge("raft.snapshot.overdue", "1 if the last snapshot failed, or one is due and has not begun",
-            () => node.Consensus.Replica.Snapshots.IsOverdue ? 1 : 0);
-        metrics.Counter("raft.snapshots.taken", "Snapshots taken", () => node.Consensus.Replica.Snapshots.TakenCount);
+            () => node.Control.Snapshots.IsOverdue ? 1 : 0);
+        metrics.Counter("raft.snapshots.taken", "Snapshots taken", () => node.Control.Snapshots.TakenCount);
         metrics.Counter("raft.snapshots.received", "Snapshots received from a leader",
-            () => node.Consensus.Replica.Snapshots.ReceivedCount);
+            () => node.Control.Snapshots.ReceivedCount);
     }
 
     private static void AddPeers(ModuleContext node, Meter meter)
@@ -98,28 +97,28 @@ internal static class NodeMetrics
 
         void PerFollower(string name, string description, Func<PeerStatus, double> value) =>
             meter.CreateObservableGauge(name,
-                () => (StatusOf(node)?.Peers ?? []).Select(peer => Labeled(value(peer), "peer", peer.Id)),
+                () => (node.Group.Status?.Peers ?? []).Select(peer => Labeled(value(peer), "peer", peer.Id)),
                 null, description);
 
         void PerLink(string name, string description, Func<PeerLink, double> value) =>
             meter.CreateObservableGauge(name,
-                () => node.Consensus.Mesh.Links.Select(link => Labeled(value(link), "peer", link.NodeId)),
+                () => node.Group.Links.Select(link => Labeled(value(link), "peer", link.NodeId)),
                 null, description);
     }
 
     private static void AddDisk(ModuleContext node, MetricRegistry metrics)
     {
         metrics.Counter("raft.fsyncs", "Syncs of the log",
-            () => node.Consensus.Replica.Files?.Log?.Statistics.FsyncCount ?? 0);
+            () => node.Group.Statistics.Syncs?.FsyncCount ?? 0);
         metrics.Counter("raft.fsync.seconds", "Total time spent syncing the log",
-            () => node.Consensus.Replica.Files?.Log?.Statistics.FsyncTotal.TotalSeconds ?? 0, "s");
+            () => node.Group.Statistics.Syncs?.FsyncTotal.TotalSeconds ?? 0, "s");
         Histogram<double> durations = metrics.Meter.CreateHistogram(
             "raft.fsync.duration.seconds", "s", "Duration of log syncs", tags: null,
             new InstrumentAdvice<double> { HistogramBucketBoundaries = FsyncBuckets });
         node.Meter.SyncMeasured += elapsed => durations.Record(elapsed.TotalSeconds);
         metrics.Gauge("raft.log.bytes", "Size of the log files",
-            () => node.Consensus.Read((_, log) => log.FileSize, 0L));
-        DiskScrubber scrubber = node.Consensus.Replica.Scrubber;
+            () => node.Group.Statistics.LogBytes);
+        DiskScrubber scrubber = node.Group.Statistics.Scrubber;
         metrics.Counter("raft.scrub.passes", "Complete checks of the node's files", () => scrubber.PassCount);
         metrics.Gauge("raft.disk.damage.found", "Files found damaged since startup", () => scrubber.DamageCount);
         metrics.Gauge("raft.disk.damaged.files", "Damaged files that are not replaced yet",
@@ -141,7 +140,7 @@ internal static class NodeMetrics
             () => node.Membership.ForeignClusterWarnings.Count);
         metrics.Gauge("raft.state.differs",
             "1 while data differs without a majority, and for an hour after this node's has differed",
-            () => node.Consensus.Replica.Digests.NeedsAttention ? 1 : 0);
+            () => node.Control.Digests.NeedsAttention ? 1 : 0);
         metrics.Gauge("raft.access.differs", "1 while another node has different users or passwords for clients",
             () => node.Status.AccessWarning.Length > 0 ? 1 : 0);
         metrics.Meter.CreateObservableGauge("tls.certificate.left.seconds",
@@ -169,9 +168,6 @@ internal static class NodeMetrics
         metrics.Meter.CreateObservableGauge("process.gc.heap.bytes", HeapSizes, null,
             "Size of a generation after the last collection; 3 is the large object heap, 4 the pinned one");
     }
-
-    private static RaftStatus? StatusOf(ModuleContext node) =>
-        node.Consensus.Read<RaftStatus?>((server, _) => server.Status(), null);
 
     private static int RoleNumber(RaftRole? role) => role switch
     {

@@ -11,7 +11,7 @@ namespace Redis.Server.Modules.RedisReplication;
 /// </summary>
 internal sealed class ReplicationService : IModuleService, IExternalReplication
 {
-    private readonly Consensus _consensus;
+    private readonly IGroupView _group;
     private readonly SourceState _state;
     private readonly SourceConnector _connector;
     private readonly Replicas _replicas;
@@ -19,16 +19,16 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
     public ReplicationService(ModuleContext node)
     {
         ServerOptions options = node.Options;
-        _consensus = node.Consensus;
+        _group = node.Group;
         _state = SourceState.Of(node.Engine);
         _replicas = new Replicas(node);
-        node.Hooks.CommandFamilies.Add(new ReplicaCommands(node.Engine, node.Consensus, node.Status, _replicas));
+        node.Hooks.CommandFamilies.Add(new ReplicaCommands(node.Engine, node.Group, node.Status, _replicas));
         _connector = new SourceConnector(node,
             (address, cancellation) =>
                 node.Tls.DialAsync(address, options.Replication.Timeout, options.Replication.UsesTls, cancellation),
             node.Loggers.CreateRaftLogger<SourceConnector>());
         ReplicaOfFilter filter =
-            new(_consensus, _state, node.NodeClient, options, node.Loggers.CreateLogger<ReplicationService>());
+            new(_group, _state, node.NodeClient, options, node.Loggers.CreateLogger<ReplicationService>());
         node.Hooks.CheckRequest = filter.Refusal;
         node.Hooks.ExternalReplication = this;
         node.Hooks.NodeSubcommands["replicas"] = RenewFeed;
@@ -126,7 +126,7 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
     /// </summary>
     private LocalResult RenewFeed(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (_consensus.RefusalUnlessLeader() is { } refusal)
+        if (_group.RefusalFor(Need.Leader) is { } refusal)
         {
             reply.Raw(refusal);
         }

@@ -8,7 +8,7 @@ namespace Redis.Server.Modules.Sentinel;
 /// the other members as replicas, and every member as a sentinel. Every node answers these commands, on its client
 /// ports and on sentinel-port. https://redis.io/docs/latest/develop/reference/sentinel-clients/
 /// </summary>
-internal sealed class SentinelCommands(ServerOptions options, Consensus consensus, ServerApplyLoop applyLoop,
+internal sealed class SentinelCommands(ServerOptions options, IGroupView group, ServerApplyLoop applyLoop,
     SentinelView view)
 {
     private const CommandFlags Flags = CommandFlags.Loading | CommandFlags.Stale;
@@ -47,7 +47,7 @@ internal sealed class SentinelCommands(ServerOptions options, Consensus consensu
     };
 
     private void MyId(ClientConnection client, CommandArgs args, RespWriter reply) =>
-        reply.BulkString(view.Group.NameOf(consensus.Self.NodeId));
+        reply.BulkString(view.Group.NameOf(group.Self.NodeId));
 
     private void Address(ClientConnection client, CommandArgs args, RespWriter reply)
     {

@@ -16,9 +16,9 @@ internal sealed class SentinelService : IModuleService
     public SentinelService(ModuleContext node)
     {
         _node = node;
-        _view = new SentinelView(node.Consensus, node.Consensus.Mesh, node.Consensus.Self, node.Options,
-            node.Consensus.ApplyLoop.Observers.Channels);
-        node.Hooks.CommandFamilies.Add(new SentinelCommands(node.Options, node.Consensus, node.Consensus.ApplyLoop,
+        _view = new SentinelView(node.Group, node.Options,
+            node.ApplyLoop.Observers.Channels);
+        node.Hooks.CommandFamilies.Add(new SentinelCommands(node.Options, node.Group, node.ApplyLoop,
             _view));
         _hasPort = node.Options.Sentinel.Port > 0;
         if (_hasPort)
@@ -31,12 +31,12 @@ internal sealed class SentinelService : IModuleService
     public void OnLeaderChanged(in RaftChange change)
     {
         bool isLeader = change.Role == RaftRole.Leader;
-        if (_hasPort && _wasLeader && !isLeader && !_node.Consensus.ForwardsRequests)
-            _node.Consensus.ApplyLoop.Add(Work.Run(DisconnectClients));
+        if (_hasPort && _wasLeader && !isLeader && !_node.Group.ForwardsRequests)
+            _node.ApplyLoop.Add(Work.Run(DisconnectClients));
 
         _wasLeader = isLeader;
         int leader = change.Leader;
-        _node.Consensus.ApplyLoop.Add(Work.Run(() => _view.OnLeaderChanged(leader)));
+        _node.ApplyLoop.Add(Work.Run(() => _view.OnLeaderChanged(leader)));
     }
 
     public void Dispose()

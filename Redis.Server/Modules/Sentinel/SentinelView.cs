@@ -8,7 +8,7 @@ namespace Redis.Server.Modules.Sentinel;
 /// leader. Apply thread only.
 /// </summary>
 internal sealed class SentinelView(
-    Consensus consensus, PeerMesh mesh, NodeIdentity self, ServerOptions options, Channels channels)
+    IGroupView group, ServerOptions options, Channels channels)
 {
     private const string DefaultName = "mymaster";
     private const int MaxNames = 16;
@@ -28,7 +28,7 @@ internal sealed class SentinelView(
     /// <summary>The master names under which the cluster is reported.</summary>
     public IReadOnlyList<string> Names => options.Sentinel.Name.Length > 0 ? [options.Sentinel.Name] : _names;
 
-    public GroupView Group => consensus.Group;
+    public GroupMembers Group => group.Members;
 
     /// <summary>The current or most recent leader; null before the first election.</summary>
     public Raft.Core.Member? Master => Group.Leader ?? PreviousMaster;
@@ -55,7 +55,7 @@ internal sealed class SentinelView(
 
     /// <summary>Whether a member is this node or is connected to it.</summary>
     public bool IsReachable(Raft.Core.Member member) =>
-        member.Id == self.NodeId || mesh.IsConnected(member.Id);
+        member.Id == group.Self.NodeId || group.IsConnected(member.Id);
 
     /// <summary>
     /// Returns a member's Sentinel address. It assumes that sentinel-port minus port is the same on all nodes.

@@ -41,11 +41,11 @@ internal sealed class ShardingModule : ServerModule, ISubcommandSource
         ShardingService sharding = new(node);
         node.Hooks.Router = sharding;
         node.Hooks.CommandFamilies.AddRange(
-            new ShardGroupCommand(node.Options, node.Engine, node.Consensus, node.Consensus.ApplyLoop, node.NodeClient,
-                node.Hooks, sharding, node.Loggers.CreateLogger<ShardingModule>()),
-            new MigrateCommand(node.Consensus, sharding),
-            new ImportCommand(node.Consensus, node.Capacity, sharding),
-            new SlotScanCommand(node.Options, node.Engine.Databases, node.Consensus, sharding));
+            new ShardGroupCommand(node.Options, node.Engine, node.Group, node.ReadBarrier, node.ApplyLoop,
+                node.NodeClient, node.Hooks, sharding, node.Loggers.CreateLogger<ShardingModule>()),
+            new MigrateCommand(node.Group, sharding),
+            new ImportCommand(node.Group, node.Capacity, sharding),
+            new SlotScanCommand(node.Options, node.Engine.Databases, node.Group, node.ReadBarrier, sharding));
         node.Hooks.InfoRows.Add("raft_stats", sharding.WriteInfo);
         return sharding;
     }

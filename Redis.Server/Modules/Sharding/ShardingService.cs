@@ -19,21 +19,21 @@ internal sealed class ShardingService : IShardRouter, IModuleService
         _node = node;
         ILogger logger = node.Loggers.CreateRaftLogger<ShardingService>();
         State = ShardState.Of(node.Engine);
-        Proposals = new ShardProposals(node.Consensus, node.Consensus.Self, State);
-        Clocks = new GroupClocks(() => node.Consensus.NextEntryTime, node.Options.Raft,
+        Proposals = new ShardProposals(node.Proposer, node.Group.Self, State);
+        Clocks = new GroupClocks(() => NextEntryTime, node.Options.Raft,
             node.Loggers.CreateLogger<ShardingService>());
-        Migration = new KeyMigration(node.Consensus.ApplyLoop, node.NodeClient, Proposals, State,
+        Migration = new KeyMigration(node.ApplyLoop, node.NodeClient, Proposals, State,
             node.Engine.Databases[0], Clocks,
             node.Options, node.Loggers.CreateLogger<ShardingService>());
-        _proxy = new GroupProxy(node.NodeClient.Dial, node.Consensus.Self.ForPeers, node.Options, State,
-            node.Consensus.ApplyLoop,
+        _proxy = new GroupProxy(node.NodeClient.Dial, node.Group.Self.ForPeers, node.Options, State,
+            node.ApplyLoop,
             node.Meter.Proxy, logger);
         Finder = new GroupFinder(node.NodeClient, node.Options.Raft, State, Proposals);
         Metadata = new MetadataService(node, Proposals, Finder, logger);
-        _redirections = new Redirections(_proxy, State, node.Engine.Table, node.Options.Raft, node.Consensus.ApplyLoop,
-            () => node.Consensus.LeaderAddress);
-        _slotQueries = new SlotQueryBarrier(node.Consensus);
-        _replies = new RelayedReplies(node.Engine, node.Consensus.ApplyLoop.Observers.Invalidations);
+        _redirections = new Redirections(_proxy, State, node.Engine.Table, node.Options.Raft, node.ApplyLoop,
+            () => node.Group.Members.Leader?.Address);
+        _slotQueries = new SlotQueryBarrier(node.ReadBarrier);
+        _replies = new RelayedReplies(node.Engine, node.ApplyLoop.Observers.Invalidations);
     }
 
     public ShardState State { get; }
@@ -50,6 +50,9 @@ internal sealed class ShardingService : IShardRouter, IModuleService
 
     public bool IsEnabled => _node.Options.Sharding.IsEnabled;
 
+    /// <summary>The timestamp of this leader's next entry, which is never before that of the last one.</summary>
+    public long NextEntryTime => Math.Max(_node.Group.Time, _node.ApplyLoop.ClusterTime);
+
     public ITopology? Topology => State.Table;
 
     public void Tick()
@@ -65,7 +68,7 @@ internal sealed class ShardingService : IShardRouter, IModuleService
     /// <exception cref="StorageException">The entry could not be committed.</exception>
     public async Task OnBootstrappedAsync()
     {
-        string ownId = _node.Consensus.Self.ClusterId;
+        string ownId = _node.Group.Self.ClusterId;
         ShardWriter? entry = null;
         if (State.Table is { } known)
         {

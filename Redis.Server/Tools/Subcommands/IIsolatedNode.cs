@@ -1,3 +1,5 @@
+using Raft.Core;
+
 namespace Redis.Server.Tools.Subcommands;
 
 /// <summary>
@@ -6,10 +8,8 @@ namespace Redis.Server.Tools.Subcommands;
 /// </summary>
 internal interface IIsolatedNode : IDisposable
 {
-    /// <summary>
-    /// The Raft member, which runs after <see cref="OpenAsync"/> if the directory belongs to a cluster.
-    /// </summary>
-    Consensus Consensus { get; }
+    /// <summary>The state of Raft, which runs after <see cref="OpenAsync"/> if the directory has a cluster.</summary>
+    RaftStatus? Status { get; }
 
     /// <summary>The replicated state.</summary>
     CommandContext State { get; }
@@ -22,6 +22,9 @@ internal interface IIsolatedNode : IDisposable
     /// <summary>Opens the data directory and loads its snapshot.</summary>
     /// <exception cref="Raft.Storage.StorageException">The directory is in use or damaged.</exception>
     Task OpenAsync();
+
+    /// <summary>Hands Raft entries, as if a leader had sent them.</summary>
+    void Receive(int leader, AppendRequest request);
 
     /// <summary>Makes this node the only member by force, applies the whole log, and writes a snapshot.</summary>
     /// <exception cref="Raft.Storage.StorageException">

@@ -12,7 +12,7 @@ namespace Redis.Server.Frontend.Commands;
 /// The CLUSTER command. Each Raft group is presented as a shard whose master is its leader, so that cluster clients
 /// find the leaders. Without sharding, the one group has all slots.
 /// </summary>
-internal sealed class ClusterCommands(ServerOptions options, Databases databases, Consensus consensus,
+internal sealed class ClusterCommands(ServerOptions options, Databases databases, IGroupView group,
     ServerApplyLoop applyLoop, NodeStatus nodeStatus, ModuleHooks hooks, ReportedRole role, SlotIndexer slotIndexer)
 {
     private const CommandFlags Flags = CommandFlags.Loading | CommandFlags.Stale;
@@ -45,9 +45,10 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
         new Local("asking", 1, CommandFlags.Fast, AclCategories.Connection, self => self.Ask) { IsNeverQueued = true },
     ];
 
-    private delegate void GroupHandler(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply);
+    private delegate void GroupHandler(ClientConnection client, GroupMembers members, CommandArgs args,
+        RespWriter reply);
 
-    private delegate void ClientIndependentHandler(GroupView group, CommandArgs args, RespWriter reply);
+    private delegate void ClientIndependentHandler(GroupMembers members, CommandArgs args, RespWriter reply);
 
     private void Ask(ClientConnection client, CommandArgs args, RespWriter reply)
     {
@@ -72,7 +73,7 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
     private LocalReplyHandler RequireMembership(GroupHandler handler) => (client, args, reply) =>
     {
         if (!RefuseIfNoCluster(client.Session, reply))
-            handler(client, consensus.Group, args, reply);
+            handler(client, group.Members, args, reply);
     };
 
     /// <summary>
@@ -81,11 +82,11 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
     private NodeReplyHandler ClientIndependent(ClientIndependentHandler handler) => (args, reply) =>
     {
         if (!RefuseIfNoCluster(session: null, reply))
-            handler(consensus.Group, args, reply);
+            handler(group.Members, args, reply);
     };
 
     /// <summary>Wraps a subcommand from which cluster clients learn the nodes and their roles.</summary>
-    private GroupHandler Topology(GroupHandler handler) => (client, group, args, reply) =>
+    private GroupHandler Topology(GroupHandler handler) => (client, members, args, reply) =>
     {
         if (role.HidesTopology(client.Session))
         {
@@ -94,7 +95,7 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
         }
 
         client.Session.KnowsTopology = true;
-        handler(client, group, args, reply);
+        handler(client, members, args, reply);
     };
 
     /// <summary>
@@ -112,7 +113,7 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
         if (RefuseIfNoCluster(client.Session, reply))
             return LocalResult.Replied;
 
-        void Answer(RespWriter writer) => handler(client, consensus.Group, default, writer);
+        void Answer(RespWriter writer) => handler(client, group.Members, default, writer);
         if (hooks.Router is { IsEnabled: true } router)
             return router.AnswerWhenCaughtUp(client, reply, Answer);
 
@@ -179,7 +180,7 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
         if (nodeStatus.State is not (NodeState.Uninitialized or NodeState.Joining))
             return false;
 
-        reply.Raw(nodeStatus.NotRunningReply);
+        reply.Raw(group.RefusalFor(Need.Leader) ?? Refusal.NoLeader.Reply);
         return true;
     }
 
@@ -192,15 +193,15 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
         return true;
     }
 
-    private void Slots(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
+    private void Slots(ClientConnection client, GroupMembers members, CommandArgs args, RespWriter reply)
     {
-        if (group.Leader is null)
+        if (members.Leader is null)
         {
             reply.Raw(Refusal.NoLeader.Reply);
             return;
         }
 
-        IReadOnlyList<ShardView> shards = [.. ShardsOf(group).Where(shard => shard.Nodes.Count > 0)];
+        IReadOnlyList<ShardView> shards = [.. ShardsOf(members).Where(shard => shard.Nodes.Count > 0)];
         reply.ArrayHeader(shards.Sum(shard => shard.VisibleRanges.Count()));
         foreach (ShardView shard in shards)
         {
@@ -222,11 +223,11 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
         }
     }
 
-    private IReadOnlyList<ShardView> ShardsOf(GroupView group) => ShardView.Of(group, hooks.Topology, consensus.Mesh);
+    private IReadOnlyList<ShardView> ShardsOf(GroupMembers members) => ShardView.Of(members, hooks.Topology, group);
 
-    private void Shards(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
+    private void Shards(ClientConnection client, GroupMembers members, CommandArgs args, RespWriter reply)
     {
-        IReadOnlyList<ShardView> shards = ShardsOf(group);
+        IReadOnlyList<ShardView> shards = ShardsOf(members);
         reply.ArrayHeader(shards.Count);
         foreach (ShardView shard in shards)
         {
@@ -275,16 +276,16 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
         reply.BulkString(node.HasFailed ? "fail"u8 : "online"u8);
     }
 
-    private void Nodes(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
+    private void Nodes(ClientConnection client, GroupMembers members, CommandArgs args, RespWriter reply)
     {
         StringBuilder text = new();
-        foreach (ShardView shard in ShardsOf(group))
+        foreach (ShardView shard in ShardsOf(members))
         {
             foreach (NodeView node in shard.Nodes)
             {
-                text.Append(Describe(client, node, shard, group));
+                text.Append(Describe(client, node, shard, members));
                 if (node.IsLeader)
-                    AppendSlots(text, shard, IsSelf(node, group) ? hooks.Topology : null);
+                    AppendSlots(text, shard, IsSelf(node, members) ? hooks.Topology : null);
 
                 text.Append('\n'); // no CR, which clients would read as part of the slot list
             }
@@ -294,10 +295,10 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
     }
 
     /// <summary>CLUSTER REPLICAS node-id: the followers of a leader, as NODES shows them.</summary>
-    private void Replicas(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
+    private void Replicas(ClientConnection client, GroupMembers members, CommandArgs args, RespWriter reply)
     {
         string id = Encoding.Latin1.GetString(args[2]);
-        if (ShardsOf(group).FirstOrDefault(shard => shard.Nodes.Any(node => node.Id == id)) is not { } shard)
+        if (ShardsOf(members).FirstOrDefault(shard => shard.Nodes.Any(node => node.Id == id)) is not { } shard)
         {
             reply.Error("ERR Unknown node "u8, args[2], ""u8);
             return;
@@ -312,22 +313,22 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
         NodeView[] replicas = [.. shard.Nodes.Where(node => !node.IsLeader)];
         reply.ArrayHeader(replicas.Length);
         foreach (NodeView node in replicas)
-            reply.BulkString(Describe(client, node, shard, group));
+            reply.BulkString(Describe(client, node, shard, members));
     }
 
     /// <summary>Formats a node's line of CLUSTER NODES, without the slots.</summary>
-    private static string Describe(ClientConnection client, in NodeView node, ShardView shard, GroupView group)
+    private static string Describe(ClientConnection client, in NodeView node, ShardView shard, GroupMembers members)
     {
         (string host, int port) = ClientPorts.EndpointOf(node.Address, client);
         string flags =
-            $"{(IsSelf(node, group) ? "myself," : "")}{(node.IsLeader ? "master" : "slave")}{(node.HasFailed ? ",fail" : "")}";
+            $"{(IsSelf(node, members) ? "myself," : "")}{(node.IsLeader ? "master" : "slave")}{(node.HasFailed ? ",fail" : "")}";
         string leader = node.IsLeader ? "-" : shard.Nodes.FirstOrDefault(one => one.IsLeader).Id ?? "-";
         string link = node.IsDisconnected ? "disconnected" : "connected";
         return string.Create(CultureInfo.InvariantCulture,
-            $"{node.Id} {host}:{port}@{port} {flags} {leader} 0 0 {(shard.IsOwn ? group.Term : 0)} {link}");
+            $"{node.Id} {host}:{port}@{port} {flags} {leader} 0 0 {(shard.IsOwn ? members.Term : 0)} {link}");
     }
 
-    private static bool IsSelf(in NodeView node, GroupView group) => node.Id == group.NameOf(group.Self);
+    private static bool IsSelf(in NodeView node, GroupMembers members) => node.Id == members.NameOf(members.Self);
 
     /// <summary>
     /// Appends a leader's slots. <paramref name="topology"/> is passed only for this node's own line, which also lists
@@ -353,33 +354,33 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
         }
     }
 
-    private void Info(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
+    private void Info(ClientConnection client, GroupMembers members, CommandArgs args, RespWriter reply)
     {
-        IReadOnlyList<ShardView> shards = ShardsOf(group);
+        IReadOnlyList<ShardView> shards = ShardsOf(members);
         int assigned = hooks.Topology?.AssignedSlotCount ?? KeySlot.Count;
-        string state = group.Leader is null || assigned < KeySlot.Count ? "fail" : "ok";
+        string state = members.Leader is null || assigned < KeySlot.Count ? "fail" : "ok";
         string text = string.Create(CultureInfo.InvariantCulture,
             $"cluster_state:{state}\r\ncluster_slots_assigned:{assigned}\r\ncluster_slots_ok:{assigned}\r\ncluster_slots_pfail:0\r\n" +
             $"cluster_slots_fail:0\r\ncluster_known_nodes:{shards.Sum(shard => shard.Nodes.Count)}\r\ncluster_size:{shards.Count(shard => shard.VisibleRanges.Any())}\r\n" +
-            $"cluster_current_epoch:{group.Term}\r\ncluster_my_epoch:{group.Term}\r\ncluster_stats_messages_sent:0\r\n" +
+            $"cluster_current_epoch:{members.Term}\r\ncluster_my_epoch:{members.Term}\r\ncluster_stats_messages_sent:0\r\n" +
             $"cluster_stats_messages_received:0\r\ntotal_cluster_links_buffer_limit_exceeded:0\r\n");
         reply.VerbatimString("txt"u8, Encoding.UTF8.GetBytes(text));
     }
 
-    private static void MyId(GroupView group, CommandArgs args, RespWriter reply) =>
-        reply.BulkString(group.NameOf(group.Self));
+    private static void MyId(GroupMembers members, CommandArgs args, RespWriter reply) =>
+        reply.BulkString(members.NameOf(members.Self));
 
     /// <summary>
     /// CLUSTER MYSHARDID. A node's name is the cluster id followed by its node id. The shard's name uses node id 0,
     /// which no member has.
     /// </summary>
-    private static void MyShardId(GroupView group, CommandArgs args, RespWriter reply) =>
-        reply.BulkString(group.NameOf(0));
+    private static void MyShardId(GroupMembers members, CommandArgs args, RespWriter reply) =>
+        reply.BulkString(members.NameOf(0));
 
-    private static void KeySlotOf(GroupView group, CommandArgs args, RespWriter reply) =>
+    private static void KeySlotOf(GroupMembers members, CommandArgs args, RespWriter reply) =>
         reply.Integer(KeySlot.Of(args[2]));
 
-    private void CountKeysInSlot(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
+    private void CountKeysInSlot(ClientConnection client, GroupMembers members, CommandArgs args, RespWriter reply)
     {
         if (!TryInteger(args[2], reply, out long slot))
             return;
@@ -395,7 +396,7 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
         reply.Integer(index.CountOf((int)slot));
     }
 
-    private void GetKeysInSlot(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
+    private void GetKeysInSlot(ClientConnection client, GroupMembers members, CommandArgs args, RespWriter reply)
     {
         if (!TryInteger(args[2], reply, out long slot) || !TryInteger(args[3], reply, out long count))
             return;
@@ -416,12 +417,12 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
             reply.BulkString(keyspace.KeyAt(key));
     }
 
-    private void SlotStats(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
+    private void SlotStats(ClientConnection client, GroupMembers members, CommandArgs args, RespWriter reply)
     {
         SlotIndex index = slotIndexer.GetOrCreate();
         index.Complete();
         SlotStatistics.Reply(
-            ShardsOf(group).Where(static shard => shard.IsOwn).SelectMany(shard => shard.VisibleRanges),
+            ShardsOf(members).Where(static shard => shard.IsOwn).SelectMany(shard => shard.VisibleRanges),
             index, args, reply);
     }
 

@@ -9,7 +9,7 @@ namespace Redis.Server.Frontend.Commands;
 /// <summary>
 /// RAFT.COMPARE, which compares digests of the members' data, and the INFO fields that report the latest result.
 /// </summary>
-internal sealed class CompareCommand(Consensus consensus, NodeStatus nodeStatus)
+internal sealed class CompareCommand(IGroupView group, INodeControl control)
 {
     private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti |
         CommandFlags.Loading | CommandFlags.Stale;
@@ -19,8 +19,8 @@ internal sealed class CompareCommand(Consensus consensus, NodeStatus nodeStatus)
 
     private LocalResult Compare(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (!consensus.IsStarted)
-            return reply.Refuse(nodeStatus.NotRunningReply);
+        if (group.RefusalFor(Need.Member) is { } notRunning)
+            return reply.Refuse(notRunning);
 
         _ = CompareAsync(client);
         return LocalResult.Deferred;
@@ -28,7 +28,7 @@ internal sealed class CompareCommand(Consensus consensus, NodeStatus nodeStatus)
 
     private async Task CompareAsync(ClientConnection client)
     {
-        StateComparison result = await consensus.Replica.Digests.CompareAsync().ConfigureAwait(false);
+        StateComparison result = await control.Digests.CompareAsync().ConfigureAwait(false);
         client.Complete(reply =>
         {
             reply.MapHeader(4);

@@ -12,7 +12,7 @@ namespace Redis.Server.Frontend.Commands;
 /// RAFT.NODE: parses requests to add, move and remove members, which <see cref="ClusterMembership"/> carries out. Nodes
 /// also send this command, to join and to announce a new address.
 /// </summary>
-internal sealed class MemberCommands(ServerOptions options, Consensus consensus, ClusterMembership membership,
+internal sealed class MemberCommands(ServerOptions options, IGroupView group, ClusterMembership membership,
     NodeClient nodeClient, ModuleHooks hooks, ClientDrain drain, ClientCommands clientCommands)
 {
     private const CommandFlags Flags =
@@ -60,7 +60,7 @@ internal sealed class MemberCommands(ServerOptions options, Consensus consensus,
             return reply.Fail("ERR wrong number of arguments for 'raft.node' command"u8);
         }
 
-        if (consensus.RefusalUnlessLeader() is { } refusal)
+        if (group.RefusalFor(Need.Leader) is { } refusal)
             return reply.Refuse(refusal);
 
         switch (Encoding.ASCII.GetString(args[1]).ToLowerInvariant(), args.Count)
@@ -172,14 +172,11 @@ internal sealed class MemberCommands(ServerOptions options, Consensus consensus,
     private async Task RequestDrainAsync(int id)
     {
         TimeSpan timeout = options.Raft.ElectionTimeout;
-        string? address = consensus.Read(
-            (server, _) => server.Status().Peers.Any(peer => peer.Id == id && peer.Silence < timeout)
-                ? server.Configuration.Find(id)?.Address : null,
-            null);
+        string? address = group.Status?.Peers.FirstOrDefault(peer => peer.Id == id && peer.Silence < timeout)?.Address;
         using CancellationTokenSource limit = new(timeout, Platform.Time);
         try
         {
-            if (id == consensus.Self.NodeId)
+            if (id == group.Self.NodeId)
                 await drain.PauseAsync(timeout).ConfigureAwait(false);
             else if (address is not null)
                 await nodeClient.CallAsync(address, DrainRequest, limit.Token).ConfigureAwait(false);
@@ -200,7 +197,7 @@ internal sealed class MemberCommands(ServerOptions options, Consensus consensus,
     /// <summary>Whether all members support the features of a version. If not, writes an error reply.</summary>
     private bool RequireVersion(int version, RespWriter reply)
     {
-        if (consensus.GroupVersion >= version)
+        if (group.Version >= version)
             return true;
 
         reply.Error("ERR this can be used when all nodes run this release"u8);

@@ -6,7 +6,7 @@ namespace Redis.Server.Frontend.Commands;
 /// <summary>
 /// RAFT.NODESHUTDOWN id: the leader's notice that this node was removed. The node verifies the removal, and then stops.
 /// </summary>
-internal sealed class NodeShutdownCommand(Consensus consensus, NodeStatus nodeStatus, ClusterMembership membership,
+internal sealed class NodeShutdownCommand(IGroupView group, ClusterMembership membership,
     INodeControl control)
 {
     private const CommandFlags Flags =
@@ -18,10 +18,10 @@ internal sealed class NodeShutdownCommand(Consensus consensus, NodeStatus nodeSt
 
     private LocalResult NodeShutdown(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (!consensus.IsStarted)
-            return reply.Refuse(nodeStatus.NotRunningReply);
+        if (group.RefusalFor(Need.Member) is { } notRunning)
+            return reply.Refuse(notRunning);
 
-        if (!Numbers.TryParseInteger(args[1], out long id) || id != consensus.Self.NodeId)
+        if (!Numbers.TryParseInteger(args[1], out long id) || id != group.Self.NodeId)
             return reply.Fail("ERR invalid node id"u8);
 
         _ = RetireAsync(client);

@@ -9,7 +9,7 @@ using Local = Redis.Server.Frontend.Requests.LocalCommand<Redis.Server.Frontend.
 namespace Redis.Server.Frontend.Commands;
 
 /// <summary>RAFT.CLUSTER, RAFT.TRANSFER_LEADER and RAFT.TIMEOUT_NOW, as in RedisRaft.</summary>
-internal sealed class RaftCommands(ServerOptions options, Consensus consensus, NodeStatus nodeStatus,
+internal sealed class RaftCommands(ServerOptions options, IGroupView group, INodeControl control, NodeStatus nodeStatus,
     ClusterMembership membership)
 {
     private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti |
@@ -116,7 +116,7 @@ internal sealed class RaftCommands(ServerOptions options, Consensus consensus, N
         }
 
         if (nodeStatus.State == NodeState.Joining)
-            reply.Raw(nodeStatus.NotRunningReply);
+            reply.Raw(Refusal.Joining.Reply);
         else
             reply.Error("ERR Already cluster member"u8);
 
@@ -168,21 +168,21 @@ internal sealed class RaftCommands(ServerOptions options, Consensus consensus, N
         if (args.Count == 2 && (!Numbers.TryParseInteger(args[1], out target) || target is <= 0 or > int.MaxValue))
             return reply.Fail("ERR invalid node id"u8);
 
-        if (!consensus.IsStarted)
-            return reply.Refuse(nodeStatus.NotRunningReply);
+        if (group.RefusalFor(Need.Member) is { } notRunning)
+            return reply.Refuse(notRunning);
 
         return client.ReplyWhenDone(membership.TransferLeadershipAsync((int)target));
     }
 
     private void TimeoutNow(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (!consensus.IsStarted)
+        if (group.RefusalFor(Need.Member) is { } notRunning)
         {
-            reply.Raw(nodeStatus.NotRunningReply);
+            reply.Raw(notRunning);
             return;
         }
 
-        consensus.Step(server => server.Campaign());
+        control.Campaign();
         reply.Ok();
     }
 }

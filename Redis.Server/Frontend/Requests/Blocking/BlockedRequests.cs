@@ -1,3 +1,4 @@
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Security;
 
@@ -16,8 +17,8 @@ internal sealed class BlockedRequests : IWaiterReplies
     private readonly ServerApplyLoop _loop;
     private readonly CommandContext _context;
     private readonly Responder _responder;
-    private readonly Consensus _consensus;
-    private readonly ModuleHooks _hooks;
+    private readonly IReadBarrier _readBarrier;
+    private readonly IRequestSubmitter _submitter;
     private readonly WaiterRights _rights;
 
     // A waiter is served in the middle of another client's entry, so it cannot use the engine's reply writer, which
@@ -28,15 +29,15 @@ internal sealed class BlockedRequests : IWaiterReplies
     private RequestQueue? _served;
 
     public BlockedRequests(
-        ServerApplyLoop loop, CommandContext context, Responder responder, UserDirectory users, Consensus consensus,
-        ModuleHooks hooks, RaftSection options)
+        ServerApplyLoop loop, CommandContext context, Responder responder, UserDirectory users, IGroupView group,
+        IProposer proposer, IReadBarrier readBarrier, IRequestSubmitter submitter, RaftSection options)
     {
         _loop = loop;
         _context = context;
         _responder = responder;
-        (_consensus, _hooks) = (consensus, hooks);
-        Reconciler = new WaiterReconciler(loop, consensus, consensus.Self, context, options);
-        _rights = new WaiterRights(context, users, this, consensus);
+        (_readBarrier, _submitter) = (readBarrier, submitter);
+        Reconciler = new WaiterReconciler(loop, group, proposer, context, options);
+        _rights = new WaiterRights(context, users, this, proposer);
         _reply = responder.CreateWriter(canBeDropped: true);
         _reply.MayGrowTo = length => _served?.Client.MayReceive(length) != false;
         context.State.Waiting.Replies = this;
@@ -283,7 +284,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     private void Answer(RequestQueue queue, ClientRequest request)
     {
         request.Assert(request.State == RequestState.Blocked, "a waiter answers the request that has blocked");
-        if (!request.Payload.IsEmpty && _hooks.Router?.TryRedirect(queue, _reply.Head, request.Payload) == true)
+        if (!request.Payload.IsEmpty && _loop.Router?.TryRedirect(queue, _reply.Head, request.Payload) == true)
             return; // its key has moved to another group
 
         _responder.Finish(queue, request, _reply);
@@ -303,11 +304,11 @@ internal sealed class BlockedRequests : IWaiterReplies
         byte[] payload = [.. queue.UserHeader ?? [], .. ResumedPayload.Build(waiter, _context.Version)];
         request.MarkProposed();
         queue.ForgetEntry(request.Number);
-        _consensus.ReadBarrierAcrossElections(isCaughtUp =>
+        _readBarrier.BeginAcrossElections(isCaughtUp =>
         {
             if (isCaughtUp && !queue.IsGone)
             {
-                _consensus.ProposeAgain(queue, payload);
+                _submitter.ProposeAgain(queue, payload);
                 return;
             }
 

@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text;
 using Raft.Core;
 using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Cluster;
 
 namespace Redis.Server.Frontend.Requests;
 
@@ -33,12 +34,12 @@ internal static class UnblockEntry
     /// Rewrites CLIENT UNBLOCK id [TIMEOUT|ERROR] to a RAFT.UNBLOCK request. Returns null if the arguments are invalid,
     /// if the target client has no blocking command in flight, or if this node can neither append nor forward a write.
     /// </summary>
-    public static byte[]? Rewrite(ClientRegistry clients, Consensus consensus, CommandArgs args)
+    public static byte[]? Rewrite(ClientRegistry clients, IGroupView group, CommandArgs args)
     {
         return args.Count <= 4 && ReasonOf(args, 3) is not null
             && Numbers.TryParseInteger(args[2], out long id)
             && clients.Find(id)?.Requests.UnblockableEntry is { } entry
-            && (consensus.State.Role == RaftRole.Leader || consensus.ForwardsRequests)
+            && (group.State.Role == RaftRole.Leader || group.ForwardsRequests)
             ? FrameRewriting.Build([Name, Digits(entry.Term), Digits(entry.Index)], args, 2)
             : null;
     }
@@ -47,7 +48,7 @@ internal static class UnblockEntry
     /// Rewrites the CLIENT UNBLOCK calls in a transaction. Permissions need no check here: any command that the client
     /// may no longer run has already been replaced in the queue.
     /// </summary>
-    public static void RewriteQueued(ClientRegistry clients, Consensus consensus, CommandTable table,
+    public static void RewriteQueued(ClientRegistry clients, IGroupView group, CommandTable table,
         TransactionQueue queue)
     {
         RequestParser parser = new() { MaxBulkLength = int.MaxValue };
@@ -57,7 +58,7 @@ internal static class UnblockEntry
             if (command is LocalCommand { Role: LocalRole.Unblock }
                 && parser.Parse(frame, out _) == ParseStatus.Complete
                 && parser.Args(frame) is var args && args.Is(0, "client"u8)
-                && Rewrite(clients, consensus, args) is { } entry)
+                && Rewrite(clients, group, args) is { } entry)
             {
                 queue.Replace(i, RowIn(table), entry);
             }

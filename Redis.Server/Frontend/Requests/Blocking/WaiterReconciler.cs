@@ -18,7 +18,7 @@ namespace Redis.Server.Frontend.Requests;
 /// removes the waiters of nodes that do not answer.
 /// <para>A node also claims or releases each <see cref="Reservation"/> of its clients, until it is gone.</para>
 /// </remarks>
-internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus consensus, NodeIdentity self,
+internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView group, IProposer proposer,
     CommandContext context, RaftSection options)
 {
     // The time between two checks, in milliseconds.
@@ -50,7 +50,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
     {
         // The first argument is 1 while there is something to time (no leader is reachable), and otherwise 0.
         bool isCutOff =
-            _noLeaderTimer.HasExpired(consensus.Replica.ReachesLeader ? 0 : 1, options.ProxyResponseTimeout);
+            _noLeaderTimer.HasExpired(group.ReachesLeader ? 0 : 1, options.ProxyResponseTimeout);
         long now = Platform.Time.Milliseconds();
         if ((now < _nextCheck && !isCutOff) || applyLoop.WaiterCount == 0)
             return;
@@ -90,7 +90,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
     public void OnWaiterWithoutClient(long session)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (ProposalHeader.NodeOf(session) == self.NodeId)
+        if (ProposalHeader.NodeOf(session) == group.Self.NodeId)
             ReconcileSoon();
     }
 
@@ -101,7 +101,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
         if (!_beingRemoved.Add(waiter))
             return;
 
-        if (!consensus.ProposeQueued(UnblockPayload.Build(waiter, reason), OnCompleted))
+        if (!proposer.ProposeQueued(UnblockPayload.Build(waiter, reason), OnCompleted))
             _beingRemoved.Remove(waiter);
 
         void OnCompleted(ProposalFate fate)
@@ -115,15 +115,15 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
     private void Reconcile()
     {
         Volatile.Write(ref _isPosted, 0);
-        long session = consensus.Session;
+        long session = proposer.Session;
         if (session == 0)
             return;
 
         // A waiter's IncarnationId is the session that proposed the waiter. If the session is unknown (0), the waiter
         // belongs to the node that was leader when the waiter's entry was appended.
-        long ownTerm = consensus.State is { Role: RaftRole.Leader } state ? state.Term : 0;
+        long ownTerm = group.State is { Role: RaftRole.Leader } state ? state.Term : 0;
         bool needsConfirmation = Blocked.Reservations.NewestFirst()
-            .Any(one => one.Waiter.Node == self.NodeId && one.Waiter.IncarnationId != session);
+            .Any(one => one.Waiter.Node == group.Self.NodeId && one.Waiter.IncarnationId != session);
         _hasSuspendedOrphans = false;
         foreach (BlockedClient waiter in Blocked.InArrivalOrder)
         {
@@ -131,7 +131,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
             {
                 // The waiter is not from this session. If it is from an earlier run of this node, the confirmation
                 // removes it.
-                needsConfirmation |= waiter.Node == self.NodeId;
+                needsConfirmation |= waiter.Node == group.Self.NodeId;
             }
             else if (Requests.ReasonToRemove(waiter.Id) is { } reason)
             {
@@ -146,7 +146,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
 
         // Confirm only after the suspended orphans are removed, because the confirmation would resume them too.
         if (needsConfirmation && !_hasSuspendedOrphans && !_isConfirming)
-            _isConfirming = consensus.ProposeQueued(SessionEndedPayload.Build(self.NodeId, session), OnConfirmed);
+            _isConfirming = proposer.ProposeQueued(SessionEndedPayload.Build(group.Self.NodeId, session), OnConfirmed);
 
         Claim();
     }
@@ -159,7 +159,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
         foreach (Reservation reservation in Blocked.Reservations.NewestFirst())
         {
             EntryPosition id = reservation.Waiter.Id;
-            if (reservation.Waiter.IncarnationId == consensus.Session && !_beingClaimed.Contains(id)
+            if (reservation.Waiter.IncarnationId == proposer.Session && !_beingClaimed.Contains(id)
                 && Requests.PresenceOf(id) is not ClientPresence.Pending and var presence)
             {
                 items.Add((id, presence == ClientPresence.Present));
@@ -171,7 +171,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
             items = [.. items.Where(item => item.IsClaimed).Reverse(), .. items.Where(item => !item.IsClaimed)];
 
         long term = applyLoop.LastApplied.Term;
-        if (items.Count > 0 && consensus.ProposeQueued(ClaimPayload.Build(term, items), OnCompleted))
+        if (items.Count > 0 && proposer.ProposeQueued(ClaimPayload.Build(term, items), OnCompleted))
             items.ForEach(item => _beingClaimed.Add(item.Waiter));
 
         void OnCompleted(ProposalFate fate)
@@ -221,21 +221,18 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
     /// </summary>
     private void RemoveWaitersOfSilentNodes()
     {
-        if (consensus.State.Role != RaftRole.Leader)
+        if (group.State.Role != RaftRole.Leader)
             return;
 
         HashSet<int> nodes = [.. Blocked.InArrivalOrder
             .Concat(Blocked.Reservations.NewestFirst().Select(static reservation => reservation.Waiter))
-            .Where(waiter => waiter.IncarnationId != 0 && waiter.Node != self.NodeId)
+            .Where(waiter => waiter.IncarnationId != 0 && waiter.Node != group.Self.NodeId)
             .Select(static waiter => waiter.Node)];
-        if (nodes.Count == 0)
+        if (nodes.Count == 0 || group.Status is not { } status)
             return;
 
-        nodes.ExceptWith(consensus.Read(static (server, _) => ResponsivePeers(server), []));
+        nodes.ExceptWith(status.Peers.Where(peer => peer.Silence < options.ElectionTimeout).Select(peer => peer.Id));
         foreach (int node in nodes)
-            consensus.ProposeAsLeader(SessionEndedPayload.Build(node, currentSession: 0), static _ => { });
+            proposer.ProposeAsLeader(SessionEndedPayload.Build(node, currentSession: 0), static _ => { });
     }
-
-    private static IEnumerable<int> ResponsivePeers(RaftServer server) =>
-        [.. server.Status().Peers.Where(peer => peer.Silence < server.Options.ElectionTimeout).Select(peer => peer.Id)];
 }

@@ -1,4 +1,5 @@
 using Raft.Core;
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Security;
 
 namespace Redis.Server.Frontend.Requests;
@@ -13,15 +14,15 @@ internal sealed class WaiterRights
     private readonly CommandContext _context;
     private readonly UserDirectory _users;
     private readonly BlockedRequests _blocked;
-    private readonly Consensus _consensus;
+    private readonly IProposer _proposer;
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
 
-    public WaiterRights(CommandContext context, UserDirectory users, BlockedRequests blocked, Consensus consensus)
+    public WaiterRights(CommandContext context, UserDirectory users, BlockedRequests blocked, IProposer proposer)
     {
         _context = context;
         _users = users;
         _blocked = blocked;
-        _consensus = consensus;
+        _proposer = proposer;
         users.Changed += OnUserChanged;
     }
 
@@ -81,6 +82,6 @@ internal sealed class WaiterRights
     {
         // Older releases do not know this entry, so propose it only once all members support it.
         if (_context.Version >= GroupVersion.RefusedWaiters)
-            _consensus.ProposeViaLeader(UnblockPayload.BuildRefusal(waiter, refusal), _ => { });
+            _proposer.ProposeViaLeader(UnblockPayload.BuildRefusal(waiter, refusal), _ => { });
     }
 }

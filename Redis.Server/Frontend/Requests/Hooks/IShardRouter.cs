@@ -6,7 +6,7 @@ namespace Redis.Server.Frontend.Requests;
 /// The server's interface to the sharding module, which divides the hash slots among several Raft groups and relays
 /// requests between them. Without a router, this group serves all slots.
 /// </summary>
-internal interface IShardRouter
+internal interface IShardRouter : IReplyRouter
 {
     /// <summary>Whether sharding is configured, even if the node knows no other group yet. Thread-safe.</summary>
     bool IsEnabled { get; }
@@ -29,22 +29,6 @@ internal interface IShardRouter
     /// Backpressure: completes when the connections to other groups can take more requests. Thread-safe.
     /// </summary>
     Task WaitForCapacityAsync();
-
-    /// <summary>
-    /// Handles a refusal such as MOVED or TRYAGAIN for a client's oldest unanswered request: sends the request to
-    /// another group, or retries it later. Returns false if the refusal must go to the client instead. Apply thread
-    /// only.
-    /// </summary>
-    bool TryRedirect(RequestQueue queue, ReadOnlySpan<byte> refusal, ReadOnlyMemory<byte> payload);
-
-    /// <summary>
-    /// Called after an entry is applied. If the entry changed users, functions or scripts, defers its reply until the
-    /// other groups have received the change. Returns false if there is nothing to wait for. Apply thread only.
-    /// </summary>
-    bool TryHoldReply(RequestQueue queue, RespWriter reply);
-
-    /// <summary>Writes another group's reply to the client's oldest unanswered request. Apply thread only.</summary>
-    void WriteRelayedReply(RequestQueue queue, ClientRequest request, RespWriter reply);
 
     /// <summary>
     /// Unblocks a client whose blocking command waits in another group. Returns false if the client has no such

@@ -1,4 +1,5 @@
 using Raft.Core;
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Configuration;
 
 namespace Redis.Server.Frontend.Requests;
@@ -13,7 +14,8 @@ namespace Redis.Server.Frontend.Requests;
 /// answer is therefore read as soon as it is committed, while the apply thread waits in the middle of the script. A
 /// question is identified by the index of the script's entry and its number within the script.
 /// </remarks>
-internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, Consensus consensus, RaftSection options)
+internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView group, IProposer proposer,
+    Action<bool> liftUnappliedLimit, RaftSection options)
 {
     // In milliseconds.
     private const int WaitInterval = 10;
@@ -76,12 +78,12 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, Consensus conse
         while ((answer = Find(entry, number)) is null)
         {
             long now = Platform.TickCount;
-            long ledTerm = consensus.State is { Role: RaftRole.Leader } state ? state.Term : 0;
+            long ledTerm = group.State is { Role: RaftRole.Leader } state ? state.Term : 0;
             if (now - proposedAt >= (wasRefused ? WaitInterval : ProposeInterval) || ledTerm > proposedInTerm)
             {
                 (proposedAt, proposedInTerm) = (now, ledTerm);
                 // Only the leader can propose. A follower keeps trying anyway, because it may become the leader.
-                bool isProposed = consensus.ProposeAsLeader(
+                bool isProposed = proposer.ProposeAsLeader(
                     ScriptAnswerPayload.Build(entry, number, scriptMonitor.LocalVerdict, reply), static _ => { });
                 wasRefused = ledTerm > 0 && !isProposed; // for example, because too many bytes wait to be committed
                 continue;
@@ -95,7 +97,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, Consensus conse
             if (Find(entry, number) is null)
             {
                 _isLimitLifted = true;
-                consensus.LiftUnappliedLimit(true);
+                liftUnappliedLimit(true);
             }
 
             timer ??= new StallTimer(Platform.Time);
@@ -149,7 +151,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, Consensus conse
         if (_isLimitLifted)
         {
             _isLimitLifted = false;
-            consensus.LiftUnappliedLimit(false);
+            liftUnappliedLimit(false);
         }
 
         if (IsAnswer(applied))

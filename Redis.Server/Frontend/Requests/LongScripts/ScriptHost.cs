@@ -1,3 +1,4 @@
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Statistics;
 
@@ -9,7 +10,7 @@ namespace Redis.Server.Frontend.Requests;
 /// KILL, are run. Writes that are already proposed wait for the script to end. Apply thread only.
 /// </summary>
 internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Responder responder, ScriptAnswers answers,
-    CommandMeter meter, Consensus consensus, DataSection options) : IScriptHost
+    CommandMeter meter, IGroupView group, DataSection options) : IScriptHost
 {
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     // The request queues (one per connection) of the clients that have work waiting for the apply thread.
@@ -24,7 +25,7 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
 
     public long Milliseconds => Platform.TickCount;
 
-    public bool IsLeader => consensus.State.Role == Raft.Core.RaftRole.Leader;
+    public bool IsLeader => group.State.Role == Raft.Core.RaftRole.Leader;
 
     public ScriptVerdict WaitForVerdict(long entry, int number) => answers.Await(entry, number);
 

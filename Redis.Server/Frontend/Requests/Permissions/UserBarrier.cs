@@ -21,7 +21,8 @@ namespace Redis.Server.Frontend.Requests;
 /// able to log in during an outage.
 /// </para>
 /// </remarks>
-internal sealed class UserBarrier(ServerOptions options, Scripts scripts, Consensus consensus, NodeStatus nodeStatus)
+internal sealed class UserBarrier(ServerOptions options, Scripts scripts, IGroupView group, IReadBarrier readBarrier,
+    NodeStatus nodeStatus)
 {
     // A position in the client's input. Requests that end at or before it were sent before the last barrier began, so
     // they need no new barrier.
@@ -51,7 +52,7 @@ internal sealed class UserBarrier(ServerOptions options, Scripts scripts, Consen
     /// the leader to have every acknowledged write. Commands that run or repair the cluster never wait for that.
     /// </summary>
     public bool MayMissFollowersWrite(Command command, CommandArgs args) =>
-        command is LocalCommand local && ExpectsAllWrites(local, args) && consensus.MayTrailFollower;
+        command is LocalCommand local && ExpectsAllWrites(local, args) && group.MayTrailFollower;
 
     /// <summary>Records where the next request ends in the client's input.</summary>
     public void SetRequestEnd(long end) => _requestEnd = end;
@@ -64,7 +65,7 @@ internal sealed class UserBarrier(ServerOptions options, Scripts scripts, Consen
     public bool TryRequest()
     {
         return IsRequested = _requestEnd > _coveredBytes
-            && nodeStatus.State == NodeState.Up && consensus.State.Leader != 0
+            && nodeStatus.State == NodeState.Up && group.State.Leader != 0
             && scripts.Monitor.BusyError is null;
     }
 
@@ -76,7 +77,7 @@ internal sealed class UserBarrier(ServerOptions options, Scripts scripts, Consen
     {
         (IsRequested, _coveredBytes) = (false, received);
         Completion passed = new();
-        if (consensus.ReadBarrier(_ => passed.TrySetResult()))
+        if (readBarrier.TryBegin(_ => passed.TrySetResult()))
         {
             await passed.Task.WaitAsync(options.Raft.ProxyResponseTimeout, Platform.Time)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

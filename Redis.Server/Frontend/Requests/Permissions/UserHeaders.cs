@@ -8,7 +8,7 @@ namespace Redis.Server.Frontend.Requests;
 /// checked again when the entry is applied. The last header built is cached, and reused while the user name and the
 /// revision of the users (which changes with every ACL change) stay the same.
 /// </summary>
-internal sealed class UserHeaders(Consensus consensus, ServerApplyLoop applyLoop, NodeStatus nodeStatus,
+internal sealed class UserHeaders(IGroupView group, ServerApplyLoop applyLoop, NodeStatus nodeStatus,
     UserDirectory users)
 {
     private (string? User, long Revision, long AdmittedAt) _key;
@@ -24,7 +24,7 @@ internal sealed class UserHeaders(Consensus consensus, ServerApplyLoop applyLoop
     /// </param>
     public byte[]? ForClient(string user, long admittedAt = 0)
     {
-        if (consensus.AppliedGroupVersion < GroupVersion.OrderedRights || !users.AreReplicated(nodeStatus))
+        if (group.AppliedVersion < GroupVersion.OrderedRights || !users.AreReplicated(nodeStatus))
             return null;
 
         // A lagging node may not yet have applied an entry that sets a password, and so may accept a connection without

@@ -149,7 +149,7 @@ internal sealed class TransactionControl(ConnectionContext node)
         {
             RefuseExec(client, [(byte)'-', .. Errors.Syntax, .. "\r\n"u8]);
         }
-        else if (!conditions.IsEmpty && node.Consensus.GroupVersion < GroupVersion.Redis88)
+        else if (!conditions.IsEmpty && node.Group.Version < GroupVersion.Redis88)
         {
             RefuseExec(client,
                 "-ERR conditions can be used once all nodes of the cluster run a release that knows them: INFO raft shows their versions\r\n"u8);
@@ -170,7 +170,7 @@ internal sealed class TransactionControl(ConnectionContext node)
         {
             // Local commands, such as AUTH or CLIENT UNBLOCK, are those that only the client's own node runs.
             if (queue.HasLocal)
-                UnblockEntry.RewriteQueued(node.Clients, node.Consensus, node.Engine.Table, queue);
+                UnblockEntry.RewriteQueued(node.Clients, node.Group, node.Engine.Table, queue);
 
             ReadOnlyMemory<byte> payload = TransactionPayload.Build(
                 [.. queue.Frames.Select(queued => RedactForLog(client, queued.Command, queued.Frame))],
@@ -180,7 +180,7 @@ internal sealed class TransactionControl(ConnectionContext node)
             payload = queue.Token is { } token
                 ? OncePayload.Wrap(client.Requests.ProtocolVersion, token, payload.Span) : payload;
             payload = queue.NeedsCallerRights
-                ? AccessCheck.WithCallerRights(client, node.Consensus.GroupVersion, payload) : payload;
+                ? AccessCheck.WithCallerRights(client, node.Group.Version, payload) : payload;
             payload = queue.HasScript || (queue.HasIdempotencyToken && queue.MayAddData)
                 ? LimitsPayload.Wrap(node.Capacity.ScriptLimits, payload) : payload;
             client.Requests.LocalCommands = LocalCommandsOf(queue);

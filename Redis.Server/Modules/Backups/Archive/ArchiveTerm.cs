@@ -61,7 +61,7 @@ internal sealed class ArchiveTerm : IDisposable
         CancellationToken stop)
     {
         (_node, _logger, _store, _isCurrent) = (node, logger, store, isCurrent);
-        string groupId = node.Consensus.Self.ClusterId;
+        string groupId = node.Group.Self.ClusterId;
         _inventory = new ArchiveInventory(store, BackupName.ShortId(groupId), stop);
         _writer = new ArchiveWriter(store, groupId, term, Checkpoint.Last, stop);
         _writer.Stored += (file, size) =>
@@ -81,15 +81,13 @@ internal sealed class ArchiveTerm : IDisposable
     /// <summary>Evidence that the nodes do not share their destination, or null. Thread-safe.</summary>
     public string? Warning =>
         _lacksBackup ? "backup-to lacks the last scheduled backup: check that all nodes share it"
-        : _node.Consensus.Time - Volatile.Read(ref _lackedFilesAt) < TimeSpan.MillisecondsPerDay
+        : _node.Group.Time - Volatile.Read(ref _lackedFilesAt) < TimeSpan.MillisecondsPerDay
             ? "backup-to lacked entries that had been archived: check that it is mounted, and that all nodes share it"
         : null;
 
     /// <summary>Whether to upload now. The space that a backup has freed in a full store is left to it.</summary>
     public bool IsDue => (HasElapsed(_uploadedAt, intervals: 1) || HasLargeBacklog())
-        && !(_isStoreFull && Backups.IsRunningAt(_node.Consensus.Time));
-
-    private Consensus Consensus => _node.Consensus;
+        && !(_isStoreFull && Backups.IsRunningAt(_node.Group.Time));
 
     private ArchiveCheckpoint Checkpoint => ArchiveState.Of(_node.Engine).Current;
 
@@ -108,7 +106,7 @@ internal sealed class ArchiveTerm : IDisposable
         if (HasElapsed(_uploadedAt, intervals: 1))
             CommitCheckpoint("ARCHIVED");
 
-        long through = Consensus.Read(static (server, _) => server.Cursors.Committed, 0L);
+        long through = _node.Group.Status?.Cursors.Committed ?? 0;
         while (Position.Index < through && _isCurrent())
         {
             try
@@ -155,7 +153,7 @@ internal sealed class ArchiveTerm : IDisposable
         if (_store.FreeBytes is { } free)
         {
             long space = free + _inventory.LogBytesAfter(0);
-            long reserve = Math.Clamp(2 * _node.Consensus.Replica.Snapshots.Latest.Size, space / 5, space / 2);
+            long reserve = Math.Clamp(2 * _node.Control.Snapshots.Latest.Size, space / 5, space / 2);
             budget = Math.Min(budget, space - reserve);
         }
 
@@ -167,7 +165,7 @@ internal sealed class ArchiveTerm : IDisposable
 
         // A snapshot that is larger than the entries that it replaces would save nothing.
         long start = _inventory.NewestStart()?.Index ?? 0;
-        if (_inventory.LogBytesAfter(start) > Math.Max(budget / 2, _node.Consensus.Replica.Snapshots.Latest.Size))
+        if (_inventory.LogBytesAfter(start) > Math.Max(budget / 2, _node.Control.Snapshots.Latest.Size))
         {
             TakeSnapshot();
             WriteBase(after: start);
@@ -192,7 +190,7 @@ internal sealed class ArchiveTerm : IDisposable
     /// <exception cref="IOException">The store has failed.</exception>
     public void CoverImport()
     {
-        if (!_isImportCheckDue || _node.Consensus.Replica.Snapshots.Latest.Last.Index == 0 || !AgreesWithAllVoters())
+        if (!_isImportCheckDue || _node.Control.Snapshots.Latest.Last.Index == 0 || !AgreesWithAllVoters())
             return;
 
         _isImportCheckDue = false;
@@ -205,10 +203,9 @@ internal sealed class ArchiveTerm : IDisposable
 
     public void Dispose() => _writer.Dispose();
 
-    private bool AgreesWithAllVoters() => Consensus.Read((server, _) => server.Configuration.Members.Count == 1
-        || (_node.Consensus.Replica.Digests.Latest is { } latest
-            && server.Configuration.Members.All(member => !member.IsVoter || latest.Agreeing.Contains(member.Id))),
-        false);
+    private bool AgreesWithAllVoters() => _node.Group.Status?.Configuration.Members is { } members
+        && (members.Count == 1 || (_node.Control.Digests.Latest is { } latest
+            && members.All(member => !member.IsVoter || latest.Agreeing.Contains(member.Id))));
 
     private bool HasElapsed(long? since, int intervals) =>
         since is not { } timestamp || Platform.ElapsedSince(timestamp) >= Interval * intervals;
@@ -237,9 +234,9 @@ internal sealed class ArchiveTerm : IDisposable
             if (ArchiveCatalog.LatestGap(_inventory.Files.Where(file => file.First <= Position.Index)) is { } gap)
                 ReportGap(gap.From, gap.To);
         }
-        else if (_uploadedAt is null || !Backups.IsRunningAt(_node.Consensus.Time)) // it may have evicted the files
+        else if (_uploadedAt is null || !Backups.IsRunningAt(_node.Group.Time)) // it may have evicted the files
         {
-            Volatile.Write(ref _lackedFilesAt, _node.Consensus.Time);
+            Volatile.Write(ref _lackedFilesAt, _node.Group.Time);
             MoveTo(index, time);
         }
 
@@ -277,19 +274,17 @@ internal sealed class ArchiveTerm : IDisposable
     private void MoveTo(long index, long time)
     {
         Volatile.Write(ref _retainAfter, index);
-        long term = Consensus.Read((_, log) => index == log.Base.Index ? log.Base.Term
-            : index > log.Base.Index && index <= log.Last.Index ? log.TermAt(index) : 0, 0L);
-        _writer.MoveTo(new LogPoint(new EntryId(term, index), time));
+        _writer.MoveTo(new LogPoint(new EntryId(_node.Control.TermAt(index), index), time));
     }
 
     /// <summary>
     /// Whether so much is unarchived that an upload should not wait for the interval. The bytes are estimated as the
     /// number of unarchived entries times the average size of an entry.
     /// </summary>
-    private bool HasLargeBacklog() => Consensus.Read((server, log) =>
-        (double)(server.Cursors.Committed - _writer.Position.Index) * log.FileSize
-            / (log.Last.Index - log.Base.Index + 1)
-            > Math.Min(MaxBacklogBytes, _node.Options.Raft.LogMaxFileSize / 16), false);
+    private bool HasLargeBacklog() => _node.Group.Status is { } status
+        && (double)(status.Cursors.Committed - _writer.Position.Index) * _node.Group.Statistics.LogBytes
+            / (status.LastEntry.Index - status.LogBase.Index + 1)
+            > Math.Min(MaxBacklogBytes, _node.Options.Raft.LogMaxFileSize / 16);
 
     /// <summary>
     /// Adds committed entries to the writer until its archive file is full or <paramref name="through"/> is reached.
@@ -300,17 +295,9 @@ internal sealed class ArchiveTerm : IDisposable
         bool isInLog = true;
         while (isInLog && !_writer.IsFull && _writer.NextIndex <= through)
         {
-            // Read returns its last argument, null, if the node has stopped.
-            isInLog = Consensus.Read<bool?>((_, log) =>
-            {
-                // The payloads are pooled, and valid only under the lock.
-                int count = (int)Math.Min(through - _writer.NextIndex + 1, int.MaxValue);
-                ReadOnlySpan<LogEntry> entries = log.Slice(_writer.NextIndex, count, SliceBytes).Span;
-                foreach (ref readonly LogEntry entry in entries)
-                    _writer.Add(entry);
-
-                return !entries.IsEmpty;
-            }, null) ?? throw new OperationCanceledException();
+            int count = (int)Math.Min(through - _writer.NextIndex + 1, int.MaxValue);
+            isInLog = _node.Control.ReadLog(_writer.NextIndex, count, SliceBytes, entry => _writer.Add(entry))
+                ?? throw new OperationCanceledException();
         }
 
         Volatile.Write(ref _retainAfter, _writer.NextIndex - 1);
@@ -324,7 +311,7 @@ internal sealed class ArchiveTerm : IDisposable
             throw new IOException("it cannot keep up with the writes, and has another gap");
 
         LogPoint before = Position;
-        Volatile.Write(ref _retainAfter, _node.Consensus.Replica.Snapshots.Latest.Last.Index);
+        Volatile.Write(ref _retainAfter, _node.Control.Snapshots.Latest.Last.Index);
         _writer.MoveTo(WriteBase(after: before.Index));
         _baseAt = Platform.Timestamp;
         CommitGap(before);
@@ -333,7 +320,7 @@ internal sealed class ArchiveTerm : IDisposable
     /// <summary>Stores the node's snapshot unless it ends by the given index, and returns its last entry.</summary>
     private LogPoint WriteBase(long after)
     {
-        using Stream snapshot = _node.Consensus.Replica.Snapshots.OpenLatest();
+        using Stream snapshot = _node.Control.Snapshots.OpenLatest();
         LogPoint last = SnapshotFile.ReadPosition(snapshot).Last;
         snapshot.Position = 0;
         if (last.Index > after)
@@ -346,7 +333,7 @@ internal sealed class ArchiveTerm : IDisposable
     private void TakeSnapshot()
     {
         long startedAt = Platform.Timestamp;
-        Task<string?> taken = _node.Consensus.Replica.Snapshots.TakeAsync(keepsTail: true);
+        Task<string?> taken = _node.Control.Snapshots.TakeAsync(keepsTail: true);
         while (!taken.IsCompleted && _isCurrent() && !HasElapsed(startedAt, intervals: 1))
             Platform.Sleep(SnapshotPollInterval);
     }
@@ -370,7 +357,7 @@ internal sealed class ArchiveTerm : IDisposable
             return;
 
         LogGap(from, to);
-        if (_node.Consensus.AppliedGroupVersion >= GroupVersion.ArchiveInspection)
+        if (_node.Group.AppliedVersion >= GroupVersion.ArchiveInspection)
             Commit("MISSING", from, to);
     }
 
@@ -397,7 +384,7 @@ internal sealed class ArchiveTerm : IDisposable
         byte[] payload = RespClient.Request(["RAFT.BACKUP", kind, .. words]).ToArray();
         object gate = new();
         bool isDone = false;
-        if (_isCurrent() && Consensus.ProposeAsLeader(payload, _ => OnResolved()))
+        if (_isCurrent() && _node.Proposer.ProposeAsLeader(payload, _ => OnResolved()))
         {
             lock (gate)
                 Platform.Wait(gate, () => isDone, (int)CommitTimeout.TotalMilliseconds);

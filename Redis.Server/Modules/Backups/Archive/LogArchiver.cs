@@ -54,12 +54,12 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
     private volatile ArchiveTerm? _term;
 
     /// <summary>The number of seconds by which the archive's lag exceeds backup-archive-every. Thread-safe.</summary>
-    public double OverdueSeconds => !IsActive ? 0 : Math.Max(0, ((node.Consensus.Time
+    public double OverdueSeconds => !IsActive ? 0 : Math.Max(0, ((node.Group.Time
         - Math.Max(_state.Current.Last.Time, Volatile.Read(ref _enabledAt))) / 1000.0) - Interval.TotalSeconds);
 
     /// <summary>Whether the archive has a gap whose end lies within the last day. Thread-safe.</summary>
     public bool HasRecentGap =>
-        _state.Current.GapTo is > 0 and long end && node.Consensus.Time - end < TimeSpan.MillisecondsPerDay;
+        _state.Current.GapTo is > 0 and long end && node.Group.Time - end < TimeSpan.MillisecondsPerDay;
 
     /// <summary>The warning that the <c>status</c> subcommand shows, or null. Thread-safe.</summary>
     public string? Warning =>
@@ -71,8 +71,6 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
     /// <summary>What this node has found wrong with its own destination as leader, or null. Thread-safe.</summary>
     public string? DestinationWarning => _term?.Warning;
 
-    private Consensus Consensus => node.Consensus;
-
     private TimeSpan Interval => node.Options.Backups.ArchiveEvery;
 
     private TimeSpan RetryDelay => Interval < MaxRetryDelay ? Interval : MaxRetryDelay;
@@ -82,11 +80,11 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
     private bool IsEnabled => Interval > TimeSpan.Zero && Destination.Length > 0;
 
     private bool IsActive => IsEnabled && node.Status.State == NodeState.Up
-        && node.Consensus.AppliedGroupVersion >= GroupVersion.LogArchive;
+        && node.Group.AppliedVersion >= GroupVersion.LogArchive;
 
     public void Start()
     {
-        node.Consensus.Replica.Snapshots.RetainAfter = () => !IsEnabled ? long.MaxValue
+        node.Control.Snapshots.RetainAfter = () => !IsEnabled ? long.MaxValue
             : _term?.RetainAfter ?? _state.Current.Last.Index;
         node.Options.Table.Changed += _ => OnOptionsChanged();
         OnOptionsChanged();
@@ -122,7 +120,7 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
     {
         lock (_lock)
         {
-            Volatile.Write(ref _enabledAt, !IsEnabled ? 0 : _enabledAt > 0 ? _enabledAt : node.Consensus.Time);
+            Volatile.Write(ref _enabledAt, !IsEnabled ? 0 : _enabledAt > 0 ? _enabledAt : node.Group.Time);
             if (_thread is null && IsEnabled)
                 _thread = BackgroundThread.Start(ThreadName, Run);
         }
@@ -134,8 +132,8 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
     {
         while (!_stop.IsCancellationRequested)
         {
-            bool leads = IsEnabled && Consensus.State.Role == RaftRole.Leader;
-            if (!leads || !IsActive || !Consensus.IsUpToDateLeader)
+            bool leads = IsEnabled && node.Group.State.Role == RaftRole.Leader;
+            if (!leads || !IsActive || !node.Group.IsUpToDateLeader)
                 Wait(leads ? PollInterval : Timeout.InfiniteTimeSpan);
             else if (!Attempt(ArchiveWhileLeading, UploadFailure, ref _failureLoggedAt))
                 Wait(RetryDelay);
@@ -144,7 +142,7 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
 
     private void ArchiveWhileLeading()
     {
-        (RaftChange leadership, string destination) = (Consensus.State, Destination);
+        (RaftChange leadership, string destination) = (node.Group.State, Destination);
         IBackupStore store = node.Options.Backups.OpenStore(
             node.Options.ResolvePath(destination), BackupStores.DefaultTimeout, _stop.Token);
         using ArchiveTerm term = _term = new(node, logger, store, leadership.Term, IsCurrent, _stop.Token);
@@ -177,7 +175,7 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
         }
 
         bool IsCurrent() => !_stop.IsCancellationRequested && IsEnabled && Destination == destination
-            && Consensus.State is { Role: RaftRole.Leader } state && state.Term == leadership.Term;
+            && node.Group.State is { Role: RaftRole.Leader } state && state.Term == leadership.Term;
     }
 
     /// <summary>Waits for this long, or until <see cref="Wake"/> is called.</summary>

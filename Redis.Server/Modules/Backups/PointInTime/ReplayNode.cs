@@ -92,8 +92,8 @@ internal sealed class ReplayNode : IDisposable
             return;
 
         AppendRequest request = new(last.Term, LeaderId, _sent, last.Index, Round: 0, _batch.ToArray());
-        _node.Consensus.Step(server => server.Receive(LeaderId, request));
-        if (_node.Failure is not null || _node.Consensus.Read(static (_, log) => log.Last, default) != last.Id)
+        _node.Receive(LeaderId, request);
+        if (_node.Failure is not null || _node.Status?.LastEntry != last.Id)
         {
             throw new IOException(
                 $"the replay has failed before entry {last.Index}: {_node.Failure?.Message}", _node.Failure);

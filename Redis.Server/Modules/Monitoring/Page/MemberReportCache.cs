@@ -26,7 +26,7 @@ internal sealed class MemberReportCache(ModuleContext node, Func<IReadOnlyList<S
     private Task<ClusterReport>? _collection;
     private long _collectedAt;
 
-    private NodeIdentity Self => node.Consensus.Self;
+    private NodeIdentity Self => node.Group.Self;
 
     /// <summary>Returns a report that is at most a second old, or the one being collected.</summary>
     public Task<ClusterReport> ReportAsync()
@@ -46,7 +46,7 @@ internal sealed class MemberReportCache(ModuleContext node, Func<IReadOnlyList<S
 
     private async Task<ClusterReport> CollectAsync()
     {
-        GroupView group = node.Consensus.Group;
+        GroupMembers group = node.Group.Members;
         // A node that knows no members yet reports only itself.
         IReadOnlyList<Raft.Core.Member> members = group.LeaderFirst.Count > 0 ? group.LeaderFirst
             : [new Raft.Core.Member(Self.NodeId, IsVoter: false, $"port {node.Options.AdvertisedPort}")];
@@ -85,7 +85,7 @@ internal sealed class MemberReportCache(ModuleContext node, Func<IReadOnlyList<S
     private async Task<(NodeReport? Report, string Trouble)> LocalReportAsync()
     {
         TaskCompletionSource<SlowLogEntry[]> slow = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        node.Consensus.ApplyLoop.Post(() => slow.SetResult([.. node.Meter.SlowLog.Entries]));
+        node.ApplyLoop.Post(() => slow.SetResult([.. node.Meter.SlowLog.Entries]));
         Task first = await Task.WhenAny(slow.Task, Platform.Delay(RequestTimeout)).ConfigureAwait(false);
         return (ownReport(first == slow.Task ? await slow.Task.ConfigureAwait(false) : []), "");
     }
@@ -93,7 +93,7 @@ internal sealed class MemberReportCache(ModuleContext node, Func<IReadOnlyList<S
     /// <summary>Requests another member's report. On failure, Report is null and Trouble says why.</summary>
     private async Task<(NodeReport? Report, string Trouble)> RemoteReportAsync(Raft.Core.Member member)
     {
-        if (node.Consensus.Mesh.LinkTo(member.Id) is not { IsConnected: true } link)
+        if (node.Group.LinkTo(member.Id) is not { IsConnected: true } link)
             return (null, Unreachable);
 
         if (link.Version < GroupVersion.Reports)

@@ -146,12 +146,12 @@ internal sealed record NodeReport
     public static NodeReport Of(ModuleContext node, ActivityHistory history, IReadOnlyList<SlowLogEntry> slowLog)
     {
         MetricRegistry metrics = node.Hooks.Metrics;
-        RaftStatus? status = node.Consensus.Read<RaftStatus?>(static (server, _) => server.Status(), null);
+        RaftStatus? status = node.Group.Status;
         (long p50, long p99) = node.Meter.ReplyLatency.Percentiles();
         return new NodeReport
         {
-            Cluster = node.Consensus.Self.ClusterId,
-            Id = node.Consensus.Self.NodeId,
+            Cluster = node.Group.Self.ClusterId,
+            Id = node.Group.Self.NodeId,
             Release = ServerVersion.Text,
             Time = Platform.UnixMilliseconds + node.Options.Raft.Failures.ClockOffset,
             Uptime = (Platform.UnixMilliseconds - node.Status.StartedAt) / 1000,
@@ -160,7 +160,7 @@ internal sealed record NodeReport
             Term = status?.Term ?? 0,
             Leader = status?.Leader ?? 0,
             Last = status?.Cursors.Last ?? 0,
-            Applied = node.Consensus.ApplyLoop.AppliedIndex,
+            Applied = node.ApplyLoop.AppliedIndex,
             Followers = [.. (status?.Peers ?? []).Select(peer => new FollowerReport(
                 peer.Id, peer.LagEntries, peer.LagTime?.TotalSeconds, peer.Silence.TotalSeconds))],
             Keys = node.Engine.Databases.Count,
@@ -170,10 +170,10 @@ internal sealed record NodeReport
             ProcessMemory = Environment.WorkingSet,
             MachineMemory = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes,
             DiskFree = DiskSpace.FreeBytes(node.Options.Directory),
-            Log = node.Consensus.Read(static (_, log) => log.FileSize, 0L),
-            Snapshot = node.Consensus.Replica.Snapshots.Latest.Size,
+            Log = node.Group.Statistics.LogBytes,
+            Snapshot = node.Control.Snapshots.Latest.Size,
             SnapshotAge = NodeMetrics.SnapshotAge(node),
-            IsSnapshotOverdue = node.Consensus.Replica.Snapshots.IsOverdue,
+            IsSnapshotOverdue = node.Control.Snapshots.IsOverdue,
             BackupAge = metrics.Read("raft.backup.age.seconds") ?? -1,
             BackupEvery = metrics.Read("raft.backup.interval.seconds") ?? 0,
             LastBackupAge = metrics.Read("raft.backup.last.age.seconds"),
@@ -181,7 +181,7 @@ internal sealed record NodeReport
             AccessDiffers = node.Status.AccessWarning.Length > 0,
             DamagedFiles = (int)(metrics.Read("raft.disk.damaged.files") ?? 0),
             DamageFound = (long)(metrics.Read("raft.disk.damage.found") ?? 0),
-            StateDiffers = node.Consensus.Replica.Digests.NeedsAttention,
+            StateDiffers = node.Control.Digests.NeedsAttention,
             ArchiveOverdue = metrics.Read("raft.archive.overdue.seconds") ?? 0,
             HasArchiveGap = metrics.Read("raft.archive.recent.gap") > 0,
             IsRestoring = metrics.Read("raft.restore.unfinished") > 0,

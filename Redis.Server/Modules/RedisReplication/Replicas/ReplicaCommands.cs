@@ -7,7 +7,7 @@ namespace Redis.Server.Modules.RedisReplication;
 /// of the cluster.
 /// </summary>
 /// <remarks>https://redis.io/docs/latest/operate/oss_and_stack/management/replication/</remarks>
-internal sealed class ReplicaCommands(CommandContext context, Consensus consensus, NodeStatus nodeStatus,
+internal sealed class ReplicaCommands(CommandContext context, IGroupView group, NodeStatus nodeStatus,
     Replicas replicas)
 {
     private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript;
@@ -66,7 +66,7 @@ internal sealed class ReplicaCommands(CommandContext context, Consensus consensu
             {
                 // This server's own option: a cluster sends its identity, so that it cannot end up replicating from
                 // itself.
-                if (LoopDetection.WouldFormLoop(value, consensus.Self.ClusterId,
+                if (LoopDetection.WouldFormLoop(value, group.Self.ClusterId,
                     SourceState.Of(context).Source))
                 {
                     reply.Error(LoopDetection.Loop);

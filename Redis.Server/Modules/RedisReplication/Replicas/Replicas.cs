@@ -25,7 +25,9 @@ internal sealed class Replicas : IDisposable
     public const string NoLeader = "NOMASTERLINK Can't SYNC while not connected with my master";
 
     private readonly Lock _lock = new();
-    private readonly Consensus _consensus;
+    private readonly IGroupView _group;
+    private readonly IProposer _proposer;
+    private readonly IReadBarrier _readBarrier;
     private readonly NodeIdentity _self;
     private readonly NodeClient _nodeClient;
     private readonly ServerOptions _options;
@@ -38,11 +40,11 @@ internal sealed class Replicas : IDisposable
     public Replicas(ModuleContext node)
     {
         ServerOptions options = _options = node.Options;
-        _consensus = node.Consensus;
-        _self = node.Consensus.Self;
+        (_group, _proposer, _readBarrier) = (node.Group, node.Proposer, node.ReadBarrier);
+        _self = node.Group.Self;
         _nodeClient = node.NodeClient;
         _logger = node.Loggers.CreateLogger<Replicas>();
-        Snapshots = node.Consensus.Replica.Snapshots;
+        Snapshots = node.Control.Snapshots;
         Feed = ReplicaFeed.Of(node.Engine);
         Backlog.Size = () => options.Replication.BacklogSize;
         Backlog.MaxReaderLag = () => options.OutputBufferLimits.Replica.Hard;
@@ -102,7 +104,7 @@ internal sealed class Replicas : IDisposable
     public void ProposeRenewal()
     {
         byte[] payload = FeedPayload.Build(Platform.UnixMilliseconds + (long)Lease.TotalMilliseconds);
-        _consensus.ProposeAsLeader(payload, static _ => { });
+        _proposer.ProposeAsLeader(payload, static _ => { });
     }
 
     /// <summary>Waits until the feed is running. Returns null, or the error for the replica.</summary>
@@ -135,7 +137,7 @@ internal sealed class Replicas : IDisposable
         for (long begun = Platform.TickCount; Platform.TickCount - begun < WaitTimeout.TotalMilliseconds;)
         {
             Completion<bool> done = new();
-            if (_consensus.ReadBarrier(done.SetResult) && await done.Task.WaitAsync(cancellation).ConfigureAwait(false))
+            if (_readBarrier.TryBegin(done.SetResult) && await done.Task.WaitAsync(cancellation).ConfigureAwait(false))
                 return true;
 
             await Platform.Delay(PollInterval, cancellation).ConfigureAwait(false);
@@ -177,13 +179,13 @@ internal sealed class Replicas : IDisposable
     /// <summary>Asks the leader to renew the lease. Failures are ignored, because the callers retry.</summary>
     private async Task RenewLeaseAsync()
     {
-        if (_consensus.State.Role == RaftRole.Leader)
+        if (_group.State.Role == RaftRole.Leader)
         {
             ProposeRenewal();
             return;
         }
 
-        if (_consensus.LeaderAddress is { } leader)
+        if (_group.Members.Leader?.Address is { } leader)
         {
             using CancellationTokenSource limit = new(_options.Raft.ProxyResponseTimeout);
             try

@@ -9,7 +9,7 @@ namespace Redis.Server.Modules.RedisReplication;
 /// because that would replace the cluster's data. Nobody may point the cluster at one of its own members.
 /// </remarks>
 internal sealed class ReplicaOfFilter(
-    Consensus consensus, SourceState state, NodeClient nodes, ServerOptions options, ILogger logger)
+    IGroupView group, SourceState state, NodeClient nodes, ServerOptions options, ILogger logger)
 {
     // In milliseconds. Sentinels retry every ten seconds, so the warning is limited to once an hour.
     private const long WarningInterval = 3600_000;
@@ -62,9 +62,9 @@ internal sealed class ReplicaOfFilter(
     /// <summary>A Sentinel has chosen this node as the master, so leadership is transferred to it.</summary>
     private void RequestLeadership()
     {
-        GroupView group = consensus.Group;
-        if (group.Leader is { } leader && leader.Id != group.Self)
-            _ = RequestTransferAsync(leader.Address, group.Self);
+        GroupMembers members = group.Members;
+        if (members.Leader is { } leader && leader.Id != members.Self)
+            _ = RequestTransferAsync(leader.Address, members.Self);
     }
 
     private async Task RequestTransferAsync(string leader, int self)
@@ -86,7 +86,7 @@ internal sealed class ReplicaOfFilter(
     /// the replication handshake (<see cref="LoopDetection"/>).
     /// </summary>
     private bool IsMember(string address) =>
-        consensus.Group.LeaderFirst.Any(member => HostPort.AreSame(member.Address, address))
+        group.Members.LeaderFirst.Any(member => HostPort.AreSame(member.Address, address))
         || (HostPort.TryParse(address, out string host, out int port) && LocalAddresses.IsLoopback(host)
             && (port == options.Port || port == options.Tls.Port));
 }

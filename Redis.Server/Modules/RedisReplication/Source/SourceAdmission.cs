@@ -42,8 +42,8 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
     public static async Task<SourceAdmission> CreateAsync(ModuleContext node, TimeSpan timeout)
     {
         using CancellationTokenSource limit = Platform.NewTimeout(timeout);
-        long[] others = await Task.WhenAll(node.Consensus.Group.LeaderFirst
-            .Where(member => member.Id != node.Consensus.Self.NodeId && node.Consensus.Mesh.IsConnected(member.Id))
+        long[] others = await Task.WhenAll(node.Group.Members.LeaderFirst
+            .Where(member => member.Id != node.Group.Self.NodeId && node.Group.IsConnected(member.Id))
             .Select(member => AskAsync(member.Address))).ConfigureAwait(false);
         return new SourceAdmission(node, HeapBudget.DataCapacity(others.Append(HeapBudget.Memory).Min()));
 

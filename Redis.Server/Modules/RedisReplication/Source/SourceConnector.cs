@@ -13,7 +13,6 @@ internal sealed class SourceConnector : IDisposable
     private static readonly TimeSpan RetryInterval = TimeSpan.FromSeconds(1);
 
     private readonly Lock _lock = new();
-    private readonly Consensus _consensus;
     private readonly ModuleContext _node;
     private readonly CommandContext _context;
     private readonly ServerOptions _options;
@@ -27,7 +26,6 @@ internal sealed class SourceConnector : IDisposable
 
     public SourceConnector(ModuleContext node, TransportDialer dial, ILogger logger)
     {
-        _consensus = node.Consensus;
         _node = node;
         CommandContext context = _context = node.Engine;
         _options = node.Options;
@@ -37,7 +35,7 @@ internal sealed class SourceConnector : IDisposable
 
         // After a restart with more memory, a replay of the log would load the copy that the cluster has refused.
         SourceState.Of(context).CopyWithdrawn += () =>
-            _ = node.Consensus.Replica.Snapshots.TakeAsync(keepsTail: false, waits: true);
+            _ = node.Control.Snapshots.TakeAsync(keepsTail: false, waits: true);
     }
 
     /// <summary>The current link, or null. Thread-safe.</summary>
@@ -62,7 +60,7 @@ internal sealed class SourceConnector : IDisposable
     /// <summary>Starts or stops the link to match the current role and source. Idempotent and thread-safe.</summary>
     public void Reconcile()
     {
-        long wanted = _consensus.State.Role == RaftRole.Leader
+        long wanted = _node.Group.State.Role == RaftRole.Leader
             && SourceState.Of(_context).Source is { StopReason: "" } source ? source.SourceId : 0;
         lock (_lock)
         {
@@ -105,7 +103,7 @@ internal sealed class SourceConnector : IDisposable
     /// <summary>Replicates until the link fails, and returns the reason.</summary>
     private async Task<string> TryFollowAsync(long sourceId, CancellationToken stop)
     {
-        SourceProposer proposer = new(_consensus, sourceId);
+        SourceProposer proposer = new(_node.Group, _node.Proposer, sourceId);
         try
         {
             // Apply all earlier entries first, including those of previous leaders: they determine the offset to resume
@@ -132,7 +130,7 @@ internal sealed class SourceConnector : IDisposable
 
             Transport transport = await _dial($"{source.Host}:{source.Port}", stop).ConfigureAwait(false);
             using SourceLink link =
-                new(source, _node.Consensus.Self.ClusterId, _context, proposer, admission, transport, _options,
+                new(source, _node.Group.Self.ClusterId, _context, proposer, admission, transport, _options,
                     _logger);
             using CancellationTokenRegistration closing = stop.Register(transport.Shutdown);
             _link = link;
@@ -158,6 +156,6 @@ internal sealed class SourceConnector : IDisposable
     private Task<bool> ReadBarrierAsync()
     {
         Completion<bool> applied = new();
-        return _consensus.ReadBarrier(applied.SetResult) ? applied.Task : Task.FromResult(false);
+        return _node.ReadBarrier.TryBegin(applied.SetResult) ? applied.Task : Task.FromResult(false);
     }
 }

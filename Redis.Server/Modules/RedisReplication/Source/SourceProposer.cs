@@ -7,7 +7,7 @@ namespace Redis.Server.Modules.RedisReplication;
 /// entries (steps), in order: the chunks of the RDB file, the commands, and changes of the link's state. The caller has
 /// to wait while too many proposed bytes are not yet applied.
 /// </summary>
-internal sealed class SourceProposer(Consensus consensus, long sourceId)
+internal sealed class SourceProposer(IGroupView group, IProposer proposer, long sourceId)
 {
     private const long MaxPendingBytes = 8 * 1024 * 1024;
     private const long TimeoutMilliseconds = 60_000;
@@ -32,9 +32,9 @@ internal sealed class SourceProposer(Consensus consensus, long sourceId)
         byte[] payload = SourcePayload.Build(step, sourceId, offset, bytes.Span);
         AddPending(payload.Length);
         long deadline = Platform.TickCount + TimeoutMilliseconds;
-        while (!consensus.ProposeAsLeader(payload, fate => OnOutcome(fate, payload.Length, onOutcome)))
+        while (!proposer.ProposeAsLeader(payload, fate => OnOutcome(fate, payload.Length, onOutcome)))
         {
-            bool isLeader = consensus.State.Role == RaftRole.Leader;
+            bool isLeader = group.State.Role == RaftRole.Leader;
             if (!isLeader || Platform.TickCount > deadline)
             {
                 AddPending(-payload.Length);

@@ -4,15 +4,15 @@ namespace Redis.Server.Modules.Sharding;
 /// The subcommands of RAFT.SHARDGROUP with which an operator shows or changes the coordinator: the shard group that
 /// orders changes of the metadata (users, functions and scripts) for all groups.
 /// </summary>
-internal sealed class CoordinatorCommands(Consensus consensus, ShardingService sharding)
+internal sealed class CoordinatorCommands(IGroupView group, IReadBarrier readBarrier, ShardingService sharding)
 {
     /// <summary>COORDINATOR: the coordinator's id or null, its epoch (term), and the metadata version here.</summary>
     public LocalResult Show(ClientConnection client, RespWriter reply) =>
-        ShardCommands.Read(consensus, client, reply, answer =>
+        ShardCommands.Read(readBarrier, client, reply, answer =>
         {
             ShardState state = sharding.State;
             answer.ArrayHeader(3);
-            if ((state.HasOthers ? state.Coordination.Coordinator?.Id : consensus.Self.ClusterId) is { } id)
+            if ((state.HasOthers ? state.Coordination.Coordinator?.Id : group.Self.ClusterId) is { } id)
                 answer.BulkString(id);
             else
                 answer.Null();

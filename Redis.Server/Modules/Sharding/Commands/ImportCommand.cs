@@ -1,7 +1,7 @@
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>RAFT.IMPORT: stores keys that another group migrates here.</summary>
-internal sealed class ImportCommand(Consensus consensus, NodeCapacity capacity, ShardingService sharding)
+internal sealed class ImportCommand(IGroupView group, NodeCapacity capacity, ShardingService sharding)
 {
     public static Command Row { get; } = new LocalCommand<ImportCommand>(
         "raft.import", -5, CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti, AclCategories.None,
@@ -9,9 +9,9 @@ internal sealed class ImportCommand(Consensus consensus, NodeCapacity capacity, 
 
     private LocalResult Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        byte[]? notLeader = consensus.RefusalUnlessLeader();
+        byte[]? notLeader = group.RefusalFor(Need.Leader);
         // A node whose Raft has not started gives its usual refusal. A follower answers "ERR not leader" below.
-        if (notLeader is not null && !consensus.IsStarted)
+        if (notLeader is not null && !group.IsStarted)
             return reply.Refuse(notLeader);
 
         // Refuse when out of memory, as Redis does for RESTORE. The keys stay in the source group, which reports the

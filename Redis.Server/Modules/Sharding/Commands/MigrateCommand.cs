@@ -4,7 +4,7 @@ namespace Redis.Server.Modules.Sharding;
 /// MIGRATE "" "" "" "" "" [AUTH2 user password] KEYS key ...: moves keys of one slot to the group that imports it.
 /// Host, port, database, timeout and the other options of Redis's MIGRATE are accepted and ignored.
 /// </summary>
-internal sealed class MigrateCommand(Consensus consensus, ShardingService sharding)
+internal sealed class MigrateCommand(IGroupView group, ShardingService sharding)
 {
     private const int SingleKeyIndex = 3;
     private const int FirstOption = 6;
@@ -38,7 +38,7 @@ internal sealed class MigrateCommand(Consensus consensus, ShardingService shardi
 
     private LocalResult Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (!ShardCommands.IsLeader(consensus, reply))
+        if (!ShardCommands.IsLeader(group, reply))
             return LocalResult.Replied;
 
         if (Parse(args, out List<byte[]> keys, out (string, string)? login) is { } error)

@@ -1,7 +1,8 @@
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>The subcommands of RAFT.SHARDGROUP that only nodes send. They run on the leader.</summary>
-internal sealed class PeerCommands(CommandContext context, Consensus consensus, ShardingService sharding)
+internal sealed class PeerCommands(CommandContext context, IGroupView group, IReadBarrier readBarrier,
+    ServerApplyLoop applyLoop, ShardingService sharding)
 {
     private const string Invalid = "ERR invalid shard group message";
 
@@ -27,10 +28,10 @@ internal sealed class PeerCommands(CommandContext context, Consensus consensus, 
     /// versions, so the command is served as a linearizable read.
     /// </summary>
     public LocalResult Known(ClientConnection client, RespWriter reply) =>
-        ShardCommands.Read(consensus, client, reply, answer =>
+        ShardCommands.Read(readBarrier, client, reply, answer =>
         {
             (ShardState state, int version) = (sharding.State, context.Version);
-            ShardTable table = state.TableOrAllSlots(consensus.Self.ClusterId);
+            ShardTable table = state.TableOrAllSlots(group.Self.ClusterId);
             if (version < GroupVersion.ShardAgreement || (state.Table is null && !state.Coordination.IsOrdered))
                 answer.Error(ShardState.AloneError);
             else
@@ -41,7 +42,8 @@ internal sealed class PeerCommands(CommandContext context, Consensus consensus, 
     /// ITEMS: replies with this group's users, function libraries and scripts. The coordinator group requests them when
     /// this group joins.
     /// </summary>
-    public LocalResult Items(ClientConnection client, RespWriter reply) => ShardCommands.Read(consensus, client, reply,
+    public LocalResult Items(ClientConnection client, RespWriter reply) => ShardCommands.Read(
+        readBarrier, client, reply,
         answer => answer.BulkString(
             new ShardWriter().Items(sharding.State.SharedItems.ExportForMerge()).ToBase64()));
 
@@ -55,9 +57,8 @@ internal sealed class PeerCommands(CommandContext context, Consensus consensus, 
             return reply.Fail(Invalid);
 
         // The follower may have applied its change before this leader, which compares the groups with its own state.
-        bool mayTrail = consensus.Read(static (server, _) => server.AnnouncedIndex, 0L)
-            > consensus.ApplyLoop.AppliedIndex;
-        return mayTrail && consensus.ReadBarrier(_ => ShardCommands.Defer(client, WaitAsync()))
+        bool mayTrail = group.AnnouncedIndex > applyLoop.AppliedIndex;
+        return mayTrail && readBarrier.TryBegin(_ => ShardCommands.Defer(client, WaitAsync()))
             ? LocalResult.Deferred : ShardCommands.Defer(client, WaitAsync());
 
         async Task<Action<RespWriter>> WaitAsync()

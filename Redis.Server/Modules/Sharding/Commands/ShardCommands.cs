@@ -9,9 +9,9 @@ internal static class ShardCommands
         [ShardGroupCommand.Row, MigrateCommand.Row, ImportCommand.Row, SlotScanCommand.Row];
 
     /// <summary>Whether this node is the leader. If not, the reply redirects the client.</summary>
-    public static bool IsLeader(Consensus consensus, RespWriter reply)
+    public static bool IsLeader(IGroupView group, RespWriter reply)
     {
-        if (consensus.RefusalUnlessLeader() is not { } refusal)
+        if (group.RefusalFor(Need.Leader) is not { } refusal)
             return true;
 
         reply.Raw(refusal);
@@ -19,9 +19,9 @@ internal static class ShardCommands
     }
 
     /// <summary>Replies after a read barrier, so that a deposed leader cannot answer from stale state.</summary>
-    public static LocalResult Read(Consensus consensus, ClientConnection client, RespWriter reply,
+    public static LocalResult Read(IReadBarrier readBarrier, ClientConnection client, RespWriter reply,
         Action<RespWriter> answer) =>
-        consensus.ReadBarrier(isCurrent =>
+        readBarrier.TryBegin(isCurrent =>
             client.Complete(isCurrent ? answer : static late => late.Error(Refusal.NoLeader.Text)))
         ? LocalResult.Deferred : reply.Fail(Refusal.NoLeader.Text);
 

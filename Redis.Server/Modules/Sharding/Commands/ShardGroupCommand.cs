@@ -8,8 +8,9 @@ namespace Redis.Server.Modules.Sharding;
 /// RAFT.SHARDGROUP: describes this group, and changes its table of groups. GET, ADD, REPLACE and LINK are compatible
 /// with RedisRaft.
 /// </summary>
-internal sealed class ShardGroupCommand(ServerOptions options, CommandContext context, Consensus consensus,
-    ServerApplyLoop applyLoop, NodeClient nodeClient, ModuleHooks hooks, ShardingService sharding, ILogger logger)
+internal sealed class ShardGroupCommand(ServerOptions options, CommandContext context, IGroupView group,
+    IReadBarrier readBarrier, ServerApplyLoop applyLoop, NodeClient nodeClient, ModuleHooks hooks,
+    ShardingService sharding, ILogger logger)
 {
     public const string WrongArity = "ERR wrong number of arguments for 'raft.shardgroup' command";
 
@@ -29,9 +30,10 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
         ("RESUME", "Let a restored or joining group serve without hearing from the others."),
     ];
 
-    private readonly PeerCommands _peers = new(context, consensus, sharding);
-    private readonly CoordinatorCommands _coordinator = new(consensus, sharding);
-    private readonly SlotMigration _slots = new(options, context.Databases, consensus, applyLoop, nodeClient, sharding);
+    private readonly PeerCommands _peers = new(context, group, readBarrier, applyLoop, sharding);
+    private readonly CoordinatorCommands _coordinator = new(group, readBarrier, sharding);
+    private readonly SlotMigration _slots = new(options, context.Databases, readBarrier, applyLoop, nodeClient,
+        sharding);
 
     public static Command Row { get; } = new LocalCommand<ShardGroupCommand>(
         "raft.shardgroup", -2, CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti, AclCategories.None,
@@ -45,7 +47,7 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
         if (!options.Sharding.IsEnabled)
             return reply.Fail("ERR RedisRaft sharding not enabled");
 
-        if (!ShardCommands.IsLeader(consensus, reply))
+        if (!ShardCommands.IsLeader(group, reply))
             return LocalResult.Replied;
 
         if (args.Is(1, "tell"u8))
@@ -60,7 +62,7 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
             ("GET", _) => sharding.AnswerWhenCaughtUp(client, reply, WriteGroup),
             ("STATE", _) => sharding.AnswerWhenCaughtUp(client, reply, WriteState),
             ("TIME", _) =>
-                sharding.AnswerWhenCaughtUp(client, reply, answer => answer.Integer(consensus.NextEntryTime)),
+                sharding.AnswerWhenCaughtUp(client, reply, answer => answer.Integer(sharding.NextEntryTime)),
             ("ADD", _) => Add(client, words, reply),
             ("REPLACE", _) => Replace(client, words, revision: null, versionToExceed: 0, reply),
             ("REPLACEIF", _) => ReplaceIf(client, words, reply),
@@ -73,7 +75,7 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
             ("HANDOVER", 3) => ShardCommands.Defer(client, _coordinator.HandOverAsync(words[2])),
             ("TAKEOVER", 2) => ShardCommands.Defer(client, _coordinator.TakeOverAsync()),
             ("TAKEOVER", 3) => ShardCommands.Defer(
-                client, _coordinator.SupersedeAsync(consensus.Self.ClusterId, words[2])),
+                client, _coordinator.SupersedeAsync(group.Self.ClusterId, words[2])),
             ("RESUME", 2) => context.Version < GroupVersion.OrderedMetadata
                 ? reply.Fail("ERR RESUME needs release 0.3.0 on all nodes of the group")
                 : sharding.Propose(client, new ShardWriter(ShardAction.Resume).Flag(true)),
@@ -91,10 +93,10 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
     /// </summary>
     private void WriteGroup(RespWriter reply)
     {
-        GroupView group = consensus.Group;
+        GroupMembers members = group.Members;
         IReadOnlyList<SlotRange> ranges = ShardView.RangesOf(hooks.Topology);
         reply.ArrayHeader(3);
-        reply.BulkString(group.ClusterId);
+        reply.BulkString(members.ClusterId);
         reply.ArrayHeader(ranges.Count);
         foreach (SlotRange range in ranges)
         {
@@ -104,8 +106,8 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
             reply.Integer((int)range.Role);
         }
 
-        reply.ArrayHeader(group.LeaderFirst.Count);
-        foreach (ShardNode node in group.Nodes)
+        reply.ArrayHeader(members.LeaderFirst.Count);
+        foreach (ShardNode node in members.Nodes)
         {
             reply.ArrayHeader(2);
             reply.BulkString(node.Id);
@@ -136,11 +138,11 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
     private LocalResult Hold(ClientConnection client, RespWriter reply)
     {
         (KeyMigration migration, ShardState state) = (sharding.Migration, sharding.State);
-        RaftChange atStart = consensus.State;
+        RaftChange atStart = group.State;
         migration.Hold();
-        return ShardCommands.Read(consensus, client, reply, answer =>
+        return ShardCommands.Read(readBarrier, client, reply, answer =>
         {
-            string? error = atStart.Role != RaftRole.Leader || consensus.State.Term != atStart.Term
+            string? error = atStart.Role != RaftRole.Leader || group.State.Term != atStart.Term
                 ? Refusal.NoLeader.Text
                 : state.MigrationRefusal ?? (migration.IsBusy ? KeyMigration.BusyError : null);
             if (error is not null)
@@ -157,8 +159,8 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
     }
 
     private LocalResult Add(ClientConnection client, List<string> words, RespWriter reply) =>
-        new ShardGroupParser(words, 2, 0).Read(out string error) is { } group
-            ? sharding.Propose(client, new ShardWriter(ShardAction.Add).Text(consensus.Self.ClusterId).Group(group))
+        new ShardGroupParser(words, 2, 0).Read(out string error) is { } added
+            ? sharding.Propose(client, new ShardWriter(ShardAction.Add).Text(group.Self.ClusterId).Group(added))
             : reply.Fail(error);
 
     /// <summary>
@@ -195,7 +197,7 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
         if (error.Length == 0 && (count == 0 || !parser.IsAtEnd))
             error = "ERR invalid shard group message (extra arguments)";
 
-        string ownId = consensus.Self.ClusterId;
+        string ownId = group.Self.ClusterId;
         return error.Length > 0 || ShardTable.TryCreate(ownId, groups, out error) is null
             ? reply.Fail(error)
             : revision is { } expected ? ShardCommands.Defer(client, ReplaceIfAsync(expected))
@@ -223,7 +225,7 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
 
     private async Task<string?> LinkAsync(string address)
     {
-        string ownId = consensus.Self.ClusterId;
+        string ownId = group.Self.ClusterId;
         if (await sharding.Finder.LinkAsync(ownId, address).ConfigureAwait(false) is not { } reason)
             return null;
 

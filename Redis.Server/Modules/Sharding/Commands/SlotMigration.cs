@@ -5,7 +5,7 @@ namespace Redis.Server.Modules.Sharding;
 /// MIGRATE. Replies with the number of keys found. Once no key is left, the command copies the slots' stored RAFT.ONCE
 /// replies to the target group and replies 0.
 /// </summary>
-internal sealed class SlotMigration(ServerOptions options, Databases databases, Consensus consensus,
+internal sealed class SlotMigration(ServerOptions options, Databases databases, IReadBarrier readBarrier,
     ServerApplyLoop applyLoop, NodeClient nodeClient, ShardingService sharding)
 {
     public LocalResult Run(ClientConnection client, string slots, RespWriter reply)
@@ -50,7 +50,7 @@ internal sealed class SlotMigration(ServerOptions options, Databases databases, 
         while (true)
         {
             Completion<(List<KeyBatch>, string?)?> found = new();
-            if (!consensus.ReadBarrier(isCurrent =>
+            if (!readBarrier.TryBegin(isCurrent =>
                 found.SetResult(isCurrent ? Scan() : ([], Refusal.NoLeader.Text))))
             {
                 return ([], Refusal.NoLeader.Text);

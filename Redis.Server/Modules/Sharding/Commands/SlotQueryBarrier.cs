@@ -4,7 +4,7 @@ namespace Redis.Server.Modules.Sharding;
 /// Delays replies about hash slot ownership after a restart, until this node has caught up with the leader once. A node
 /// that is still replaying its log would otherwise claim slots that have since moved to other shard groups.
 /// </summary>
-internal sealed class SlotQueryBarrier(Consensus consensus)
+internal sealed class SlotQueryBarrier(IReadBarrier readBarrier)
 {
     private volatile bool _wasCaughtUp;
 
@@ -16,7 +16,7 @@ internal sealed class SlotQueryBarrier(Consensus consensus)
             return LocalResult.Replied;
         }
 
-        if (consensus.ReadBarrier(Answered))
+        if (readBarrier.TryBegin(Answered))
             return LocalResult.Deferred;
 
         return reply.Refuse(Refusal.NoLeader.Reply);

@@ -4,8 +4,8 @@ using System.Text;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>RAFT.SCAN cursor slots: one page of the keys in some slots, each with its slot.</summary>
-internal sealed class SlotScanCommand(ServerOptions options, Databases databases, Consensus consensus,
-    ShardingService sharding)
+internal sealed class SlotScanCommand(ServerOptions options, Databases databases, IGroupView group,
+    IReadBarrier readBarrier, ShardingService sharding)
 {
     public static Command Row { get; } = new LocalCommand<SlotScanCommand>(
         "raft.scan", 3, CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti, AclCategories.None,
@@ -13,7 +13,7 @@ internal sealed class SlotScanCommand(ServerOptions options, Databases databases
 
     private LocalResult Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (!ShardCommands.IsLeader(consensus, reply))
+        if (!ShardCommands.IsLeader(group, reply))
             return LocalResult.Replied;
 
         if (!SlotRanges.TryParseDashed(Encoding.Latin1.GetString(args[2]), out List<SlotRange> ranges))
@@ -23,7 +23,7 @@ internal sealed class SlotScanCommand(ServerOptions options, Databases databases
             return reply.Fail("ERR scan returned unexpected reply type");
 
         // Operators end a migration when the scan finds no key, so the scan must be linearizable.
-        return ShardCommands.Read(consensus, client, reply, answer =>
+        return ShardCommands.Read(readBarrier, client, reply, answer =>
         {
             SlotScan scan = new(sharding.State, databases[0], ranges, options.Sharding.ScanSize);
             answer.ArrayHeader(2);

@@ -76,7 +76,7 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
     private async Task RunAsync()
     {
         await Platform.Yield();
-        ServerApplyLoop apply = node.Consensus.ApplyLoop;
+        ServerApplyLoop apply = node.ApplyLoop;
         for (int retry = MinRetryMilliseconds; !_stop.IsCancellationRequested;
             retry = Math.Min(2 * retry, MaxRetryMilliseconds))
         {
@@ -84,7 +84,7 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
             {
                 (RespClient client, RespReply deliveredReply) = await finder.AskLeaderAsync(
                     _state.Table?.Find(group)?.Nodes.Select(node => node.Address) ?? [],
-                    RespClient.Request("RAFT.SHARDGROUP", "HEARD", node.Consensus.Self.ClusterId), _stop.Token)
+                    RespClient.Request("RAFT.SHARDGROUP", "HEARD", node.Group.Self.ClusterId), _stop.Token)
                     .ConfigureAwait(false);
                 using RespClient connection = client;
                 using CancellationTokenRegistration closing = _stop.Token.Register(client.Dispose);
@@ -125,7 +125,7 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
         // If the other group has delivered more messages than this group has published, this group's disks were rolled
         // back. Skip the message numbers that the other group would take for duplicates.
         return known <= _state.Messages.Latest ? Task.CompletedTask : proposals.RunAsync(
-            new ShardWriter(ShardAction.Published).Text(node.Consensus.Self.ClusterId).Number(known).Count(0));
+            new ShardWriter(ShardAction.Published).Text(node.Group.Self.ClusterId).Number(known).Count(0));
     }
 
     private void OnFailed(string reason, bool isRepeated)
@@ -169,7 +169,7 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
         if (_state.Messages.After(ref after, MaxBatchBytes) is not { Count: > 0 } batch)
             return WaitAsync((_idle = new Completion()).Task, untilNextDigest);
 
-        ShardWriter entry = new ShardWriter(ShardAction.Published).Text(node.Consensus.Self.ClusterId).Number(after);
+        ShardWriter entry = new ShardWriter(ShardAction.Published).Text(node.Group.Self.ClusterId).Number(after);
         entry.List(batch, message => entry.Bytes(message.Channel).Bytes(message.Message));
         return SendEntryAsync(client, entry, () => _sentMessages = after + batch.Count);
     }
@@ -295,7 +295,7 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
         await Platform.Yield();
         using CancellationTokenSource timeout = Platform.NewTimeout(node.Options.Raft.ProxyResponseTimeout);
         RespReply reply = await client.CallAsync(request, timeout.Token).ConfigureAwait(false);
-        Task handled = await node.Consensus.ApplyLoop.RunAsync(() =>
+        Task handled = await node.ApplyLoop.RunAsync(() =>
         {
             Task next = onReply(reply);
             owner.Reconcile();

@@ -52,7 +52,7 @@ internal sealed class MetadataService : IDisposable
     public void Tick()
     {
         if (_state.Table is not null || _messengers.Length > 0 || _waiters.Count > 0)
-            _node.Consensus.ApplyLoop.Post(Reconcile);
+            _node.ApplyLoop.Post(Reconcile);
     }
 
     /// <summary>
@@ -63,14 +63,14 @@ internal sealed class MetadataService : IDisposable
     {
         Affinity.Require(ThreadRole.Apply);
         UpdateMessengers();
-        _state.Messages.Trim(_node.Consensus.ApplyLoop.ClusterTime);
+        _state.Messages.Trim(_node.ApplyLoop.ClusterTime);
         _waiters.RemoveAll(waiter => waiter.TryComplete());
         if (_status != (_state.Fence, Coordination.MayBeStale, Coordination.IsCoordinator))
             Array.ForEach(_messengers, messenger => messenger.Refresh());
 
         _status = (_state.Fence, Coordination.MayBeStale, Coordination.IsCoordinator);
         if (_messengers.Length > 0 && _proposal.IsCompleted && NextEntry(_state.Table!) is { } entry)
-            _proposal = _proposals.RunAsync(entry, _ => _node.Consensus.ApplyLoop.Post(Reconcile));
+            _proposal = _proposals.RunAsync(entry, _ => _node.ApplyLoop.Post(Reconcile));
     }
 
     /// <inheritdoc cref="IShardRouter.TryHoldReply"/>
@@ -81,7 +81,7 @@ internal sealed class MetadataService : IDisposable
         // To delay a reply, a follower asks its leader to wait for the other groups. A leader of release 0.2.0 cannot
         // do that, so the follower then replies at once.
         if (!_state.Guard.HasChangedMetadata || !_state.HasOthers || reply.Written is [(byte)'-', ..]
-            || !(IsOrderingSupported || _node.Consensus.IsUpToDateLeader))
+            || !(IsOrderingSupported || _node.Group.IsUpToDateLeader))
         {
             return false;
         }
@@ -92,9 +92,9 @@ internal sealed class MetadataService : IDisposable
 
         async Task ReplyAsync(byte[] held, MetadataPosition position)
         {
-            string? missing = await (_node.Consensus.IsUpToDateLeader ? WaitForAllAsync(position)
+            string? missing = await (_node.Group.IsUpToDateLeader ? WaitForAllAsync(position)
                 : AskLeaderToWaitAsync(position)).ConfigureAwait(false);
-            _node.Consensus.ApplyLoop.Complete(queue, writer =>
+            _node.ApplyLoop.Complete(queue, writer =>
             {
                 if (missing is null)
                     writer.Raw(held);
@@ -111,7 +111,7 @@ internal sealed class MetadataService : IDisposable
         bool neededBranch = Coordination.NeedsBranch;
         return WaitAsync(Timeout, () =>
         {
-            if (!_node.Consensus.IsUpToDateLeader || (Coordination.NeedsBranch && !neededBranch))
+            if (!_node.Group.IsUpToDateLeader || (Coordination.NeedsBranch && !neededBranch))
                 return "the others (the leader or the groups have changed)";
 
             // A coordinator may have been chosen only after the change was made. In that case, if this group serves
@@ -127,7 +127,7 @@ internal sealed class MetadataService : IDisposable
     /// <summary>Fetches the digests of all groups that answer within raft.response-timeout. Thread-safe.</summary>
     public async Task<GroupDigest[]> FetchDigestsAsync()
     {
-        ServerApplyLoop apply = _node.Consensus.ApplyLoop;
+        ServerApplyLoop apply = _node.ApplyLoop;
         Task waiting = await apply.RunAsync(() =>
         {
             UpdateMessengers();
@@ -150,7 +150,7 @@ internal sealed class MetadataService : IDisposable
     private ShardWriter? NextEntry(ShardTable table)
     {
         // Other groups redirect clients to the first node of this list.
-        List<ShardNode> nodes = _node.Consensus.Group.Nodes;
+        List<ShardNode> nodes = _node.Group.Members.Nodes;
         if (_node.Options.Sharding is { IsEnabled: true, IsExternal: false } && nodes.Count > 0
             && table.Find(table.Own.Id) is { } own && (own.Version == EntryId.None || !nodes.SequenceEqual(own.Nodes)))
         {
@@ -291,7 +291,7 @@ internal sealed class MetadataService : IDisposable
         {
             using CancellationTokenSource timeout = Platform.NewTimeout(2 * Timeout);
             RespReply reply = await _node.NodeClient.CallAsync(
-                _node.Consensus.LeaderAddress ?? throw new IOException("no leader is known"),
+                _node.Group.Members.Leader?.Address ?? throw new IOException("no leader is known"),
                 ["RAFT.SHARDGROUP", "AWAIT", new ShardWriter().Position(position).ToBase64()], timeout.Token)
                 .ConfigureAwait(false);
             return reply.IsError ? throw new IOException(reply.Text) : reply.Text.Length > 0 ? reply.Text : null;
@@ -310,7 +310,7 @@ internal sealed class MetadataService : IDisposable
     {
         Waiter waiter = new(describePending, Platform.TickCount + (long)timeout.TotalMilliseconds);
         _waiters.Add(waiter);
-        _node.Consensus.ApplyLoop.Post(Reconcile);
+        _node.ApplyLoop.Post(Reconcile);
         Array.ForEach(_messengers, messenger => messenger.Wake());
         return waiter.Result.Task;
     }
@@ -331,7 +331,7 @@ internal sealed class MetadataService : IDisposable
 
     private void UpdateMessengers()
     {
-        string[] groups = !_isStopped && _node.Consensus.IsUpToDateLeader && _state.Table is { } table
+        string[] groups = !_isStopped && _node.Group.IsUpToDateLeader && _state.Table is { } table
             ? [.. table.Groups.Select(group => group.Id).Where(id => id != table.Own.Id)] : [];
         GroupMessenger[] before = _messengers;
         if (groups.SequenceEqual(before.Select(peer => peer.Group)))

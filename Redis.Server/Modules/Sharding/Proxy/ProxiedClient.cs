@@ -65,7 +65,7 @@ internal sealed class ProxiedClient : IRequester
     {
         Affinity.Require(ThreadRole.Apply);
         _probe.IsAnswered = true;
-        _node.Consensus.ApplyLoop.Blocked.Reconciler.ClaimSoon();
+        _node.ApplyLoop.Blocked.Reconciler.ClaimSoon();
     }
 
     public bool MayReceive(long bytes) =>

@@ -20,7 +20,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ModuleContext no
     private readonly SendQueue _output = new(transport, _ => transport.Close());
     private readonly Dictionary<long, ProxiedClient> _clients = [];
     private readonly Dictionary<long, RemoteLogin> _unverifiedLogins = [];
-    private readonly UserHeaders _userHeaders = new(node.Consensus, node.Consensus.ApplyLoop, node.Status, node.Users);
+    private readonly UserHeaders _userHeaders = new(node.Group, node.ApplyLoop, node.Status, node.Users);
     private readonly List<ProxiedRequest> _requests = [];
 
     public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch)
@@ -47,7 +47,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ModuleContext no
     /// <summary>Backpressure: stops reading while too many replies are unsent or too many writes are pending.</summary>
     public ValueTask ReadyAsync() =>
         new(_output.QueuedBytes > Responder.MaxUnsentBytes
-            ? _output.WaitUntilEmptyAsync() : node.Consensus.Backpressure.WaitForCapacityAsync());
+            ? _output.WaitUntilEmptyAsync() : node.Submitter.WaitForCapacityAsync());
 
     public void Disconnected(int from)
     {
@@ -83,7 +83,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ModuleContext no
                 client.Requests.Stage(RequestKind.Reply, null, refusal);
         }
 
-        node.Consensus.Submit(client.Requests);
+        node.Submitter.Submit(client.Requests);
         client.Requests.IsSubmitting = false;
     }
 
@@ -153,11 +153,11 @@ internal sealed class ProxyInlet(Transport transport, int from, ModuleContext no
                 End(client.Requests);
                 break;
             case ProxyNote.Waiting:
-                node.Consensus.ApplyLoop.Post(client.OnProbeAnswered);
+                node.ApplyLoop.Post(client.OnProbeAnswered);
                 break;
             case ProxyNote.TimeOut or ProxyNote.Unblock:
                 UnblockReason reason = note == ProxyNote.TimeOut ? UnblockReason.TimedOut : UnblockReason.Error;
-                node.Consensus.ApplyLoop.Post(() => node.Consensus.ApplyLoop.Unblock(client.Requests, reason));
+                node.ApplyLoop.Post(() => node.ApplyLoop.Unblock(client.Requests, reason));
                 break;
             default:
                 throw new FormatException($"A note of kind {(byte)note} on a proxy connection.");
@@ -169,7 +169,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ModuleContext no
         queue.HasInputEnded = true;
         node.Clients.RemoveRelayed(queue);
         Unwatch(queue);
-        node.Consensus.ApplyLoop.Post(() => node.Consensus.ApplyLoop.Unblock(queue, UnblockReason.Disconnected));
+        node.ApplyLoop.Post(() => node.ApplyLoop.Unblock(queue, UnblockReason.Disconnected));
     }
 
     private void Unwatch(RequestQueue queue)
@@ -177,7 +177,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ModuleContext no
         if (queue.Watches is { } watches)
         {
             queue.Watches = null;
-            node.Consensus.ApplyLoop.Post(() => node.Consensus.ApplyLoop.Unwatch(watches));
+            node.ApplyLoop.Post(() => node.ApplyLoop.Unwatch(watches));
         }
     }
 }

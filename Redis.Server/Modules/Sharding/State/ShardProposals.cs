@@ -3,7 +3,7 @@ using Raft.Core;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>Proposes the module's entries on the leader. Thread-safe.</summary>
-internal sealed class ShardProposals(Consensus consensus, NodeIdentity self, ShardState state)
+internal sealed class ShardProposals(IProposer proposer, NodeIdentity self, ShardState state)
 {
     /// <summary>Returns null once the entry is applied, or an error reply.</summary>
     /// <param name="entry">The entry.</param>
@@ -13,20 +13,13 @@ internal sealed class ShardProposals(Consensus consensus, NodeIdentity self, Sha
         if (self.GroupVersion < GroupVersion.Shards)
             return "ERR sharding needs a newer release on all nodes of the group: INFO raft shows their versions";
 
-        byte[] payload = entry.ToArray();
-        EntryId id = default;
         Completion<string?> done = new();
-        ProposeResult result = consensus.Propose((RaftServer server, out EntryId proposed) =>
-        {
-            ProposeResult accepted = server.Propose(payload, out proposed);
-            id = proposed;
-            return accepted;
-        }, OnOutcome);
+        ProposeResult result = proposer.Append(entry.ToArray(), OnOutcome);
         return result == ProposeResult.Accepted
             ? await done.Task.ConfigureAwait(false)
             : result.ToRefusal().Text;
 
-        void OnOutcome(ProposalFate fate)
+        void OnOutcome(ProposalFate fate, EntryId id)
         {
             string? refusal = fate != ProposalFate.Committed ? Refusal.InDoubt.Text : state.Refusal.Length > 0
                 ? state.Refusal : null;

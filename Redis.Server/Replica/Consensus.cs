@@ -1,20 +1,15 @@
 using Raft.Core;
 using Raft.Storage;
-using Redis.Server.Frontend.Cluster;
-using Redis.Server.Frontend.Configuration;
-using Redis.Server.Frontend.Security;
-using Redis.Server.Frontend.Statistics;
 
-namespace Redis.Server.Frontend.Requests;
+namespace Redis.Server.Replica;
 
 /// <summary>
-/// The adapter between the server and its <see cref="RaftReplica{TWaiter}"/>. Requests go in through
-/// <see cref="RequestSubmitter"/>. Committed entries, confirmed reads and failures come out through the callbacks,
-/// which run under the consensus lock (the lock that guards the Raft server) and only queue work for the
-/// <see cref="ServerApplyLoop"/>. A <see cref="Proposer"/> identifies who waits for the outcome: either a client's
-/// request or an internal callback. A request is identified by its connection's request queue and a sequence number.
+/// The adapter between the server and its <see cref="RaftReplica{TWaiter}"/>. Code outside the host sees only its
+/// interfaces and the <see cref="IGroupView"/>. Requests go in through <see cref="RequestSubmitter"/>. Committed
+/// entries, confirmed reads and failures come out through the callbacks, which run under the consensus lock (the lock
+/// that guards the Raft server) and only queue work for the <see cref="ServerApplyLoop"/>.
 /// </summary>
-internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDisposable
+internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IPeerReceiver, IReplicaHost<RaftWaiter>
 {
     // An entry removes only a few expired keys. While more are left, this many ticks share one round trip and one sync.
     private const int TicksPerBacklogRound = 16;
@@ -24,7 +19,6 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
     private readonly NodeCapacity _capacity;
     private readonly ProxyCounters _counters;
     private readonly ModuleHooks _hooks;
-    private readonly ClusterClock _clock;
     private readonly RaftSection _options;
     private RaftTracing _tracing = null!;
     private RequestSubmitter _submitter = null!;
@@ -43,11 +37,13 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
     {
         (_context, Mesh, _nodeStatus, _capacity) = (engine.Context, mesh, nodeStatus, capacity);
         (_counters, _hooks, _options) = (meter.Proxy, hooks, options.Raft);
-        _clock = new ClusterClock(() => Replica.Clocks.MajorityTime, Platform.Time.Milliseconds);
-        Self = new NodeIdentity(options, () => Replica.Files, () => GroupVersion);
+        Clock = new ClusterClock(() => Replica.Clocks.MajorityTime, Platform.Time.Milliseconds);
+        Self = new NodeIdentity(options, () => Replica.Files, () => Group!.Version);
+        Group = new GroupView(this, _context, nodeStatus, _options);
         ElectionPause = new ElectionPause(_options);
         Backpressure = new WriteBackpressure(() => _options.ProxyResponseTimeout, Platform.Time, _options.QueueBytes);
-        ApplyLoop = new ServerApplyLoop(this, engine, meter, users, hooks, options);
+        ApplyLoop = new ServerApplyLoop(Group, this, this, this, LiftUnappliedLimit, engine, meter, users, options);
+        ApplyLoop.EntriesApplied += OnApplied;
     }
 
     /// <summary>Raised after a fatal error, which must end the process.</summary>
@@ -56,7 +52,10 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
     /// <inheritdoc cref="IReplicaHost.OnLogFailed"/>
     public event Action<Exception>? LogFailed;
 
-    /// <summary>The ids and the version with which this node identifies itself to others.</summary>
+    public GroupView Group { get; }
+
+    public ClusterClock Clock { get; }
+
     public NodeIdentity Self { get; }
 
     public ServerApplyLoop ApplyLoop { get; }
@@ -64,103 +63,21 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
     /// <summary>The Raft connections to the other members.</summary>
     public PeerMesh Mesh { get; }
 
-    /// <summary>Holds clients' requests back while there is no leader.</summary>
     public ElectionPause ElectionPause { get; }
 
     /// <summary>The low-level Raft node.</summary>
-    public RaftReplica<Proposer> Replica { get; private set; } = null!;
+    public RaftReplica<RaftWaiter> Replica { get; private set; } = null!;
 
     /// <summary>The configured options of Raft. Guarded by the consensus lock.</summary>
     public RaftOptions RaftOptions { get; set; } = new();
 
-    /// <summary>The group version that this node has proposed as the leader, or 0.</summary>
-    public Func<int> ProposedVersion { private get; set; } = static () => 0;
-
-    /// <summary>Whether this node is a member of a cluster, or is joining one.</summary>
-    public bool IsStarted => Replica.IsStarted;
-
     /// <summary>Role, term and leader.</summary>
     public RaftChange State => Replica.State;
-
-    /// <summary>Raised under the consensus lock when role, term or leader has changed.</summary>
-    public event Action<RaftChange>? StateChanged;
-
-    /// <summary>Whether this node leads, and has applied everything that earlier leaders committed.</summary>
-    public bool IsUpToDateLeader =>
-        Read((server, _) => server.Role == RaftRole.Leader && _submitter.HasAppliedRecoveredLog(server), false);
-
-    /// <summary>Whether this node leads, and a follower may have acknowledged writes not yet committed here.</summary>
-    public bool MayTrailFollower => Read(static (server, _) => server.AnnouncedIndex > server.Cursors.Committed, false);
 
     /// <summary>The backpressure on clients while too many bytes wait to be committed.</summary>
     public WriteBackpressure Backpressure { get; }
 
-    /// <summary>
-    /// Identifies this run of the node's process. It is part of each proposal's id, which is used to recognize a
-    /// retried proposal (<see cref="ProposalIdPayload"/>).
-    /// </summary>
     public long Session => Replica.Session;
-
-    /// <summary>The leader's address; null if no leader is known.</summary>
-    public string? LeaderAddress => Read(static (server, _) => server.Configuration.Find(server.Leader)?.Address, null);
-
-    /// <summary>The members and the leader, as this node knows them now.</summary>
-    public GroupView Group => Read(
-        (server, _) =>
-        {
-            Raft.Core.Member? leader = server.Configuration.Find(server.Leader);
-            return new GroupView(Self.ClusterId, Self.NodeId, server.Term, leader,
-                [.. server.Configuration.Members.OrderBy(member => member != leader)]);
-        },
-        new GroupView(Self.ClusterId, Self.NodeId, 0, null, []));
-
-    /// <summary>
-    /// Whether the cluster has other nodes. Also true while this node is still loading its log and does not yet know
-    /// the membership, so that it does not refuse connections from peers.
-    /// </summary>
-    public bool HasPeers => Mesh.Links.Count > 0 || (_nodeStatus.State == NodeState.Loading && !IsStarted);
-
-    /// <summary>
-    /// The group version. On the leader it includes an increase that is proposed but not yet applied, because every
-    /// member applies the increase before any entry that this leader appends later.
-    /// </summary>
-    public int GroupVersion => Math.Max(_context.Version, ProposedVersion());
-
-    /// <summary>
-    /// The version as of the last applied entry. Use this instead of <see cref="GroupVersion"/> before proposing an
-    /// entry that older members cannot skip. After a leader change, such an entry may be proposed again, and the new
-    /// leader's log may lack the unapplied increase.
-    /// </summary>
-    public int AppliedGroupVersion => _context.Version;
-
-    /// <summary>
-    /// Whether all members understand proposal ids (<see cref="ProposalIdPayload"/>), by which a node recognizes the
-    /// entries that it has proposed. Thread-safe.
-    /// </summary>
-    public bool SupportsProposalIds => GroupVersion >= Engine.Formats.GroupVersion.ProposalIds;
-
-    /// <summary>Whether this node forwards writes to the leader while it is a follower.</summary>
-    public bool ForwardsRequests => _options.FollowerProxy && SupportsProposalIds;
-
-    /// <summary>The timestamp that this node would give an entry as the leader, in Unix milliseconds.</summary>
-    public long Time => _clock.Now;
-
-    /// <summary><see cref="Time"/>, but never before the timestamp of the last applied entry.</summary>
-    public long NextEntryTime => Math.Max(_clock.Now, ApplyLoop.ClusterTime);
-
-    /// <summary>
-    /// Whether this node is what Redis calls a replica: a member, or a joining node, that does not lead.
-    /// </summary>
-    public bool IsFollower => _nodeStatus.State != NodeState.Uninitialized && State.Role != RaftRole.Leader;
-
-    /// <summary>Whether an applied configuration has removed the node with this id.</summary>
-    public bool WasRemoved(int nodeId) => Replica.ConfigurationAt(ApplyLoop.AppliedIndex).HasRemoved(nodeId);
-
-    /// <summary>Reconnects to the other members, so that they learn this node's current address.</summary>
-    public void AnnounceAddress() => Step(server => Mesh.AnnounceAddress(server.Configuration, Self.NodeId));
-
-    /// <summary>This node's estimate of the leader's clock, by which reads decide whether a key has expired.</summary>
-    public long ReadTime() => State.Role == RaftRole.Leader ? _clock.Now : Replica.LeaderTime ?? _clock.Now;
 
     /// <summary>
     /// Completes the construction. This is a second step because the snapshot format and the digests need the
@@ -169,18 +86,18 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
     public void CreateReplica(ReplicaOptions settings, ISnapshotFormat snapshots)
     {
         LegacyWatchCheck watchCheck = new(ApplyLoop, _context.Table);
-        Replica = new RaftReplica<Proposer>(
+        Replica = new RaftReplica<RaftWaiter>(
             settings, this, ApplyLoop, snapshots, Mesh, new ForwardingRules(watchCheck, _capacity, Backpressure));
         Replica.StateChanged += OnStateChanged;
         _tracing = settings.Tracing;
-        _submitter = new RequestSubmitter(this, Replica, ApplyLoop, ElectionPause, _counters, _nodeStatus, watchCheck,
-            _capacity, _hooks, _context.Table, _options, _tracing);
+        _submitter = new RequestSubmitter(Group, Replica, ApplyLoop, ElectionPause, Backpressure, _counters,
+            _nodeStatus, watchCheck, _capacity, _hooks, _context.Table, _options, _tracing);
     }
 
     /// <summary>Starts Raft. Requests for data are held back until the node has caught up.</summary>
     public void Start(RaftOptions options, RaftSnapshot? snapshot)
     {
-        _submitter.RecoveredIndex = Replica.OpenLog().Last.Index;
+        Group.RecoveredIndex = Replica.OpenLog().Last.Index;
         ElectionPause.BeginCatchUp();
         RaftOptions = options;
         Replica.Start(options, snapshot);
@@ -195,11 +112,9 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
         ApplyLoop.Signal();
     }
 
-    /// <summary>
-    /// Takes the requests that a connection has parsed since the last call. Goes through them in order: proposes the
-    /// writes, requests a read index for the reads, and hands every request to the apply thread.
-    /// </summary>
     public void Submit(RequestQueue queue) => _submitter.Submit(queue);
+
+    public Task WaitForCapacityAsync() => Backpressure.WaitForCapacityAsync();
 
     public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch) =>
         Replica.Receive(from, frame, scratch);
@@ -238,59 +153,54 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
     /// on the apply thread.
     /// </summary>
     public ProposeResult Propose(EntryProposal propose, Action<ProposalFate> done) =>
-        Replica.Propose(propose, new Proposer(null, 0, done));
+        Replica.Propose(propose, new RaftWaiter(null, 0, done));
 
-    /// <summary>Proposes an entry through the leader; false if no leader is known.</summary>
+    public bool ProposeAsLeader(byte[] payload, Action<ProposalFate> done) =>
+        Propose((RaftServer server, out EntryId id) =>
+        {
+            id = default;
+            return Replica.Disk.HasSpaceFor(payload.Length)
+                ? server.Propose(payload, out id) : ProposeResult.Overloaded;
+        }, done) == ProposeResult.Accepted;
+
+    public ProposeResult Append(byte[] payload, Action<ProposalFate, EntryId> done)
+    {
+        EntryId entry = default;
+        return Propose((RaftServer server, out EntryId id) =>
+        {
+            ProposeResult result = server.Propose(payload, out id);
+            entry = id;
+            return result;
+        }, fate => done(fate, entry));
+    }
+
     public bool ProposeViaLeader(byte[] payload, Action<ProposalFate> done) => ProposeAsLeader(payload, done)
-        || (SupportsProposalIds && Replica.TryPropose(payload, new Proposer(null, 0, done), needsLeader: true));
+        || (Group.SupportsProposalIds && Replica.TryPropose(payload, new RaftWaiter(null, 0, done), needsLeader: true));
 
-    /// <summary>
-    /// Like <see cref="ProposeViaLeader"/>, but if there is no leader, the entry is queued until one is elected, and
-    /// stays ahead of later writes.
-    /// </summary>
-    public bool ProposeQueued(byte[] payload, Action<ProposalFate> done) => SupportsProposalIds
-        ? Replica.TryPropose(payload, new Proposer(null, 0, done), needsLeader: false) : ProposeAsLeader(payload, done);
+    public bool ProposeQueued(byte[] payload, Action<ProposalFate> done) => Group.SupportsProposalIds
+        ? Replica.TryPropose(payload, new RaftWaiter(null, 0, done), needsLeader: false) : ProposeAsLeader(payload,
+            done);
 
-    /// <summary>Proposes a new entry for a connection's oldest unanswered request. Apply thread only.</summary>
     public void ProposeAgain(RequestQueue queue, byte[] payload)
     {
         Affinity.Require(ThreadRole.Apply);
         ClientRequest request = queue.Head!;
         request.Assert(request.State == RequestState.Proposed, "only a proposed request waits for an entry");
-        Replica.TryPropose(payload, new Proposer(queue, request.Number), needsLeader: false);
+        Replica.TryPropose(payload, new RaftWaiter(queue, request.Number), needsLeader: false);
     }
 
-    /// <summary>
-    /// A read barrier: calls back on the apply thread with true once everything committed by now is applied here, or
-    /// with false if no leader confirms the read index. Returns false, without calling back, if no leader is known.
-    /// </summary>
-    public bool ReadBarrier(Action<bool> done) =>
-        Replica.TryRead(new Proposer(null, 0, fate => done(fate == ProposalFate.Committed)), needsLeader: true);
+    public bool TryBegin(Action<bool> done) =>
+        Replica.TryRead(new RaftWaiter(null, 0, fate => done(fate == ProposalFate.Committed)), needsLeader: true);
 
-    /// <summary>Like <see cref="ReadBarrier"/>, but waits for an election, up to raft.proxy-response-timeout.</summary>
-    public void ReadBarrierAcrossElections(Action<bool> done) => Replica.TryRead(
-        new Proposer(null, 0, fate => done(fate == ProposalFate.Committed), SurvivesLeaderChange: true),
+    public void BeginAcrossElections(Action<bool> done) => Replica.TryRead(
+        new RaftWaiter(null, 0, fate => done(fate == ProposalFate.Committed), SurvivesLeaderChange: true),
         needsLeader: false);
-
-    public void Dispose() => Stop();
-
-    /// <summary>Null on the leader; otherwise the error reply that redirects the client.</summary>
-    public byte[]? RefusalUnlessLeader() =>
-        Read((server, _) => _nodeStatus.RefusalUnlessLeader(server)?.Reply, _nodeStatus.NotRunningReply);
-
-    /// <summary>
-    /// Null if this node leads or forwards. One that will forward once it has caught up redirects nobody, because its
-    /// clients may not understand MOVED.
-    /// </summary>
-    public byte[]? RefusalUnlessServing() => ForwardsRequests ? null
-        : _options.FollowerProxy && State is { Role: not RaftRole.Leader, Leader: not 0 } ? Refusal.Loading.Reply
-        : RefusalUnlessLeader();
 
     /// <summary>
     /// Raft hands the apply thread only a limited amount of committed entries at a time. True removes that limit, for
     /// when the apply thread has to find an entry far ahead in its queue. False restores it.
     /// </summary>
-    public void LiftUnappliedLimit(bool isLifted) => Step(server =>
+    private void LiftUnappliedLimit(bool isLifted) => Step(server =>
     {
         server.Options = isLifted ? RaftOptions with { MaxUnappliedBytes = long.MaxValue } : RaftOptions;
         if (isLifted)
@@ -301,9 +211,9 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
     public void OnTick()
     {
         if (State.Role == RaftRole.Leader)
-            _clock.OnLeaderTick(ApplyLoop.ClusterTime);
+            Clock.OnLeaderTick(ApplyLoop.ClusterTime);
         else
-            _clock.OnFollowerTick();
+            Clock.OnFollowerTick();
 
         TickIfDue();
         ApplyLoop.GiveBackMemory();
@@ -316,7 +226,7 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
     /// </summary>
     private void TickIfDue(int count = 1)
     {
-        if (State.Role == RaftRole.Leader && ApplyLoop.NextDueTime < _clock.Now
+        if (State.Role == RaftRole.Leader && ApplyLoop.NextDueTime < Clock.Now
             && Interlocked.Exchange(ref _ticking, 1) == 0
             && !ProposeTicks(count))
         {
@@ -341,20 +251,8 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
             return result;
         }, _ => Volatile.Write(ref _ticking, 0)) == ProposeResult.Accepted;
 
-    /// <summary>
-    /// Proposes an entry that the server itself generates, without forwarding it; false if this node does not lead or
-    /// is overloaded.
-    /// </summary>
-    public bool ProposeAsLeader(byte[] payload, Action<ProposalFate> done) =>
-        Propose((RaftServer server, out EntryId id) =>
-        {
-            id = default;
-            return Replica.Disk.HasSpaceFor(payload.Length)
-                ? server.Propose(payload, out id) : ProposeResult.Overloaded;
-        }, done) == ProposeResult.Accepted;
-
     /// <summary>Called on the apply thread after a batch with entries.</summary>
-    public void OnApplied()
+    private void OnApplied()
     {
         Affinity.Require(ThreadRole.Apply);
         EndStartPauseIfDue();
@@ -367,36 +265,36 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
     /// command times out earlier.
     /// </summary>
     TimeSpan IReplicaHost.TickInterval => TimeSpan.FromMilliseconds(
-        Math.Clamp(ApplyLoop.NextDueTime - _clock.Now + 1, 0, (long)_options.PeriodicInterval.TotalMilliseconds));
+        Math.Clamp(ApplyLoop.NextDueTime - Clock.Now + 1, 0, (long)_options.PeriodicInterval.TotalMilliseconds));
 
-    long IReplicaHost.EntryTime => _clock.Now;
+    long IReplicaHost.EntryTime => Clock.Now;
 
     TimeSpan IReplicaHost.RequestTimeout => _options.ProxyResponseTimeout;
 
     /// <summary>A leader that reads without a read index must be the first to commit each write.</summary>
     bool IReplicaHost.AllowsFollowerCommit =>
-        _options.QuorumReads != QuorumReads.No && AppliedGroupVersion >= Engine.Formats.GroupVersion.FollowerCommit;
+        _options.QuorumReads != QuorumReads.No && Group.AppliedVersion >= GroupVersion.FollowerCommit;
 
-    bool IReplicaHost<Proposer>.SurvivesLeaderChange(in Proposer waiter) =>
-        waiter.SurvivesLeaderChange || (waiter.Queue is not null && ForwardsRequests);
+    bool IReplicaHost<RaftWaiter>.SurvivesLeaderChange(in RaftWaiter waiter) =>
+        waiter.SurvivesLeaderChange || (waiter.Queue is not null && Group.ForwardsRequests);
 
     /// <summary>
     /// Whether a waiting proposal is to be dropped: true for a blocking command whose client has disconnected. The
     /// command would otherwise pop an element that was pushed after the disconnection, and the element would be lost.
     /// Also true for any write of a killed client.
     /// </summary>
-    bool IReplicaHost<Proposer>.IsWithdrawn(in Proposer waiter) =>
+    bool IReplicaHost<RaftWaiter>.IsWithdrawn(in RaftWaiter waiter) =>
         waiter is { Queue.IsGone: true, Request.MayBlock: true } or { Queue.IsKilled: true };
 
-    void IReplicaHost<Proposer>.OnCommitted(in LogEntry entry, ProposalId id, in Proposer waiter) =>
-        ApplyLoop.Add(Work.Apply(
-            entry, waiter, id, waiter.Done is { } done ? BindFate(done, ProposalFate.Committed) : null));
+    void IReplicaHost<RaftWaiter>.OnCommitted(in LogEntry entry, ProposalId id, in RaftWaiter waiter) =>
+        ApplyLoop.Add(new Work(WorkKind.Apply, waiter.Queue, waiter.Number, entry,
+            waiter.Done is { } done ? BindFate(done, ProposalFate.Committed) : null, id));
 
-    void IReplicaHost<Proposer>.OnReadConfirmed(in Proposer reader) => ApplyLoop.Add(
+    void IReplicaHost<RaftWaiter>.OnReadConfirmed(in RaftWaiter reader) => ApplyLoop.Add(
         reader.Queue is { } queue
             ? Work.ConfirmReads(queue, reader.Number) : Work.Run(BindFate(reader.Done!, ProposalFate.Committed)));
 
-    void IReplicaHost<Proposer>.OnRefused(in Proposer waiter, ProposalRefusal reason)
+    void IReplicaHost<RaftWaiter>.OnRefused(in RaftWaiter waiter, ProposalRefusal reason)
     {
         if (waiter.Queue is { } queue)
         {
@@ -420,7 +318,7 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
         }
     }
 
-    void IReplicaHost<Proposer>.OnLost(in Proposer waiter, ProposalFate fate)
+    void IReplicaHost<RaftWaiter>.OnLost(in RaftWaiter waiter, ProposalFate fate)
     {
         if (waiter.Queue is null)
         {
@@ -428,11 +326,12 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
             return;
         }
 
+        WorkKind kind = waiter.IsRead ? WorkKind.FailReads : WorkKind.FailWrite;
         for (int i = 0; i < waiter.Count; i++)
-            ApplyLoop.Add(Work.Fail(waiter, waiter.Number + i));
+            ApplyLoop.Add(new Work(kind, waiter.Queue, waiter.Number + i));
     }
 
-    void IReplicaHost<Proposer>.OnProposalRequeued(in Proposer waiter) => waiter.Queue?.ForgetEntry(waiter.Number);
+    void IReplicaHost<RaftWaiter>.OnProposalRequeued(in RaftWaiter waiter) => waiter.Queue?.ForgetEntry(waiter.Number);
 
     private void OnStateChanged(RaftChange change)
     {
@@ -444,7 +343,7 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
         }
 
         ElectionPause.OnLeaderChanged(change.Leader);
-        StateChanged?.Invoke(change);
+        Group.OnStateChanged(change);
     }
 
     /// <summary>
@@ -477,7 +376,7 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
     /// version are out of date. The group version is the feature level that all members of the Raft group support. If
     /// no leader is found in time, requests are released, and the catch-up starts again once a leader is known.
     /// </summary>
-    private void CatchUpAfterStart() => ReadBarrierAcrossElections(isCaughtUp =>
+    private void CatchUpAfterStart() => BeginAcrossElections(isCaughtUp =>
     {
         _hasNeverCaughtUp = !isCaughtUp;
         _awaitsGroupVersion = isCaughtUp;
@@ -493,7 +392,7 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
     /// </summary>
     private void EndStartPauseIfDue()
     {
-        if (_awaitsGroupVersion && SupportsProposalIds)
+        if (_awaitsGroupVersion && Group.SupportsProposalIds)
         {
             _awaitsGroupVersion = false;
             ElectionPause.EndCatchUp();
@@ -506,7 +405,7 @@ internal sealed class Consensus : IPeerReceiver, IReplicaHost<Proposer>, IDispos
     private void CancelBlockedCommandsOf(RaftServer server, int node)
     {
         // Session 0 stands for all of the node's clients, from whichever run of its process.
-        if (server.Role == RaftRole.Leader && SupportsProposalIds
+        if (server.Role == RaftRole.Leader && Group.SupportsProposalIds
             && server.Propose(SessionEndedPayload.Build(node, currentSession: 0), out _) == ProposeResult.Accepted)
         {
             server.Replicate();

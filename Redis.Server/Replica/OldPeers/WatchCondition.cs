@@ -1,4 +1,4 @@
-namespace Redis.Server.Frontend.Requests;
+namespace Redis.Server.Replica;
 
 /// <summary>
 /// The WATCH state that a follower forwards with a transaction. Before appending the transaction, the leader checks

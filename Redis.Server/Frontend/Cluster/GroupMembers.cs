@@ -6,7 +6,7 @@ namespace Redis.Server.Frontend.Cluster;
 /// <param name="Term">Current term.</param>
 /// <param name="Leader">The leader, or null.</param>
 /// <param name="LeaderFirst">All members, the leader first.</param>
-internal sealed record GroupView(string ClusterId, int Self, long Term, Raft.Core.Member? Leader,
+internal sealed record GroupMembers(string ClusterId, int Self, long Term, Raft.Core.Member? Leader,
     IReadOnlyList<Raft.Core.Member> LeaderFirst)
 {
     /// <summary>The name (<see cref="NameOf"/>) and address of each member, as other shard groups know them.</summary>

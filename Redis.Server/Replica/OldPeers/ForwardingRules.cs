@@ -1,7 +1,7 @@
 using Raft.Core;
 using Raft.Storage;
 
-namespace Redis.Server.Frontend.Requests;
+namespace Redis.Server.Replica;
 
 /// <summary>
 /// Checks a write just before the leader appends it, if a follower forwarded the write or it waited in the leader's
@@ -12,13 +12,13 @@ namespace Redis.Server.Frontend.Requests;
 /// </summary>
 internal sealed class ForwardingRules(
     LegacyWatchCheck watchCheck, NodeCapacity capacity, WriteBackpressure backpressure)
-    : IProposalAdmission<Proposer>
+    : IProposalAdmission<RaftWaiter>
 {
     /// <summary>
     /// On a follower: builds the WATCH condition that is sent to the leader with a transaction. Returns false to abort
     /// the transaction, because a watched key has already changed.
     /// </summary>
-    public bool TryGetCondition(in Proposer waiter, bool wasSent, out IProposalCondition? condition)
+    public bool TryGetCondition(in RaftWaiter waiter, bool wasSent, out IProposalCondition? condition)
     {
         // ConditionOf returns null if a watched key has changed. The transaction is then aborted, unless it was sent
         // before and so may already be in the leader's log. In that case it is resent with a condition that always
@@ -42,7 +42,7 @@ internal sealed class ForwardingRules(
     }
 
     /// <summary>On the leader: checks the watched keys of a queued transaction from one of its own clients.</summary>
-    public ProposalRefusal Admit(RaftServer server, RaftLog log, in Proposer waiter) =>
+    public ProposalRefusal Admit(RaftServer server, RaftLog log, in RaftWaiter waiter) =>
         waiter.UncarriedWatches is { } watches && !watchCheck.AreUnchanged(watches, server, log)
             ? ProposalRefusal.Aborted : ProposalRefusal.None;
 }

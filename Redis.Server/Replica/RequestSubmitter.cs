@@ -1,11 +1,8 @@
 using System.Runtime.InteropServices;
 using Raft.Core;
 using Raft.Storage;
-using Redis.Server.Frontend.Cluster;
-using Redis.Server.Frontend.Configuration;
-using Redis.Server.Frontend.Statistics;
 
-namespace Redis.Server.Frontend.Requests;
+namespace Redis.Server.Replica;
 
 /// <summary>
 /// Submits a connection's batch of parsed ("staged") requests to Raft, taking the consensus lock (the lock that guards
@@ -13,9 +10,10 @@ namespace Redis.Server.Frontend.Requests;
 /// forwards. All reads share one read index. To "publish" a request is to hand it to the apply thread. Called on
 /// network threads.
 /// </summary>
-internal sealed class RequestSubmitter(Consensus consensus, RaftReplica<Proposer> replica, ServerApplyLoop applyLoop,
-    ElectionPause pause, ProxyCounters counters, NodeStatus nodeStatus, LegacyWatchCheck watchCheck,
-    NodeCapacity capacity, ModuleHooks hooks, CommandTable table, RaftSection options, RaftTracing tracing)
+internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> replica, ServerApplyLoop applyLoop,
+    ElectionPause pause, WriteBackpressure backpressure, ProxyCounters counters, NodeStatus nodeStatus,
+    LegacyWatchCheck watchCheck, NodeCapacity capacity, ModuleHooks hooks, CommandTable table, RaftSection options,
+    RaftTracing tracing)
 {
     // A payload of this size or more is copied before the consensus lock is taken, because the copy is slow.
     private const int LargePayload = 1024 * 1024;
@@ -24,10 +22,7 @@ internal sealed class RequestSubmitter(Consensus consensus, RaftReplica<Proposer
 
     private readonly PayloadCommands _commands = new(table);
 
-    /// <summary>The index of the log's last entry when this node started.</summary>
-    public long RecoveredIndex { get; set; }
-
-    /// <inheritdoc cref="Consensus.Submit"/>
+    /// <inheritdoc cref="IRequestSubmitter.Submit"/>
     public void Submit(RequestQueue queue)
     {
         bool hasRead = false;
@@ -50,27 +45,12 @@ internal sealed class RequestSubmitter(Consensus consensus, RaftReplica<Proposer
                 batch.Submitter.SubmitLocked(batch.Queue, server, batch.HasRead, batch.HasWrite));
     }
 
-    /// <summary>
-    /// Whether a new leader has applied what was committed before its term, or a follower has applied the log that it
-    /// had at startup. Until then not even stale reads are served, because they would miss keys that were written long
-    /// ago. Called under the consensus lock.
-    /// </summary>
-    public bool HasAppliedRecoveredLog(RaftServer server)
-    {
-        Affinity.Require(ThreadRole.Consensus);
-        long applied = applyLoop.AppliedIndex;
-        RaftLog log = replica.Files!.Log!;
-        return server.Role == RaftRole.Leader
-            ? applied >= log.Base.Index && log.TermAt(applied) == server.Term
-            : applied >= Math.Min(RecoveredIndex, log.Last.Index);
-    }
-
     /// <summary>Does the slow parts outside the lock: encodes watched keys, and copies a large payload.</summary>
     private void PrepareWrite(ClientRequest write)
     {
-        if (write.Watches is { Count: > 0 } watches && consensus.AppliedGroupVersion >= GroupVersion.ReplicatedWatches)
+        if (write.Watches is { Count: > 0 } watches && group.AppliedVersion >= GroupVersion.ReplicatedWatches)
         {
-            byte? bits = consensus.AppliedGroupVersion >= GroupVersion.RecentChanges ? options.RecentChangeBits : null;
+            byte? bits = group.AppliedVersion >= GroupVersion.RecentChanges ? options.RecentChangeBits : null;
 
             // The header states that the watched keys were unchanged up to this applied index. Read the index first,
             // and let Propose check the keys afterwards, so that the check covers every change up to that index.
@@ -99,7 +79,8 @@ internal sealed class RequestSubmitter(Consensus consensus, RaftReplica<Proposer
 
         // A leader without peers confirms the read at once, possibly before queue.Publish below has handed the
         // requests to the apply thread. The apply thread must then be told again to process this connection's requests.
-        bool needsAdvance = needsReadIndex && replica.RequestRead(new Proposer(queue, queue.LastStaged, IsRead: true));
+        bool needsAdvance = needsReadIndex && replica.RequestRead(new RaftWaiter(queue, queue.LastStaged,
+            IsRead: true));
         for (long number = queue.LastPublished + 1; number <= queue.LastStaged; number++)
         {
             ClientRequest request = queue[number];
@@ -146,8 +127,7 @@ internal sealed class RequestSubmitter(Consensus consensus, RaftReplica<Proposer
         }
 
         // The node may have finished loading since the first check.
-        Refusal? refusal = isUp && IsCatchingUp(queue, server)
-            ? Refusal.Loading : nodeStatus.RefusalUnlessLeader(server) ?? queue.LoginRefusal;
+        Refusal? refusal = group.RefusalUnlessLeader(server, isUp && IsCatchingUp(queue, server)) ?? queue.LoginRefusal;
 
         // The writes are refused. Reads are served only if the client has sent READONLY and this follower is up. They
         // also need a known leader, unless stale reads are allowed.
@@ -164,7 +144,7 @@ internal sealed class RequestSubmitter(Consensus consensus, RaftReplica<Proposer
         // the client's earlier requests, instead of being refused with LOADING.
         bool isUp = nodeStatus.State == NodeState.Up || (nodeStatus.HasStarted && pause.IsActive);
         return isUp && (server.Leader != 0 || replica.ExpectsLeader)
-            && (consensus.ForwardsRequests || (consensus.SupportsProposalIds && OnlyPublishes(queue)));
+            && (group.ForwardsRequests || (group.SupportsProposalIds && OnlyPublishes(queue)));
     }
 
     /// <summary>
@@ -198,7 +178,7 @@ internal sealed class RequestSubmitter(Consensus consensus, RaftReplica<Proposer
             : queue.AllowsFollowerReads && options.FollowerReads == FollowerReads.Stale)
         // Followers may have committed ahead of this leader just before raft.quorum-reads became no.
         && applyLoop.AppliedIndex >= server.AnnouncedIndex
-        && HasAppliedRecoveredLog(server);
+        && group.HasAppliedRecoveredLog(server);
 
     private static void AcceptStaleRead(ClientRequest read, RaftServer server)
     {
@@ -215,7 +195,7 @@ internal sealed class RequestSubmitter(Consensus consensus, RaftReplica<Proposer
         // A new leader's writes must not overtake the writes that it forwarded to the previous leader.
         forwards |= replica.IsForwarding;
 
-        WriteRun run = WriteRun.From(queue, write, consensus.AppliedGroupVersion);
+        WriteRun run = WriteRun.From(queue, write, group.AppliedVersion);
         if (ReplyInsteadOfEntry(run, server, forwards) is { } refusal)
         {
             for (int i = 0; i < run.Count; i++)
@@ -227,7 +207,7 @@ internal sealed class RequestSubmitter(Consensus consensus, RaftReplica<Proposer
         ProposeResult result = forwards ? ProposeResult.NotLeader : Append(run);
         if (result != ProposeResult.Accepted)
         {
-            if (!forwards && (result == ProposeResult.TooLarge || !consensus.ForwardsRequests))
+            if (!forwards && (result == ProposeResult.TooLarge || !group.ForwardsRequests))
             {
                 for (int i = 0; i < run.Count; i++)
                     Refuse(queue, run[i], result.ToRefusal());
@@ -237,8 +217,8 @@ internal sealed class RequestSubmitter(Consensus consensus, RaftReplica<Proposer
 
             // Queue the write for forwarding. A follower always does this. A leader does it too, while it transfers
             // leadership or is overloaded.
-            consensus.Backpressure.OnProposed(run.Length);
-            replica.Forward(Pack(run, hasProposalId: true), run.Proposer);
+            backpressure.OnProposed(run.Length);
+            replica.Forward(Pack(run, hasProposalId: true), RaftWaiter.Of(run));
         }
 
         for (int i = 0; i < run.Count; i++)
@@ -251,7 +231,7 @@ internal sealed class RequestSubmitter(Consensus consensus, RaftReplica<Proposer
         (RequestQueue queue, ClientRequest write) = (run.Queue, run.First);
         if (write.Watches is { AbortsExec: true })
             return queue.NullReply;
-        if (consensus.Backpressure.IsOverdue)
+        if (backpressure.IsOverdue)
             return Refusal.Overloaded.Reply;
         if (forwards)
             return null; // ForwardingRules makes the following checks when the leader appends it
@@ -268,11 +248,11 @@ internal sealed class RequestSubmitter(Consensus consensus, RaftReplica<Proposer
 
         // A proposal id names the proposing node. A blocking command carries one, so that every node knows where the
         // blocked client is connected.
-        ReadOnlyMemory<byte> payload = Pack(run, hasProposalId: write.MayBlock && consensus.SupportsProposalIds);
-        ProposeResult result = replica.Append(payload, run.Proposer, out EntryId entry);
+        ReadOnlyMemory<byte> payload = Pack(run, hasProposalId: write.MayBlock && group.SupportsProposalIds);
+        ProposeResult result = replica.Append(payload, RaftWaiter.Of(run), out EntryId entry);
         if (result == ProposeResult.Accepted)
         {
-            consensus.Backpressure.OnProposed(payload.Length);
+            backpressure.OnProposed(payload.Length);
 
             // Remember the entry, so that the command can be unblocked. A request that another node relayed has no
             // parsed Command. Whether it blocks is therefore unknown, so its entry is remembered too.

@@ -1,8 +1,7 @@
 using Raft.Core;
 using Raft.Storage;
-using Redis.Server.Frontend.Cluster;
 
-namespace Redis.Server.Frontend.Requests;
+namespace Redis.Server.Replica;
 
 /// <summary>
 /// Decides whether a transaction with WATCH must abort, in a Raft group that still has members of release 0.2.0. Those

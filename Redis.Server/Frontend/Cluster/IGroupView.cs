@@ -1,0 +1,96 @@
+using Raft.Core;
+using Raft.Storage;
+
+namespace Redis.Server.Frontend.Cluster;
+
+/// <summary>What a request needs of the node that receives it.</summary>
+internal enum Need
+{
+    /// <summary>Raft runs on the node.</summary>
+    Member,
+
+    Leader,
+
+    /// <summary>The node leads, or forwards requests to the leader.</summary>
+    LeaderOrProxy,
+}
+
+/// <summary>What this node knows of its Raft group. Read-only and thread-safe.</summary>
+internal interface IGroupView
+{
+    /// <summary>Raised under the consensus lock when role, term or leader has changed.</summary>
+    event Action<RaftChange>? StateChanged;
+
+    NodeIdentity Self { get; }
+
+    /// <summary>Whether this node is a member of a cluster, or is joining one.</summary>
+    bool IsStarted { get; }
+
+    /// <summary>Role, term and leader.</summary>
+    RaftChange State { get; }
+
+    GroupMembers Members { get; }
+
+    /// <summary>A copy of Raft's state; null unless <see cref="IsStarted"/>.</summary>
+    RaftStatus? Status { get; }
+
+    ReplicaStatistics Statistics { get; }
+
+    /// <summary>The connections to the other members.</summary>
+    IReadOnlyList<PeerLink> Links { get; }
+
+    /// <summary>Whether this node is what Redis calls a replica: a member or a joiner that does not lead.</summary>
+    bool IsFollower { get; }
+
+    /// <summary>Whether this node leads, and has applied everything that earlier leaders committed.</summary>
+    bool IsUpToDateLeader { get; }
+
+    /// <summary>Whether this node leads, and a follower may have acknowledged writes not yet committed here.</summary>
+    bool MayTrailFollower { get; }
+
+    /// <summary>On the leader, the index through which a follower may have committed.</summary>
+    long AnnouncedIndex { get; }
+
+    /// <summary>Whether this node leads, or has a connection to the leader.</summary>
+    bool ReachesLeader { get; }
+
+    /// <summary>Whether this node forwards writes to the leader while it is a follower.</summary>
+    bool ForwardsRequests { get; }
+
+    /// <summary>
+    /// The group version. On the leader it includes an increase that is proposed but not yet applied, because every
+    /// member applies the increase before any entry that this leader appends later.
+    /// </summary>
+    int Version { get; }
+
+    /// <summary>
+    /// The version as of the last applied entry. Use this instead of <see cref="Version"/> before proposing an entry
+    /// that older members cannot skip. After a leader change, such an entry may be proposed again, and the new leader's
+    /// log may lack the unapplied increase.
+    /// </summary>
+    int AppliedVersion { get; }
+
+    /// <summary>The timestamp that this node would give an entry as the leader, in Unix milliseconds.</summary>
+    long Time { get; }
+
+    /// <summary>This node's estimate of the leader's clock, by which reads decide whether a key has expired.</summary>
+    long ReadTime();
+
+    PeerLink? LinkTo(int nodeId);
+
+    bool IsConnected(int nodeId) => LinkTo(nodeId) is { IsConnected: true };
+
+    /// <summary>Whether an applied configuration has removed the node with this id.</summary>
+    bool WasRemoved(int nodeId);
+
+    /// <inheritdoc cref="RaftReplica{TWaiter}.CountCopies"/>
+    (bool IsLocal, int Others) CountCopies(long index);
+
+    /// <summary>Null if this node meets the need; otherwise the error reply.</summary>
+    byte[]? RefusalFor(Need need);
+}
+
+/// <summary>The figures that INFO and the metrics show. Those of the log are 0 while Raft is not running.</summary>
+internal sealed record ReplicaStatistics(ReplicaCounters Counters, PeerClocks Clocks, DiskScrubber Scrubber,
+    SyncStatistics? Syncs, long SnapshotBytesReceived, long BackpressureHolds, long LogBytes = 0, long CacheBytes = 0,
+    long CacheEntries = 0, long UncommittedBytes = 0, int PendingProposals = 0);

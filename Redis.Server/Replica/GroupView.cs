@@ -1,0 +1,137 @@
+using Raft.Core;
+using Raft.Storage;
+
+namespace Redis.Server.Replica;
+
+/// <summary>Answers the questions of commands and modules from the replica, under its lock where needed.</summary>
+internal sealed class GroupView(Consensus consensus, CommandContext context, NodeStatus nodeStatus, RaftSection options)
+    : IGroupView
+{
+    public event Action<RaftChange>? StateChanged;
+
+    /// <summary>The index of the log's last entry when this node started.</summary>
+    public long RecoveredIndex { private get; set; }
+
+    /// <summary>The group version that this node has proposed as the leader, or 0.</summary>
+    public Func<int> ProposedVersion { private get; set; } = static () => 0;
+
+    public NodeIdentity Self => consensus.Self;
+
+    public bool IsStarted => Replica.IsStarted;
+
+    public RaftChange State => Replica.State;
+
+    public GroupMembers Members => Replica.Read<GroupMembers?>(MembersOf, null)
+        ?? new GroupMembers(Self.ClusterId, Self.NodeId, 0, null, []);
+
+    public RaftStatus? Status => Replica.Read<RaftStatus?>(static server => server.Status(), null);
+
+    public ReplicaStatistics Statistics
+    {
+        get
+        {
+            ReplicaStatistics always = new(Replica.Counters, Replica.Clocks, Replica.Scrubber,
+                Replica.Files?.Log?.Statistics, Replica.Files?.Snapshots.ReceivedBytes ?? 0,
+                consensus.Backpressure.HoldCount);
+            return Replica.Read((server, log) => always with
+            {
+                LogBytes = log.FileSize,
+                CacheBytes = log.CacheBytes,
+                CacheEntries = log.CacheEntries,
+                UncommittedBytes = server.WaitingBytes,
+                PendingProposals = Replica.PendingCount,
+            }, always);
+        }
+    }
+
+    public IReadOnlyList<PeerLink> Links => consensus.Mesh.Links;
+
+    public bool IsFollower => nodeStatus.State != NodeState.Uninitialized && State.Role != RaftRole.Leader;
+
+    public bool IsUpToDateLeader =>
+        Replica.Read(server => server.Role == RaftRole.Leader && HasAppliedRecoveredLog(server), false);
+
+    public bool MayTrailFollower =>
+        Replica.Read(static server => server.AnnouncedIndex > server.Cursors.Committed, false);
+
+    public long AnnouncedIndex => Replica.Read(static server => server.AnnouncedIndex, 0L);
+
+    public bool ReachesLeader => Replica.ReachesLeader;
+
+    /// <summary>Whether all members understand the ids by which a node recognizes its own entries.</summary>
+    public bool SupportsProposalIds => Version >= GroupVersion.ProposalIds;
+
+    public bool ForwardsRequests => options.FollowerProxy && SupportsProposalIds;
+
+    public int Version => Math.Max(context.Version, ProposedVersion());
+
+    public int AppliedVersion => context.Version;
+
+    public long Time => consensus.Clock.Now;
+
+    private RaftReplica<RaftWaiter> Replica => consensus.Replica;
+
+    private long AppliedIndex => consensus.ApplyLoop.AppliedIndex;
+
+    public long ReadTime() => State.Role == RaftRole.Leader ? Time : Replica.LeaderTime ?? Time;
+
+    public PeerLink? LinkTo(int nodeId) => consensus.Mesh.LinkTo(nodeId);
+
+    // A snapshot discards the configurations before it, so the index is read under the lock that guards them.
+    public bool WasRemoved(int nodeId) => Replica.Read(
+        server => server.ConfigurationAt(Math.Max(AppliedIndex, server.Cursors.Applied)).HasRemoved(nodeId), false);
+
+    public (bool IsLocal, int Others) CountCopies(long index) => Replica.CountCopies(index);
+
+    public byte[]? RefusalFor(Need need)
+    {
+        if (need == Need.Member ? IsStarted : need == Need.LeaderOrProxy && ForwardsRequests)
+            return null;
+
+        bool willForward = need == Need.LeaderOrProxy && options.FollowerProxy;
+        return Replica.Read(server => RefusalUnlessLeader(server, willForward && server.Leader != 0),
+            RefusalUnlessLeader(server: null, willForward: false))?.Reply;
+    }
+
+    /// <summary>Decides how this node refuses a request that it can neither serve nor forward.</summary>
+    /// <param name="server">Null if Raft is not running; otherwise the caller must hold its lock.</param>
+    /// <param name="willForward">
+    /// Whether this node will forward the request once it has caught up. It then redirects nobody, because its clients
+    /// may not understand MOVED.
+    /// </param>
+    public Refusal? RefusalUnlessLeader(RaftServer? server, bool willForward) => nodeStatus.State switch
+    {
+        NodeState.Uninitialized => Refusal.NoCluster,
+        NodeState.Joining => Refusal.Joining,
+        NodeState.Loading => Refusal.Loading,
+        _ when server?.Role == RaftRole.Leader => null,
+        _ when willForward => Refusal.Loading,
+        _ when server?.Configuration.Find(server.Leader) is { } leader =>
+            Refusal.Moved.To(slot: 0, HostPort.WithoutBrackets(leader.Address)),
+        _ => Refusal.NoLeader,
+    };
+
+    /// <summary>
+    /// Whether a new leader has applied what was committed before its term, or a follower has applied the log that it
+    /// had at startup. Until then not even stale reads are served, because they would miss keys that were written long
+    /// ago. Called under the consensus lock.
+    /// </summary>
+    public bool HasAppliedRecoveredLog(RaftServer server)
+    {
+        Affinity.Require(ThreadRole.Consensus);
+        long applied = AppliedIndex;
+        RaftLog log = Replica.Files!.Log!;
+        return server.Role == RaftRole.Leader
+            ? applied >= log.Base.Index && log.TermAt(applied) == server.Term
+            : applied >= Math.Min(RecoveredIndex, log.Last.Index);
+    }
+
+    public void OnStateChanged(RaftChange change) => StateChanged?.Invoke(change);
+
+    private GroupMembers MembersOf(RaftServer server)
+    {
+        Member? leader = server.Configuration.Find(server.Leader);
+        return new GroupMembers(Self.ClusterId, Self.NodeId, server.Term, leader,
+            [.. server.Configuration.Members.OrderBy(member => member != leader)]);
+    }
+}
