@@ -49,6 +49,8 @@ public sealed class HostedProcesses : IDisposable
         cluster.Enter(follower, "second 2", "second is scheduled");
         cluster._nodes[leader].Kill();
         cluster.WaitFor("second runs");
+        cluster.WaitFor("second is due", except: leader);
+        cluster.WaitFor("node ", except: leader);
         cluster.Enter(follower, "distant", "distant is cancelled");
         cluster.Enter(follower, "third 0", "third is scheduled");
         cluster.WaitFor("third runs", except: leader);

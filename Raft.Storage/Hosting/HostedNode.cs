@@ -57,7 +57,7 @@ internal sealed class HostedNode<TResult>(IHostApplicationLifetime host) : IHost
             return;
 
         await HandOverAsync(_node, cancellationToken).ConfigureAwait(false);
-        await DisposeAsync().ConfigureAwait(false);
+        await _node.StopAsync(cancellationToken).ConfigureAwait(false);
         if (_stopsHost && _opening is { IsCompletedSuccessfully: true })
             await _node.Completion.ConfigureAwait(false); // rethrows a failure of the node to the host
     }

@@ -65,4 +65,25 @@ public static class RaftServiceCollectionExtensions
     /// <returns>A builder for the node's settings.</returns>
     public static OptionsBuilder<RaftHostOptions> AddRaftNode(this IServiceCollection services, string? name = null) =>
         services.AddRaftNode<NoState, NoState>(name);
+
+    /// <summary>
+    /// Restores a backup into the directory of a registered node, with that node's settings, as the first node of a new
+    /// cluster (<see cref="RaftNode.RestoreAsync"/>). Call it on one node only, before the host starts:
+    /// <c>await app.Services.RestoreRaftNodeAsync(backup)</c>. Start the others with empty directories.
+    /// </summary>
+    /// <param name="services">The host's services.</param>
+    /// <param name="backup">What <see cref="RaftNode{TResult}.BackupAsync"/> wrote.</param>
+    /// <param name="name">The name with which the node was added, if any.</param>
+    /// <param name="cancellationToken">Cancels the wait, but not work that has begun.</param>
+    /// <exception cref="ArgumentException">A setting is missing or wrong, or no node has this name.</exception>
+    /// <inheritdoc cref="RaftNode.RestoreAsync" path="/exception"/>
+    public static Task RestoreRaftNodeAsync(
+        this IServiceProvider services, Stream backup, string? name = null,
+        CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(services);
+        RaftHostOptions options = services.GetRequiredService<IOptionsMonitor<RaftHostOptions>>().Get(name);
+        return RaftNode.RestoreAsync(
+            options.ToNodeOptions(services.GetRequiredService<ILoggerFactory>()), backup, cancellationToken);
+    }
 }

@@ -34,7 +34,7 @@ internal sealed class CallFailures<TResult>(
 
     public RaftUnavailableException Unavailable(string reason, bool isTransient = true)
     {
-        if (member.Ended.IsCompleted)
+        if (member.Ended.IsCompleted || isDisposed())
             return Stopped();
 
         string message = $"Within {options.Timeout.TotalSeconds:0.###} s {reason}: nothing was done. {Diagnosis()}";

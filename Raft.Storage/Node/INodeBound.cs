@@ -11,6 +11,9 @@ internal interface INodeBound<TResult>
     /// <summary>What a snapshot would lose, as last seen; null if nothing. Read by any thread.</summary>
     string? SnapshotLoss => null;
 
+    /// <summary>The timer that the latest entry has fired; null if it was no timer's. Read on the apply loop.</summary>
+    FiredTimer? Fired => null;
+
     /// <summary>Returns to the initial state if an earlier node has used the instance. Called before Bind.</summary>
     /// <exception cref="InvalidOperationException">That node still runs, or the state cannot be reset.</exception>
     void Reset();

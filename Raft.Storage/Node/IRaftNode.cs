@@ -42,6 +42,10 @@ public interface IRaftNode<TResult>
     /// <inheritdoc cref="RaftNode{TResult}.Watch(CancellationToken)"/>
     IAsyncEnumerable<AppliedEntry<TResult>> Watch(CancellationToken cancellationToken = default);
 
+    /// <inheritdoc cref="RaftNode{TResult}.WatchClusterAsync(CancellationToken)"/>
+    IAsyncEnumerable<ClusterEvent> WatchClusterAsync(CancellationToken cancellationToken = default) =>
+        throw new NotSupportedException();
+
     /// <inheritdoc cref="RaftNode{TResult}.LeadAsync(CancellationToken)"/>
     Task<RaftLeadership> LeadAsync(CancellationToken cancellationToken = default);
 

@@ -12,6 +12,7 @@ internal sealed class LeadershipSignal(LeaderWork work) : IDisposable
     // Cancelled when the current leadership ends; null while this node does not lead.
     private CancellationTokenSource? _end;
     private long _term;
+    private bool _isDisposed;
 
     public LeaderWork Work => work;
 
@@ -32,7 +33,7 @@ internal sealed class LeadershipSignal(LeaderWork work) : IDisposable
     {
         lock (_lock)
         {
-            if (term == _term)
+            if (term == _term || _isDisposed)
                 return;
 
             _term = term;
@@ -51,8 +52,15 @@ internal sealed class LeadershipSignal(LeaderWork work) : IDisposable
         }
     }
 
-    /// <summary>Ends the leadership, because the node has stopped.</summary>
-    public void Dispose() => Update(0);
+    /// <summary>Ends the leadership and signals no further one, because the node is stopping.</summary>
+    public void Dispose()
+    {
+        lock (_lock)
+        {
+            Update(0);
+            _isDisposed = true;
+        }
+    }
 
     private static TaskCompletionSource<RaftLeadership> New() =>
         new(TaskCreationOptions.RunContinuationsAsynchronously);

@@ -6,12 +6,13 @@ namespace Raft.Storage.Node;
 /// <summary>Runs the calls of a <see cref="RaftNode{TResult}"/> that change the members or the leader.</summary>
 internal sealed class MembershipCalls<TResult>(
     RaftNode<TResult> node, RaftNodeOptions options, NodeMember member, ClusterMembership cluster,
-    RequestQueue requests, CallFailures<TResult> failures, CancellationToken stopping)
+    RequestQueue requests, CallDrain drain, CallFailures<TResult> failures, CancellationToken stopping)
 {
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(10);
 
     public async Task HandOverAsync(CancellationToken cancellationToken)
     {
+        using CallDrain.Scope call = drain.Enter();
         node.EnsureRunning();
         requests.Submit(); // earlier proposals are appended before the transfer blocks the log
         member.Leadership.Work.ExemptCaller();
@@ -62,6 +63,7 @@ internal sealed class MembershipCalls<TResult>(
 
     public async Task RecoverAloneAsync(CancellationToken cancellationToken)
     {
+        using CallDrain.Scope call = drain.Enter();
         node.EnsureHasState();
         using Deadline deadline = new(options, cancellationToken);
         bool isMember = false;
@@ -99,6 +101,7 @@ internal sealed class MembershipCalls<TResult>(
     /// </summary>
     public async Task ChangeAsync(MembershipRequest request, string subject, CancellationToken cancellationToken)
     {
+        using CallDrain.Scope call = drain.Enter();
         node.EnsureRunning();
         if (request.NodeId == node.NodeId ? request.TakesVote : request.Change == MembershipChange.TransferLeadership)
             member.Leadership.Work.ExemptCaller();

@@ -102,11 +102,22 @@ internal sealed class NodeMember
     /// </summary>
     public bool HasRecovered => _hasRecovered || Inspect(CheckRecovery, false);
 
+    /// <summary>
+    /// Whether pending calls can still get their answers: committed entries wait for the state machine, or this node is
+    /// connected to its leader, or to enough voters to be or elect one.
+    /// </summary>
+    public bool CanFinishCalls => Inspect(
+        server => _loop.AppliedIndex < server.Cursors.Committed || IsConnectedTo(server.Leader)
+            || IsConnectedToMajority(server),
+        otherwise: false);
+
     /// <summary>Whether another node has reported that this one is no longer a member.</summary>
     public bool WasRemoved { get; private set; }
 
     /// <summary>Signals when this node begins and ceases to lead.</summary>
     public LeadershipSignal Leadership { get; }
+
+    public ClusterEvents Events { get; } = new();
 
     /// <summary>Completes when the node has stopped; faulted if it failed.</summary>
     public Task Ended => _ended.Task;
@@ -160,6 +171,11 @@ internal sealed class NodeMember
         };
         _isMember = true; // admit peers from now on; must be set before Raft dials them
         Replica.Start(options, snapshot);
+        using (_driver.Steps.Lock())
+        {
+            if (_driver.Steps.Server is { } server)
+                PublishView(server); // now, and not at the first tick
+        }
     }
 
     /// <inheritdoc cref="RaftReplica.Step"/>
@@ -211,6 +227,7 @@ internal sealed class NodeMember
             Replica.Stop();
             _network.Dispose();
             UpdateLeadership();
+            Events.Close();
         }
 
         if (exception is null)
@@ -237,6 +254,8 @@ internal sealed class NodeMember
     TimeSpan IReplicaHost.RequestTimeout => _options.Timeout;
 
     bool IReplicaHost.AllowsFollowerCommit => Protocol.Required >= NodeCodec.FollowerCommitVersion;
+
+    void IReplicaHost.OnStepCompleted(RaftServer server) => PublishView(server);
 
     void IReplicaHost<Request>.OnCommitted(in LogEntry entry, ProposalId id, in Request waiter)
     {
@@ -349,6 +368,14 @@ internal sealed class NodeMember
             && _loop.AppliedIndex >= Math.Min(_recoveryIndex, server.Cursors.Last);
     }
 
+    private bool IsConnectedToMajority(RaftServer server)
+    {
+        Member[] voters = [.. server.Configuration.Members.Where(member => member.IsVoter)];
+        return 2 * voters.Count(voter => voter.Id == server.NodeId || IsConnectedTo(voter.Id)) > voters.Length;
+    }
+
+    private bool IsConnectedTo(int peer) => _network.LinkTo(peer)?.Queue is not null;
+
     private bool IsUnderstoodByAll(byte[] entry) => Protocol.Required >= NodeCodec.TypedVersion
         || ((_protocol.AllowsEscapes || !TokenEntry.IsEscaped(entry))
             && NeedsTypedVersion?.Invoke(entry.AsSpan(^TokenEntry.PayloadLength(entry)..)) != true);
@@ -419,6 +446,9 @@ internal sealed class NodeMember
     /// <summary>The admission check for every proposal.</summary>
     private ProposalRefusal Admit(int length) => IsBootstrapping ? ProposalRefusal.Deferred
         : Replica.Disk.HasSpaceFor(length) ? ProposalRefusal.None : ProposalRefusal.DiskIsFull;
+
+    private void PublishView(RaftServer server) =>
+        Events.Update(server.Role, server.Term, server.Leader, server.Configuration.Members);
 
     private void UpdateLeadership() =>
         Leadership.Update(State.Role == RaftRole.Leader && !IsBootstrapping ? State.Term : 0);

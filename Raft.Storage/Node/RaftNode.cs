@@ -85,6 +85,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private readonly NodeMember _member;
     private readonly INodeBound<TResult>? _typed;
     private readonly RequestQueue _requests;
+    private readonly CallDrain _drain;
     private NodeNetwork _network = null!;
     private readonly NodeMeter _meter;
     private readonly IdleHeartbeats _idleHeartbeats;
@@ -96,6 +97,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private readonly MembershipCalls<TResult> _calls;
     private readonly CallFailures<TResult> _failures;
     private readonly TaskCompletionSource _firstCall = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource _disposed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Watchers<TResult> _watchers = new();
     private readonly StateMachineLoop<TResult> _loop;
     private Task _joining = Task.CompletedTask;
@@ -120,12 +122,13 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _member.Replica.Housekeeping += _loop.Watchdog.Check;
         _member.Replica.Driver.Forwarding.OnCovered = _loop.OnCovered;
         _requests = new RequestQueue(_member, options, TryReadLocally, request => _failures!.Describe(request));
+        _drain = new CallDrain(_member, _requests, options.Timeout);
         _membership = new NodeMembership(
             options, _member, _network, EnterCluster,
             () => _requests.ReadAsync(new ReadRequest<bool>(static () => true), CancellationToken.None), _logger);
         _stopping = _stop.Token;
         _failures = new(options, _member, _membership.Cluster, _loop, () => _isDisposed != 0);
-        _calls = new(this, options, _member, _membership.Cluster, _requests, _failures, _stopping);
+        _calls = new(this, options, _member, _membership.Cluster, _requests, _drain, _failures, _stopping);
         _idleHeartbeats = new IdleHeartbeats(options);
         _member.Replica.Housekeeping += _idleHeartbeats.Update;
         _member.Replica.StartClock();
@@ -258,6 +261,19 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         return _watchers.Add(cancellationToken);
     }
 
+    /// <summary>
+    /// Streams this node's view of its cluster: first the current one, and then one for each change of the leader, of
+    /// this node's role, or of the members. The view may be stale, so use <see cref="LeadAsync"/> for a leader's work.
+    /// </summary>
+    /// <param name="cancellationToken">Ends the stream with an <see cref="OperationCanceledException"/>.</param>
+    /// <returns>A stream that ends when the node stops; its last event has no leader. A reader that lags by more than
+    /// 1,024 events misses the oldest, and the next one that it gets has the flags of all that differs.</returns>
+    public IAsyncEnumerable<ClusterEvent> WatchClusterAsync(CancellationToken cancellationToken = default)
+    {
+        ObjectDisposedException.ThrowIf(_isDisposed != 0, this);
+        return _member.Events.ReadAllAsync(cancellationToken);
+    }
+
     /// <summary>Waits until this node is the leader.</summary>
     /// <param name="cancellationToken">Cancels the wait.</param>
     /// <returns>The leadership, which may already have ended.</returns>
@@ -349,6 +365,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     public async Task BackupAsync(Stream destination, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(destination);
+        using CallDrain.Scope inFlight = _drain.Enter();
         EnsureHasState();
         using NodeMeter.Call call = _meter.Begin("backup");
         using CancellationTokenSource ended =
@@ -397,6 +414,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <exception cref="RaftUnavailableException">No snapshot was taken; the message names the cause.</exception>
     public async Task TakeSnapshotAsync(CancellationToken cancellationToken = default)
     {
+        using CallDrain.Scope inFlight = _drain.Enter();
+
         // The read waits while the state is being recovered or replaced.
         await ReadLocalAsync(static () => true, cancellationToken).ConfigureAwait(false);
         Task<string?> taking = _member.Replica.Snapshots.TakeAsync(keepsTail: true, waits: true);
@@ -417,32 +436,56 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <returns>Inconclusive without a leader, without digests, or while a member runs an older release.</returns>
     public async Task<StateComparison> CompareStatesAsync(CancellationToken cancellationToken = default)
     {
+        using CallDrain.Scope inFlight = _drain.Enter();
         EnsureHasState();
         return await _member.Replica.Digests.CompareAsync().WaitAsync(cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>
-    /// Stops the node and fails its pending calls. It remains a member, so the cluster expects it back.
+    /// Refuses new calls, lets those in flight finish, and stops the node. It waits for them only while it reaches a
+    /// leader or a majority, and no longer than <see cref="RaftNodeOptions.Timeout"/>; the remaining ones fail. The
+    /// node remains a member, so the cluster expects it back.
     /// </summary>
-    public async ValueTask DisposeAsync()
+    public ValueTask DisposeAsync() => new(StopAsync(CancellationToken.None));
+
+    /// <summary>Disposes of the node.</summary>
+    /// <param name="cancellation">Ends the wait for the calls in flight; the node stops all the same.</param>
+    internal async Task StopAsync(CancellationToken cancellation)
     {
         // The others elect a leader as soon as the connections close, so this leader's work must end first.
         _member.Leadership.Work.ExemptCaller();
         await _member.Leadership.Work.PauseAsync().ConfigureAwait(false);
+        _member.Leadership.Dispose();
         if (Interlocked.Exchange(ref _isDisposed, 1) != 0)
+        {
+            await _disposed.Task.ConfigureAwait(false);
             return;
+        }
 
-        // Submit the calls that still wait to be batched. Otherwise they would be refused below, whereas without
-        // batching they would already have reached Raft.
-        _requests.Submit();
-        lock (_opening)
-            _member.Dispose();
+        try
+        {
+            _loop.LimitStop(_options.Timeout - await _drain.RunAsync(cancellation).ConfigureAwait(false));
+            lock (_opening)
+                _member.Dispose();
 
-        _requests.Dispose();
-        await _ending.ConfigureAwait(false);
-        await _joining.ConfigureAwait(false);
-        await Task.Run(Close).ConfigureAwait(false);
-        _stop.Dispose();
+            _requests.Dispose();
+            await _ending.ConfigureAwait(false);
+            await _joining.ConfigureAwait(false);
+            await Task.Run(Close, CancellationToken.None).ConfigureAwait(false);
+            _stop.Dispose();
+        }
+        finally
+        {
+            _disposed.SetResult();
+        }
+    }
+
+    /// <summary>As <see cref="Watch"/>, for a typed state machine that converts the entries.</summary>
+    internal IAsyncEnumerable<T> WatchAs<T>(
+        Func<AppliedEntry<TResult>, FiredTimer?, T> convert, CancellationToken cancellation)
+    {
+        EnsureHasState();
+        return _watchers.Add(convert, cancellation);
     }
 
     internal void Open()

@@ -56,6 +56,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
     private bool _isSubmitScheduled;
     private bool _isDeadlineTimerSet;
     private bool _isRetryTimerSet;
+    private bool _isClosed;
     private bool _isStopped;
 
     /// <param name="member">The replica host to which the requests are submitted.</param>
@@ -78,6 +79,16 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         TimeSpan never = Timeout.InfiniteTimeSpan;
         _deadlineTimer = _time.CreateTimer(_ => OnDeadline(), null, never, never);
         _retryTimer = Platform.Time.CreateTimer(_ => OnRetry(), null, never, never);
+    }
+
+    /// <summary>Whether a request still waits for its answer.</summary>
+    public bool HasPending
+    {
+        get
+        {
+            lock (_lock)
+                return _byDeadline.Count > 0;
+        }
     }
 
     private bool IsStopped => _isStopped || _member.Ended.IsCompleted;
@@ -175,6 +186,13 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
             ? new OperationCanceledException(request.Cancellation) : _describeFailure(request);
     }
 
+    /// <summary>Refuses new requests. Those that are queued continue, and may be retried.</summary>
+    public void Close()
+    {
+        lock (_lock)
+            _isClosed = true;
+    }
+
     /// <summary>
     /// Refuses all requests that were not submitted. The node answers the submitted requests when it stops.
     /// </summary>
@@ -182,7 +200,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
     {
         lock (_lock)
         {
-            _isStopped = true;
+            (_isClosed, _isStopped) = (true, true);
             RefuseUnsubmitted();
             _deadlineTimer.Dispose();
             _retryTimer.Dispose();
@@ -201,7 +219,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
     private bool Add(Request request, CancellationToken cancellation)
     {
         (request.Queue, request.Cancellation) = (this, cancellation);
-        if (_isStopped)
+        if (_isClosed)
         {
             request.Refuse(ProposeResult.NotLeader);
             return false;

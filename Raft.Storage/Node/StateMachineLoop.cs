@@ -32,8 +32,8 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
     private readonly Watchers<TResult> _watchers;
     private readonly HashSet<long> _skippedEntries;
     private readonly ILogger _logger;
-    private readonly TimeSpan _stopTimeout;
     private readonly Action<LogEntry>? _observer;
+    private TimeSpan _stopTimeout;
     private RefusalRecord? _refusals;
     private volatile bool _isStopped;
     private volatile bool _isAbandoned;
@@ -48,7 +48,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         _watchers = watchers;
         _results = new TokenResults<TResult>(machine as IResultFormat<TResult>);
         _skippedEntries = [.. options.SkippedEntries];
-        _stopTimeout = TimeSpan.FromMilliseconds(Math.Clamp(options.Timeout.TotalMilliseconds, 1000, int.MaxValue));
+        LimitStop(options.Timeout);
         _logger = logger;
         _observer = options.EntryObserver;
         Watchdog = new StateMachineWatchdog(options.Timeout, logger);
@@ -87,6 +87,10 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
                 _machine.GetType().Name);
         }
     }
+
+    /// <summary>Sets how long disposal waits for a state machine that hangs; at least a second.</summary>
+    public void LimitStop(TimeSpan limit) =>
+        _stopTimeout = TimeSpan.FromMilliseconds(Math.Clamp(limit.TotalMilliseconds, 1000, int.MaxValue));
 
     public override void Enqueue(Action action) => Enqueue(new StateMachineWork(default, default, null, action));
 
@@ -286,7 +290,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
 
         SetApplied(entry.Id, entry.Time);
         if (_watchers.Count > 0)
-            _watchers.Publish(unwrapped, Detach(result));
+            _watchers.Publish(unwrapped, Detach(result), _typed?.Fired);
 
         waiter?.Complete(Detach(result));
     }

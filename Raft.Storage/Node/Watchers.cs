@@ -1,7 +1,11 @@
+using System.Runtime.CompilerServices;
 using System.Threading.Channels;
 using Raft.Core;
 
 namespace Raft.Storage.Node;
+
+/// <summary>A timer that an entry has fired, with its serialized command. The entry itself holds neither.</summary>
+internal readonly record struct FiredTimer(string Name, byte[] Command);
 
 /// <summary>Streams applied entries to the subscribers of <see cref="RaftNode{TResult}.Watch"/>.</summary>
 /// <param name="maxPendingBytes">Payload bytes that a subscriber may lag behind.</param>
@@ -27,7 +31,14 @@ internal sealed class Watchers<TResult>(long maxPendingBytes = 256 * 1024 * 1024
     public int Count => _subscriptions.Length;
 
     /// <summary>Subscribes to all entries that are applied from now on.</summary>
-    public IAsyncEnumerable<AppliedEntry<TResult>> Add(CancellationToken cancellation)
+    public IAsyncEnumerable<AppliedEntry<TResult>> Add(CancellationToken cancellation) =>
+        Add(static (applied, _) => applied, cancellation);
+
+    /// <summary>Subscribes to all entries that are applied from now on.</summary>
+    /// <param name="convert">Runs on the reader's thread, so it costs the apply loop nothing.</param>
+    /// <param name="cancellation">Ends the subscription.</param>
+    public IAsyncEnumerable<T> Add<T>(
+        Func<AppliedEntry<TResult>, FiredTimer?, T> convert, CancellationToken cancellation)
     {
         Subscription subscription = new(this, cancellation);
         lock (_lock)
@@ -39,22 +50,22 @@ internal sealed class Watchers<TResult>(long maxPendingBytes = 256 * 1024 * 1024
         }
 
         subscription.ObserveCancellation();
-        return subscription;
+        return subscription.ReadAllAsync(convert, CancellationToken.None);
     }
 
     /// <summary>Publishes an entry. Called on the apply loop.</summary>
-    public void Publish(in LogEntry entry, TResult result)
+    public void Publish(in LogEntry entry, TResult result, FiredTimer? timer = null)
     {
         WeakReference<Subscription>[] subscriptions = _subscriptions;
         if (subscriptions.Length == 0)
             return;
 
         // Copy the payload, because the log reuses its memory once the entry is applied.
-        AppliedEntry<TResult> applied = new(entry with { Payload = entry.Payload.ToArray() }, result);
+        Item item = new(new(entry with { Payload = entry.Payload.ToArray() }, result), timer);
         foreach (WeakReference<Subscription> weak in subscriptions)
         {
             if (weak.TryGetTarget(out Subscription? subscription))
-                subscription.Publish(applied);
+                subscription.Publish(item);
             else
                 Remove(weak);
         }
@@ -89,11 +100,14 @@ internal sealed class Watchers<TResult>(long maxPendingBytes = 256 * 1024 * 1024
         }
     }
 
-    private sealed class Subscription : IAsyncEnumerable<AppliedEntry<TResult>>
+    private readonly record struct Item(AppliedEntry<TResult> Applied, FiredTimer? Timer)
     {
-        private readonly Channel<AppliedEntry<TResult>> _channel =
-            Channel.CreateBounded<AppliedEntry<TResult>>(MaxPendingEntries);
+        public int Length => Applied.Entry.Payload.Length + (Timer?.Command.Length ?? 0);
+    }
 
+    private sealed class Subscription
+    {
+        private readonly Channel<Item> _channel = Channel.CreateBounded<Item>(MaxPendingEntries);
         private readonly Watchers<TResult> _owner;
         private readonly CancellationToken _cancellation;
         private CancellationTokenRegistration _registration;
@@ -117,13 +131,13 @@ internal sealed class Watchers<TResult>(long maxPendingBytes = 256 * 1024 * 1024
             _registration = _cancellation.Register(() => owner.Remove(weak));
         }
 
-        public void Publish(in AppliedEntry<TResult> applied)
+        public void Publish(in Item item)
         {
-            int length = applied.Entry.Payload.Length;
+            int length = item.Length;
             // The limit applies to the backlog before this entry, so a single large entry always passes.
             if (Interlocked.Add(ref _pendingBytes, length) - length > _owner._maxPendingBytes)
                 End($"the reader is more than {_owner._maxPendingBytes} bytes behind");
-            else if (!_channel.Writer.TryWrite(applied))
+            else if (!_channel.Writer.TryWrite(item))
                 End($"the reader is {MaxPendingEntries} entries behind");
         }
 
@@ -134,7 +148,9 @@ internal sealed class Watchers<TResult>(long maxPendingBytes = 256 * 1024 * 1024
             _owner.Remove(Weak);
         }
 
-        public async IAsyncEnumerator<AppliedEntry<TResult>> GetAsyncEnumerator(CancellationToken cancellationToken)
+        public async IAsyncEnumerable<T> ReadAllAsync<T>(
+            Func<AppliedEntry<TResult>, FiredTimer?, T> convert,
+            [EnumeratorCancellation] CancellationToken cancellationToken)
         {
             using CancellationTokenSource both =
                 CancellationTokenSource.CreateLinkedTokenSource(_cancellation, cancellationToken);
@@ -146,11 +162,10 @@ internal sealed class Watchers<TResult>(long maxPendingBytes = 256 * 1024 * 1024
 
             try
             {
-                await foreach (AppliedEntry<TResult> applied in
-                    _channel.Reader.ReadAllAsync(both.Token).ConfigureAwait(false))
+                await foreach (Item item in _channel.Reader.ReadAllAsync(both.Token).ConfigureAwait(false))
                 {
-                    Interlocked.Add(ref _pendingBytes, -applied.Entry.Payload.Length);
-                    yield return applied;
+                    Interlocked.Add(ref _pendingBytes, -item.Length);
+                    yield return convert(item.Applied, item.Timer);
                 }
             }
             finally

@@ -233,7 +233,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
         }
         catch (Exception exception) when (exception is RaftUnavailableException or ObjectDisposedException)
         {
-            throw new RaftWatchEndedException(Node.Completion.IsCompleted
+            throw new RaftWatchEndedException(Node.Completion.IsCompleted || exception is ObjectDisposedException
                 ? "the node has stopped" : "the node is cut off from the majority, and may miss changes");
         }
     }

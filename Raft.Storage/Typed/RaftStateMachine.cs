@@ -36,6 +36,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     private volatile RaftNode<TResult>? _node;
     private bool _areTimersRunning;
     private LogEntry? _entry;
+    private FiredTimer? _fired;
     private byte[]? _initialState;
     private string? _initialLoss;
     private bool _isUsed;
@@ -97,6 +98,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     string? INodeBound<TResult>.SnapshotLoss => _verifier.Loss;
 
+    FiredTimer? INodeBound<TResult>.Fired => _fired;
+
     private ILogger Logger => _node?.Logger ?? NullLogger.Instance;
 
     private RaftNode<TResult> Node => _node ?? throw NodeBinding.Unbound(this);
@@ -141,6 +144,15 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         ArgumentNullException.ThrowIfNull(read);
         return Node.ReadLocalAsync(() => read(State), cancellationToken);
     }
+
+    /// <summary>
+    /// Streams every command that this node applies from now on, in order and with its result. That includes the
+    /// commands of timers, but not refused ones or retries. If it is called within a read function, the stream begins
+    /// with the first command after the state that the function sees.
+    /// </summary>
+    /// <inheritdoc cref="RaftNode{TResult}.Watch" path="/param|/returns"/>
+    public IAsyncEnumerable<AppliedCommand<TCommand, TResult>> WatchAsync(
+        CancellationToken cancellationToken = default) => Node.WatchAs(ToAppliedCommand, cancellationToken);
 
     /// <summary>
     /// Applies a committed command. It must be deterministic: use only the command, <see cref="State"/> and
@@ -324,11 +336,26 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     TResult IResultFormat<TResult>.Read(ReadOnlySpan<byte> bytes) => _results.Read(bytes);
 
+    /// <summary>The entry for a command. Internal for the simulator, which has no <see cref="RaftNode"/>.</summary>
+    internal byte[] Encode(TCommand command, NodeMember member) => _commands.Encode(command, member);
+
+    /// <summary>The entries that a leader has to propose now, for the simulator.</summary>
+    internal ReadOnlyMemory<byte>[] DueTicks(NodeMember member) => _timers.DueTicks(member, out _);
+
+    /// <summary>Reads the command again, because the one that Apply got may have become part of the state.</summary>
+    internal AppliedCommand<TCommand, TResult> ToAppliedCommand(AppliedEntry<TResult> applied, FiredTimer? timer)
+    {
+        LogEntry entry = applied.Entry;
+        TCommand command = timer is { } fired
+            ? _commands.Decode(entry.Payload.Span, fired.Command) : _commands.Decode(entry.Payload);
+        return new(command, applied.Result, entry.Id, entry.Time, timer?.Name);
+    }
+
     private Task<TResult> ProposeCommandAsync(TCommand command, Guid? token, CancellationToken cancellation)
     {
         try
         {
-            return Node.ProposeEntryAsync(_commands.Encode(command, Node.Member), token, cancellation);
+            return Node.ProposeEntryAsync(Encode(command, Node.Member), token, cancellation);
         }
         catch (SerializationException exception)
         {
@@ -339,7 +366,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     /// <summary>Reads an entry's command. For a tick, it removes the due timer and reads that timer's.</summary>
     private TCommand Decode(in LogEntry entry, out string? timer)
     {
-        timer = null;
+        (timer, _fired) = (null, null);
         try
         {
             if (!TypedEntry.IsTick(entry.Payload.Span))
@@ -347,6 +374,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
             (timer, byte[] command) =
                 _timers.Fire(entry.Time) ?? throw Refuse(new InvalidOperationException("No timer is due."));
+            _fired = new FiredTimer(timer, command);
             return _commands.Decode(entry.Payload.Span, command);
         }
         catch (SerializationException exception)

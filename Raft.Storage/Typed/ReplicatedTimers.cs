@@ -125,11 +125,9 @@ internal sealed class ReplicatedTimers
             {
                 RaftLeadership leadership = await node.LeadAsync().ConfigureAwait(false);
                 Task changed = _earliestChanged.Next;
-                (int due, TimeSpan sleep) = FindDue(node.Member.Time);
-                if (due > 0)
+                if (DueTicks(node.Member, out TimeSpan sleep) is { Length: > 0 } ticks)
                 {
-                    ReadOnlyMemory<byte> tick = new[] { TickKind(node.Member) };
-                    await Task.WhenAll(node.ProposeEach(Enumerable.Repeat(tick, due))).ConfigureAwait(false);
+                    await Task.WhenAll(node.ProposeEach(ticks)).ConfigureAwait(false);
                 }
                 else
                 {
@@ -143,6 +141,13 @@ internal sealed class ReplicatedTimers
                 await Task.Delay(RetryPause).ConfigureAwait(false);
             }
         }
+    }
+
+    /// <summary>Returns a tick for each timer that is due, and how long to sleep if there is none.</summary>
+    public ReadOnlyMemory<byte>[] DueTicks(NodeMember member, out TimeSpan sleep)
+    {
+        (int due, sleep) = FindDue(member.Time);
+        return due == 0 ? [] : [.. Enumerable.Repeat<ReadOnlyMemory<byte>>(new[] { TickKind(member) }, due)];
     }
 
     private static byte TickKind(NodeMember member)

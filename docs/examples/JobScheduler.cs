@@ -97,10 +97,36 @@ public static class JobScheduler
         builder.Services.AddRaftNode<Jobs, string>().BindConfiguration("Raft");
         builder.Services.AddHostedService<JobRunner>();
         IHost host = builder.Build();
+        if (builder.Configuration["restore"] is { } path)
+        {
+            await using FileStream backup = File.OpenRead(path);
+            await host.Services.RestoreRaftNodeAsync(backup);
+        }
+
         Jobs jobs = host.Services.GetRequiredService<Jobs>();
         await host.StartAsync();
         _ = Task.Run(() => ReadCommandsAsync(jobs));
+        _ = ShowTimersAsync(jobs);
+        _ = ShowLeadersAsync(host.Services.GetRequiredService<IRaftNode<string>>());
         await host.WaitForShutdownAsync();
+    }
+
+    private static async Task ShowTimersAsync(Jobs jobs)
+    {
+        await foreach (AppliedCommand<JobCommand, string> applied in jobs.WatchAsync())
+        {
+            if (applied.Timer is not null)
+                Console.WriteLine($"{applied.Command.Job} is {applied.Result}");
+        }
+    }
+
+    private static async Task ShowLeadersAsync(IRaftNode<string> node)
+    {
+        await foreach (ClusterEvent view in node.WatchClusterAsync())
+        {
+            if (view.Changes.HasFlag(ClusterChanges.Leader) && view.Leader != 0)
+                Console.WriteLine($"node {view.Leader} leads in term {view.Term}");
+        }
     }
 
     private static async Task ReadCommandsAsync(Jobs jobs)

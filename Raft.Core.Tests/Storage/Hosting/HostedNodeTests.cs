@@ -1,3 +1,4 @@
+using System.IO.Pipelines;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
@@ -145,13 +146,7 @@ public sealed class HostedNodeTests
     [Test]
     public async Task A_service_registered_before_the_node_can_prepare_its_directory_and_use_it()
     {
-        using MemoryStream backup = new();
-        await using (RaftTestCluster<long> lost = await RaftTestCluster.StartAsync(1, _ => new TestCounters()))
-        {
-            await lost[0].ProposeAsync(TestCounters.Add(1, 10));
-            await lost[0].BackupAsync(backup);
-        }
-
+        using MemoryStream backup = await BackUpAsync(10);
         using TemporaryDirectory directory = new();
         RaftNodeOptions options = new() { Directory = directory.Path, Address = TestCluster.FreeAddresses(1)[0] };
         List<long> results = [];
@@ -166,6 +161,73 @@ public sealed class HostedNodeTests
         await host.StartAsync();
         await host.StopAsync();
         Assert.That(results, Is.EqualTo(new[] { 11, 12 }));
+    }
+
+    [Test]
+    public async Task A_stopping_host_finishes_the_calls_in_flight([Values] bool isLeader)
+    {
+        using TemporaryDirectory directory = new();
+        string[] addresses = TestCluster.FreeAddresses(3);
+        IHost[] hosts = [.. addresses.Select((_, own) => Build(directory[$"{own}"], addresses, own))];
+        IRaftNode<long>[] nodes = [.. hosts.Select(host => host.Services.GetRequiredService<IRaftNode<long>>())];
+        await Task.WhenAll(hosts.Select(host => host.StartAsync()));
+        await Task.WhenAll(nodes.Select(node => node.ProposeAsync(TestCounters.Add(1, 0))));
+        int stopped = Math.Max(0, Array.FindIndex(nodes, node => node.IsLeader == isLeader));
+        Task<long>[] calls =
+            nodes[stopped].ProposeEach(Enumerable.Repeat<ReadOnlyMemory<byte>>(TestCounters.Add(1, 1), 600));
+
+        await hosts[stopped].StopAsync();
+
+        Assert.That(await Task.WhenAll(calls), Is.EqualTo(Enumerable.Range(1, 600)));
+        Array.ForEach(hosts, host => host.Dispose());
+    }
+
+    [Test]
+    public async Task The_shutdown_timeout_of_the_host_ends_the_wait_for_calls()
+    {
+        using TemporaryDirectory directory = new();
+        using IHost host = Build(directory.Path, TestCluster.FreeAddresses(1));
+        await host.StartAsync();
+        Pipe stalled = new(new PipeOptions(pauseWriterThreshold: 1, resumeWriterThreshold: 1));
+        Task backup = host.Services.GetRequiredService<IRaftNode<long>>().BackupAsync(stalled.Writer.AsStream());
+        await stalled.Reader.ReadAsync();
+        using CancellationTokenSource timeout = new(TimeSpan.FromMilliseconds(50));
+
+        await host.StopAsync(timeout.Token).WaitAsync(TimeSpan.FromSeconds(8));
+
+        Assert.That(() => backup, Throws.InstanceOf<RaftOutcomeUnknownException>());
+    }
+
+    /// <summary>The node with the lowest address is the one that would bootstrap an empty cluster.</summary>
+    [Test]
+    public async Task A_backup_is_restored_with_the_settings_of_the_host([Values(0, 2)] int first)
+    {
+        using MemoryStream backup = await BackUpAsync(10);
+        using TemporaryDirectory directory = new();
+        string[] addresses = TestCluster.FreeAddresses(3);
+        IHost[] hosts = [.. addresses.Select((_, own) => Build(directory[$"{own}"], addresses, own))];
+        Assert.That(() => hosts[first].Services.RestoreRaftNodeAsync(backup, "misspelled"), Throws.ArgumentException);
+
+        await hosts[first].Services.RestoreRaftNodeAsync(backup);
+        Assert.That(() => hosts[first].Services.RestoreRaftNodeAsync(backup), Throws.InvalidOperationException);
+        await Task.WhenAll(hosts.Select(host => host.StartAsync()));
+
+        for (int i = 0; i < 3; i++)
+        {
+            IRaftNode<long> node = hosts[i].Services.GetRequiredService<IRaftNode<long>>();
+            Assert.That(await node.ProposeAsync(TestCounters.Add(1, 1)), Is.EqualTo(11 + i));
+        }
+
+        Array.ForEach(hosts, host => host.Dispose());
+    }
+
+    private static async Task<MemoryStream> BackUpAsync(long value)
+    {
+        MemoryStream backup = new();
+        await using RaftTestCluster<long> lost = await RaftTestCluster.StartAsync(1, _ => new TestCounters());
+        await lost[0].ProposeAsync(TestCounters.Add(1, value));
+        await lost[0].BackupAsync(backup);
+        return backup;
     }
 
     private static async Task FailAsync(IRaftNode<long> node)

@@ -47,7 +47,8 @@ public sealed class NodeBackupTests
     public async Task An_abandoned_backup_ends_at_once_and_frees_the_state_machine([Values] bool isCancelled)
     {
         await using RaftTestCluster<byte[]> cluster = await RaftTestCluster.StartAsync(
-            1, _ => new ScriptedMachine { OnSave = WriteForEver });
+            1, _ => new ScriptedMachine { OnSave = WriteForEver },
+            options => options with { TimeProvider = new ManualTime(), Timeout = TimeSpan.FromMilliseconds(100) });
         Pipe stalled = new();
         using CancellationTokenSource cancellation = new();
         Task backup = cluster[0].BackupAsync(stalled.Writer.AsStream(), cancellation.Token);
