@@ -4,6 +4,7 @@ namespace Raft.Core.Tests.Harness;
 internal sealed class EntryLedger
 {
     private readonly Dictionary<long, (EntryId Id, long Value)> _applied = [];
+    private readonly Dictionary<long, int> _leaders = [];
     private readonly HashSet<long> _refused = [];
     private readonly Dictionary<long, long> _acknowledged = [];
 
@@ -23,6 +24,10 @@ internal sealed class EntryLedger
             _applied.Add(entry.Index, (entry.Id, value));
         }
     }
+
+    /// <summary>Checks that the events of all nodes name the same leader for a term.</summary>
+    public void Lead(long term, int leader) => Rule.Holds(
+        _leaders.TryAdd(term, leader) || _leaders[term] == leader, $"events name two leaders of term {term}");
 
     /// <summary>Records that a value was acknowledged to its caller.</summary>
     public void Acknowledge(long value, long position)

@@ -74,7 +74,10 @@ internal sealed class LatencyChecks(NodeWorld world)
         {
             world.Run(1);
             foreach (SimulatedProcess node in nodes)
+            {
                 node.Clients.CollectResults();
+                Rule.Holds(node.CanFinishCalls, $"if n{node.Id} were stopping, it would give up calls that finish");
+            }
         }
 
         return world.Now - began;

@@ -1,14 +1,26 @@
 using System.Buffers.Binary;
 using Raft.Storage;
+using Raft.Storage.Node;
 
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>Appends every proposed value to a list and returns its position.</summary>
-internal class ListMachine(int node, EntryLedger ledger) : IStateMachine<long>
+internal interface IListMachine : IStateMachine<long>
+{
+    IReadOnlyList<long> Values { get; }
+
+    /// <summary>Grows when a snapshot is restored.</summary>
+    int Restores { get; }
+
+    /// <summary>The entry that appends a value, padded to about this length.</summary>
+    byte[] EntryFor(long value, int length, NodeMember member);
+}
+
+/// <summary>An <see cref="IListMachine"/> whose entries are bytes.</summary>
+internal class ListMachine(int node, EntryLedger ledger) : IListMachine
 {
     public IReadOnlyList<long> Values => Stored;
 
-    /// <summary>The number of snapshots restored.</summary>
     public int Restores { get; private set; }
 
     protected List<long> Stored { get; } = [];
@@ -19,6 +31,8 @@ internal class ListMachine(int node, EntryLedger ledger) : IStateMachine<long>
         BinaryPrimitives.WriteInt64LittleEndian(entry, value);
         return entry;
     }
+
+    public byte[] EntryFor(long value, int length, NodeMember member) => Entry(value, length);
 
     public long Apply(in LogEntry entry)
     {

@@ -109,6 +109,7 @@ internal sealed class NodeWorld : IDisposable
         if (node.Answers)
         {
             node.Clients.CollectResults();
+            node.Clients.FireTimers();
 
             // The callers pause for half of the time, so that faults also hit a quiescent cluster.
             bool isPausing = Settings.IdleHeartbeats > 0 && Now % 4000 >= 2000;
@@ -215,6 +216,7 @@ internal sealed class NodeWorld : IDisposable
             Rule.Holds(
                 node.Machine.Values.SequenceEqual(Nodes[0].Machine.Values),
                 $"n{node.Id} has other data than n1 at the end: {node.Machine.Values.Count} and {Nodes[0].Machine.Values.Count} values");
+            (node.Machine as TypedListMachine)?.Verify((TypedListMachine)Nodes[0].Machine);
         }
 
         Ledger.Verify(Nodes[0].Machine.Values);
@@ -244,8 +246,14 @@ internal sealed record NodeWorldSettings(int Seed)
 
     public int SlowSync { get; init; } = 20;
 
-    /// <summary>Whether the state machines have databases of their own, and proposals have tokens.</summary>
+    /// <summary>Whether the state machines have databases of their own.</summary>
     public bool IsDurable => Seed % 5 == 4;
+
+    /// <summary>Whether the state machines have typed commands, state and timers.</summary>
+    public bool IsTyped { get; init; }
+
+    /// <summary>Whether proposals have idempotency tokens.</summary>
+    public bool HasTokens => IsDurable || (IsTyped && Seed / 10 % 2 == 0);
 
     /// <summary>The delay of timers. For odd seeds it is so long that timers cannot mask another delay.</summary>
     public int TimerDelay => Seed % 2 * 100;
@@ -274,6 +282,7 @@ internal sealed record NodeWorldSettings(int Seed)
         Random random = new(seed * 31);
         return new NodeWorldSettings(seed)
         {
+            IsTyped = seed % 5 == 3,
             Nodes = random.Next(5) switch { 0 => 5, 1 => 1, _ => 3 },
             SnapshotInterval = random.Next(3) switch { 0 => 1500, 1 => 6000, _ => 1_000_000 },
             MaxLatency = random.Next(3) switch { 0 => 1, 1 => 8, _ => 40 },

@@ -10,6 +10,7 @@ namespace Raft.Core.Tests.Harness;
 internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
 {
     private readonly List<Call> _calls = [];
+    private Request<long>? _lastTick;
     private long _numbers;
     private long _lastPosition;
 
@@ -30,27 +31,43 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
     {
         long value = (node.Id * 1_000_000_000L) + (node.Incarnation * 1_000_000L) + ++_numbers;
         world.Trace?.WriteLine($"{world.Now,6} n{node.Id} is asked for {value}, {length} bytes");
-        Request<long> request = new() { HasToken = world.Settings.IsDurable };
+        Request<long> request = new() { HasToken = world.Settings.HasTokens };
         ProposeResult result = ProposeResult.NotLeader;
-        node.Do(member => member.Step(server =>
+        node.Do(member =>
         {
-            byte[] entry = ListMachine.Entry(value, length);
-            if (world.Settings.IsDurable)
+            byte[] entry = node.Machine.EntryFor(value, length, member);
+            if (request.HasToken)
                 entry = TokenEntry.Wrap(new Guid(ListMachine.Entry(value, 16)), entry);
 
-            result = member.Propose(server, entry, request);
-            server.Replicate();
-        }));
+            result = Propose(member, entry, request);
+        });
         if (result == ProposeResult.Accepted)
             _calls.Add(new Call(request, value, world.Now, world.Ledger.Acknowledged));
         else
             world.Ledger.Refuse(value);
     }
 
+    /// <summary>Proposes the due timers of a typed state machine, as its leader does.</summary>
+    public void FireTimers()
+    {
+        if (node is not { Leads: true, Machine: TypedListMachine typed } || _lastTick?.Verdict == Verdict.Pending)
+            return;
+
+        node.Do(member =>
+        {
+            foreach (ReadOnlyMemory<byte> tick in typed.DueTicks(member))
+            {
+                Request<long> request = new();
+                if (Propose(member, tick.ToArray(), request) == ProposeResult.Accepted)
+                    _lastTick = request;
+            }
+        });
+    }
+
     /// <summary>Reads how many values there are.</summary>
     public void Read()
     {
-        ListMachine machine = node.Machine;
+        IListMachine machine = node.Machine;
         ReadRequest<long> request = new(() => machine.Values.Count);
         Queue<Request> batch = new([request]);
         node.Do(member => member.Step(server => member.Read(server, batch)));
@@ -89,7 +106,18 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
     {
         CollectResults();
         _calls.Clear();
-        _lastPosition = 0;
+        (_lastPosition, _lastTick) = (0, null);
+    }
+
+    private static ProposeResult Propose(NodeMember member, byte[] entry, Request request)
+    {
+        ProposeResult result = ProposeResult.NotLeader;
+        member.Step(server =>
+        {
+            result = member.Propose(server, entry, request);
+            server.Replicate();
+        });
+        return result;
     }
 
     private void JudgeRead(Call call, Request<long> answer)

@@ -20,6 +20,7 @@ internal sealed class SimulatedProcess : IDisposable
     private NodeMember _member = null!;
     private ReplicaFiles? _files;
     private StateMachineLoop<long> _loop = null!;
+    private SimulatedWatches _watches = null!;
     private bool _isSyncing;
     private bool _isWorking;
     private bool _isPaused;
@@ -51,7 +52,7 @@ internal sealed class SimulatedProcess : IDisposable
 
     public SimulatedCallers Clients { get; }
 
-    public ListMachine Machine { get; private set; }
+    public IListMachine Machine { get; private set; }
 
     public SimulatedLinks? Links { get; private set; }
 
@@ -59,6 +60,9 @@ internal sealed class SimulatedProcess : IDisposable
     public bool Answers => IsUp && !_isPaused;
 
     public bool Leads => IsUp && _member.State.Role == RaftRole.Leader;
+
+    /// <inheritdoc cref="NodeMember.CanFinishCalls"/>
+    public bool CanFinishCalls => _member.CanFinishCalls;
 
     /// <summary>The index of the last applied entry.</summary>
     public long Applied => _loop.AppliedIndex;
@@ -77,8 +81,8 @@ internal sealed class SimulatedProcess : IDisposable
         IsUp = true;
         (_isSyncing, _isWorking) = (false, false);
         Links = new SimulatedLinks(_world, this);
-        Machine = _world.Settings.IsDurable
-            ? new DurableListMachine(Id, _world.Ledger, _database) : new ListMachine(Id, _world.Ledger);
+        Machine = _world.Settings.IsDurable ? new DurableListMachine(Id, _world.Ledger, _database)
+            : _world.Settings.IsTyped ? new TypedListMachine(Id, _world.Ledger) : new ListMachine(Id, _world.Ledger);
         TimeSpan election = TimeSpan.FromMilliseconds(_world.Settings.ElectionTimeout);
         RaftNodeOptions options = new()
         {
@@ -112,8 +116,11 @@ internal sealed class SimulatedProcess : IDisposable
                 MaxCacheBytes = 3000,
             },
         };
-        _loop = new StateMachineLoop<long>(Machine, new Watchers<long>(), options, _logger);
+        Watchers<long> watchers = new();
+        _loop = new StateMachineLoop<long>(Machine, watchers, options, _logger);
         _member = new NodeMember(options, (_, _) => Links, _loop, _loop.Snapshots, _logger);
+        _member.NeedsTypedVersion = Machine is INodeBound<long> typed ? typed.NeedsUpgrade : null;
+        _watches = new SimulatedWatches(this, _world.Ledger, _member.Events, watchers);
         Guard(() =>
         {
             _files = new ReplicaFiles(Folder, "log", "snapshot", _disk);
@@ -162,6 +169,7 @@ internal sealed class SimulatedProcess : IDisposable
         Links!.End();
         Clients.Died();
         _loop.Dispose();
+        _watches.End(_restores);
         _disk.Crash(kind, _world.Random);
         if (kind != CrashKind.Killed && _database.Count > 0)
         {
@@ -214,6 +222,8 @@ internal sealed class SimulatedProcess : IDisposable
     {
         _member.Dispose();
         _member.Replica.Dispose();
+        if (IsUp)
+            _watches.End(_restores);
     }
 
     private void Resume()
@@ -241,6 +251,9 @@ internal sealed class SimulatedProcess : IDisposable
     {
         if (!IsUp)
             return;
+
+        if (_member.Replica.Steps.Server is { } running)
+            _watches.CheckView(running);
 
         long saved = _files!.Snapshots.Id.Last.Index;
         Rule.Holds(_loop.AppliedIndex >= saved, $"n{Id} takes its state to be older than its snapshot");
@@ -270,9 +283,10 @@ internal sealed class SimulatedProcess : IDisposable
             CutOff();
             return;
         }
-        catch (StorageException)
+        catch (StorageException exception)
         {
-            Crash(CrashKind.Killed); // during startup
+            _logger.LogInformation("cannot start: {Reason}", exception.Message);
+            Crash(CrashKind.Killed);
             return;
         }
 
