@@ -10,6 +10,9 @@ internal sealed class NodeGroup(LocalClusterPlan plan, TextWriter progress, Canc
 
     private readonly List<LocalNode> _nodes = [];
 
+    // Those that started without a cluster. A later query that times out must not be taken for an answer.
+    private readonly List<LocalNode> _newNodes = [];
+
     public IReadOnlyList<LocalNode> Nodes => _nodes;
 
     /// <summary>The current leader, or null.</summary>
@@ -23,8 +26,12 @@ internal sealed class NodeGroup(LocalClusterPlan plan, TextWriter progress, Canc
             _nodes.Add(LocalNode.Start(plan, number));
         foreach (LocalNode node in _nodes)
         {
+            RaftInfo? info = null;
             WaitFor($"node {node.Number} to answer on port {node.Port}",
-                () => node.QueryInfo() is { State: not "loading" });
+                () => (info = node.QueryInfo()) is { State: not "loading" });
+            if (info!.IsUninitialized)
+                _newNodes.Add(node);
+
             progress.WriteLine($"  node {node.Number} answers on port {node.Port}");
         }
     }
@@ -36,7 +43,7 @@ internal sealed class NodeGroup(LocalClusterPlan plan, TextWriter progress, Canc
     /// <exception cref="IOException">A node replied with an error, or the group did not form in time.</exception>
     public void Form()
     {
-        LocalNode? member = _nodes.Find(n => n.QueryInfo() is { IsUninitialized: false });
+        LocalNode? member = _nodes.Find(node => !_newNodes.Contains(node));
         if (member is null)
         {
             member = _nodes[0];
@@ -47,10 +54,8 @@ internal sealed class NodeGroup(LocalClusterPlan plan, TextWriter progress, Canc
         {
             progress.WriteLine("  the cluster of the last run is back");
         }
-        foreach (LocalNode node in _nodes)
+        foreach (LocalNode node in _newNodes.Where(node => node != member))
         {
-            if (node == member || node.QueryInfo() is not { IsUninitialized: true })
-                continue;
             WaitFor("a leader", () => Leader is not null);
             Command(node, "RAFT.CLUSTER", "JOIN", plan.PeerAddressOf(member.Number));
             progress.WriteLine($"  node {node.Number} joined");
@@ -79,12 +84,16 @@ internal sealed class NodeGroup(LocalClusterPlan plan, TextWriter progress, Canc
             node.Dispose();
     }
 
-    private static void Command(LocalNode node, params IReadOnlyList<string> words)
+    private void Command(LocalNode node, params IReadOnlyList<string> words)
     {
-        using RespClient connection = node.Connect(StartTimeout);
-        RespReply reply = connection.Call(words);
-        if (reply.IsError)
-            throw new IOException($"node {node.Number} answered '{string.Join(' ', words)}' with: {reply.Text}");
+        string command = $"'{string.Join(' ', words)}'";
+        ClusterEntry entry = new(() =>
+        {
+            using RespClient connection = node.Connect(StartTimeout);
+            return connection.Call(words);
+        }, node.QueryInfo, Pause);
+        if (entry.Run(why => progress.WriteLine($"  node {node.Number} tries {command} again: {why}")) is { } failure)
+            throw new IOException($"node {node.Number} answered {command} with: {failure}");
     }
 
     private void WaitFor(string what, Func<bool> condition)
@@ -92,12 +101,21 @@ internal sealed class NodeGroup(LocalClusterPlan plan, TextWriter progress, Canc
         long start = Platform.Timestamp;
         while (!condition())
         {
-            if (_nodes.Find(n => n.HasExited) is { } ended)
-                throw new IOException($"node {ended.Number} ended with exit code {ended.ExitCode}:{Environment.NewLine}{ended.ExitReason()}");
+            Pause();
             if (Platform.ElapsedSince(start) > StartTimeout)
                 throw new IOException($"waited {StartTimeout.TotalSeconds} s for {what}");
-            stop.WaitHandle.WaitOne(TimeSpan.FromMilliseconds(50));
-            stop.ThrowIfCancellationRequested();
         }
+    }
+
+    private void Pause()
+    {
+        if (_nodes.Find(n => n.HasExited) is { } ended)
+        {
+            throw new IOException(
+                $"node {ended.Number} ended with exit code {ended.ExitCode}:{Environment.NewLine}{ended.ExitReason()}");
+        }
+
+        stop.WaitHandle.WaitOne(TimeSpan.FromMilliseconds(50));
+        stop.ThrowIfCancellationRequested();
     }
 }

@@ -82,8 +82,12 @@ internal sealed class GroupBootstrapper(NodeAccess access, Action<string> output
     private void Execute(string node, params IReadOnlyList<string> words)
     {
         (string host, int port) = HostPort.Parse(node);
-        using RespClient client = access.Connect(host, port, JoinTimeout);
-        if (client.Call(words) is { IsError: true } refusal)
-            throw new NodeRefusalException(node, refusal.Text);
+        ClusterEntry entry = new(() =>
+        {
+            using RespClient client = access.Connect(host, port, JoinTimeout);
+            return client.Call(words);
+        }, () => RaftInfo.Query(host, port, ReplyTimeout, access), () => Platform.Sleep(PollInterval));
+        if (entry.Run(why => output($"{node} tries again: {why}")) is { } failure)
+            throw new NodeRefusalException(node, failure);
     }
 }
