@@ -88,6 +88,26 @@ public sealed class DiskBudget
     /// <summary>Whether this member's disk is too full for more data. Thread-safe.</summary>
     public bool IsFull => Log.FreeBytes < RequiredFreeBytes;
 
+    /// <summary>
+    /// The free space below which an operator should act; 0 before the log is open. The log and a snapshot in progress
+    /// come and go, so they count as free: this is reached when the member's whole share of the disk is less than three
+    /// snapshots and a margin, or two snapshots and twice the log's limit if that is less. Writes are refused at about
+    /// two and a half snapshots. Thread-safe.
+    /// </summary>
+    public long WantedFreeBytes
+    {
+        get
+        {
+            if (_files is not { Log: { } log, Snapshots: var snapshots })
+                return 0;
+
+            long forLog = Math.Min(snapshots.Size + Math.Min(_diskSize / 8, 4 * Reserve),
+                2 * Math.Min(_maxLogBytes(), long.MaxValue / 2));
+            long wanted = snapshots.Size + forLog - log.FileSize - snapshots.UnfinishedBytes;
+            return Math.Max(0, Math.Max(wanted, RequiredFreeBytes));
+        }
+    }
+
     /// <summary>The safety margin of free space: a sixteenth of the disk, between 1 and 64 MB.</summary>
     private long Reserve => Math.Clamp(_diskSize / 16, Megabyte, 64 * Megabyte);
 

@@ -32,7 +32,10 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
         {
             ReplicaStatistics always = new(Replica.Counters, Replica.Clocks, Replica.Scrubber,
                 Replica.Files?.Log?.Statistics, Replica.Files?.Snapshots.ReceivedBytes ?? 0,
-                consensus.Backpressure.HoldCount);
+                consensus.Backpressure.HoldCount)
+            {
+                DiskWantedBytes = Replica.Disk.WantedFreeBytes,
+            };
             return Replica.Read((server, log) => always with
             {
                 LogBytes = log.FileSize,

@@ -41,7 +41,7 @@ groups:
           action: "Check that the node runs, and its metrics-port and metrics-bind."
 
       - alert: RedisRaftDiskFull
-        expr: raft_disk_free_bytes < 1000000000 + 2 * raft_snapshot_bytes
+        expr: raft_disk_free_bytes < raft_disk_wanted_bytes
         for: 1m
         labels:
           severity: critical

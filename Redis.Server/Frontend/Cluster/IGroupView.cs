@@ -93,4 +93,8 @@ internal interface IGroupView
 /// <summary>The figures that INFO and the metrics show. Those of the log are 0 while Raft is not running.</summary>
 internal sealed record ReplicaStatistics(ReplicaCounters Counters, PeerClocks Clocks, DiskScrubber Scrubber,
     SyncStatistics? Syncs, long SnapshotBytesReceived, long BackpressureHolds, long LogBytes = 0, long CacheBytes = 0,
-    long CacheEntries = 0, long UncommittedBytes = 0, int PendingProposals = 0);
+    long CacheEntries = 0, long UncommittedBytes = 0, int PendingProposals = 0)
+{
+    /// <inheritdoc cref="DiskBudget.WantedFreeBytes"/>
+    public long DiskWantedBytes { get; init; }
+}

@@ -41,7 +41,6 @@ internal static class AlertRules
 
     // Thresholds that both the PromQL expressions and the cluster page's AlertEvaluator use.
     public const int MaxSilenceSeconds = 10;
-    public const long MinFreeDiskBytes = 1_000_000_000;
     public const int MaxArchiveOverdueSeconds = 30;
     public const int MaxMemoryPercent = 90;
     public const int MinCertificateDays = 14;
@@ -75,7 +74,7 @@ internal static class AlertRules
         "Check that the node runs, and its metrics-port and metrics-bind."));
 
     public static AlertRule DiskFull { get; } = Add(new("RedisRaftDiskFull", Critical, For: "1m",
-        $"raft_disk_free_bytes < {MinFreeDiskBytes} + 2 * raft_snapshot_bytes",
+        "raft_disk_free_bytes < raft_disk_wanted_bytes",
         "The disk of {{ $labels.instance }} has {{ $value | humanize1024 }}B free. "
             + "A leader whose disk is nearly full refuses writes",
         "Free up disk space, or give the data directory a larger disk."));

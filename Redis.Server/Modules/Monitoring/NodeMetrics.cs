@@ -125,6 +125,8 @@ internal static class NodeMetrics
             () => scrubber.DamagedFiles);
         metrics.Gauge("raft.disk.free.bytes", "Free space for the data directory, if the file system reports it",
             () => DiskSpace.FreeBytes(node.Options.Directory) is >= 0 and long free ? free : null);
+        metrics.Gauge("raft.disk.wanted.bytes", "Free space that the node needs to stay clear of refusing writes",
+            () => node.Group.Statistics.DiskWantedBytes);
     }
 
     private static void AddServer(ModuleContext node, MetricRegistry metrics)

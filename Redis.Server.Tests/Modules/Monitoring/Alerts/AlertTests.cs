@@ -87,7 +87,7 @@ internal sealed partial class AlertTests
     [Test]
     [Platform(Exclude = "Win")]
     [UnsupportedOSPlatform("windows")]
-    public async Task ASmallDisk_Fires()
+    public async Task ASmallDisk_Fires_OnlyOnceItFillsUp()
     {
         using Machines machines = await Machines.StartAsync(1, machine => $"10.0.0.{machine}");
         const string server =
@@ -99,11 +99,20 @@ internal sealed partial class AlertTests
                 StringComparison.Ordinal));
         await Eventually.TrueAsync("a leader",
             async () => (await machines.TypeAsync(1, "redis-cli SET a 1")).StartsWith("OK", StringComparison.Ordinal));
-        string page = await machines.TypeAsync(1,
-            "exec 3<>/dev/tcp/127.0.0.1/9121; printf 'GET /metrics HTTP/1.0\\r\\n\\r\\n' >&3; sed '1,/^\\r*$/d' <&3");
-        Scrape scrape = new();
-        scrape.Take("10.0.0.1:9121", page);
-        Assert.That(Firing(scrape), Is.EqualTo(new[] { "RedisRaftDiskFull" }));
+        Assert.That(await FiringAsync(), Is.Empty);
+
+        // The mount is visible only in the server's own namespace.
+        await machines.TypeAsync(1, "pid=$(redis-cli INFO server | tr -d '\\r' | sed -n 's/^process_id://p'); "
+            + "other=/proc/$pid/root/var/lib/redis-raft/other; cat /dev/zero >$other; truncate -s -8M $other");
+        Assert.That(await FiringAsync(), Is.EqualTo(new[] { "RedisRaftDiskFull" }));
+
+        async Task<string[]> FiringAsync()
+        {
+            Scrape scrape = new();
+            scrape.Take("10.0.0.1:9121", await machines.TypeAsync(1, "exec 3<>/dev/tcp/127.0.0.1/9121; "
+                + "printf 'GET /metrics HTTP/1.0\\r\\n\\r\\n' >&3; sed '1,/^\\r*$/d' <&3"));
+            return Firing(scrape);
+        }
     }
 
     /// <summary>ramfs reports 0 blocks, as tmpfs without a limit and some FUSE mounts do.</summary>

@@ -114,7 +114,9 @@ internal sealed class ClusterReportTests
         {
             Scrape scrape = new();
             double shown = alert == "RedisRaftClockOff" ? scrape.Time + value : value;
-            scrape.Take("node1:6379", FormattableString.Invariant($"raft_snapshot_overdue 1\nraft_snapshot_bytes {3 * Gigabyte}\nraft_backup_interval_seconds 86400\nredis_memory_limit_bytes 1000\n{metric} {shown:R}"));
+            scrape.Take("node1:6379", $"raft_snapshot_overdue 1\nraft_disk_wanted_bytes {7 * Gigabyte}\n"
+                + "raft_backup_interval_seconds 86400\nredis_memory_limit_bytes 1000\n"
+                + FormattableString.Invariant($"{metric} {shown:R}"));
             Assert.That(Expression.Evaluate(rule, scrape), Has.Count.EqualTo(value == bad ? 1 : 0), "the rule");
             Assert.That(With(alert, value).Warnings.Select(warning => (warning.Alert, warning.Summary)),
                 Is.EqualTo(value == bad ? [(alert, summary)] : Array.Empty<(string, string)>()));
@@ -190,7 +192,7 @@ internal sealed class ClusterReportTests
     {
         NodeReport node = alert switch
         {
-            "RedisRaftDiskFull" => Healthy with { Snapshot = 3 * Gigabyte, DiskFree = (long)value },
+            "RedisRaftDiskFull" => Healthy with { DiskWanted = 7 * Gigabyte, DiskFree = (long)value },
             "RedisRaftCertificateExpires" => Healthy with { Certificates = [new("tls-cert-file", value)] },
             "RedisRaftSnapshotOld" => Healthy with { SnapshotAge = value, IsSnapshotOverdue = true },
             "RedisRaftBackupOld" => Healthy with { BackupAge = value, BackupEvery = 86400 },

@@ -54,8 +54,8 @@ internal static class AlertEvaluator
     {
         (string, string) instance = ("instance", member.Address);
 
-        // DiskFree is negative if unknown. Snapshot is the size of the latest snapshot in bytes.
-        if (node.DiskFree >= 0 && node.DiskFree < AlertRules.MinFreeDiskBytes + (2 * node.Snapshot))
+        // DiskFree is negative if unknown.
+        if (node.DiskFree >= 0 && node.DiskFree < node.DiskWanted)
             yield return AlertRules.DiskFull.Fire(instance, ("value", Size(node.DiskFree)));
 
         if (node.DamagedFiles > 0)

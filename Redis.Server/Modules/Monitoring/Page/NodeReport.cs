@@ -70,6 +70,9 @@ internal sealed record NodeReport
     /// <summary>Free bytes on the disk; negative if unknown.</summary>
     public required long DiskFree { get; init; }
 
+    /// <summary>The free bytes below which the disk counts as nearly full; 0 from a release before 0.5.0.</summary>
+    public long DiskWanted { get; init; }
+
     /// <summary>The size of the log files in bytes.</summary>
     public required long Log { get; init; }
 
@@ -170,6 +173,7 @@ internal sealed record NodeReport
             ProcessMemory = Environment.WorkingSet,
             MachineMemory = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes,
             DiskFree = DiskSpace.FreeBytes(node.Options.Directory),
+            DiskWanted = node.Group.Statistics.DiskWantedBytes,
             Log = node.Group.Statistics.LogBytes,
             Snapshot = node.Control.Snapshots.Latest.Size,
             SnapshotAge = NodeMetrics.SnapshotAge(node),
