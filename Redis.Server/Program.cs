@@ -69,7 +69,8 @@ internal static class Program
                 return ExitCode.Success;
             case [var name, .. string[] rest] when !name.StartsWith('-')
                 && Subcommands.Exists(subcommand => subcommand.Name == name):
-                return Tools(Console.In, Console.Out).Run(name, rest);
+                ToolContext tools = Tools(Console.In, Console.Out) with { IsTerminal = !Console.IsOutputRedirected };
+                return tools.Run(name, rest);
             default:
                 return await RunNodeAsync(args, StandardInput).ConfigureAwait(false);
         }

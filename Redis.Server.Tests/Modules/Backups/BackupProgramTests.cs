@@ -85,7 +85,8 @@ internal sealed class BackupProgramTests() : SharedCluster(1)
         Write("aws", aws);
         string program = Write("program",
             $"PATH={_directory}:$PATH exec {SourceTree.PathOf("docs", "deploy", "backup-s3.sh")} \"$@\"");
-        Assert.That(await Tool.RunAsync(ExitCode.CommandFailed, "restore", "--from", program, "--dry-run"),
+        Assert.That(
+            await Tool.RunAsync(ExitCode.CommandFailed, "restore", "--from", program, "--dry-run", "--retries", "1"),
             Does.Contain(reason));
     }
 

@@ -316,6 +316,7 @@ internal sealed class PointInTimeTests
         Tool.RunAsync(ExitCode.CommandFailed, "restore", ["--dry-run", .. options]);
 
     private async Task<long> IndexOfAsync(string command) => long.Parse(
-        Regex.Match(await Tool.RunAsync(ExitCode.Success, "backup", "log", "--from", _archive, "--command", command),
+        Regex.Match(await Tool.RunAsync(
+            ExitCode.Success, "backup", "log", "--from", _archive, "--command", command, "--limit", "1"),
             @"\n\S+ +(\d+) ").Groups[1].Value, CultureInfo.InvariantCulture);
 }

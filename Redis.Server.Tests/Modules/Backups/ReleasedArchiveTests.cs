@@ -84,9 +84,9 @@ internal sealed class ReleasedArchiveTests
     }
 
     [Test]
-    public async Task TheLog_IsPrintedNewestFirst_WithoutTheArchiversEntries()
+    public async Task TheLog_IsPrintedOldestFirst_WithoutTheArchiversEntries()
     {
-        Assert.That(await LogAsync(), Is.Ordered.Descending.Using<string>(StringComparer.Ordinal.Compare)
+        Assert.That(await LogAsync(), Is.Ordered.Using<string>(StringComparer.Ordinal.Compare)
             .And.None.Contains("RAFT.BACKUP").And.Some.Contains("v4:last"));
         Assert.That(await LogAsync("--all"), Has.Some.Contains("RAFT.BACKUP ARCHIVED"));
         Assert.That(await LogAsync("--command", "raft.backup"), Has.All.Contains("RAFT.BACKUP"));
@@ -100,6 +100,53 @@ internal sealed class ReleasedArchiveTests
         async Task<string[]> LogAsync(params string[] options) =>
             (await Tool.RunAsync(ExitCode.Success, "backup", ["log", "--from", Store, .. options]))
             .Trim().Split('\n')[1..];
+    }
+
+    /// <summary>The program sends the file's beginning, and then fails, at each second call for a file.</summary>
+    [Test]
+    [Category("Long")]
+    [Platform(Exclude = "Win")]
+    public async Task DownloadsThatBreakOff_AreRepeated([Values] bool replays, [Values(0, 1)] int exitCode)
+    {
+        TestNode node = await _target.AddAsync();
+        string program = StorageProgram($$"""
+            if mkdir "../failed-$2" 2>/dev/null; then head -c $(($(wc -c <"$2") - 1100)) "$2"; exit {{exitCode}}; fi
+            rmdir "../failed-$2"
+            """);
+        string output = await Tool.RunAsync(ExitCode.Success, "restore",
+            [node.Address, "--from", program, .. replays ? (string[])["--until", "latest"] : []]);
+
+        Assert.That(output, Does.Not.Contain("skipping"));
+        Assert.That(await node.AskAsync("EXISTS", "v4:last"), Is.EqualTo(replays ? ":1" : ":0"));
+        Assert.That(await node.AskAsync("DBSIZE"), Is.Not.EqualTo(":0"));
+    }
+
+    /// <param name="failing">The files that cannot be fetched.</param>
+    /// <param name="deleted">Other files, without which the failing ones are needed.</param>
+    [TestCase("*046-*.log", "none")]
+    [TestCase("*368-*.log", "none")]
+    [TestCase("*.tar", "*046-*.log")]
+    [TestCase("*.tar", "*.log")]
+    [TestCase("*.rdb", "*.tar")]
+    [Platform(Exclude = "Win")]
+    public async Task AFileThatCannotBeFetched_IsNoReasonToRestoreLess(string failing, string deleted)
+    {
+        string program = StorageProgram($"case $2 in {failing}) echo 'no route' >&2; exit 1;; esac");
+        Array.ForEach(Directory.GetFiles(Store, deleted), File.Delete);
+
+        Assert.That(await Tool.RunAsync(
+            ExitCode.CommandFailed, "restore", "--from", program, "--until", "latest", "--dry-run", "--retries", "1"),
+            Does.Contain("no route. The store lists it").And.Not.Contain("--until"));
+    }
+
+    private string StorageProgram(string beforeGet)
+    {
+        string path = Path.Combine(_target.Root, "program");
+        File.WriteAllText(path, $"#!/bin/sh\ncd '{Store}'\n[ $1 = get ] || exec ls\n{beforeGet}\nexec cat \"$2\"\n");
+        if (!OperatingSystem.IsWindows())
+            File.SetUnixFileMode(path, UnixFileMode.UserRead | UnixFileMode.UserExecute);
+
+        return path;
     }
 
     private static void Truncate(string file) => File.WriteAllBytes(file, File.ReadAllBytes(file)[..5000]);

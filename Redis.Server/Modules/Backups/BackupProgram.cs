@@ -171,7 +171,7 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
         stop.ThrowIfCancellationRequested();
         if (hasTimedOut)
         {
-            throw new IOException(
+            throw new TransferException(
                 $"'{commandLine}' made no progress for {timeout.TotalSeconds:0} s, and was killed", failure);
         }
 
@@ -182,7 +182,7 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
         {
             // Wait with a timeout, because a child of the program may keep standard error open.
             string reason = errorOutput.Wait(ExitTimeout) ? errorOutput.Result : "";
-            throw new IOException($"'{commandLine}' ended with exit code {process.ExitCode}{reason}", failure);
+            throw new TransferException($"'{commandLine}' ended with exit code {process.ExitCode}{reason}", failure);
         }
     }
 

@@ -32,7 +32,7 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
     /// <exception cref="InvalidDataException">The backup is truncated or corrupt.</exception>
     public BackupContents Verify(IBackupStore store, string name)
     {
-        BackupContents contents = Read(store, name, "checked", (group, chunk) =>
+        BackupContents contents = Read(store, name, "checked", _memory.Clear, (group, chunk) =>
         {
             if (!_memory.ContainsKey(group.Id))
                 _memory[group.Id] = Math.Max(group.Size, RestoreAdmission.DeclaredMemory(chunk.Span));
@@ -53,8 +53,8 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
 
         Dictionary<string, RestoreTarget> targets =
             contents.Groups.Select(group => group.Id).Zip(_targets).ToDictionary();
-        BackupContents sent =
-            Read(store, name, "sent", (group, chunk) => targets.GetValueOrDefault(group.Id)?.Send(chunk));
+        BackupContents sent = Read(store, name, "sent", () => _targets.FindAll(one => one.HasChunks).ForEach(Begin),
+            (group, chunk) => targets.GetValueOrDefault(group.Id)?.Send(chunk));
         if (!sent.ToJson().SequenceEqual(contents.ToJson()))
             throw new IOException($"{name} was replaced while it was restored");
 
@@ -101,19 +101,23 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
 
     /// <summary>
     /// Reads the backup, and passes each chunk to a callback. <paramref name="verb"/> labels the progress lines.
+    /// <paramref name="onStart"/> discards the chunks so far, because a download that breaks off begins again.
     /// </summary>
-    private BackupContents Read(IBackupStore store, string name, string verb,
+    private BackupContents Read(IBackupStore store, string name, string verb, Action onStart,
         Action<BackedUpGroup, ReadOnlyMemory<byte>> onChunk)
     {
         BackupContents? contents = null;
         TransferProgress? progress = null;
-        store.Read(name, stream => contents = BackupArchive.Read(stream,
-            announced => progress = new TransferProgress(verb, announced.Size, Output), (group, chunk) =>
-            {
-                stop.ThrowIfCancellationRequested();
-                onChunk(group, chunk);
-                progress!.Add(chunk.Length);
-            }));
+        store.Read(name, stream => contents = BackupArchive.Read(stream, announced =>
+        {
+            onStart();
+            progress = new TransferProgress(verb, announced.Size, Output);
+        }, (group, chunk) =>
+        {
+            stop.ThrowIfCancellationRequested();
+            onChunk(group, chunk);
+            progress!.Add(chunk.Length);
+        }));
         return contents!;
     }
 

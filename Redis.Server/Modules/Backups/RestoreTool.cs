@@ -32,7 +32,7 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
     private readonly Lazy<string?> _cluster = syntax.Text("--cluster", "id", "Use only this cluster's backups.");
     private readonly Lazy<bool> _replace = syntax.Flag("--replace", "Delete the data that the cluster has.");
     private readonly Lazy<bool> _dryRun = syntax.Flag("--dry-run", "Only verify the backup and show its contents.");
-    private readonly Lazy<TimeSpan> _timeout = syntax.ProgramTimeout();
+    private readonly Lazy<DownloadOptions> _downloads = syntax.Downloads();
     private readonly Lazy<NodeAccess> _access = syntax.Connection();
 
     public static Subcommand Subcommand =>
@@ -80,9 +80,11 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
         {
             files = ArchiveName.ParseAll(store.List()).FindAll(file => file.From < startedAt);
         }
-        catch (IOException)
+        catch (IOException exception)
         {
-            return; // a store need not permit listing
+            // A store need not permit listing.
+            output($"cannot tell whether the log archive has later writes: {exception.Message}");
+            return;
         }
 
         if (files.Count == 0 || new StoredBackup(store, name, isMarked: false).Positions is not { } positions)
@@ -122,7 +124,9 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
         RestorePreflight preflight, ToolContext context, CancellationToken stop)
     {
         (string from, string cluster) = (_from.Value[^1], _cluster.Value ?? "");
-        (IBackupStore store, string? file) = BackupStores.Find(from, _timeout.Value, stop);
+        (IBackupStore store, string? file) = BackupStores.Find(from, _downloads.Value.Timeout, stop);
+        store = _downloads.Value.Wrap(store, stop);
+
         // In order of precedence: the file that --from names, the backup that --name names, or the newest backup.
         return (store, file ?? (_name.Value is { Length: > 0 } given ? given : null)
             ?? new BackupCatalog(store).Choose(cluster, () => _dryRun.Value ? [] : preflight.GroupIds, context.Report)
@@ -134,7 +138,7 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
         PointInTimeBackup replay, RecoveryTarget target, RestorePreflight preflight)
     {
         foreach (string path in _from.Value)
-            replay.AddSource(path, _timeout.Value);
+            replay.AddSource(path, _downloads.Value);
 
         // The archive may hold the logs of several clusters. With --replace, the destination cluster's group ids help
         // to choose among them. Without --replace, the destination is a new cluster, whose ids match no archived log.

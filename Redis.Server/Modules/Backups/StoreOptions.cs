@@ -22,6 +22,15 @@ internal static class StoreOptions
             ? TimeSpan.FromSeconds(Math.Min(given, TimeSpan.SecondsPerDay * 20)) : BackupStores.DefaultTimeout);
     }
 
+    /// <summary>Declares --timeout and --retries, for a tool that reads from a store.</summary>
+    public static Lazy<DownloadOptions> Downloads(this SubcommandSyntax syntax)
+    {
+        Lazy<TimeSpan> timeout = syntax.ProgramTimeout();
+        Lazy<long?> retries = syntax.Number("--retries", "n",
+            "Repeat a failed download this often, with growing pauses. Default: 5.", 0, int.MaxValue);
+        return new(() => new DownloadOptions(timeout.Value, (int)(retries.Value ?? 5)));
+    }
+
     /// <summary>Parses a comma-separated list of host:port.</summary>
     public static IReadOnlyList<string> Addresses(string text) => [.. text.Split(',').Select(SubcommandSyntax.Address)];
 
@@ -32,9 +41,10 @@ internal static class StoreOptions
         this SubcommandSyntax syntax, string command, Action<ToolContext, CancellationToken> run) =>
         syntax.Handle(context => context.RunUntilSignal(stop =>
         {
+            using CancellationTokenSource ended = CancellationTokenSource.CreateLinkedTokenSource(stop);
             try
             {
-                run(context, stop);
+                run(context, ended.Token);
                 return ExitCode.Success;
             }
             catch (FormatException exception)
@@ -46,6 +56,10 @@ internal static class StoreOptions
             {
                 context.Report(e is OperationCanceledException ? "stopped" : $"{command} failed: {e.Message}");
                 return ExitCode.CommandFailed;
+            }
+            finally
+            {
+                ended.Cancel(); // kills the programs that fetch ahead
             }
         }));
 }

@@ -17,6 +17,9 @@ internal sealed record ToolContext(IReadOnlyList<ServerModule> Modules, List<Sub
     /// <summary>Stops a subcommand that runs in <see cref="RunUntilSignal"/>, as a signal does.</summary>
     public CancellationToken Stop { get; init; }
 
+    /// <summary>Whether a person reads <see cref="Output"/>, rather than a program.</summary>
+    public bool IsTerminal { get; init; }
+
     /// <summary>Runs the subcommand with this name and returns its exit code.</summary>
     /// <exception cref="ConfigurationException">There is no such subcommand, or an argument is invalid.</exception>
     public int Run(string name, IReadOnlyList<string> arguments) => SubcommandSyntax.Run(

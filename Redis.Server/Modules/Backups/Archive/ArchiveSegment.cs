@@ -70,7 +70,10 @@ internal sealed class ArchiveSegment : IDisposable
         file.Position = Magic.Length + 1;
         string groupId = reader.ReadString();
         LogPoint previous = new(new EntryId(reader.ReadInt64(), reader.ReadInt64()), reader.ReadInt64());
-        return new LogExcerpt(groupId, previous.Id, previous.Time, Decode(bytes, (int)file.Position, length, previous));
+        return new LogExcerpt(groupId, previous.Id, previous.Time, Decode(bytes, (int)file.Position, length, previous))
+        {
+            Size = bytes.Length,
+        };
     }
 
     /// <summary>
@@ -138,4 +141,8 @@ internal sealed class ArchiveSegment : IDisposable
 /// record it.
 /// </param>
 /// <param name="Entries">The entries, decoded on demand.</param>
-internal sealed record LogExcerpt(string GroupId, EntryId Previous, long? PreviousTime, IEnumerable<LogEntry> Entries);
+internal sealed record LogExcerpt(string GroupId, EntryId Previous, long? PreviousTime, IEnumerable<LogEntry> Entries)
+{
+    /// <summary>The bytes of memory that the entries occupy.</summary>
+    public long Size { get; init; }
+}

@@ -271,6 +271,7 @@ internal sealed class ClusterReplay(
         string id = BackupName.ShortId(group.GroupId);
         long index = history.ReadBackward(id, time + 1, long.MaxValue, []).LastOrDefault(
             entry => entry is { Type: EntryType.Application, Payload.Span: [EntryPayload.Shards, ..] }).Index;
+        history.RequireDownloadsFrom(id, time + 1);
         return index == 0 ? group : replay(id, RecoveryTarget.Before(index));
     }
 

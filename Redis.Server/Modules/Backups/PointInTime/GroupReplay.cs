@@ -58,7 +58,8 @@ internal sealed class GroupReplay(
 
         using ReplayNode node = new(context, directory, groupId, start.Id, stop);
         List<string> problems = [];
-        using IEnumerator<LogEntry> entries = history.Read(group, start.Index, start, problems).GetEnumerator();
+        using IEnumerator<LogEntry> entries = history.Read(group, start.Index, start, problems, target).GetEnumerator();
+        List<LogRange> files = history.Plan(group, start.Index, target);
         LogPoint last = start;
         long reportedAt = Platform.Timestamp;
         bool hasMore;
@@ -66,9 +67,10 @@ internal sealed class GroupReplay(
         {
             node.Append(entries.Current);
             last = LogPoint.Of(entries.Current);
-            if (last.Index % 1024 == 0 && Platform.ElapsedSince(reportedAt) > ReportInterval)
+            if (Platform.ElapsedSince(reportedAt) > ReportInterval)
             {
-                context.Report($"  {group}: at {last}");
+                int begun = files.Count(file => file.First <= last.Index);
+                context.Report($"  {group}: at {last}{(files.Count > 0 ? $", file {begun} of {files.Count}" : "")}");
                 reportedAt = Platform.Timestamp;
             }
         }
@@ -82,7 +84,10 @@ internal sealed class GroupReplay(
             throw Unreachable(last.Index, last.Time, problems);
 
         if (target.IsLatest)
+        {
+            history.RequireDownloadsFrom(group, last.Time + 1); // a backup may be newer than the archive
             problems.ForEach(problem => context.Report($"warning: skipping {problem}"));
+        }
 
         ITopology? topology = node.Finish();
         context.Report($"group {group}: replayed {last.Index - start.Index} entries on {name}, up to {last}");
@@ -130,7 +135,9 @@ internal sealed class GroupReplay(
             try
             {
                 using FileStream file = File.Create(path);
-                found.CopyTo(file);
+                using (Platform.Repeat("progress", ReportInterval, () => ReportDownload(found.Name, path)))
+                    found.CopyTo(file);
+
                 file.Position = 0;
                 (string groupId, LogPoint last) = SnapshotFile.ReadPosition(file);
                 return (found.Name, groupId, last);
@@ -139,10 +146,20 @@ internal sealed class GroupReplay(
             {
                 context.Report($"skipping {found.Name}: {exception.Message}");
                 File.Delete(path);
+                if (exception is IOException)
+                    history.OnFailed(new FailedDownload(found.Name, group, found.Time, exception.Message));
             }
         }
 
+        history.RequireDownloadsFrom(group, 0);
         throw new IOException($"group {group} has no backup or snapshot that is as old as {target}");
+    }
+
+    /// <summary>Runs on another thread, so it leaves the tool's output alone.</summary>
+    private static void ReportDownload(string name, string path)
+    {
+        if (new FileInfo(path) is { Exists: true } file)
+            Console.Error.WriteLine($"  fetched {InfoText.HumanBytes(file.Length)} of {name}");
     }
 
     /// <summary>
@@ -158,6 +175,7 @@ internal sealed class GroupReplay(
 
     private IOException Unreachable(long index, long time, List<string> problems)
     {
+        history.RequireDownloadsFrom(group, time);
         string end = $"entry {index} ({LogPoint.Format(time)})";
         LogRange? next = history.Ranges.Where(range => range.Group == group && range.First > index + 1)
             .MinBy(range => range.First);

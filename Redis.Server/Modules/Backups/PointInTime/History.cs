@@ -10,7 +10,11 @@ namespace Redis.Server.Modules.Backups;
 internal sealed class History(IReadOnlyList<IHistorySource> sources)
 {
     private readonly HashSet<string> _damaged = [];
+    private readonly Dictionary<string, FailedDownload> _failed = [];
     private List<LogRange> _ranges = [.. sources.SelectMany(source => source.ListRanges())];
+
+    /// <summary>How many files may be fetched at a time.</summary>
+    public int MaxDownloads { get; init; } = 1;
 
     /// <summary>All ranges, as of the last listing.</summary>
     public IReadOnlyList<LogRange> Ranges => _ranges;
@@ -25,6 +29,26 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     /// </summary>
     public bool HasEntriesAfter(string group, long index, long time) => _ranges.Exists(range => range.Group == group
         && (range.To, range.Last).CompareTo((time, index)) > 0 && !_damaged.Contains(range.Name));
+
+    /// <summary>Records that a listed file was needed, and could not be fetched.</summary>
+    public void OnFailed(FailedDownload download) => _failed[download.Name] = download;
+
+    /// <summary>
+    /// Throws if a file that reaches this time could not be fetched. Nothing may then be concluded about the end
+    /// of the group's log, because an earlier target would drop writes that the store has.
+    /// </summary>
+    /// <exception cref="IOException">There is such a file.</exception>
+    public void RequireDownloadsFrom(string group, long time)
+    {
+        if (_failed.Values.Concat(sources.SelectMany(source => source.FailedBackups))
+            .Where(file => (file.Group ?? group) == group && file.Time >= time)
+            .MinBy(file => file.Time) is { } failed)
+        {
+            throw new IOException($"{failed.Name} could not be fetched: {failed.Reason}. The store lists it, so "
+                + "nothing is known to be lost: run the same command again. If the file cannot be recovered, take it "
+                + "out of the store first");
+        }
+    }
 
     /// <summary>
     /// The snapshots from which a replay to the target can begin, the newest first. The empty state comes last, if the
@@ -58,7 +82,8 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     public string ReadGroupId(string group)
     {
         List<string> problems = [];
-        return Open(group, 1, [], problems)?.Excerpt.GroupId ?? throw new IOException(string.Join("; ", problems));
+        return Open(group, 1, [], new ReadAhead([], 1), problems)?.Excerpt.GroupId
+            ?? throw new IOException(string.Join("; ", problems));
     }
 
     /// <summary>Reads a group's entries after an index, until none of the sources has the next one.</summary>
@@ -66,10 +91,68 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     /// <param name="index">The index before the first entry to read.</param>
     /// <param name="expected">The entry at that index, if it is known.</param>
     /// <param name="problems">Receives a line for each range that was skipped.</param>
-    public IEnumerable<LogEntry> Read(string group, long index, LogPoint? expected, List<string> problems)
+    /// <param name="target">Files beyond it are not fetched ahead.</param>
+    public IEnumerable<LogEntry> Read(
+        string group, long index, LogPoint? expected, List<string> problems, RecoveryTarget? target = null) =>
+        Read(group, index, expected, new ReadAhead(Plan(group, index, target ?? RecoveryTarget.Latest), MaxDownloads),
+            problems);
+
+    /// <summary>The ranges that hold the entries after an index, in order, without those that others contain.</summary>
+    public List<LogRange> Plan(string group, long index, RecoveryTarget target)
+    {
+        List<LogRange> plan = [];
+        foreach (LogRange range in _ranges.Where(range => range.Group == group && !range.IsNodeLog
+            && target.Includes(range.First, range.From)).OrderBy(range => (range.First, -range.Last)))
+        {
+            if (range.Last > (plan.Count > 0 ? plan[^1].Last : index))
+                plan.Add(range);
+        }
+
+        return plan;
+    }
+
+    /// <summary>Reads a group's archived entries between two timestamps, across gaps.</summary>
+    public IEnumerable<LogEntry> ReadForward(string group, long since, long until, List<string> problems)
+    {
+        List<LogRange> plan = Plan(group, 0, RecoveryTarget.Until(until)).FindAll(range => range.To >= since);
+        ReadAhead files = new(plan, MaxDownloads);
+        long returned = 0; // the highest index so far; ranges may overlap
+        foreach (LogRange range in plan.Where(range => range.Last > returned))
+        {
+            long before = Math.Max(returned, range.First - 1);
+            foreach (LogEntry entry in Read(group, before, null, files, problems).Take((int)(range.Last - before)))
+            {
+                returned = entry.Index;
+                if (entry.Time >= since && entry.Time <= until)
+                    yield return entry;
+            }
+        }
+    }
+
+    /// <summary>Reads a group's entries between two timestamps, the newest first, across gaps.</summary>
+    public IEnumerable<LogEntry> ReadBackward(string group, long since, long until, List<string> problems)
+    {
+        List<LogRange> plan = [.. _ranges.Where(range => range.Group == group && range.To >= since
+            && range.From <= until).OrderByDescending(range => range.Last)];
+        ReadAhead files = new(plan, MaxDownloads);
+        long returned = long.MaxValue; // the lowest index so far; ranges may overlap
+        foreach (LogRange range in plan.Where(range => range.First < returned))
+        {
+            long count = Math.Min(range.Last, returned - 1) - range.First + 1;
+            foreach (LogEntry entry in Read(group, range.First - 1, null, files, problems).Take((int)count).Reverse())
+            {
+                returned = entry.Index;
+                if (entry.Time >= since && entry.Time <= until)
+                    yield return entry;
+            }
+        }
+    }
+
+    private IEnumerable<LogEntry> Read(
+        string group, long index, LogPoint? expected, ReadAhead files, List<string> problems)
     {
         HashSet<string> tried = [];
-        while (Open(group, index + 1, tried, problems) is var (range, excerpt))
+        while (Open(group, index + 1, tried, files, problems) is var (range, excerpt))
         {
             (EntryId previous, long? previousTime) = (excerpt.Previous, excerpt.PreviousTime);
             foreach (LogEntry entry in excerpt.Entries)
@@ -95,31 +178,11 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     }
 
     /// <summary>
-    /// Reads a group's entries between two timestamps, the newest first, across gaps. A range is fetched only when its
-    /// entries are needed.
-    /// </summary>
-    public IEnumerable<LogEntry> ReadBackward(string group, long since, long until, List<string> problems)
-    {
-        long returned = long.MaxValue; // the lowest index so far; ranges may overlap
-        foreach (LogRange range in _ranges.Where(range => range.Group == group && range.To >= since
-            && range.From <= until).OrderByDescending(range => range.Last).Where(range => range.First < returned))
-        {
-            long count = Math.Min(range.Last, returned - 1) - range.First + 1;
-            foreach (LogEntry entry in Read(group, range.First - 1, null, problems).Take((int)count).Reverse())
-            {
-                returned = entry.Index;
-                if (entry.Time >= since && entry.Time <= until)
-                    yield return entry;
-            }
-        }
-    }
-
-    /// <summary>
     /// Opens a range that contains the given index. Archived entries are preferred, because they are known to be
     /// committed, whereas a node's log may end with uncommitted entries.
     /// </summary>
     private (LogRange Range, LogExcerpt Excerpt)? Open(
-        string group, long index, HashSet<string> tried, List<string> problems)
+        string group, long index, HashSet<string> tried, ReadAhead files, List<string> problems)
     {
         while (_ranges.Where(range => range.Group == group && range.First <= index && range.Last >= index
             && !tried.Contains(range.Name)).MaxBy(range => (!range.IsNodeLog, range.Last)) is { } next)
@@ -127,7 +190,9 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
             tried.Add(next.Name);
             try
             {
-                return (next, next.Read());
+                LogExcerpt excerpt = files.Read(next);
+                _failed.Remove(next.Name);
+                return (next, excerpt);
             }
             catch (Exception exception) when (exception is IOException or InvalidDataException)
             {
@@ -137,8 +202,12 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
                 // A running leader may have replaced its newest segment with a longer one. List the ranges again, and
                 // report a problem only if this one still exists.
                 _ranges = [.. sources.SelectMany(source => source.ListRanges())];
-                if (_ranges.Exists(range => range.Name == next.Name))
-                    problems.Add($"{next.Name}: {exception.Message}");
+                if (!_ranges.Exists(range => range.Name == next.Name))
+                    continue;
+
+                problems.Add($"{next.Name}: {exception.Message}");
+                if (exception is IOException)
+                    OnFailed(new FailedDownload(next.Name, group, next.To, exception.Message));
             }
         }
 

@@ -24,6 +24,13 @@ internal sealed record LogRange(
     public bool IsNodeLog { get; init; }
 }
 
+/// <summary>A file that a source lists, but has failed to deliver. Its contents may be intact.</summary>
+/// <param name="Name">Its name in messages.</param>
+/// <param name="Group">The short id of its group; null if that is unknown.</param>
+/// <param name="Time">The time up to which it has writes.</param>
+/// <param name="Reason">The error.</param>
+internal sealed record FailedDownload(string Name, string? Group, long Time, string Reason);
+
 /// <summary>
 /// Supplies the snapshots and log entries for a point-in-time restore: a backup store or a node's data directory.
 /// </summary>
@@ -35,6 +42,9 @@ internal interface IHistorySource : IDisposable
 
     /// <summary>The clusters that have backups here.</summary>
     IEnumerable<ClusterFacts> ListBackedUpClusters() => [];
+
+    /// <summary>The backups that <see cref="FindBases"/> left out because they could not be fetched.</summary>
+    IEnumerable<FailedDownload> FailedBackups => [];
 
     /// <summary>A Raft group's snapshots at or before the point to restore. Old snapshots may be omitted.</summary>
     IEnumerable<ReplayBase> FindBases(string group, RecoveryTarget target);

@@ -13,11 +13,11 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
     private readonly List<IHistorySource> _sources = [];
 
     /// <summary>Adds a backup store, or a node's data directory.</summary>
-    public void AddSource(string path, TimeSpan timeout) => _sources.Add(DirectoryHistory.IsDataDirectory(path)
+    public void AddSource(string path, DownloadOptions downloads) => _sources.Add(DirectoryHistory.IsDataDirectory(path)
         ? new DirectoryHistory(path, NewDirectory($"source{_sources.Count}"), stop)
-        : BackupStores.Find(path, timeout, stop).Name is not null
+        : BackupStores.Find(path, downloads.Timeout, stop).Name is not null
         ? throw new FormatException("with --until or --before, --from names the directory, not one backup in it")
-        : new StoreHistory(BackupStores.Open(path, timeout, stop), stop) { Output = context.Report });
+        : new StoreHistory(downloads.Open(path, stop), stop) { Output = context.Report });
 
     /// <param name="target">The moment to restore.</param>
     /// <param name="cluster">
@@ -28,7 +28,7 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
     public (IBackupStore Store, string Name) Build(
         RecoveryTarget target, string cluster, Func<IEnumerable<string>> replacedGroups)
     {
-        History history = new(_sources);
+        History history = new(_sources) { MaxDownloads = DownloadOptions.MaxConcurrent };
         Dictionary<(string, RecoveryTarget), Lazy<ReplayedGroup>> replays = [];
         return Write(new ClusterReplay(history, target, Replay, context.Report).Run(cluster, replacedGroups));
 

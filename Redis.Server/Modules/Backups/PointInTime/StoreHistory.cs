@@ -16,6 +16,10 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
     /// <summary>Receives a line for each backup that might have served, but cannot be read.</summary>
     public Action<string>? Output { get; init; }
 
+    public IEnumerable<FailedDownload> FailedBackups => _reported.Select(name => _backups[name])
+        .Where(backup => !backup.IsDamaged)
+        .Select(backup => new FailedDownload(backup.Name, backup.NamedGroup, backup.Time, backup.Failure!.Message));
+
     public IEnumerable<LogRange> ListRanges() => ArchiveName.ParseAll(_names = store.List()).Where(file => !file.IsBase)
         .Select(file => new LogRange($"{file}", file.Group, file.First, file.Last, file.From, file.To, () =>
         {
@@ -32,13 +36,20 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
         ArchiveName.ParseAll(_names)
             .Where(file => file.IsBase && file.Group == group && target.Includes(file.Last, file.To))
             .Select(file => new ReplayBase($"{file}", file.Last, file.To,
-                output => store.Read($"{file}", stream => SnapshotFile.Copy(stream, output, stop))))
+                output => store.Read($"{file}", stream => SnapshotFile.Copy(stream, Emptied(output), stop))))
             .Concat(FindBackups(group, target).Take(BackupsToOffer));
 
     public IEnumerable<ClusterFacts> ListBackedUpClusters() => new BackupCatalog(store).Clusters;
 
     public void Dispose()
     {
+    }
+
+    /// <summary>Discards what an earlier attempt at a download has written.</summary>
+    private static Stream Emptied(Stream output)
+    {
+        output.SetLength(0);
+        return output;
     }
 
     private IEnumerable<ReplayBase> FindBackups(string group, RecoveryTarget target)
@@ -66,7 +77,7 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
     }
 
     private void Extract(string name, string group, Stream output) =>
-        store.Read(name, stream => BackupArchive.Read(stream, onChunk: (saved, chunk) =>
+        store.Read(name, stream => BackupArchive.Read(stream, _ => Emptied(output), (saved, chunk) =>
         {
             stop.ThrowIfCancellationRequested();
             if (saved.ShortId == group)

@@ -1,0 +1,67 @@
+using System.Runtime.ExceptionServices;
+
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>
+/// Downloads the archive's files that a reader will need next, while it works on the current one. The window opens
+/// gradually, so that a reader of few files fetches few, and it is narrower for large files, which wait in memory.
+/// </summary>
+/// <param name="plan">The files in the order in which they are expected to be read.</param>
+/// <param name="maxDownloads">The widest window. With 1, nothing is fetched ahead.</param>
+internal sealed class ReadAhead(IEnumerable<LogRange> plan, int maxDownloads)
+{
+    private static readonly long MaxBytes = HeapBudget.Memory / 16;
+
+    private readonly List<LogRange> _plan = maxDownloads > 1 ? [.. plan.Where(range => !range.IsNodeLog)] : [];
+    private readonly Queue<Download> _downloads = new();
+
+    // The position in the plan of the first of the downloads.
+    private int _position;
+    private int _window = 1;
+
+    /// <summary>Returns or throws what <see cref="LogRange.Read"/> does.</summary>
+    public LogExcerpt Read(LogRange range)
+    {
+        int position = _plan.FindIndex(_position, planned => planned.Name == range.Name);
+        if (position < 0)
+            return range.Read();
+
+        for (; _position < position; _position++)
+            _downloads.TryDequeue(out _);
+
+        while (_downloads.Count < _window && _position + _downloads.Count < _plan.Count)
+            _downloads.Enqueue(new Download(_plan[_position + _downloads.Count]));
+
+        _position++;
+        LogExcerpt excerpt = _downloads.Dequeue().Wait();
+        _window = (int)Math.Clamp(MaxBytes / Math.Max(excerpt.Size, 1), 1, Math.Min(2 * _window, maxDownloads));
+        return excerpt;
+    }
+
+    /// <summary>One that nobody waits for ends by itself, or when the store is stopped.</summary>
+    private sealed class Download
+    {
+        private readonly BackgroundThread _thread;
+        private LogExcerpt? _excerpt;
+        private ExceptionDispatchInfo? _failure;
+
+        public Download(LogRange range) => _thread = BackgroundThread.Start("download", () =>
+        {
+            try
+            {
+                _excerpt = range.Read();
+            }
+            catch (Exception exception)
+            {
+                _failure = ExceptionDispatchInfo.Capture(exception);
+            }
+        });
+
+        public LogExcerpt Wait()
+        {
+            _thread.Join(); // the store's timeout is the deadline
+            _failure?.Throw();
+            return _excerpt!;
+        }
+    }
+}

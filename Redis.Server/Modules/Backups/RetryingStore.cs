@@ -1,0 +1,105 @@
+using System.Collections.Concurrent;
+
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>A storage program has failed or stalled, which says nothing about the file.</summary>
+internal sealed class TransferException(string message, Exception? inner = null) : IOException(message, inner);
+
+/// <summary>How the command-line tools read from a store.</summary>
+/// <param name="Timeout">How long a storage program may make no progress.</param>
+/// <param name="Retries">How often a failed transfer is repeated.</param>
+internal sealed record DownloadOptions(TimeSpan Timeout, int Retries)
+{
+    /// <summary>A cloud's program takes a second to start, and tens of megabytes of memory.</summary>
+    public const int MaxConcurrent = 8;
+
+    /// <inheritdoc cref="BackupStores.Open"/>
+    public IBackupStore Open(string path, CancellationToken stop) => Wrap(BackupStores.Open(path, Timeout, stop), stop);
+
+    /// <summary>Adds the retries. They are reported on standard error, so that a pipe gets only results.</summary>
+    public IBackupStore Wrap(IBackupStore store, CancellationToken stop) => new RetryingStore(store, Retries,
+        (message, pause) =>
+        {
+            Console.Error.WriteLine($"{message}. Trying again");
+            Platform.Sleep(pause, stop);
+        }, stop);
+}
+
+/// <summary>
+/// Repeats the reads of a store that fail in transit. A reader may therefore be called several times, each time with
+/// the file's beginning. Thread-safe if the store is.
+/// </summary>
+/// <param name="store">The store.</param>
+/// <param name="retries">How often a failed transfer is repeated.</param>
+/// <param name="wait">Reports a failure, and pauses before the next attempt.</param>
+/// <param name="stop">Ends the retries.</param>
+internal sealed class RetryingStore(
+    IBackupStore store, int retries, Action<string, TimeSpan> wait, CancellationToken stop) : IBackupStore
+{
+    private const int MaxPauseSeconds = 30;
+
+    // A file that has used up its retries gets one attempt from then on.
+    private readonly ConcurrentDictionary<string, bool> _exhausted = [];
+
+    public bool IsAtomic => store.IsAtomic;
+
+    public long? FreeBytes => store.FreeBytes;
+
+    public IReadOnlyList<string> List()
+    {
+        IReadOnlyList<string> names = [];
+        Retry("", () => names = store.List());
+        return names;
+    }
+
+    public void Read(string name, Action<Stream> read) => Retry(name, () => store.Read(name, read));
+
+    public void ReadStart(string name, Action<Stream> read) => Retry(name, () => store.ReadStart(name, read));
+
+    public void Put(string name, Action<Stream> write, Action<Stream> check) => store.Put(name, write, check);
+
+    public void Delete(string name) => store.Delete(name);
+
+    private void Retry(string name, Action transfer)
+    {
+        bool wasDamaged = false;
+        for (int failures = 0; ; failures++)
+        {
+            stop.ThrowIfCancellationRequested();
+            try
+            {
+                transfer();
+                return;
+            }
+            catch (InvalidDataException) when (!wasDamaged && retries > 0 && !store.IsAtomic)
+            {
+                // A program may exit with 0 after a broken transfer, so damage counts only when it is seen twice.
+                wasDamaged = true;
+            }
+            catch (TransferException exception)
+            {
+                if (failures >= retries || _exhausted.ContainsKey(name) || (failures == 1 && IsAbsent(name)))
+                {
+                    _exhausted[name] = true;
+                    throw;
+                }
+
+                int seconds = failures == 0 ? 0 : Math.Min(1 << Math.Min(failures - 1, 5), MaxPauseSeconds);
+                wait(exception.Message, TimeSpan.FromSeconds(seconds));
+            }
+        }
+    }
+
+    /// <summary>A program fails alike for a file that is gone, such as a segment that a longer one replaced.</summary>
+    private bool IsAbsent(string name)
+    {
+        try
+        {
+            return name.Length > 0 && !store.List().Contains(name);
+        }
+        catch (IOException)
+        {
+            return false;
+        }
+    }
+}
