@@ -274,7 +274,7 @@ Task("ApiCompatibility")
     .IsDependentOn("Build")
     .Does(() =>
 {
-    var commit = Argument("release", "b567e63b");
+    var commit = Argument("release", "3c98f16b");
     var directory = MakeAbsolute(artifacts + Directory("api-compatibility"));
     CleanDirectory(directory);
     Call(".", "git", $"archive --output \"{directory}/sources.tar\" {commit}");

@@ -1,6 +1,7 @@
 using System.Formats.Tar;
 using System.IO.Compression;
 using NUnit.Framework;
+using Redis.Server.Frontend.Configuration;
 
 namespace Redis.Server.Tests.Releases;
 
@@ -12,6 +13,7 @@ namespace Redis.Server.Tests.Releases;
 internal sealed class ReleaseTests() : FreshCluster(0, "--enable-debug-command", "yes")
 {
     private const int FirstPort = 10_971; // members know each other by their addresses
+    private const string DigestOf040 = "+6498bf30aa0a6f5354afdf1bfb94445c519e2b0f"; // as that release computes it
     private const string Known = "7b0b00926452febb629166835c95133343f15b42";
 
     private static readonly (string Command, string Reply)[] Reads =
@@ -52,6 +54,21 @@ internal sealed class ReleaseTests() : FreshCluster(0, "--enable-debug-command",
         ("XPENDING stream group", "[:1, $1-1, $1-1, [[$consumer, $1]]]"),
     ];
 
+    private static readonly (string Command, string Reply)[] ReadsOf040 =
+    [
+        ("GET v5:random", "$407760 member32 field2 field8 datanamebig 2586 raw 3"),
+        ("GET v4:random", "$627990m595namedatam559bigz842"),
+        ("GET v5:count", "$41"),
+        ("LRANGE v5:returned 0 -1", "[$job]"),
+        ("LRANGE v5:queue 0 -1", "[$second]"),
+        ("CONFIG GET notify-keyspace-events", "[$notify-keyspace-events, $xE]"),
+        ("RAFT.ONCE later INCR v4:visits", ":2"),
+        ("RAFT.ONCE five INCR v5:visits", ":1"),
+        ("RAFT.ONCE piped INCR v5:visits", ":2"),
+        ("RAFT.ONCE last INCR v5:visits", ":3"),
+        ("AUTH v5 five", "+OK"),
+    ];
+
     [TestCase("5397305", "af96c09d26cc103ca4e8dfd65b3ba69e7df7b6a2", false, Category = "Long")]
     [TestCase("9b962ff", "9a54c48c06a105a469f109b567095ffa61a85a5e", true, Category = "Long")]
     [TestCase("238df452", "edd10ecfba75eddcbee1b9fcecd8d3d156ad3e0d", true)]
@@ -80,14 +97,7 @@ internal sealed class ReleaseTests() : FreshCluster(0, "--enable-debug-command",
     [Test]
     public async Task TheLogOfRelease030_ReplaysToTheSameResults()
     {
-        await UnpackAsync("b567e63b");
-        for (int id = 1; id <= 3; id++)
-        {
-            Cluster.Place($"d{id}", 7410 + id)
-                .Start("--dbfilename", "r.rdb", "--raft.log-filename", "l.db", "--once-retention", "1000000000");
-        }
-
-        await Task.WhenAll(Cluster.Nodes.Select(node => node.ReadyAsync()));
+        await StartUpgradedAsync("b567e63b");
         Assert.That(await Cluster.AssertAlikeAsync(), Is.EqualTo("+e7b99dfc9cb8802b3e7b0bd188c2cdb5147a4d9e"));
         foreach (TestNode node in Cluster.Nodes)
         {
@@ -96,6 +106,55 @@ internal sealed class ReleaseTests() : FreshCluster(0, "--enable-debug-command",
             Assert.That(await node.AskAsync("RAFT.ONCE", "later", "INCR", "v4:visits"), Is.EqualTo(":2"));
             Assert.That(await node.AskAsync("AUTH", "v4", "four"), Is.EqualTo("+OK"));
         }
+    }
+
+    /// <summary>
+    /// The nodes of 0.3.0, upgraded again. Two snapshots hold a reserved element, which the log puts back. The log also
+    /// has shared entries, a waiter whose client is gone, and a script that stores encodings and the count of PUBLISH.
+    /// </summary>
+    [Test]
+    public async Task TheLogOfRelease040_ReplaysToTheSameResults()
+    {
+        await StartUpgradedAsync("3c98f16b");
+        Assert.That(await Cluster.AssertAlikeAsync(), Is.EqualTo(DigestOf040));
+        foreach (TestNode node in Cluster.Nodes)
+        {
+            foreach ((string command, string reply) in ReadsOf040)
+                Assert.That(await node.AskAsync(command.Split(' ')), Is.EqualTo(reply), command);
+        }
+
+        TestNode first = Cluster.Nodes[0];
+        await first.AskAsync("RPUSH", "v5:waiting", "stays");
+        await Eventually.TrueAsync("the element not to be served to the lost waiter",
+            async () => await first.AskAsync("LRANGE", "v5:waiting", "0", "-1") == "[$stays]");
+    }
+
+    [Test]
+    [Category("Long")]
+    public async Task TheArchiveOfRelease040_IsRestoredToTheSameData()
+    {
+        await UnpackAsync("3c98f16b");
+        TestNode node = await Cluster.AddAsync();
+        string[] source = [node.Address, "--from", Path.Combine(Cluster.Root, "backups")];
+
+        await Tool.RunAsync(ExitCode.Success, "restore", [.. source, "--until", "latest"]);
+        Assert.That(await node.DigestAsync(), Is.EqualTo(DigestOf040));
+
+        Assert.That(await Tool.RunAsync(ExitCode.Success, "restore", [.. source, "--before", "630", "--replace"]),
+            Does.Contain(": 61 keys"));
+        Assert.That(await node.AskAsync("EXISTS", "v5:last"), Is.EqualTo(":0"));
+    }
+
+    private async Task StartUpgradedAsync(string commit)
+    {
+        await UnpackAsync(commit);
+        for (int id = 1; id <= 3; id++)
+        {
+            Cluster.Place($"d{id}", 7410 + id)
+                .Start("--dbfilename", "r.rdb", "--raft.log-filename", "l.db", "--once-retention", "1000000000");
+        }
+
+        await Task.WhenAll(Cluster.Nodes.Select(node => node.ReadyAsync()));
     }
 
     private async Task UnpackAsync(string commit)
