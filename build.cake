@@ -68,6 +68,11 @@ Task("Benchmark")
     .IsDependentOn("Build")
     .Does(() => Benchmarks($"--filter {Argument("filter", "*")} --artifacts {artifacts}/benchmarks"));
 
+Task("Allocations")
+    .Description("Runs the microbenchmarks briefly, and fails if one crashes or allocates more than benchmarks/allocations.json; --record rewrites that file.")
+    .IsDependentOn("Build")
+    .Does(() => Benchmarks($"allocations {PassedOn("record")}"));
+
 Task("ClusterBenchmark")
     .Description("Measures three nodes against one fsyncing redis-server; --rounds=N, --quick, --wide, --tls, --open-loop, --baseline=SERVER, --etcd=PROGRAM, --recorded=FILE, --output=FILE; --draw=FILE draws the chart of earlier figures.")
     .IsDependentOn("Build")

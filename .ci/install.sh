@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the servers and clients that tests use: Debian's packages system-wide, and the others into the directory $1.
+# Installs the servers, clients and linters: Debian's packages system-wide, and the others into the directory $1.
 # A failure is only reported here. The tests that it makes skip then fail the run.
 set -uo pipefail
 tools=$1
@@ -37,5 +37,6 @@ retry timeout 300 npm install --no-audit --no-fund --prefix "$tools/node" ioredi
 [ -x "${REDIS8_SERVER:-}" ] || retry from_conda redis8 redis-server=8.8
 command -v valkey-server >/dev/null || retry from_conda valkey valkey-server
 command -v helm >/dev/null || retry from_conda helm kubernetes-helm
+command -v actionlint >/dev/null || retry from_conda actionlint actionlint
 retry from_conda huey --no-deps huey
 wait

@@ -7,8 +7,6 @@ namespace Benchmarks;
 /// Raft without I/O: all servers on one thread, with instant messages and disks. An operation is one entry or read of a
 /// batch, and its cost is the sum over all servers.
 /// </summary>
-[MemoryDiagnoser]
-[ShortRunJob]
 public class Consensus
 {
     private const int Operations = 1000;

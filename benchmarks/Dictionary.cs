@@ -9,8 +9,6 @@ namespace Benchmarks;
 /// The table under the keyspace, hashes and sets: lookups of random keys, and adding and removing with the rehashing
 /// they cause.
 /// </summary>
-[MemoryDiagnoser]
-[ShortRunJob]
 public class Dictionary
 {
     private const int Lookups = 1000;
@@ -65,11 +63,14 @@ public class Dictionary
         return sum;
     }
 
-    [Benchmark(Description = "add and remove")]
-    public bool AddAndRemove()
+    [Benchmark(Description = "add and remove", OperationsPerInvoke = Lookups)]
+    public void AddAndRemove()
     {
-        _dict.GetOrAdd(Key(Keys + _next), out _) = _next;
-        return _dict.Remove(Key(_next++));
+        for (int i = 0; i < Lookups; i++)
+        {
+            _dict.GetOrAdd(Key(Keys + _next), out _) = _next;
+            _dict.Remove(Key(_next++));
+        }
     }
 
     private static byte[] Key(int number) => Encoding.ASCII.GetBytes($"key:{number:D12}");

@@ -4,8 +4,6 @@ using Raft.Core;
 namespace Benchmarks;
 
 /// <summary>Measures a follower alone: receiving AppendEntries, syncing, replying and applying the entries.</summary>
-[MemoryDiagnoser]
-[ShortRunJob]
 public class FollowerAppend : IRaftCallbacks
 {
     private const int Operations = 1000;

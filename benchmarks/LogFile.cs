@@ -8,8 +8,6 @@ namespace Benchmarks;
 /// Compares a durable log append with a bare write and fdatasync of the same bytes. The difference is the cost of
 /// encoding, checksums, the cache and the handoff to the syncer thread.
 /// </summary>
-[MemoryDiagnoser]
-[ShortRunJob]
 public class LogFile
 {
     private const int RecordHead = 52;

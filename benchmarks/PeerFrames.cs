@@ -6,8 +6,6 @@ using Raft.Storage.Links;
 namespace Benchmarks;
 
 /// <summary>Measures encoding entries into peer frames, and decoding them without copying payloads.</summary>
-[MemoryDiagnoser]
-[ShortRunJob]
 public class PeerFrames
 {
     private const int Operations = 1000;

@@ -1,4 +1,8 @@
+using BenchmarkDotNet.Configs;
+using BenchmarkDotNet.Diagnosers;
+using BenchmarkDotNet.Jobs;
 using BenchmarkDotNet.Running;
+using Benchmarks;
 using Benchmarks.BareLoop;
 using Benchmarks.Budget;
 using Benchmarks.ClusterBenchmark;
@@ -17,10 +21,13 @@ using Benchmarks.Workloads;
 // (RAFT.ONCE), "subscriptions", "endurance" (memory over an hour) or "sockets" (epoll against System.IO.Pipelines).
 // "large-data" and "large-cluster" measure gigabytes of data in one node and in three.
 // "round-trips" measures latency over delayed links, and "workloads" the processor time of applications' requests.
+// "allocations" runs the BenchmarkDotNet classes briefly, and compares their allocations with the recorded ones.
 // "bare-loop" and "embedded-node" are child processes of "cluster" and "embedded". Anything else goes to
 // BenchmarkDotNet (--filter '*Name*', --list flat).
 try
 {
+    if (args is ["allocations", .. string[] options])
+        return AllocationCheck.Run(options);
     if (args is ["cluster", .. string[] rest])
         return ClusterBenchmark.Run(rest);
     if (args is ["budget", .. string[] costs])
@@ -62,5 +69,6 @@ catch (ArgumentException badOption)
     return 1;
 }
 
-BenchmarkSwitcher.FromAssembly(typeof(Program).Assembly).Run(args);
-return 0;
+IConfig config = DefaultConfig.Instance.AddJob(Job.ShortRun.AsDefault()).AddDiagnoser(MemoryDiagnoser.Default);
+return BenchmarkSwitcher.FromAssembly(typeof(Program).Assembly).Run(args, config)
+    .Any(summary => summary.HasCriticalValidationErrors || summary.Reports.Any(report => !report.Success)) ? 1 : 0;

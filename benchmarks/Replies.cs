@@ -4,9 +4,7 @@ using Redis.Server.Protocol;
 namespace Benchmarks;
 
 /// <summary>Replies written into a connection's batch.</summary>
-[MemoryDiagnoser]
-[ShortRunJob]
-public sealed class Replies : IDisposable
+public class Replies : IDisposable
 {
     private const int Count = 1000;
 
@@ -14,7 +12,11 @@ public sealed class Replies : IDisposable
     private readonly byte[] _value = new byte[64];
 
     [GlobalCleanup]
-    public void Dispose() => _writer.Dispose();
+    public void Dispose()
+    {
+        _writer.Dispose();
+        GC.SuppressFinalize(this);
+    }
 
     [Benchmark(Description = "OK", OperationsPerInvoke = Count)]
     public int Ok()

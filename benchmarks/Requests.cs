@@ -5,8 +5,6 @@ using Redis.Server.Protocol;
 namespace Benchmarks;
 
 /// <summary>Measures parsing a client's batch of requests without copying them.</summary>
-[MemoryDiagnoser]
-[ShortRunJob]
 public class Requests
 {
     private const int Count = 1000;

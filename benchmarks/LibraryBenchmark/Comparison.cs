@@ -14,8 +14,9 @@ internal sealed class Comparison(Plan plan, string directory)
     ];
 
     private readonly OrderedDictionary<string, List<(string Library, double Value)>> _rows = [];
+    private bool _hasFirstFailed;
 
-    /// <returns>The exit code.</returns>
+    /// <returns>The exit code: 1 if the first library has no results, or has failed in any round.</returns>
     public static async Task<int> RunAsync(Plan plan, string directory)
     {
         Comparison comparison = new(plan, directory);
@@ -33,7 +34,8 @@ internal sealed class Comparison(Plan plan, string directory)
             await File.WriteAllTextAsync(file, table);
         }
 
-        return comparison._rows.Values.Any(row => row.Any(sample => sample.Library == plan.Libraries[0])) ? 0 : 1;
+        bool hasResults = comparison._rows.Values.Any(row => row.Any(sample => sample.Library == plan.Libraries[0]));
+        return hasResults && !comparison._hasFirstFailed ? 0 : 1;
     }
 
     public static string Format(double value) => !double.IsFinite(value) ? "-" : value.ToString(
@@ -60,6 +62,7 @@ internal sealed class Comparison(Plan plan, string directory)
         catch (Exception exception) when (exception is TimeoutException or IOException)
         {
             Console.Error.WriteLine($"{library}: round abandoned: {exception.Message}");
+            _hasFirstFailed |= library == plan.Libraries[0];
         }
     }
 

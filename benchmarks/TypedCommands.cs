@@ -1,0 +1,62 @@
+using System.Text.Json;
+using BenchmarkDotNet.Attributes;
+using Raft.Core;
+using Raft.Storage;
+using Raft.Storage.Node;
+
+namespace Benchmarks;
+
+/// <summary>What a typed command with 64 bytes of data costs its proposer, and each node that applies it.</summary>
+public class TypedCommands
+{
+    private const int Operations = 1000;
+
+    private readonly Add _command = new("key", new byte[64]);
+    private readonly IStateMachine<long> _applying = new Sums();
+    private readonly Sums _proposing = new();
+    private NodeMember _member = null!;
+    private LogEntry _entry;
+
+    /// <summary>
+    /// The form of an entry depends on the protocol that a cluster has agreed on. The node is stopped afterwards,
+    /// because its timers allocate. In process, BenchmarkDotNet does not await a setup.
+    /// </summary>
+    [GlobalSetup]
+    public void AgreeOnProtocol() => AgreeOnProtocolAsync().GetAwaiter().GetResult();
+
+    [Benchmark(Description = "encode", OperationsPerInvoke = Operations)]
+    public long Encode()
+    {
+        long bytes = 0;
+        for (int i = 0; i < Operations; i++)
+            bytes += _proposing.Encode(_command, _member).Length;
+        return bytes;
+    }
+
+    [Benchmark(Description = "apply", OperationsPerInvoke = Operations)]
+    public long Apply()
+    {
+        long sum = 0;
+        for (int i = 0; i < Operations; i++)
+            sum = _applying.Apply(_entry);
+        return sum;
+    }
+
+    private async Task AgreeOnProtocolAsync()
+    {
+        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
+            1, _ => _proposing, options => options with { DigestInterval = TimeSpan.Zero });
+        await _proposing.ProposeAsync(_command);
+        _member = cluster[0].Member;
+        _entry = new LogEntry(new EntryId(1, 1), EntryType.Application, 0, _proposing.Encode(_command, _member));
+    }
+
+    private sealed record Add(string Key, byte[] Payload);
+
+    private sealed class Sums()
+        : RaftStateMachine<Dictionary<string, long>, Add, long>([], JsonSerializerOptions.Default)
+    {
+        protected override long Apply(Add command) =>
+            State[command.Key] = State.GetValueOrDefault(command.Key) + command.Payload.Length;
+    }
+}
