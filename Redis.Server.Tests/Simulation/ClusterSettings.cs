@@ -51,6 +51,9 @@ internal sealed record ClusterSettings
     /// <summary>The size at which the queues of entries are full; null for the usual sizes.</summary>
     public int? QueueBytes { get; init; }
 
+    /// <summary>The memory of each node, from which the group derives its limits.</summary>
+    public long Memory { get; init; } = 16L << 30;
+
     /// <summary>How many changes are kept for WATCH, as a power of 2; null for the usual number.</summary>
     public byte? RecentChangeBits { get; init; }
 

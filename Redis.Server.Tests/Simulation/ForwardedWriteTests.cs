@@ -1,4 +1,5 @@
 using NUnit.Framework;
+using Redis.Server.Engine.Formats;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -21,9 +22,10 @@ internal sealed class ForwardedWriteTests
     }
 
     [Test]
-    public void A_write_queued_during_an_election_passes_the_memory_check([Values(2, 3)] int nextLeader)
+    public void A_write_queued_during_an_election_passes_an_older_groups_memory_check([Values(2, 3)] int nextLeader)
     {
-        using SimulatedCluster cluster = SimulatedCluster.Start();
+        using SimulatedCluster cluster = new(new ClusterSettings()) { VersionLimit = GroupVersion.MemoryBudget - 1 };
+        cluster.Form();
         cluster[1].Call($"SET filler {new string('x', 2000)}");
         SimulatedClient client = SendToLostLeader(cluster, "SET k v", "MULTI", "SET k v", "EXEC");
         cluster[nextLeader].Configure("maxmemory", "1");

@@ -9,14 +9,16 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Tests.Simulation;
 
 /// <summary>The state of a replica, reduced to what can be compared.</summary>
-internal readonly record struct StateDigest(Digest Data, int Waiters, long FunctionBytes, string RecentChanges)
+internal readonly record struct StateDigest(
+    Digest Data, int Waiters, long FunctionBytes, string RecentChanges, long UsedBytes, long HardLimit)
 {
     public static StateDigest Of(CommandContext state)
     {
         RdbExtras changes = [];
         state.Databases.RecentChanges.SaveForDigest(changes);
         return new(Digest.Of(state.Databases), state.Databases.Blocked.Count, Scripts.Of(state).Libraries.Bytes,
-            string.Concat(changes.Select(part => Convert.ToHexString(part.Value))));
+            string.Concat(changes.Select(part => Convert.ToHexString(part.Value))), state.Budget.UsedBytes,
+            state.Budget.HardLimit);
     }
 
     /// <summary>Names the parts that differ, each with both values.</summary>
@@ -28,6 +30,8 @@ internal readonly record struct StateDigest(Digest Data, int Waiters, long Funct
             (nameof(Waiters), Waiters, expected.Waiters),
             (nameof(FunctionBytes), FunctionBytes, expected.FunctionBytes),
             (nameof(RecentChanges), RecentChanges, expected.RecentChanges),
+            (nameof(UsedBytes), UsedBytes, expected.UsedBytes),
+            (nameof(HardLimit), HardLimit, expected.HardLimit),
         ];
         return string.Join("; ", parts.Where(part => !part.Actual.Equals(part.Expected))
             .Select(part => $"{part.Name} is '{part.Actual}' instead of '{part.Expected}'"));

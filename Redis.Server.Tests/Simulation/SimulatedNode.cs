@@ -55,6 +55,9 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     /// <summary>What backup-to stands for, from the next start.</summary>
     public SimulatedStore Store { get => field ?? cluster.Store; set; }
 
+    /// <summary>The memory that it announces from the next start. It does not limit the process.</summary>
+    public long Memory { get; set; } = cluster.Settings.Memory;
+
     /// <summary>How far the wall clock is ahead.</summary>
     public TimeSpan ClockSkew { get; set; }
 
@@ -133,6 +136,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
             _stopRequested = new Completion();
             _options = CommandLine.Parse(ModuleList.All, CommandLineOf(), TextReader.Null);
             _options.Raft.QueueBytes = cluster.Settings.QueueBytes;
+            _options.ProcessMemory = Memory;
             _options.Raft.RecentChangeBits = cluster.Settings.RecentChangeBits ?? _options.Raft.RecentChangeBits;
             Store.Attach(_options);
             _server = new Node(_options, new NodeLogger(cluster, process), sink: null);

@@ -82,7 +82,10 @@ internal enum Features
     /// <summary>A script that waits for the leader makes its node BUSY, and operators kill it.</summary>
     BusyScripts = 1 << 23,
 
-    All = (2 * BusyScripts) - 1,
+    /// <summary>Nodes have little memory, some less than others, and wasteful requests cross the limits.</summary>
+    LittleMemory = 1 << 24,
+
+    All = (2 * LittleMemory) - 1,
 }
 
 /// <summary>Draws the features of a seed, and configures a cluster for them.</summary>
@@ -98,6 +101,9 @@ internal static class Swarm
 
     /// <summary>In milliseconds.</summary>
     public const int ShortRetention = 1000;
+
+    /// <summary>About the data that fits with <see cref="Features.LittleMemory"/>: an eighth of the memory.</summary>
+    public const int LittleData = 400_000;
 
     private static readonly string[] FirstKeys = ["imported", "n1", "w1", "x1"];
     private static readonly long FirstExpiry = SimulatedTime.Start.ToUnixTimeMilliseconds() + 5000;
@@ -135,7 +141,8 @@ internal static class Swarm
 
     /// <summary>Leaves out what the simulated operators can do only with a single group.</summary>
     public static Features Supported(Features features) => !features.HasFlag(Features.Groups) ? features : features
-        & ~(Features.Names | Features.Recovery | Features.NodeUser | Features.Rotation | Features.Replacements);
+        & ~(Features.Names | Features.Recovery | Features.NodeUser | Features.Rotation | Features.Replacements
+            | Features.LittleMemory);
 
     /// <summary>The name of one of <see cref="Options"/>, a blank and a value.</summary>
     public static string DrawOption(Random random)
@@ -173,6 +180,13 @@ internal static class Swarm
             Random random = RandomOf(cluster.Settings.Seed, purpose: 2);
             foreach (SimulatedNode node in cluster.Nodes)
                 node.Options = string.Join(' ', Enumerable.Range(0, 8).Select(_ => $"--{DrawOption(random)}"));
+        }
+
+        if (history.Features.HasFlag(Features.LittleMemory))
+        {
+            Random random = RandomOf(cluster.Settings.Seed, purpose: 60);
+            foreach (SimulatedNode node in cluster.Nodes)
+                node.Memory = LittleData * random.Next(8, 11);
         }
 
         if (history.Features.HasFlag(Features.NodeUser))

@@ -100,6 +100,9 @@ internal sealed class Workload
 
         if (features.HasFlag(Features.BusyScripts))
             _mix = [.. _mix, BeyondTinyLimits];
+
+        if (features.HasFlag(Features.LittleMemory))
+            _mix = [.. _mix, .. Enumerable.Repeat(new WastefulCommands(random, Swarm.LittleData / 2).Next, 3)];
     }
 
     /// <summary>What every run begins with.</summary>

@@ -66,6 +66,12 @@ internal sealed class RespWriter : IDisposable
     public bool CanBeDropped { get; set; }
 
     /// <summary>
+    /// Whether the heap has space for a further buffer of a long reply that <see cref="CanBeDropped"/>. Waiting for the
+    /// runtime's exception is not enough: it may hit another thread first.
+    /// </summary>
+    public Func<long, bool>? HasMemoryFor { get; set; }
+
+    /// <summary>
     /// The length above which the reply is dropped and <see cref="IsDeferred"/> is set. The caller then generates the
     /// reply again on a thread where it does not delay other clients.
     /// </summary>
@@ -238,8 +244,10 @@ internal sealed class RespWriter : IDisposable
     {
         if (IsMuted)
             return;
-        if (value.Length > MaxRetainedSize && _blocks is not null)
+        if (value.Length > MaxRetainedSize)
         {
+            if (_blocks is null && !TryReserve(value.Length + Numbers.MaxIntegerLength + 5))
+                return;
             NumberLine((byte)'$', value.Length);
             Raw(value);
             Raw("\r\n"u8);
@@ -397,6 +405,8 @@ internal sealed class RespWriter : IDisposable
                 return;
         }
 
+        if (reply.Length > MaxRetainedSize && !TryReserve(reply.Length))
+            return;
         reply.CopyTo(Reserve(reply.Length));
         _length += reply.Length;
     }
@@ -493,6 +503,16 @@ internal sealed class RespWriter : IDisposable
         return _buffer.AsSpan(_length);
     }
 
+    /// <summary>Makes space for a long write, or drops the reply without allocating if it would be too long.</summary>
+    private bool TryReserve(int size)
+    {
+        if (MayGrowTo?.Invoke((long)Length + size) == false)
+            Drop();
+        else
+            Reserve(size);
+        return !IsDropped;
+    }
+
     [MethodImpl(MethodImplOptions.NoInlining)]
     private void Grow(int size)
     {
@@ -504,6 +524,12 @@ internal sealed class RespWriter : IDisposable
 
         if (MayGrowTo is { } mayGrowTo && Length > MaxRetainedSize && !mayGrowTo((long)Length + size))
             Drop();
+        if (CanBeDropped && Length > ReplyBlocks.BlockSize && HasMemoryFor?.Invoke(size) == false)
+        {
+            Drop();
+            IsOutOfMemory = true;
+        }
+
         // If the buffer would exceed the block size, it becomes a block and a new buffer is started. Otherwise it is
         // replaced by a buffer of at least twice the size, up to the maximum.
         bool isFull = _blocks is not null && _length > 0 && _length + (long)size > ReplyBlocks.BlockSize;

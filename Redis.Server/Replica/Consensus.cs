@@ -41,7 +41,8 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         Self = new NodeIdentity(options, () => Replica.Files, () => Group!.Version);
         Group = new GroupView(this, _context, nodeStatus, _options);
         ElectionPause = new ElectionPause(_options);
-        Backpressure = new WriteBackpressure(() => _options.ProxyResponseTimeout, Platform.Time, _options.QueueBytes);
+        Backpressure = new WriteBackpressure(() => _options.ProxyResponseTimeout, Platform.Time,
+            _options.QueueBytes ?? Math.Min(WriteBackpressure.MaxHighWatermark, HeapBudget.QueueBytes));
         ApplyLoop = new ServerApplyLoop(Group, this, this, this, LiftUnappliedLimit, engine, meter, users, options);
         ApplyLoop.EntriesApplied += OnApplied;
     }

@@ -5,9 +5,6 @@ namespace Redis.Server.Replica;
 /// <summary>Translates the server's raft.* options into the <see cref="RaftOptions"/> of Raft.Core.</summary>
 internal sealed class CoreOptions(ServerOptions options)
 {
-    // A restart reads the log faster than it applies it. The entries in between get at most 1/24 of the memory.
-    private const int UnappliedDivisor = 24;
-
     // Whether lease reads were enabled when the node started.
     private readonly bool _leaseReads = options.Raft.QuorumReads == QuorumReads.Lease;
 
@@ -28,8 +25,7 @@ internal sealed class CoreOptions(ServerOptions options)
                 MaxSnapshotChunkBytes = raft.SnapshotReqMaxSize,
                 // LogDisableApply is for fault injection: a limit of 0 stops entries from being applied.
                 MaxUnappliedBytes = raft.Failures.LogDisableApply ? 0
-                    : raft.QueueBytes
-                        ?? Math.Min(new RaftOptions().MaxUnappliedBytes, HeapBudget.Memory / UnappliedDivisor),
+                    : raft.QueueBytes ?? Math.Min(new RaftOptions().MaxUnappliedBytes, HeapBudget.QueueBytes),
                 MaxUncommittedBytes = (4 * raft.QueueBytes) ?? new RaftOptions().MaxUncommittedBytes,
                 // The tail that is kept after a snapshot is limited only by DiskBudget, to a quarter of the log.
                 KeptEntries = int.MaxValue,

@@ -7,7 +7,7 @@ namespace Redis.Server.Replica;
 /// of the Raft group support) allows it. Once all members have announced support for a higher version, the leader
 /// raises the group version with a log entry.
 /// </summary>
-internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, PeerMesh mesh)
+internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, PeerMesh mesh, ServerOptions options)
 {
     // The version that this node has proposed as the leader; 0 if there is none, or the proposal was not confirmed.
     private int _proposed;
@@ -36,8 +36,12 @@ internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, 
         }
     }
 
-    private static byte[] EntryOf(int version) => version >= GroupVersion.ScriptShortcuts
-        ? [EntryPayload.Version, (byte)version, 1] : [EntryPayload.Version, (byte)version];
+    private byte[] EntryOf(int version) =>
+    [
+        EntryPayload.Version, (byte)version,
+        .. version >= GroupVersion.ScriptShortcuts ? [1] : (byte[])[],
+        .. version >= GroupVersion.MemoryBudget ? GroupMemory.Encode(consensus.Self.NodeId, options.ProcessMemory) : [],
+    ];
 
     private void OnResolved(ProposalFate fate)
     {

@@ -20,6 +20,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     private readonly CoreOptions _coreOptions;
     private readonly Completion _ended = new();
     private readonly GroupUpgrade _upgrade;
+    private readonly MemoryAnnouncer _memory;
     private readonly GroupOptions _groupOptions;
     private int _wasRemoved;
 
@@ -42,11 +43,20 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         Consensus = new Consensus(engine, Mesh, Status, Capacity, Meter, users, Hooks, options);
         RdbLoader loader = new(context, ApplyLoop, options, _logger);
         SnapshotFormat = new RdbSnapshots(ApplyLoop, loader, Status, Consensus.ElectionPause, Self, context, options);
+        ServerDigests digests = new(ApplyLoop, context, options.Raft);
+        engine.Observers.Allocating = Capacity.Heap.MakeSpaceFor;
+        context.Reply.HasMemoryFor = Capacity.Heap.HasSpaceFor;
+        Capacity.Heap.Add(() => digests.IsRunning, digests.Abandon);
+        Capacity.Heap.Add(() => SnapshotFormat.IsCapturing, () =>
+        {
+            _logger.LogWarning("The snapshot is abandoned: the values that it still needs leave no memory for writes");
+            SnapshotFormat.ReleaseView();
+        });
         ReplicaOptions settings = new()
         {
             ProposalHeader = ProposalIdPayload.Header,
             PoolsPayloads = true,
-            DigestSource = new ServerDigests(ApplyLoop, context, options.Raft),
+            DigestSource = digests,
             ConfigureLog = log =>
                 log with { MaxCacheBytes = options.Raft.LogMaxCacheSize, Fsync = options.Raft.LogFsync },
             WallClock = () => Platform.UnixMilliseconds + options.Raft.Failures.ClockOffset,
@@ -56,7 +66,8 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         Consensus.CreateReplica(settings, SnapshotFormat);
         SharedOptions = new SharedOptions(options, context, Consensus);
         _groupOptions = new GroupOptions(options.Table, context, Consensus, SharedOptions, Self, _logger);
-        _upgrade = new GroupUpgrade(context, Consensus, Mesh);
+        _upgrade = new GroupUpgrade(context, Consensus, Mesh, options);
+        _memory = new MemoryAnnouncer(options, context, Consensus, Self, _logger);
         Consensus.Group.ProposedVersion = () => _upgrade.Proposed;
         NodeClient = new NodeClient(options, dial);
         Membership = new ClusterMembership(Replica, Mesh, new MembershipHost(this, options),
@@ -295,6 +306,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
             // or a newer group version.
             SharedOptions.ProposeIfChanged();
             _upgrade.ProposeIfDue();
+            _memory.OnTick();
             if (_groupOptions.IsDue)
                 ApplyLoop.Post(_groupOptions.ProposeIfDue);
         }

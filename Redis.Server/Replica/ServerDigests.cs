@@ -18,6 +18,9 @@ internal sealed class ServerDigests(ServerApplyLoop applyLoop, CommandContext co
     // A point-in-time view of the state that is being hashed; null while no digest is in progress.
     private DigestView? _view;
     private TimeSpan _cost;
+    private bool _isAbandoned;
+
+    public bool IsRunning => _view is not null;
 
     public bool IsSupportedByAll => context.Version >= GroupVersion.Digests;
 
@@ -25,7 +28,7 @@ internal sealed class ServerDigests(ServerApplyLoop applyLoop, CommandContext co
 
     public void Compute(Action<ComputedDigest?> done)
     {
-        if (_view is not null || applyLoop.IsStateIncomplete)
+        if (_view is not null || _isAbandoned || applyLoop.IsStateIncomplete)
         {
             done(null);
             return;
@@ -50,6 +53,13 @@ internal sealed class ServerDigests(ServerApplyLoop applyLoop, CommandContext co
         }
     }
 
+    /// <summary>Frees the old values that the digest in progress holds. Its next slice reports no result.</summary>
+    public void Abandon()
+    {
+        End();
+        _isAbandoned = true;
+    }
+
     private void RunSlices(Action<ComputedDigest?> done)
     {
         try
@@ -65,7 +75,7 @@ internal sealed class ServerDigests(ServerApplyLoop applyLoop, CommandContext co
     /// <summary>Hashes the next slice. After the last slice, reports the digest and returns true.</summary>
     private bool Slice(Action<ComputedDigest?> done)
     {
-        if (applyLoop.IsInstallingSnapshot)
+        if (_isAbandoned || applyLoop.IsInstallingSnapshot)
         {
             End(); // the view would keep the old keys in memory beside the new ones
             done(null);
@@ -87,7 +97,7 @@ internal sealed class ServerDigests(ServerApplyLoop applyLoop, CommandContext co
 
     private void End()
     {
-        _view!.End();
-        _view = null;
+        _view?.End();
+        (_view, _isAbandoned) = (null, false);
     }
 }

@@ -71,6 +71,7 @@ internal sealed class SharedOptions(ServerOptions options, CommandContext contex
             StreamIdmp = context.Version >= GroupVersion.Redis88Details
                 ? (data.StreamIdmpDuration, data.StreamIdmpMaxSize) : values.StreamIdmp,
             OnceRetention = data.OnceRetention,
+            MaxMemory = context.Version >= GroupVersion.MemoryBudget ? data.MaxMemory : 0,
         };
     }
 

@@ -178,19 +178,10 @@ internal sealed class NodeProcess(
         }
     }
 
-    private void LogMemoryLimit(ILogger logger)
-    {
-        long recommended = options.HeapLimit / 4 * 3;
-        logger.LogInformation(
-            "The memory of this process is limited: {Limit} MB of heap, {MaxMemory} MB of data (maxmemory)",
-            options.HeapLimit >> 20, options.Data.MaxMemory >> 20);
-        if (options.Data.MaxMemory == 0 || options.Data.MaxMemory > recommended)
-        {
-            logger.LogWarning(
-                "The process will crash if its data outgrows its memory: set maxmemory to {Most} MB or less",
-                recommended >> 20);
-        }
-    }
+    private void LogMemoryLimit(ILogger logger) => logger.LogInformation(
+        "The memory of this process is limited: {Limit} MB of heap, {MaxMemory} MB of data (maxmemory)",
+        options.HeapLimit >> 20, Math.Min(MemoryBudget.MaxMemoryFor(options.HeapLimit),
+            options.Data.MaxMemory > 0 ? options.Data.MaxMemory : long.MaxValue) >> 20);
 
     private void LogStartup(ILogger logger)
     {

@@ -45,6 +45,16 @@ internal sealed class RdbSnapshots(
 
     public bool LoadsInBackground => true;
 
+    /// <summary>Whether a snapshot in progress may hold old values. Apply thread only.</summary>
+    public bool IsCapturing => _view is { IsFinished: false };
+
+    /// <summary>Abandons the snapshot in progress, unless it is finished. Apply thread only.</summary>
+    public void ReleaseView()
+    {
+        _view?.Dispose();
+        _view = null;
+    }
+
     public SnapshotCapture Capture(EntryId last, long time, ClusterConfiguration members)
     {
         SnapshotSink sink = new();
@@ -140,12 +150,6 @@ internal sealed class RdbSnapshots(
             part.Save(extras);
 
         return extras;
-    }
-
-    private void ReleaseView()
-    {
-        _view?.Dispose();
-        _view = null;
     }
 
     private ulong Write(SnapshotSink sink, long keys, Stream file)

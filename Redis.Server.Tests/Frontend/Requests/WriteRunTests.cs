@@ -90,8 +90,11 @@ internal sealed class WriteRunTests
     }
 
     [Test]
-    public void ALeaderWithoutMemory_RefusesOnlyTheForwardedWritesThatNeedIt()
+    public void AnOlderGroupsLeaderWithoutMemory_RefusesOnlyTheForwardedWritesThatNeedIt()
     {
+        _cluster.Dispose();
+        _cluster = new SimulatedCluster(new ClusterSettings()) { VersionLimit = GroupVersion.MemoryBudget - 1 };
+        _cluster.Form();
         Run(1, $"SET filler {new string('x', 2000)}|RAFT.ONCE t INCR n");
         _cluster[1].Pause();
         SimulatedClient client = _cluster[2].Connect();

@@ -218,6 +218,9 @@ internal class Command
     /// <summary>Whether the command may change data. CLIENT PAUSE WRITE delays such commands.</summary>
     public bool MayWrite => (Flags & (CommandFlags.Write | CommandFlags.MayReplicate)) != 0;
 
+    /// <summary>Whether the command may leave more data than it found.</summary>
+    public bool MayAddData => Has(CommandFlags.DenyOom) || Has(CommandTraits.MayGrow);
+
     /// <summary>Whether the command reads or changes data.</summary>
     public bool AccessesData => MayWrite || Has(CommandFlags.ReadOnly);
 

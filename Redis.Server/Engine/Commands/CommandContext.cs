@@ -18,6 +18,7 @@ internal sealed class CommandContext
         Keyspace = Databases[0];
         State = new ReplicatedState(this);
         Step = new EngineStep(this);
+        Budget = new MemoryBudget(this);
     }
 
     public Databases Databases { get; } = new();
@@ -44,6 +45,9 @@ internal sealed class CommandContext
 
     /// <summary>The entry that is being applied, or the read that is running.</summary>
     public EngineStep Step { get; }
+
+    /// <summary>The memory that the data and the running command may use.</summary>
+    public MemoryBudget Budget { get; }
 
     public ref CurrentRequest Request => ref _request;
 
@@ -76,7 +80,10 @@ internal sealed class CommandContext
             Keyspace = Databases[database];
     }
 
-    /// <summary>Runs a data command, and records its effects if <see cref="EngineStep.Effects"/> is set.</summary>
+    /// <summary>
+    /// Runs a data command, and records its effects if <see cref="EngineStep.Effects"/> is set. It cannot be refused
+    /// for memory: commands of clients and scripts go through <see cref="MemoryBudget.Run"/>.
+    /// </summary>
     public void Run(Command command, in CommandArgs args)
     {
         if (Step.Effects is { } effects && Step.IsApplying)

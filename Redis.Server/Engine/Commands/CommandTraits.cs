@@ -65,6 +65,11 @@ internal enum CommandTraits
     SetsUser = 1 << 15,
 
     /// <summary>
+    /// The command may add data although Redis allows it above maxmemory. It is refused at the hard limit.
+    /// </summary>
+    MayGrow = 1 << 19,
+
+    /// <summary>
     /// The reply differs from node to node (MEMORY USAGE, OBJECT IDLETIME). A script that stored its own node's reply
     /// would make the replicas diverge, so scripts get the leader's reply instead.
     /// </summary>

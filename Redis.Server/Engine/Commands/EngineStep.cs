@@ -63,11 +63,11 @@ internal sealed class EngineStep(CommandContext context)
     /// <summary>
     /// Random numbers that affect only the reply. Normally only the client's node builds the reply. If that node drew
     /// from <see cref="Random"/>, the entry's later commands would get different numbers on different nodes. The node
-    /// therefore draws from a copy. No copy is needed if the reply goes to a script and every node builds that reply in
-    /// full.
+    /// therefore draws from a generator of its own. So does a reply to a script, because the point at which one that is
+    /// too long is dropped depends on the node's buffers.
     /// </summary>
-    public DeterministicRandom RandomForReply =>
-        context.Request.RepliesToScript && !_state.Once.MayTruncate(context.Reply) ? Random : Random.Copy();
+    public DeterministicRandom RandomForReply => context.Version >= GroupVersion.MemoryBudget ? Random.Fork()
+        : context.Request.RepliesToScript && !_state.Once.MayTruncate(context.Reply) ? Random : Random.Copy();
 
     /// <summary>
     /// Starts applying an entry. Its commands see the given time, and random numbers seeded from its position.
@@ -81,6 +81,8 @@ internal sealed class EngineStep(CommandContext context)
         _databases.Now = time;
         _isSeeded = false;
         _databases.RecentChanges.BeginEntry(entry.Index, time);
+        _databases.ShrinksValues = context.Version >= GroupVersion.MemoryBudget;
+        _databases.StoredReplies.Uncount(time);
         Effects?.BeginEntry();
         _state.Waiting.BeginEntry();
     }

@@ -50,6 +50,9 @@ internal static class Errors
 
     public static ReadOnlySpan<byte> OutOfMemory => "OOM command not allowed when used memory > 'maxmemory'."u8;
 
+    public static ReadOnlySpan<byte> OverHardLimit =>
+        "OOM command not allowed when it needs more memory than the smallest node has left."u8;
+
     public static ReadOnlySpan<byte> NotCommitted => "TIMEOUT not committed yet"u8;
 
     public static ReadOnlySpan<byte> NoQuorum => "TIMEOUT no quorum for read"u8;

@@ -14,7 +14,7 @@ internal sealed class NodeFaultException(string message, Exception? cause = null
     {
         NodeFaultException fault => fault,
         _ when exception.GetBaseException() is OutOfMemoryException => new NodeFaultException(
-            "This node has no memory left to run a command, and stops before its data differs from the other nodes'. Give it more memory or lower maxmemory, then restart it",
+            "This node has no memory left to run a command, and stops before its data differs from the other nodes'. Give it more memory, then restart it",
             exception),
         _ => new NodeFaultException(
             $"This node cannot run a command, and stops before its data differs from the other nodes': {exception.Message}",

@@ -21,6 +21,9 @@ internal class NodeObservers
     /// <summary>Called after a synchronous FLUSHDB or FLUSHALL, before its reply.</summary>
     public virtual void OnFlushed() { }
 
+    /// <summary>Called before commands allocate, about once a megabyte, so that the node can free memory.</summary>
+    public virtual void OnAllocating(long bytes) { }
+
     /// <summary>Ends the cached keys and shard subscriptions of slots that this group gives away.</summary>
     public virtual void OnSlotsChanged(Func<int, bool> departs, Func<int, bool> isElsewhere) { }
 

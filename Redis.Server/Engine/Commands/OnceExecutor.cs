@@ -25,7 +25,11 @@ internal sealed class OnceExecutor(CommandContext context)
     // again.
     private const int MaxStoredReplyBytes = 512 * 1024 * 1024;
 
+    // A writer may reserve this much more than it writes.
+    private const int SpareBytes = 64;
+
     private RespWriter? _clientReply;
+    private long _bufferLimit;
     private long _changedKeysAtBegin;
     private bool _hasScriptWritten;
 
@@ -42,8 +46,8 @@ internal sealed class OnceExecutor(CommandContext context)
     // buffer is bounded, because otherwise every node would run out of memory at the same entry.
     private RespWriter CapturedReply => field ??= new RespWriter
     {
-        MayGrowTo = length =>
-            !MayTruncate(CapturedReply) || length <= MaxStoredReplyBytes + context.Databases.UsedMemory,
+        MayGrowTo = length => length - SpareBytes <= _bufferLimit
+            && (!MayTruncate(CapturedReply) || length <= MaxStoredReplyBytes + context.Databases.UsedMemory),
     };
 
     private static ReadOnlySpan<byte> TooLong => "ERR it was done, but the answer is too long"u8;
@@ -96,6 +100,7 @@ internal sealed class OnceExecutor(CommandContext context)
     public void Begin(int version)
     {
         _clientReply = context.Reply;
+        _bufferLimit = context.Budget.MeasureBufferLimit();
         CapturedReply.Version = version;
         CapturedReply.ErrorWritten = _clientReply.ErrorWritten;
         context.Reply = CapturedReply;
@@ -127,7 +132,7 @@ internal sealed class OnceExecutor(CommandContext context)
         RespWriter reply = context.Reply = _clientReply!;
         _clientReply = null;
         context.Request = context.Request with { RepliesToScript = false };
-        if (CapturedReply.IsDropped)
+        if (CapturedReply.IsDropped || CapturedReply.Length > _bufferLimit)
         {
             Replies.Add(request, [], context.Now + context.Options.OnceRetention);
             reply.Error(TooLong);
@@ -188,7 +193,7 @@ internal sealed class OnceExecutor(CommandContext context)
         int replyAt = context.Reply.Length;
         try
         {
-            context.Run(command, args);
+            context.Budget.Run(command, args);
         }
         catch (Exception exception)
             when (ReplyInternalError is not null && DeterministicFault.IsDeterministic(exception))

@@ -6,8 +6,8 @@ namespace Redis.Server.Engine.Commands;
 
 /// <summary>
 /// Builds the OOM error. The server stores the replies to RAFT.ONCE (idempotent) requests for retries, and deleting
-/// keys does not free them. If they use significant memory, the error therefore reports their size. That size differs
-/// between nodes, so the error must not be stored in replicated state or passed to a script.
+/// keys does not free them. If they use significant memory, the error therefore reports their size. Older releases
+/// measure that size on each node, so the error must not be stored in replicated state or passed to a script.
 /// </summary>
 internal static class OutOfMemoryReply
 {
@@ -18,7 +18,7 @@ internal static class OutOfMemoryReply
     /// <summary>Returns the complete RESP error. Thread-safe.</summary>
     public static byte[] Build(Databases databases)
     {
-        long replyBytes = databases.StoredReplies.MemoryBytes;
+        long replyBytes = databases.StoredReplies.CountedBytes;
         if (replyBytes <= Math.Max(NegligibleBytes, databases.UsedMemory / 10))
             return StandardError;
 

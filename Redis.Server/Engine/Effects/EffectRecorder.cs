@@ -20,6 +20,9 @@ namespace Redis.Server.Engine.Effects;
 /// </remarks>
 internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
 {
+    // A script's effects can be far larger than its data, so they leave in parts.
+    private const int MaxBufferedBytes = 1 << 20;
+
     private readonly CommandContext _context;
     private readonly EffectStream _stream;
     private int _count;
@@ -37,7 +40,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
 
     public EffectRecorder(CommandContext context, EffectStream stream) => (_context, _stream) = (context, stream);
 
-    /// <summary>The commands recorded for the current entry.</summary>
+    /// <summary>The commands of the current entry that have not been sent yet.</summary>
     public RespWriter Commands { get; } = new();
 
     /// <summary>The number of recorded commands.</summary>
@@ -75,8 +78,14 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         int errors = _context.Reply.ErrorCount;
         _changes = 0;
         _isCommandRunning = true;
-        command.Handler!(_context, args);
-        _isCommandRunning = false;
+        try
+        {
+            command.Handler!(_context, args);
+        }
+        finally
+        {
+            _isCommandRunning = false;
+        }
 
         // There is nothing to record for a failed command, because it has changed nothing. A script makes its changes
         // through nested calls, which have been recorded already. An internal command that stands for a client's
@@ -518,8 +527,12 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         return With(name);
     }
 
+    /// <summary>Precedes a command, so the buffer holds only whole ones here.</summary>
     private void Select(int database)
     {
+        if (Commands.Length > MaxBufferedBytes && _count > 1)
+            _stream.SendPart();
+
         if (database != _database)
         {
             _database = database;

@@ -15,7 +15,7 @@ internal sealed class EffectStream(CommandContext context)
 
     /// <summary>
     /// Raised after an entry that had effects, with its commands. The commands assume that database 0 is selected, and
-    /// leave it selected.
+    /// leave it selected. If they are long, parts of them come earlier (<see cref="IsPartial"/>).
     /// </summary>
     public event Action<ReadOnlySpan<byte>> EntryApplied
     {
@@ -42,6 +42,9 @@ internal sealed class EffectStream(CommandContext context)
     /// <summary>The effects of the current entry; null without a subscriber.</summary>
     public EffectRecorder? Recorder { get; private set; }
 
+    /// <summary>Whether the commands being reported will be followed by more of the same entry.</summary>
+    public bool IsPartial { get; private set; }
+
     public static EffectStream Of(CommandContext context) =>
         context.State.Parts.Get(static owner => new EffectStream(owner));
 
@@ -49,6 +52,16 @@ internal sealed class EffectStream(CommandContext context)
     {
         EntryBeginning?.Invoke();
         Recorder?.Clear();
+    }
+
+    /// <summary>Reports the commands that have been recorded so far.</summary>
+    public void SendPart()
+    {
+        EffectRecorder recorder = Recorder!;
+        IsPartial = true;
+        _subscribers!(recorder.Commands.Written);
+        IsPartial = false;
+        recorder.Commands.Clear();
     }
 
     public void EndEntry()

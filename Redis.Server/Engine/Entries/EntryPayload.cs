@@ -37,6 +37,11 @@ internal static class EntryPayload
     /// <summary>A member's values of the options that hold for the whole group (<c>GroupOptionState</c>).</summary>
     public const byte GroupOptions = 46;
 
+    /// <summary>
+    /// A member's memory (<see cref="Commands.GroupMemory"/>), from <see cref="Formats.GroupVersion.MemoryBudget"/>.
+    /// </summary>
+    public const byte MemberMemory = 60;
+
     /// <summary>Wraps a payload with its caller's ACL rules (<see cref="CallerPayload"/>).</summary>
     public const byte OnBehalf = 17;
 
@@ -51,7 +56,8 @@ internal static class EntryPayload
     /// <summary>
     /// Raises the group version, the feature level that all members support (<see cref="Formats.GroupVersion"/>, one
     /// byte). A node of release 0.1.0 does not know this kind and stops, so it cannot misapply later entries.
-    /// One more byte announces <see cref="Formats.GroupVersion.ScriptShortcuts"/>.
+    /// One more byte announces <see cref="Formats.GroupVersion.ScriptShortcuts"/>. From version 6, the leader's memory
+    /// follows as in <see cref="MemberMemory"/>, so that no write is applied without a limit.
     /// </summary>
     public const byte Version = 20;
 

@@ -30,8 +30,10 @@ internal sealed class CommandRunner
     private readonly ApplyTimeAclCheck _rights;
     private readonly RequestDecoder _decoder;
     private readonly TransactionRunner _transactions;
+    private readonly Predicate<Command> _deniesOom;
     private ReadOnlyMemory<byte> _running;
     private bool _runningHasToken;
+    private bool _isFull;
 
     /// <param name="context">The state; see <see cref="EngineState"/>.</param>
     /// <param name="meter">Measures commands.</param>
@@ -44,6 +46,8 @@ internal sealed class CommandRunner
         _once = context.State.Once;
         _once.ReplyInternalError = ReplyInternalError;
         _scripts = Scripts.Of(context);
+        context.Budget.ScriptBytes = () => _scripts.Bytes;
+        _deniesOom = command => command.DeniesOom(context.Version) && command is not ScriptCommand;
         _commands = new PayloadCommands(context.Table);
         _rights = new ApplyTimeAclCheck(context);
         _decoder = new RequestDecoder(context, _rights);
@@ -78,6 +82,9 @@ internal sealed class CommandRunner
 
     /// <summary>Whether applying an entry also deletes expired keys that no command has accessed.</summary>
     private bool ExpiresActively => _context.Options.ExpiresActively && !_context.State.IsReplica;
+
+    // Without "-" and CRLF.
+    private ReadOnlySpan<byte> OutOfMemoryError => OutOfMemoryReply.Build(_context.Databases).AsSpan()[1..^2];
 
     /// <summary>
     /// Whether the prepared payload calls a function that may write, according to the currently loaded libraries.
@@ -125,6 +132,7 @@ internal sealed class CommandRunner
     {
         Enter(request);
         _context.Step.BeginEntry(entry, time, ordinal);
+        CompareMaxMemory();
         Run(request, client);
         _context.Step.EndEntry(ExpiresActively ? MaxExpiriesPerEntry : 0);
     }
@@ -170,6 +178,9 @@ internal sealed class CommandRunner
         Databases databases = _context.Databases;
         _context.Step.BeginRead(at, clusterTime);
         databases.Clock = now;
+        if (request.Command is null or ScriptCommand)
+            CompareMaxMemory(); // a script that does not declare its flags is refused even if it only reads
+
         databases.LeaderClock = isByClusterTime ? 0 : now;
         databases.SawExpiredKey = false;
         Observers.Channels.Notifications?.BeginRead();
@@ -229,7 +240,7 @@ internal sealed class CommandRunner
 
         long started = _meter?.Start() ?? 0;
         int replyStart = _context.Reply.Length;
-        _context.Run(command, args);
+        _context.Budget.Run(command, args);
         client?.Database = _context.Keyspace.Number; // SELECT in a transaction may have changed it
         Observers.CallObserver = null;
         if (!_context.Step.WillRunAgain)
@@ -301,7 +312,12 @@ internal sealed class CommandRunner
                     RunOnce(request, client);
                     break;
                 case EntryPayload.Command or EntryPayload.Transaction:
-                    if (IsAdmitted(request))
+                    if (!IsAdmitted(request))
+                        break;
+
+                    if (_isFull && _context.Step.IsApplying && DeniesOom(request))
+                        RefuseForMemory(request, client);
+                    else
                         RunRequest(request, client);
 
                     break;
@@ -340,8 +356,14 @@ internal sealed class CommandRunner
                     if (payload[1] > _context.Version)
                         _context.UsesScriptShortcuts = payload.Length > 2;
 
+                    if (payload[1] > _context.Version && payload.Length > 3)
+                        _context.Budget.Members.Apply(payload[3..]);
+
                     _context.Version = Math.Max(_context.Version, payload[1]);
                     _context.State.VersionRaised?.Invoke();
+                    break;
+                case EntryPayload.MemberMemory:
+                    _context.Budget.Members.Apply(payload[1..]);
                     break;
                 case byte kind when _context.State.EntryKinds.TryGetValue(kind, out EntryKind? added):
                     BookkeepingEntries += kind == EntryPayload.Subscribers ? 1 : 0;
@@ -390,10 +412,10 @@ internal sealed class CommandRunner
         {
             _context.Reply.Error(Errors.ReadOnly);
         }
-        else if (_context.Request.ScriptLimits.IsOutOfMemory && _commands.Any(payload,
-            command => command.DeniesOom(_context.Version) && command is not ScriptCommand))
+        else if ((_context.Request.ScriptLimits.IsOutOfMemory && DeniesOom(request))
+            || !_context.Budget.HasSpaceForWrite) // for the stored reply
         {
-            _context.Reply.Error(OutOfMemoryReply.Build(_context.Databases).AsSpan()[1..^2]); // without "-" and CRLF
+            _context.Reply.Error(OutOfMemoryError);
         }
         else if (IsAdmitted(request))
         {
@@ -409,6 +431,25 @@ internal sealed class CommandRunner
 
             _once.End(once);
         }
+    }
+
+    /// <summary>As in Redis, this happens once: a transaction or script that has begun may pass maxmemory.</summary>
+    private void CompareMaxMemory()
+    {
+        _isFull = _context.Budget.IsFull;
+        if (_isFull)
+            _context.Request.ScriptLimits = _context.Request.ScriptLimits with { IsOutOfMemory = true };
+    }
+
+    private bool DeniesOom(in PreparedRequest request) =>
+        request.Command is { } command ? _deniesOom(command) : _commands.Any(request.Payload.Span, _deniesOom);
+
+    private void RefuseForMemory(in PreparedRequest request, EngineClient? client)
+    {
+        ReadOnlySpan<byte> prefix = request.Command is null ? "EXECABORT Transaction discarded because of: "u8 : [];
+        _context.Reply.Error([.. prefix, .. OutOfMemoryError]);
+        if (client is not null && request.Command is { } command)
+            Observers.OnBlockedCommandFailed(command, isRefused: true);
     }
 
     private OnceRequest OnceRequestOf(in PreparedRequest request)

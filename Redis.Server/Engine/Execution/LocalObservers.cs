@@ -28,6 +28,9 @@ internal sealed class LocalObservers(CommandContext context) : NodeObservers
     /// <summary>Shows the running script's calls to MONITOR clients; null if there are none.</summary>
     public IScriptCallObserver? CallObserver { get; set; }
 
+    /// <inheritdoc cref="NodeObservers.OnAllocating"/>
+    public Action<long>? Allocating { get; set; }
+
     // A reply that a script sees or a token stores must be the same on every node.
     private bool IsReplyReplicated => context.Request.RepliesToScript || context.State.Once.IsRecording;
 
@@ -80,6 +83,8 @@ internal sealed class LocalObservers(CommandContext context) : NodeObservers
         CallObserver?.OnCalled(command, args, context.Keyspace.Number);
         CallMeter?.OnExecuted(command, args, isInScript ? _scriptCallStart : _sourceCallStart, reply);
     }
+
+    public override void OnAllocating(long bytes) => Allocating?.Invoke(bytes);
 
     public override void OnCallRejected(Command? command, ReadOnlySpan<byte> error) =>
         CallMeter?.OnRejected(command, error);

@@ -163,6 +163,9 @@ internal static class GroupVersion
     /// </summary>
     public const int ParsedKeys = 4;
 
+    /// <summary>Memory is judged when an entry is applied (<see cref="Commands.MemoryBudget"/>).</summary>
+    public const int MemoryBudget = 6;
+
     /// <summary>A write to a hash removes a bounded number of its expired fields.</summary>
     public const int BoundedFieldExpiry = 4;
 

@@ -11,6 +11,7 @@ namespace Redis.Server.Engine.Formats;
 internal sealed class RdbInput
 {
     private const int BufferSize = 128 * 1024;
+    private const int ElementBytes = 64;
 
     // The most memory that is allocated for a declared length before its bytes have been read.
     private const int MaxUpfrontAllocation = 1 << 20;
@@ -46,6 +47,12 @@ internal sealed class RdbInput
     /// </summary>
     public Action<long>? Allocating { get; set; }
 
+    /// <summary>
+    /// Called with the memory that an element or an expanded string takes beyond its bytes in the input. Unlike
+    /// <see cref="Allocating"/>, the sizes depend only on those bytes. It may throw.
+    /// </summary>
+    public Action<long>? Charge { get; init; }
+
     /// <summary>Bytes consumed so far.</summary>
     public long Offset => _bufferOffset + _position;
 
@@ -63,6 +70,9 @@ internal sealed class RdbInput
     /// <summary>Validates and loads a listpack from a string that was read.</summary>
     public ListPack LoadPack(byte[] bytes) =>
         ListPack.TryLoad(bytes, out ListPack pack) ? pack : throw CorruptionError("Damaged listpack");
+
+    /// <summary>Charges an element that may enter a table.</summary>
+    public void ChargeElement() => Charge?.Invoke(ElementBytes);
 
     /// <summary>Creates a format error that includes the current offset.</summary>
     public RdbFormatException CorruptionError(string what) =>
@@ -146,6 +156,7 @@ internal sealed class RdbInput
     /// <summary>Reads a string into a new array.</summary>
     public byte[] ReadString()
     {
+        ChargeElement();
         byte first = ReadByte();
         if (first < RdbFormat.EncodedInt8)
             return ReadBytes(CheckStringLength(ReadLength(first)));
@@ -264,6 +275,7 @@ internal sealed class RdbInput
             compressed = ReadBytes(compressedLength);
         }
 
+        Charge?.Invoke(2L * length); // the value may copy it
         Allocating?.Invoke(length);
         byte[] result = GC.AllocateUninitializedArray<byte>(length);
         return Lzf.TryDecompress(compressed, result) ? result : throw CorruptionError("Damaged LZF string");

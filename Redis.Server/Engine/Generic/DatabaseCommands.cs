@@ -53,6 +53,7 @@ internal static class DatabaseCommands
             return;
         }
 
+        context.Budget.Charge(value.CountedBytes);
         long expiry = from.ExpiryOf(source);
         RedisType replaced = to.Peek(target).Type;
         to.Remove(target); // as in Redis, an overwritten target counts as a new key

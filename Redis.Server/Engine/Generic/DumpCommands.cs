@@ -30,6 +30,8 @@ internal static class DumpCommands
             return;
         }
 
+        // The payload's buffer doubles as it grows.
+        context.Budget.Charge((value.IsString ? 2 : 3) * value.CountedBytes);
         using DumpPayload payload = new();
         context.Reply.BulkString(payload.Write(value));
     }
@@ -50,10 +52,21 @@ internal static class DumpCommands
             context.Reply.Error("ERR Invalid TTL value, must be >= 0"u8);
         else if (!DumpPayload.IsIntact(args[3], context.Options, context.Version))
             context.Reply.Error("ERR DUMP payload version or checksum are wrong"u8);
-        else if (!DumpPayload.TryRead(args[3], context.Options, context.Version, out RedisValue value, out string? why))
-            context.Reply.Error(why is null ? "ERR Bad data format" : $"ERR Bad data format: the value is {why}");
-        else
+        else if (TryRead(context, args[3], out RedisValue value))
             Store(context, args[1], value, expiry, options);
+    }
+
+    /// <summary>Returns false after replying with an error.</summary>
+    private static bool TryRead(CommandContext context, ReadOnlySpan<byte> payload, out RedisValue value)
+    {
+        if (DumpPayload.TryRead(
+            payload, context.Options, context.Version, out value, out string? why, context.Budget.Charge))
+        {
+            return true;
+        }
+
+        context.Reply.Error(why is null ? "ERR Bad data format" : $"ERR Bad data format: the value is {why}");
+        return false;
     }
 
     private static void Store(CommandContext context, ReadOnlySpan<byte> key, in RedisValue value, long expiry,

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Store;
@@ -105,7 +106,7 @@ internal static class SortCommands
         // Without sorting, lists and sorted sets keep their own order, reversed for DESC. A set has no order to
         // reverse.
         Range limit = Limit(options, source.Object?.Count ?? 0);
-        SortItem[] items = Elements(source, mustSort ? Range.All : limit,
+        SortItem[] items = Elements(context, source, mustSort ? Range.All : limit,
             isReversed: !mustSort && options.IsDescending && source.Type != RedisType.Set);
         if (mustSort && !TrySort(context, options, items, limit))
         {
@@ -123,28 +124,29 @@ internal static class SortCommands
     /// <summary>
     /// Returns the elements in a range. If reversed, the range counts from the end and the order is descending.
     /// </summary>
-    private static SortItem[] Elements(in RedisValue source, Range range, bool isReversed)
+    private static SortItem[] Elements(CommandContext context, in RedisValue source, Range range, bool isReversed)
     {
         int length = source.Object?.Count ?? 0;
         (int first, int count) = range.GetOffsetAndLength(length);
         first = isReversed ? length - first - count : first;
+        context.Budget.Charge((long)count * Unsafe.SizeOf<SortItem>());
         SortItem[] items = new SortItem[count];
         int next = 0;
         switch (source.Object)
         {
             case QuickList list:
                 for (QuickListCursor at = list.Seek(first); next < count; at = at.Next())
-                    items[next++].Element = at.Element.ToArray();
+                    items[next++].Element = Copy(context, at.Element);
                 break;
             case SetValue set:
                 for (; next < count; next++)
-                    items[next].Element = set[first + next].ToArray();
+                    items[next].Element = Copy(context, set[first + next]);
                 break;
             case SortedSetValue set when count > 0:
                 SortedSetCursor cursor = set.Seek(first);
                 for (; next < count; next++)
                 {
-                    items[next].Element = cursor.Member.ToArray();
+                    items[next].Element = Copy(context, cursor.Member);
                     if (next + 1 < count)
                         cursor.MoveNext();
                 }
@@ -169,12 +171,13 @@ internal static class SortCommands
         {
             ref SortItem item = ref items[i];
             item.Position = i;
-            item.By = options.By == null ? item.Element : options.By.Find(context, item.Element);
+            item.By = options.By == null ? item.Element
+                : options.By.TryFind(context, item.Element, out PackedElement weight) ? Copy(context, weight) : null;
             // Without STORE, Redis compares with strcoll, which stops at a NUL.
             if (options.IsAlphabetic && options.StoreKeyIndex == 0 && item.By != null
                 && Array.IndexOf(item.By, (byte)0) is >= 0 and int end)
             {
-                item.By = item.By[..end];
+                item.By = Copy(context, PackedElement.FromBytes(item.By.AsSpan(0, end)));
             }
 
             if (!options.IsAlphabetic && item.By != null)
@@ -248,7 +251,7 @@ internal static class SortCommands
                 context.Reply.BulkString(item.Element);
             foreach (SortPattern pattern in options.Get)
             {
-                if (pattern.Find(context, item.Element) is { } found)
+                if (pattern.TryFind(context, item.Element, out PackedElement found))
                     context.Reply.BulkString(found);
                 else
                     context.Reply.Null();
@@ -263,9 +266,9 @@ internal static class SortCommands
         foreach (ref readonly SortItem item in items)
         {
             if (options.Get.Count == 0)
-                list.PushTail(item.Element, context.Options);
+                Push(context, list, PackedElement.FromBytes(item.Element));
             foreach (SortPattern pattern in options.Get)
-                list.PushTail(pattern.Find(context, item.Element) ?? [], context.Options);
+                Push(context, list, pattern.TryFind(context, item.Element, out PackedElement found) ? found : default);
         }
 
         int count = list.Count;
@@ -280,6 +283,18 @@ internal static class SortCommands
         }
 
         context.Reply.Integer(count);
+    }
+
+    private static void Push(CommandContext context, QuickList list, PackedElement element)
+    {
+        context.Budget.ChargeResult(list, element.Text.Length);
+        list.PushTail(element.AsText(stackalloc byte[Numbers.MaxIntegerLength]), context.Options);
+    }
+
+    private static byte[] Copy(CommandContext context, PackedElement element)
+    {
+        context.Budget.Charge(HeapSize.Array(element.IsInteger ? sizeof(long) : element.Text.Length));
+        return element.ToArray();
     }
 
     private struct SortItem

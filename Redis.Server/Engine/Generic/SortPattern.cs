@@ -40,19 +40,21 @@ internal sealed class SortPattern
     public bool IsConstant => !_hasStar;
 
     /// <summary>
-    /// Looks up the pattern's value for an element; null if the key or field is absent or of the wrong type.
+    /// Looks up the pattern's value for an element; false if the key or field is absent or of the wrong type.
     /// </summary>
-    public byte[]? Find(CommandContext context, byte[] element)
+    public bool TryFind(CommandContext context, byte[] element, out PackedElement found)
     {
-        if (_isElement)
-            return element;
+        found = PackedElement.FromBytes(_isElement ? element : []);
         if (!_hasStar)
-            return null;
+            return _isElement;
         RedisValue value = context.Keyspace.Find(KeyFor(element));
-        if (_field == null)
-            return value.IsString ? value.ToArray() : null;
-        return value.Object is HashValue hash && hash.TryGet(_field, context.Now, out PackedElement found)
-            ? found.ToArray() : null;
+        if (_field != null)
+            return value.Object is HashValue hash && hash.TryGet(_field, context.Now, out found);
+        if (value.IsInteger && value.TryGetInteger(out long integer))
+            found = new PackedElement(integer);
+        else if (value.IsString)
+            found = PackedElement.FromBytes(value.AsSpan([]));
+        return value.IsString;
     }
 
     private ReadOnlySpan<byte> KeyFor(byte[] element)

@@ -25,6 +25,7 @@ internal sealed class StoredReplies
     public const int MaxTokenBytes = byte.MaxValue;
 
     private const int HeaderSize = 24;
+    private const int IndexBytesPerReply = 16;
     private const int FirstBlockBytes = 1024;
     private const int MinFilterTokens = 1024;
     private const int MaxFilterTokens = 1 << 30;
@@ -36,6 +37,7 @@ internal sealed class StoredReplies
 
     // Oldest first.
     private readonly List<StoredReplyBlock> _blocks = [];
+    private readonly ExpiringBytes _counted = new();
     private StoredReplyBlock? _first;
     private StoredReplyBlock? _latest;
     private TokenFilter? _filter;
@@ -52,6 +54,12 @@ internal sealed class StoredReplies
 
     /// <summary>The memory used by blocks and filters. Readable from any thread.</summary>
     public long MemoryBytes => Volatile.Read(ref _memoryBytes);
+
+    /// <summary>
+    /// What the replies count towards the memory limits. Unlike the blocks, this is the same on all nodes. Readable
+    /// from any thread.
+    /// </summary>
+    public long CountedBytes => _counted.Total;
 
     /// <summary>When the oldest block expires; long.MaxValue if there are no blocks.</summary>
     public long EarliestExpiry => _first?.ExpiresAt ?? long.MaxValue;
@@ -103,11 +111,15 @@ internal sealed class StoredReplies
         record[reply.Length..].Clear();
         _latest!.Add(length, request.Hash, expiresAt);
         Count++;
+        _counted.Add(length + IndexBytesPerReply, expiresAt);
         _filter!.Add(request.Hash);
         _nextFilter?.Add(request.Hash);
         if (_filter.IsFull && Count % TokensPerStep == 0)
             RebuildFilterStep();
     }
+
+    /// <summary>Stops counting the replies that expire within the current second.</summary>
+    public void Uncount(long now) => _counted.Expire(now);
 
     /// <summary>Frees the oldest block if all its records have expired.</summary>
     public void ExpireDue(long now)
@@ -142,12 +154,14 @@ internal sealed class StoredReplies
     /// </remarks>
     public void ExpireBy(long time)
     {
+        _counted.ExpireBy(time);
         foreach (StoredReplyBlock block in _blocks)
             block.ExpireBy(time);
     }
 
     public void Clear()
     {
+        _counted.Expire(long.MaxValue);
         while (_blocks.Count > 0)
             ExpireDue(long.MaxValue);
     }

@@ -12,6 +12,7 @@ internal static class DataOptionsCodec
 {
     public static byte[] Encode(DataOptions options)
     {
+        long[] memory = options.MaxMemory == 0 ? [] : [options.MaxMemory];
         long[] values =
         [
             options.ProtoMaxBulkLen, options.ListMaxListpackSize, options.HashMaxListpackEntries,
@@ -22,10 +23,11 @@ internal static class DataOptionsCodec
             options.IgnoresChecksums ? 1 : 0, options.StreamNodeMaxBytes, options.StreamNodeMaxEntries,
             options.Databases, options.SetMaxListpackEntries, options.SetMaxListpackValue,
             options.OnceRetention,
-            // stream-idmp-duration and stream-idmp-maxsize are omitted while they have their defaults. This node then
-            // writes the same bytes as older members, which do not know these options.
-            .. options.StreamIdmp == new DataOptions().StreamIdmp
+            // Later options are omitted while they have their defaults. This node then writes the same bytes as older
+            // members, which do not know these options.
+            .. options.StreamIdmp == new DataOptions().StreamIdmp && memory.Length == 0
                 ? (long[])[] : [options.StreamIdmp.Duration, options.StreamIdmp.MaxSize],
+            .. memory,
         ];
         byte[] bytes = new byte[values.Length * sizeof(long)];
         for (int i = 0; i < values.Length; i++)
@@ -59,6 +61,7 @@ internal static class DataOptionsCodec
             OnceRetention = Value(bytes, 17, defaults.OnceRetention),
             StreamIdmp =
                 (Value(bytes, 18, defaults.StreamIdmp.Duration), Value(bytes, 19, defaults.StreamIdmp.MaxSize)),
+            MaxMemory = Value(bytes, 20, 0),
         };
     }
 

@@ -48,15 +48,16 @@ internal sealed class DumpPayload : IDisposable
 
     /// <summary>
     /// Reads the value of an intact payload. If the value has a type that Redis 8.8 or later added and this server
-    /// lacks, returns false and sets <paramref name="unsupported"/> to the reason.
+    /// lacks, returns false and sets <paramref name="unsupported"/> to the reason. <paramref name="charge"/> becomes
+    /// <see cref="RdbInput.Charge"/>.
     /// </summary>
     public static bool TryRead(
         ReadOnlySpan<byte> payload, DataOptions options, int groupVersion, out RedisValue value,
-        out string? unsupported)
+        out string? unsupported, Action<long>? charge = null)
     {
         unsupported = null;
         byte[] bytes = payload[..^RdbFormat.DumpFooterLength].ToArray();
-        RdbInput input = new(bytes, bytes.Length);
+        RdbInput input = new(bytes, bytes.Length) { Charge = charge };
         value = default;
         try
         {

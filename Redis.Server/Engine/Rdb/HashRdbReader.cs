@@ -91,6 +91,7 @@ internal sealed class HashRdbReader(DataOptions options)
         };
         while (reader.TryNext(out ReadOnlySpan<byte> next))
         {
+            input.ChargeElement();
             byte[] field = next.ToArray();
             if (!hash.Set(field, reader.Next(), limits))
                 throw input.CorruptionError("A hash has a field twice");

@@ -45,6 +45,7 @@ internal sealed class SetRdbReader(DataOptions options)
         SetValue set = SetValue.FromIntegers(integers);
         if (origin == RdbOrigin.Snapshot || set.Count <= options.SetMaxIntsetEntries)
             return set;
+        input.Charge?.Invoke(2L * set.Count * CountedSize.TableEntry);
         SetValue table = SetValue.CreateTable();
         for (int i = 0; i < set.Count; i++)
             table.Add(set[i], options);
@@ -57,6 +58,7 @@ internal sealed class SetRdbReader(DataOptions options)
         SetValue? set = null;
         while (_listPack.TryNext(out ReadOnlySpan<byte> member))
         {
+            input.ChargeElement();
             set ??= SetValue.CreateFor(member, options);
             if (!set.Add(member, options))
                 throw input.CorruptionError("A set has a member twice");

@@ -56,6 +56,7 @@ internal sealed class SortedSetRdbReader(DataOptions options)
         reader.Reset(bytes);
         while (reader.TryNext(out ReadOnlySpan<byte> next))
         {
+            input.ChargeElement();
             byte[] member = next.ToArray();
             if (!Protocol.Numbers.TryParseDouble(reader.Next(), out double score))
                 throw input.CorruptionError("A sorted set has a score that is not a number");

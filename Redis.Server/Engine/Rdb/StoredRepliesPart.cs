@@ -26,5 +26,7 @@ internal sealed class StoredRepliesPart(Databases databases) : ISnapshotPart
             if (name.AsSpan().SequenceEqual(Field) && !databases.StoredReplies.TryLoad(value))
                 throw new FormatException("the answers to requests with a token cannot be read");
         }
+
+        databases.StoredReplies.Uncount(databases.Now);
     }
 }

@@ -36,7 +36,7 @@ internal sealed class FunctionPayload : IDisposable
         if (!DumpPayload.IsIntact(payload, context.Options, context.Version))
             return false;
         byte[] bytes = payload[..^RdbFormat.DumpFooterLength].ToArray();
-        RdbInput input = new(bytes, bytes.Length);
+        RdbInput input = new(bytes, bytes.Length) { Charge = context.Budget.Charge };
         error = "ERR given type is not a function";
         try
         {

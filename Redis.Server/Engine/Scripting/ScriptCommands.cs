@@ -46,7 +46,7 @@ internal static class ScriptCommands
                 static (context, _) => HelpReply.Write(context, "SCRIPT")),
             new("kill", 2, CommandFlags.NoScript | CommandFlags.AllowBusy, AclCategories.Scripting, Kill),
             new("load", 3, CommandFlags.NoScript | CommandFlags.Stale | CommandFlags.Logged, AclCategories.Scripting,
-                Load) { IsForAllGroups = true },
+                Load) { IsForAllGroups = true, Traits = CommandTraits.MayGrow },
         ]),
     ];
 

@@ -8,6 +8,10 @@ namespace Redis.Server.Engine.Store;
 /// </summary>
 internal sealed class Databases
 {
+    // A script or transaction may leave this much garbage in records before they are reused. More would make the
+    // arena defragment itself.
+    private const int MaxGarbageBytes = 256 * 1024;
+
     // Sorted by number. Copy-on-write, because other threads read it.
     private volatile Keyspace[] _keyspaces;
     private readonly EarliestExpiryTree _expiryTree = new();
@@ -112,6 +116,9 @@ internal sealed class Databases
     /// </summary>
     public bool SawExpiredKey { get; set; }
 
+    /// <summary>Whether values that have shrunk are rebuilt, which shows in MEMORY USAGE.</summary>
+    public bool ShrinksValues { get; set; }
+
     /// <summary>The observer of all key changes, or null if there is none.</summary>
     public IKeyspaceObserver? Observer { get; private set; }
 
@@ -149,10 +156,10 @@ internal sealed class Databases
     public long Count => Sum(static keyspace => keyspace.Count);
 
     /// <summary>
-    /// The estimated bytes of all keys, values, tables and stored replies, as of the last entry. May be read from any
-    /// thread.
+    /// The <see cref="Values.CountedSize"/> of all keys, values, tables and stored replies, as of the last entry or
+    /// <see cref="Settle"/>. May be read from any thread.
     /// </summary>
-    public long UsedMemory => Volatile.Read(ref _usedMemory) + StoredReplies.MemoryBytes;
+    public long UsedMemory => Volatile.Read(ref _usedMemory) + StoredReplies.CountedBytes;
 
     /// <summary>The part of <see cref="UsedMemory"/> that is neither keys nor values.</summary>
     public long TableBytes => Sum(static keyspace => keyspace.TableBytes);
@@ -234,13 +241,33 @@ internal sealed class Databases
     public void MarkModified(Keyspace keyspace) => _modifiedKeyspaces.Add(keyspace);
 
     /// <summary>
+    /// Updates the memory total between the commands of an entry. If <paramref name="mayRepack"/> is set, it may also
+    /// free their garbage as <see cref="EndEntry"/> does, so values that were looked up must not be used afterwards.
+    /// </summary>
+    public void Settle(bool mayRepack)
+    {
+        if (_modifiedKeyspaces.Count == 0)
+            return;
+        long garbage = 0;
+        foreach (Keyspace keyspace in _modifiedKeyspaces)
+        {
+            keyspace.MeasureModified();
+            garbage += keyspace.GarbageBytes;
+            _usedMemory += keyspace.TakeMemoryChange();
+        }
+
+        if (mayRepack && garbage > MaxGarbageBytes)
+            EndEntry();
+    }
+
+    /// <summary>
     /// Finishes applying a log entry: packs the small values that it modified back into their compact form, and updates
     /// the memory total.
     /// </summary>
     public void EndEntry()
     {
         foreach (Keyspace keyspace in _modifiedKeyspaces)
-            keyspace.RepackModified();
+            keyspace.RepackModified(ShrinksValues);
         foreach (Keyspace keyspace in _modifiedKeyspaces)
         {
             keyspace.EndEntry();

@@ -21,6 +21,14 @@ internal sealed class DeterministicRandom
     /// <summary>Returns an independent generator that continues with the same sequence.</summary>
     public DeterministicRandom Copy() => (DeterministicRandom)MemberwiseClone();
 
+    /// <summary>Returns an independent generator, which is seeded with this one's next number.</summary>
+    public DeterministicRandom Fork()
+    {
+        DeterministicRandom fork = new();
+        fork.Seed(0, unchecked((long)NextBits()));
+        return fork;
+    }
+
     /// <summary>The next 64 random bits.</summary>
     public ulong NextBits()
     {

@@ -27,12 +27,17 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     // The size of an out-of-line slot in MEMORY USAGE.
     private const int NominalSlotBytes = 40;
 
+    // A small value that is unpacked for a change leaves about this much garbage when it is packed again.
+    private const int UnpackedBytes = 1024;
+
     private readonly RecordArena _records;
     private readonly OutOfLineValues _outOfLine = new();
     // The out-of-line slots that the current log entry has modified.
     private readonly List<int> _modified = [];
     private readonly int[] _prefetched = new int[Prefetch.MaxKeys];
-    private long _outOfLineBytes;
+
+    // How many of those slots have been measured since they were listed.
+    private int _measured;
 
     public KeyTable()
         : this(new RecordArena())
@@ -41,8 +46,14 @@ internal sealed class KeyTable : HashTable<KeyEntry>
 
     public KeyTable(RecordArena records) => _records = records;
 
-    /// <summary>The bytes used by keys and values. May be read from any thread.</summary>
-    public long DataBytes => _records.UsedBytes + _outOfLineBytes;
+    /// <summary>
+    /// The <see cref="CountedSize"/> of the keys and values. Changes in place show after <see cref="MeasureModified"/>.
+    /// May be read from any thread.
+    /// </summary>
+    public long DataBytes { get; private set; }
+
+    /// <summary>An estimate of the memory that <see cref="EndEntry"/> would free.</summary>
+    public long GarbageBytes => _records.FreedBytes + ((long)_modified.Count * UnpackedBytes);
 
     /// <summary>Returns the key's index, or -1. Indexes change when a key is removed.</summary>
     public int IndexOf(ReadOnlySpan<byte> key) => IndexOf(key, HashOf(key));
@@ -98,9 +109,10 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         {
             int slot = AddOutOfLine(value, RecordArena.NullAddress, key, Count);
             entry.OutOfLineIndex = slot;
-            UpdateMemory(ref _outOfLine[slot]);
+            UpdateNominalBytes(ref _outOfLine[slot]);
         }
 
+        Recount(in entry, before: 0);
         return Add(entry, hash);
     }
 
@@ -124,7 +136,12 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         RedisValue value = ValueIn(entry.Record);
         // A collection may outgrow its record, so it stays out of line until the log entry ends.
         if (value.Object is not null)
+        {
+            long bytes = CountedSize.OfKey(_records.HeaderAt(entry.Record).NameLength, value.CountedBytes);
             SetOutOfLine(ref entry, index, value, NominalBytesOf(entry.Record, value));
+            _outOfLine[entry.OutOfLineIndex].Bytes = bytes;
+        }
+
         return value;
     }
 
@@ -142,52 +159,24 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     public void SetValue(int index, in RedisValue value)
     {
         ref KeyEntry entry = ref EntryAt(index);
-        Span<byte> scratch = stackalloc byte[PackedValue.MaxIntegerBytes];
-        // A value that the caller may still modify in place is not packed until the log entry ends.
-        if (!value.IsMutable && value.Pack(scratch) is { FitsRecord: true, IsLong: false } packed
-            && TrySetRecord(ref entry, packed))
-        {
-            return;
-        }
-
-        if (!entry.IsOutOfLine)
-        {
-            SetOutOfLine(ref entry, index, value.IsInShortRecord ? value.Clone() : value, NominalBytesOf(in entry));
-            return;
-        }
-
-        _outOfLine[entry.OutOfLineIndex].Value = value.IsInShortRecord ? value.Clone() : value;
-        MarkModified(entry.OutOfLineIndex);
+        long before = CountedBytesOf(in entry);
+        StoreValue(ref entry, index, value);
+        Recount(in entry, before);
     }
 
     /// <summary>Sets the value at an index to a string, reusing the memory of the previous string if it fits.</summary>
     public void SetString(int index, PackedValue packed)
     {
         ref KeyEntry entry = ref EntryAt(index);
-        if (packed.FitsRecord && TrySetRecord(ref entry, packed))
-            return;
-        RedisValue old = ValueAt(index);
-        if (old.CanHold(packed))
-        {
-            RedisValue value = old.Overwrite(packed);
-            if (entry.IsOutOfLine)
-                _outOfLine[entry.OutOfLineIndex].Value = value;
-            else
-                value.Pack([]).CopyTo(_records.ValueAt(entry.Record));
-            return;
-        }
-
-        long nominalBytes = NominalBytesOf(in entry);
-        PackedValue text = PackedValue.FromLongText(packed.Bytes, packed.Length);
-        if (!packed.FitsRecord && text.FitsRecord && TrySetRecord(ref entry, text))
-            SetOutOfLine(ref entry, index, ValueIn(entry.Record), nominalBytes);
-        else
-            SetValue(index, RedisValue.FromPacked(packed));
+        long before = CountedBytesOf(in entry);
+        StoreString(ref entry, index, packed);
+        Recount(in entry, before);
     }
 
     public override void RemoveAt(int index)
     {
         ref KeyEntry entry = ref EntryAt(index);
+        DataBytes -= CountedBytesOf(in entry);
         if (entry.IsOutOfLine)
             RemoveOutOfLine(entry.OutOfLineIndex);
         else
@@ -208,14 +197,28 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         }
     }
 
+    /// <summary>Adds the changes in place to <see cref="DataBytes"/>. No value may be in the middle of one.</summary>
+    public void MeasureModified()
+    {
+        for (; _measured < _modified.Count; _measured++)
+        {
+            ref OutOfLineValue item = ref _outOfLine[_modified[_measured]];
+            if (item.KeyIndex >= 0)
+                Recount(ref item, item.Bytes);
+        }
+    }
+
     /// <summary>
     /// The first phase of finishing a log entry: packs the small values that it modified back into records.
     /// </summary>
-    public void RepackModified()
+    /// <param name="shrinks">Whether values that are <see cref="RedisObject.IsSparse"/> are rebuilt.</param>
+    public void RepackModified(bool shrinks = false)
     {
+        MeasureModified();
         foreach (int slot in _modified)
-            Repack(slot);
+            Repack(slot, shrinks);
         _modified.Clear();
+        _measured = 0;
     }
 
     /// <summary>
@@ -341,6 +344,49 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         _records.HeaderAt(record) is { IsLong: true } header
             ? NominalSlotBytes + HeapSize.Array(header.NameLength) + value.MemoryBytes : 0;
 
+    private void StoreValue(ref KeyEntry entry, int index, in RedisValue value)
+    {
+        Span<byte> scratch = stackalloc byte[PackedValue.MaxIntegerBytes];
+        // A value that the caller may still modify in place is not packed until the log entry ends.
+        if (!value.IsMutable && value.Pack(scratch) is { FitsRecord: true, IsLong: false } packed
+            && TrySetRecord(ref entry, packed))
+        {
+            return;
+        }
+
+        if (!entry.IsOutOfLine)
+        {
+            SetOutOfLine(ref entry, index, value.IsInShortRecord ? value.Clone() : value, NominalBytesOf(in entry));
+            return;
+        }
+
+        _outOfLine[entry.OutOfLineIndex].Value = value.IsInShortRecord ? value.Clone() : value;
+        MarkModified(entry.OutOfLineIndex);
+    }
+
+    private void StoreString(ref KeyEntry entry, int index, PackedValue packed)
+    {
+        if (packed.FitsRecord && TrySetRecord(ref entry, packed))
+            return;
+        RedisValue old = ValueAt(index);
+        if (old.CanHold(packed))
+        {
+            RedisValue value = old.Overwrite(packed);
+            if (entry.IsOutOfLine)
+                _outOfLine[entry.OutOfLineIndex].Value = value;
+            else
+                value.Pack([]).CopyTo(_records.ValueAt(entry.Record));
+            return;
+        }
+
+        long nominalBytes = NominalBytesOf(in entry);
+        PackedValue text = PackedValue.FromLongText(packed.Bytes, packed.Length);
+        if (!packed.FitsRecord && text.FitsRecord && TrySetRecord(ref entry, text))
+            SetOutOfLine(ref entry, index, ValueIn(entry.Record), nominalBytes);
+        else
+            StoreValue(ref entry, index, RedisValue.FromPacked(packed));
+    }
+
     private bool TryAddRecord(ref KeyEntry entry, ReadOnlySpan<byte> name, RecordKind kind, byte tag, int valueLength)
     {
         if (name.Length > RecordHeader.MaxBytes)
@@ -408,7 +454,6 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     private void RemoveOutOfLine(int slot)
     {
         ref OutOfLineValue outOfLine = ref _outOfLine[slot];
-        _outOfLineBytes -= outOfLine.Bytes;
         if (outOfLine.Record != RecordArena.NullAddress)
             _records.Free(outOfLine.Record);
         _outOfLine.Remove(slot);
@@ -416,18 +461,20 @@ internal sealed class KeyTable : HashTable<KeyEntry>
 
     private void MarkModified(int slot)
     {
-        if (_modified.Count == 0 || _modified[^1] != slot)
+        if (_modified.Count == _measured || _modified[^1] != slot)
             _modified.Add(slot);
     }
 
     /// <summary>
     /// Packs a modified value into a record if it is small enough; otherwise detaches it from its old record.
     /// </summary>
-    private void Repack(int slot)
+    private void Repack(int slot, bool shrinks)
     {
         ref OutOfLineValue item = ref _outOfLine[slot];
         if (item.KeyIndex < 0)
             return; // the value was removed or has already been repacked
+        if (shrinks && item.Value.Object is { IsSparse: true })
+            item.Value = item.Value.Clone();
         Span<byte> scratch = stackalloc byte[PackedValue.MaxIntegerBytes];
         if (item.Value.Pack(scratch) is { FitsRecord: true } packed && TrySetRecord(ref EntryAt(item.KeyIndex), packed))
             return;
@@ -439,15 +486,35 @@ internal sealed class KeyTable : HashTable<KeyEntry>
             item.Record = RecordArena.NullAddress;
         }
 
-        UpdateMemory(ref item);
+        UpdateNominalBytes(ref item);
     }
 
-    private void UpdateMemory(ref OutOfLineValue outOfLine)
+    private static void UpdateNominalBytes(ref OutOfLineValue item) =>
+        item.NominalBytes = NominalSlotBytes + HeapSize.Array(item.Name!.Length) + item.Value.MemoryBytes;
+
+    /// <summary>The key's part of <see cref="DataBytes"/>. It is the same in a record as out of line.</summary>
+    private long CountedBytesOf(in KeyEntry entry)
     {
-        long name = HeapSize.Array(outOfLine.Name!.Length), nominal = outOfLine.Value.MemoryBytes;
-        long bytes = Unsafe.SizeOf<OutOfLineValue>() + name + (outOfLine.Value.Object?.HeapBytes ?? nominal);
-        outOfLine.NominalBytes = NominalSlotBytes + name + nominal;
-        _outOfLineBytes += bytes - outOfLine.Bytes;
-        outOfLine.Bytes = bytes;
+        if (entry.IsOutOfLine)
+            return _outOfLine[entry.OutOfLineIndex].Bytes;
+        RecordHeader header = _records.HeaderAt(entry.Record);
+        return header.Kind == RecordKind.None ? 0
+            : header.Kind == RecordKind.Integer || header.IsLong
+                ? CountedSize.OfKey(header.NameLength, ValueIn(entry.Record).CountedBytes)
+            : CountedSize.OfKey(header.NameLength, header.ValueLength);
+    }
+
+    private void Recount(in KeyEntry entry, long before)
+    {
+        if (entry.IsOutOfLine)
+            Recount(ref _outOfLine[entry.OutOfLineIndex], before);
+        else
+            DataBytes += CountedBytesOf(in entry) - before;
+    }
+
+    private void Recount(ref OutOfLineValue item, long before)
+    {
+        item.Bytes = CountedSize.OfKey(NameOf(in item).Length, item.Value.CountedBytes);
+        DataBytes += item.Bytes - before;
     }
 }

@@ -12,6 +12,10 @@ namespace Redis.Server.Engine.Store;
 /// </summary>
 internal sealed class Keyspace : IFieldExpiryObserver
 {
+    // Only database 0 counts while it is empty: which others exist differs between nodes.
+    private const int EmptyBytes = 512;
+    private const int ExpiryBytes = 16;
+
     private readonly Databases _databases;
     private KeyTable _keys = new();
     private ExpiryHeap _expiries;
@@ -50,15 +54,18 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// <summary>Mean remaining life of the expiring keys in milliseconds.</summary>
     public double AverageTtl(long now) => _expiries.AverageTtl(now);
 
-    /// <summary>Estimated bytes of all keys, values and tables.</summary>
-    public long UsedMemory => _keys.DataBytes + _keys.TableBytes + _expiries.TableBytes + _fieldExpiries.HeapBytes +
-        (Slots?.MemoryBytes ?? 0);
+    /// <summary>The <see cref="CountedSize"/> of all keys, values and tables.</summary>
+    public long UsedMemory => _keys.DataBytes + TableBytes;
+
+    /// <inheritdoc cref="KeyTable.GarbageBytes"/>
+    public long GarbageBytes => _keys.GarbageBytes;
 
     /// <summary>The index of keys by hash slot; null unless <see cref="IndexSlots"/> has enabled it.</summary>
     public SlotIndex? Slots { get; private set; }
 
     /// <summary>The part of <see cref="UsedMemory"/> that is neither keys nor values.</summary>
-    public long TableBytes => UsedMemory - _keys.DataBytes;
+    public long TableBytes =>
+        (Number == 0 ? EmptyBytes : 0) + ((long)Count * KeyTable.BytesPerEntry) + ((long)ExpiringCount * ExpiryBytes);
 
     /// <summary>
     /// The sequence number (modulo 256) of the current or last snapshot. A key that is marked with this number has
@@ -512,7 +519,10 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// The first phase of finishing a log entry: packs the small values that the entry modified back into their compact
     /// form.
     /// </summary>
-    public void RepackModified() => _keys.RepackModified();
+    public void RepackModified(bool shrinks) => _keys.RepackModified(shrinks);
+
+    /// <inheritdoc cref="KeyTable.MeasureModified"/>
+    public void MeasureModified() => _keys.MeasureModified();
 
     /// <summary>
     /// The second phase of finishing a log entry. Values that were looked up earlier must not be used afterwards.

@@ -22,7 +22,7 @@ internal struct OutOfLineValue
     /// <summary>The key's index in the keyspace's hash table, or -1 if this slot is free.</summary>
     public int KeyIndex;
 
-    /// <summary>The bytes currently charged to the memory total for this value.</summary>
+    /// <summary>The key's <see cref="CountedSize"/> when it was last measured.</summary>
     public long Bytes;
 
     /// <summary>The size for MEMORY USAGE, as of the end of the last log entry.</summary>

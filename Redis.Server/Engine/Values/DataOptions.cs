@@ -6,6 +6,9 @@ namespace Redis.Server.Engine.Values;
 /// </summary>
 internal sealed record DataOptions
 {
+    /// <summary>maxmemory, from <see cref="Formats.GroupVersion.MemoryBudget"/> on; 0: none.</summary>
+    public long MaxMemory { get; init; }
+
     /// <summary>proto-max-bulk-len: the longest string, in bytes.</summary>
     public long ProtoMaxBulkLen { get; init; } = 512L * 1024 * 1024;
 

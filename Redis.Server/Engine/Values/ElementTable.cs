@@ -22,6 +22,8 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
     // Moving an element costs about as much as this many bytes are worth, so short elements are moved less eagerly.
     private const int MoveCostBytes = 48;
     private const int MinCompactedBytes = 256;
+    private const int MaxSparseCount = 2048;
+    private const int SparseSlackBytes = 512;
 
     // Set if this table is a frozen view of another.
     private readonly FrozenEntries? _frozen;
@@ -38,6 +40,11 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
 
     /// <summary>The heap size of the table and its elements.</summary>
     public long HeapBytes => TableBytes + Blocks.HeapBytes;
+
+    /// <summary>
+    /// Whether a small table has kept the arrays of a much larger one. A large table shrinks by itself.
+    /// </summary>
+    public bool IsSparse => Count <= MaxSparseCount && TableBytes > (2L * Count * BytesPerEntry) + SparseSlackBytes;
 
     /// <summary>The table's part of <see cref="RedisObject.MemoryBytes"/>, without the elements.</summary>
     public long NominalBytes => TableBytesFor(TableShape.NominalEntryBytes);

@@ -31,7 +31,10 @@ internal sealed class ExpiryTable
     /// <summary>An estimate, which assumes 40 bytes for each name.</summary>
     public long MemoryBytes => _times.NominalBytes + _order.MemoryBytes + Count * 40L;
 
-    public long HeapBytes => _times.HeapBytes + _order.HeapBytes;
+    public long CountedBytes =>
+        CountedSize.OrderedTable + _times.Blocks.LiveBytes + ((long)Count * CountedSize.OrderedEntry);
+
+    public bool IsSparse => _times.IsSparse;
 
     /// <summary>Returns the name at an index. The order is arbitrary.</summary>
     public ReadOnlySpan<byte> NameAt(int index) => _times.KeyAt(index);

@@ -65,6 +65,9 @@ internal sealed class RecordArena
     /// <summary>The bytes of the records that were added since <see cref="Recycle"/>.</summary>
     public long AddedBytes { get; private set; }
 
+    /// <summary>The bytes of the records that were freed since <see cref="Recycle"/>.</summary>
+    public long FreedBytes { get; private set; }
+
     /// <summary>The allocated bytes that hold no record. May be read from any thread.</summary>
     public long SpareBytes => (_units * Unit) - UsedBytes;
 
@@ -137,7 +140,9 @@ internal sealed class RecordArena
     /// <summary>Frees a record. It stays readable until <see cref="Recycle"/>.</summary>
     public void Free(uint address)
     {
-        UsedBytes -= HeaderAt(address).Units * Unit;
+        int bytes = HeaderAt(address).Units * Unit;
+        UsedBytes -= bytes;
+        FreedBytes += bytes;
         _pendingFrees.Add(address);
     }
 
@@ -152,7 +157,7 @@ internal sealed class RecordArena
                 Link(address, units);
         }
 
-        AddedBytes = 0;
+        AddedBytes = FreedBytes = 0;
         _pendingFrees.Clear();
         if (_pendingFrees.Capacity > MaxRetainedCapacity)
             _pendingFrees.TrimExcess();

@@ -30,8 +30,13 @@ internal abstract class RedisObject
     /// </summary>
     public abstract long MemoryBytes { get; }
 
-    /// <summary>The estimated heap size of this value, for used_memory. It must be cheap to read.</summary>
-    public virtual long HeapBytes => MemoryBytes;
+    /// <summary>The value's <see cref="CountedSize"/>. It must be cheap to read.</summary>
+    public abstract long CountedBytes { get; }
+
+    /// <summary>
+    /// Whether the value has shrunk, and holds far more memory than it counts. <see cref="Clone"/> frees that.
+    /// </summary>
+    public virtual bool IsSparse => false;
 
     /// <summary>
     /// The earliest expiry of a part of the value, such as a hash field; long.MaxValue if there is none.

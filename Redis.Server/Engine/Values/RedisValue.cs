@@ -210,12 +210,12 @@ internal readonly struct RedisValue
 
     /// <summary>
     /// Returns this string resized, with the raw encoding. New bytes are zero, and a buffer that has to grow gets spare
-    /// capacity.
+    /// capacity: by default <see cref="CapacityFor"/>, or else as much again as the length, up to 1 MiB, as in Redis.
     /// </summary>
-    public RedisValue Resize(int length)
+    public RedisValue Resize(int length, bool growsAsRedis = false)
     {
         if (IsInLongRecord)
-            return DetachFromRecord().Resize(length);
+            return DetachFromRecord().Resize(length, growsAsRedis);
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         ReadOnlySpan<byte> old = AsSpan(scratch);
         if (_data is byte[] bytes && length <= Buffer.Length)
@@ -225,15 +225,20 @@ internal readonly struct RedisValue
             return new RedisValue(bytes, (_bits & (-1L << OffsetShift)) | (uint)length | RawFlag);
         }
 
-        // As in Redis's sds, the spare capacity equals the length, up to 1 MiB. A new string gets none, nor does a
-        // string that is small enough to be packed into a record.
-        const int MaxSpare = 1024 * 1024;
-        bool isExact = IsNone || length <= RecordHeader.MaxBytes;
-        byte[] grown = new byte[isExact
-            ? length : (int)Math.Min((long)length + Math.Min(length, MaxSpare), Array.MaxLength)];
+        // A new string gets no spare capacity, nor does a string that is small enough to be packed into a record.
+        const int MaxRedisSpare = 1024 * 1024;
+        long capacity = IsNone || length <= RecordHeader.MaxBytes ? length
+            : growsAsRedis ? (long)length + Math.Min(length, MaxRedisSpare) : CapacityFor(length);
+        byte[] grown = new byte[Math.Min(capacity, Array.MaxLength)];
         old[..Math.Min(old.Length, length)].CopyTo(grown);
         return FromBuffer(grown, length);
     }
+
+    /// <summary>
+    /// The buffer for a string that has grown. A share of the length makes growth amortized O(1), and a small share
+    /// keeps the heap near the <see cref="CountedBytes"/>.
+    /// </summary>
+    public static long CapacityFor(int length) => (long)length + (length / 8);
 
     /// <summary>A deep copy.</summary>
     public RedisValue Clone() => _data switch
@@ -250,6 +255,14 @@ internal readonly struct RedisValue
         byte[] => HeapSize.Array(Buffer.Length),
         RedisObject value => value.MemoryBytes,
         _ => 0,
+    };
+
+    /// <inheritdoc cref="RedisObject.CountedBytes"/>
+    public long CountedBytes => _data switch
+    {
+        null => 0,
+        RedisObject value => value.CountedBytes,
+        _ => CountedSize.OfString(Length),
     };
 
     /// <summary>Adds type and contents to a digest.</summary>
@@ -270,7 +283,10 @@ internal readonly struct RedisValue
 
     private static int DecimalLength(long value)
     {
-        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
-        return Numbers.FormatInteger(value, scratch);
+        int length = value < 0 ? 2 : 1;
+        ulong rest = unchecked((ulong)(value < 0 ? -value : value));
+        for (; rest >= 10_000; rest /= 10_000)
+            length += 4;
+        return length + (rest >= 1000 ? 3 : rest >= 100 ? 2 : rest >= 10 ? 1 : 0);
     }
 }

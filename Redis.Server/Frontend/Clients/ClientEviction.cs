@@ -10,6 +10,8 @@ namespace Redis.Server.Frontend.Clients;
 /// </summary>
 internal sealed class ClientEviction(ClientRegistry registry, ServerOptions options, ILogger logger)
 {
+    private static readonly long LargeBuffersBytes = HeapBudget.Memory / 24;
+
     /// <summary>The limit in bytes, or 0 for none. A negative option value is a percentage of maxmemory.</summary>
     private long Limit => options.MaxMemoryClients switch
     {
@@ -17,11 +19,20 @@ internal sealed class ClientEviction(ClientRegistry registry, ServerOptions opti
         long bytes => bytes,
     };
 
+    /// <summary>Whether clients hold enough memory to matter to a full heap.</summary>
+    public bool HasLargeBuffers => registry.BufferBytes > LargeBuffersBytes;
+
     public void Run()
     {
-        if (Limit is not (> 0 and long limit))
-            return;
+        if (Limit is > 0 and long limit)
+            Evict(limit, "exceed maxmemory-clients");
+    }
 
+    /// <summary>Disconnects clients because the heap is nearly full, whatever maxmemory-clients is.</summary>
+    public void FreeMemory() => Evict(LargeBuffersBytes, "leave no memory for writes");
+
+    private void Evict(long limit, string reason)
+    {
         List<(ClientConnection Client, long Bytes)> all =
             [.. registry.InAnyOrder.Select(client => (client, client.MemoryBytes))];
         long total = all.Sum(usage => usage.Bytes);
@@ -32,8 +43,8 @@ internal sealed class ClientEviction(ClientRegistry registry, ServerOptions opti
                 return;
 
             logger.LogWarning(
-                "Client {Id} at {Address} closed: its buffers take {Bytes} bytes, and those of all clients exceed maxmemory-clients",
-                client.Session.Id, client.Session.Address, bytes);
+                "Client {Id} at {Address} closed: its buffers take {Bytes} bytes, and those of all clients {Reason}",
+                client.Session.Id, client.Session.Address, bytes, reason);
             registry.CountEvicted();
             client.Kill();
             total -= bytes;

@@ -1,4 +1,3 @@
-using Microsoft.Extensions.Logging;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Requests;
 
@@ -12,8 +11,7 @@ namespace Redis.Server.Frontend.Clients;
 /// </summary>
 internal sealed class ClientMaintenance(
     ClientRegistry clients, SubscriptionBarrier subscriptions, ReportedRole role, Action sampleRates,
-    ServerOptions options,
-    ILogger logger)
+    ClientEviction eviction, ServerOptions options)
     : IDisposable
 {
     private const int TicksPerSecond = 10;
@@ -23,7 +21,6 @@ internal sealed class ClientMaintenance(
 
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(100);
 
-    private readonly ClientEviction _eviction = new(clients, options, logger);
     private IDisposable? _timer;
     private int _ticks;
 
@@ -34,7 +31,7 @@ internal sealed class ClientMaintenance(
     private void OnTick()
     {
         sampleRates();
-        _eviction.Run();
+        eviction.Run();
         subscriptions.OnTick();
         role.OnTick();
         if (++_ticks % TicksPerSecond == 0)

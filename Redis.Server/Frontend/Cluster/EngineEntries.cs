@@ -24,9 +24,12 @@ internal static class EngineEntries
     public static void Observe(this CommandRunner runner, in LogEntry entry) =>
         runner.ApplyRaftEntry(entry.Id.Position, entry.Time, beginsTerm: entry.Type == EntryType.Noop);
 
-    /// <summary>Tells the engine how many voters the cluster has.</summary>
-    public static void Observe(this CommandContext context, ClusterConfiguration configuration) =>
+    /// <summary>Tells the engine which members the cluster has, and how many of them vote.</summary>
+    public static void Observe(this CommandContext context, ClusterConfiguration configuration)
+    {
         context.State.Majority = configuration.Members.Count(static member => member.IsVoter) / 2 + 1;
+        context.Budget.Members.SetMembers([.. configuration.Members.Select(static member => member.Id)]);
+    }
 
     /// <summary>The error reply for a proposal that was not accepted.</summary>
     public static Refusal ToRefusal(this ProposeResult result) => result switch

@@ -7,7 +7,7 @@ internal sealed class DataSection(OptionTable table)
 
     private readonly MemoryOption _maxMemory = table.BeginSection(OptionSection.Data).Add(new MemoryOption(
         "maxmemory", 0, 0, Group,
-        "Memory for data; beyond it writes are refused. 0: no limit. In a container with a memory limit the default is a little less than half of that."));
+        "Memory for data; beyond it writes are refused. 0, or more than the smallest member can hold: what it can hold, a little less than half of a container."));
 
     public long MaxMemory => _maxMemory.Value;
 

@@ -6,8 +6,6 @@ namespace Redis.Server.Frontend.Configuration;
 /// </summary>
 internal static class HeapBudget
 {
-    // The memory reserved for the server itself, without any data.
-    private const long BaselineBytes = 48 << 20;
     private const long WorkingMemory = 64 << 20;
 
     // By default, the cache of log entries gets at most 1/24 of the heap.
@@ -20,6 +18,9 @@ internal static class HeapBudget
 
     /// <summary>The memory of this process in bytes: the heap limit, or else the machine's memory.</summary>
     public static long Memory { get; } = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
+
+    /// <summary>The memory for each queue of entries: those that are not committed, and those not applied.</summary>
+    public static long QueueBytes => Memory / 24;
 
     /// <summary>
     /// The most data that a process accepts from a backup, an upstream Redis or another group. The rest of its memory
@@ -34,9 +35,7 @@ internal static class HeapBudget
             return;
 
         options.HeapLimit = limit;
-        // Data gets two thirds of the heap above the baseline, but at least an eighth of the limit. The rest is for
-        // garbage, requests and replies.
-        options.Data.SetDefaultMaxMemory(Math.Max(limit / 8, (limit - BaselineBytes) / 3 * 2));
+        options.Data.SetDefaultMaxMemory(MemoryBudget.MaxMemoryFor(limit));
         options.Raft.CapDefaultLogMaxCacheSize(limit / LogCacheDivisor);
     }
 }

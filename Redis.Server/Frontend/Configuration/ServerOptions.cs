@@ -223,6 +223,9 @@ internal sealed class ServerOptions(OptionTable table)
     /// <summary>The GC heap limit in bytes; 0 if there is none.</summary>
     public long HeapLimit { get; set; }
 
+    /// <summary>The memory that this node announces to its group. The simulator lowers it.</summary>
+    public long ProcessMemory { get; set; } = HeapBudget.Memory;
+
     /// <summary>
     /// The paths from loadmodule directives. This server cannot load Redis modules, so it only logs the paths.
     /// </summary>

@@ -65,9 +65,11 @@ internal sealed class NodeFrontend : IDisposable
         _relay = new InvalidationRelay(applyLoop, nodeClient, groupClients, clients, invalidations, options.Raft);
         _slotIndexer = new SlotIndexer(databases, applyLoop, hooks);
         Drain = new ClientDrain(applyLoop, clients, hooks);
+        ClientEviction eviction = new(clients, options, _logger);
+        capacity.Heap.Add(() => eviction.HasLargeBuffers, eviction.FreeMemory);
         _maintenance = new ClientMaintenance(clients, barrier, role,
-            () => meter.Sampler.Sample(clients.Traffic, meter.Statistics.Processed, capacity.UsedMemory), options,
-            _logger);
+            () => meter.Sampler.Sample(clients.Traffic, meter.Statistics.Processed, capacity.UsedMemory), eviction,
+            options);
         ClientEvents events =
             new(options, databases, channels, invalidations, group, applyLoop, users, clients, role);
         events.Subscribe();

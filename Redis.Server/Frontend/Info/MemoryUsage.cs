@@ -20,7 +20,7 @@ internal sealed class MemoryUsage
         using Process process = Process.GetCurrentProcess();
         GCMemoryInfo heap = GC.GetGCMemoryInfo();
         Used = capacity.UsedMemory;
-        StoredReplyBytes = databases.StoredReplies.MemoryBytes;
+        StoredReplyBytes = databases.StoredReplies.CountedBytes;
         Overhead = databases.TableBytes + scripts.Bytes + StoredReplyBytes;
         Peak = Math.Max(meter.Sampler.PeakMemory, Used);
         Keys = databases.Count;
@@ -30,7 +30,7 @@ internal sealed class MemoryUsage
         System = heap.TotalAvailableMemoryBytes;
         Clients = clients.BufferBytes;
         LogCache = group.Statistics.CacheBytes;
-        Limit = options.Data.MaxMemory;
+        Limit = Math.Min(options.Data.MaxMemory, capacity.MaxMemory);
         CachedScripts = scripts.Cache.Bytes;
         Functions = scripts.Libraries.Bytes;
     }
@@ -70,7 +70,7 @@ internal sealed class MemoryUsage
     /// <summary>The log entries cached in memory.</summary>
     public long LogCache { get; }
 
-    /// <summary>The value of maxmemory; 0 if there is no limit.</summary>
+    /// <summary>maxmemory, lowered to what the smallest member holds; 0 if it is not set.</summary>
     public long Limit { get; }
 
     /// <summary>The script cache.</summary>

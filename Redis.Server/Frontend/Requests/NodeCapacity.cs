@@ -8,6 +8,10 @@ namespace Redis.Server.Frontend.Requests;
 /// they come from the leader's own clients or were forwarded, queued or proposed again. The limit on entry size is
 /// checked by Raft, not here. Called under the consensus lock, unless stated otherwise.
 /// </summary>
+/// <remarks>
+/// The leader's state lacks the writes in flight, so maxmemory is judged here only in groups that are too old for the
+/// <see cref="MemoryBudget"/>.
+/// </remarks>
 internal sealed class NodeCapacity(ServerOptions options, CommandContext context, Func<RaftReplica> replica)
 {
     /// <summary>Redis uses this error code when it cannot save.</summary>
@@ -19,14 +23,23 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     /// <summary>
     /// The bytes that count towards maxmemory: keys, values, their tables, scripts and functions. Thread-safe.
     /// </summary>
-    public long UsedMemory => context.Databases.UsedMemory + Scripts.Of(context).Bytes;
+    public long UsedMemory => context.Budget.UsedBytes;
 
-    /// <summary>Whether <see cref="UsedMemory"/> exceeds maxmemory. Thread-safe.</summary>
-    public bool IsOutOfMemory => options.Data.MaxMemory is > 0 and long limit && UsedMemory > limit;
+    /// <summary>The limit in effect: maxmemory, or what the smallest member holds; 0 for none. Thread-safe.</summary>
+    public long MaxMemory => context.Budget.Lower(options.Data.MaxMemory) is not MemoryBudget.Unlimited and long limit
+        ? limit : 0;
+
+    /// <summary>Whether <see cref="UsedMemory"/> exceeds <see cref="MaxMemory"/>. Thread-safe.</summary>
+    public bool IsOutOfMemory => UsedMemory > context.Budget.Lower(options.Data.MaxMemory);
+
+    /// <summary>Whether that holds, and must be decided before a write enters the log. Thread-safe.</summary>
+    public bool RefusesBeforeLog => context.Version < GroupVersion.MemoryBudget && IsOutOfMemory;
+
+    public HeapPressure Heap { get; } = new();
 
     /// <summary>The limits for a script that starts now.</summary>
     public ScriptLimits ScriptLimits =>
-        new(options.Data.ScriptMaxInstructions, options.Data.ScriptMaxMemory, IsOutOfMemory);
+        new(options.Data.ScriptMaxInstructions, options.Data.ScriptMaxMemory, RefusesBeforeLog);
 
     /// <summary>
     /// Whether data from a Redis, a backup or another group fits beside the present data and a copy that is being
@@ -77,7 +90,8 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     /// <summary>Judges an entry by its length and its first request (see <see cref="JudgesAlike"/>).</summary>
     private ProposalRefusal Check(ReadOnlySpan<byte> payload, int length) =>
         !FitsOnDisk(payload, length) ? ProposalRefusal.DiskIsFull
-        : IsOutOfMemory && NeedsMemory(payload) ? ProposalRefusal.OutOfMemory
+        : (RefusesBeforeLog && NeedsMemory(payload)) || !context.Budget.CanReplicate(length)
+            ? ProposalRefusal.OutOfMemory
         : ProposalRefusal.None;
 
     /// <summary>

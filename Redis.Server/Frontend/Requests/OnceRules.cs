@@ -102,6 +102,6 @@ internal static class OnceRules
     /// </summary>
     public static ReadOnlyMemory<byte> WithLimits(NodeCapacity capacity, Command command,
         ReadOnlyMemory<byte> payload) =>
-        command.Has(CommandFlags.DenyOom) && command is not ScriptCommand && capacity.IsOutOfMemory
+        command.Has(CommandFlags.DenyOom) && command is not ScriptCommand && capacity.RefusesBeforeLog
             ? LimitsPayload.Wrap(capacity.ScriptLimits, payload) : payload;
 }

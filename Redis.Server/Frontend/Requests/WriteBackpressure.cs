@@ -11,8 +11,10 @@ namespace Redis.Server.Frontend.Requests;
 /// </remarks>
 internal sealed class WriteBackpressure(Func<TimeSpan> timeout, TimeProvider time, long? highWatermark = null)
 {
-    // Far below the backlog at which Raft refuses proposals (RaftOptions.MaxUncommittedBytes).
-    private readonly long _highWatermark = highWatermark ?? 256L << 20;
+    /// <summary>Far below the backlog at which Raft refuses proposals (RaftOptions.MaxUncommittedBytes).</summary>
+    public const long MaxHighWatermark = 256L << 20;
+
+    private readonly long _highWatermark = highWatermark ?? MaxHighWatermark;
 
     // Non-null while clients are paused; completed to resume them.
     private volatile Completion? _resumed;

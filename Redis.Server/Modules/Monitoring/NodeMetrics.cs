@@ -135,8 +135,8 @@ internal static class NodeMetrics
         metrics.Counter("redis.commands", "Commands processed", () => node.Meter.Statistics.Processed);
         metrics.Gauge("redis.keys", "Keys", () => node.Engine.Databases.Count);
         metrics.Gauge("redis.memory.bytes", "Memory used by the data", () => node.Capacity.UsedMemory);
-        metrics.Gauge("redis.memory.limit.bytes", "maxmemory, if it is set",
-            () => node.Options.Data.MaxMemory is > 0 and long limit ? limit : null);
+        metrics.Gauge("redis.memory.limit.bytes", "maxmemory, or less if the smallest member cannot hold that",
+            () => node.Capacity.MaxMemory is > 0 and long limit ? limit : null);
         metrics.Gauge("raft.foreign.clusters",
             "Other clusters whose nodes connect to this one or share its name in raft.bootstrap",
             () => node.Membership.ForeignClusterWarnings.Count);

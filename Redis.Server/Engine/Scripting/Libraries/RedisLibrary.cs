@@ -20,8 +20,11 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     // Slack on the size limit, because RespWriter may reserve slightly more than it writes.
     private const int SpareBytes = 64;
 
-    private readonly RespWriter _frame = new() { MayGrowTo = length => length - SpareBytes <= machine.MaxResultLength };
-    private readonly RespWriter _reply = new() { MayGrowTo = length => length - SpareBytes <= machine.MaxResultLength };
+    private readonly RespWriter _frame = new();
+    private readonly RespWriter _reply = new();
+
+    // The longest request or reply of the current call.
+    private long _maxLength;
     private ArgRange[] _ranges = new ArgRange[16];
 
     public IEnumerable<(string Name, LuaFunction Function)> Functions =>
@@ -45,6 +48,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         // A script that runs as a read is allowed to fail if this node runs out of memory. A script in a log entry must
         // not fail for that reason, because replicas would diverge.
         _frame.CanBeDropped = _reply.CanBeDropped = !context.Step.IsApplying;
+        _frame.MayGrowTo = _reply.MayGrowTo ??= length => length - SpareBytes <= _maxLength;
     }
 
     public void Dispose()
@@ -72,18 +76,20 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
 
         lua.Top = 0;
         Execute(command!, args);
+        _frame.Clear(); // a long buffer must not outlive the call
         bool isTooLong = IsTooLong(_reply);
-        machine.Charge(lua, CallCost + (isTooLong ? machine.MaxResultLength : _reply.Length) / 16);
+        machine.Charge(lua, CallCost + (isTooLong ? _maxLength : _reply.Length) / 16);
         if (isTooLong)
         {
             _reply.Clear();
-            return Fail(lua, $"the reply to '{command!.Name}' is longer than the {machine.MaxResultLength} bytes that the script may hold", raises);
+            return Fail(lua, $"the reply to '{command!.Name}' is longer than the {_maxLength} bytes that the script may hold", raises);
         }
 
         bool isError = _reply.Written[0] == '-';
         if (raises && isError)
             lua.PushPointer(machine.ErrorSentinel);
         new ReplyToLua(lua, _reply.Written).Push();
+        _reply.Clear();
         return raises && isError ? 2 : 1;
     }
 
@@ -101,7 +107,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
             if (command.Has(CommandTraits.NodeLocalReply) && context.Version >= command.LeaderReplySince)
                 RunWithLeaderReply(command, args);
             else if (command.Handler is not null)
-                context.Run(command, args);
+                context.Budget.Run(command, args);
             else if (KeylessCommands.Has(command))
                 KeylessCommands.Run(command, args, context);
             else
@@ -192,6 +198,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     /// <summary>Encodes the Lua arguments as a RESP request, as if a client had sent it.</summary>
     private bool TryReadArguments(LuaThread lua, out string problem)
     {
+        _maxLength = Math.Min(machine.MaxResultLength, context.Budget.MeasureBufferLimit());
         int count = lua.Top;
         problem = count == 0 ? "Please specify at least one argument for this redis lib call" : "";
         _frame.Clear();
@@ -216,7 +223,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
 
         if (problem.Length == 0 && IsTooLong(_frame))
         {
-            problem = $"the arguments are longer than the {machine.MaxResultLength} bytes that the script may hold";
+            problem = $"the arguments are longer than the {_maxLength} bytes that the script may hold";
             _frame.Clear();
         }
 
@@ -228,7 +235,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     /// has to enlarge its buffer past the limit. Buffer capacities differ between nodes, so on some nodes the oversized
     /// data may fit and not be discarded. Checking the length too gives the same result on every node.
     /// </summary>
-    private bool IsTooLong(RespWriter written) => written.IsDropped || written.Length > machine.MaxResultLength;
+    private bool IsTooLong(RespWriter written) => written.IsDropped || written.Length > _maxLength;
 
     private void Append(int index, ReadOnlySpan<byte> text)
     {

@@ -63,6 +63,7 @@ internal static class BitCombination
         int count = int.MaxValue)
     {
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        context.Budget.Charge(length);
         byte[] result = new byte[length];
         for (int i = from; i < args.Count && i - from < count; i++)
         {
@@ -82,6 +83,7 @@ internal static class BitCombination
     private static byte[] InExactlyOne(CommandContext context, CommandArgs args, int length)
     {
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        context.Budget.Charge(3L * length);
         byte[] seen = new byte[length], seenTwice = new byte[length], both = new byte[length];
         for (int i = FirstSource; i < args.Count; i++)
         {

@@ -204,12 +204,13 @@ internal static class BitmapCommands
         int needed = (int)(lastBit >> 3) + 1;
         if (value.IsNone)
         {
+            context.Budget.Charge(needed);
             value = RedisValue.FromBuffer(new byte[needed], needed);
             context.Keyspace.Set(key, value);
             return value;
         }
 
-        value = value.Resize(Math.Max(value.Length, needed));
+        value = context.Budget.Resize(value, Math.Max(value.Length, needed));
         context.Keyspace.Store(entry, value);
         return value;
     }

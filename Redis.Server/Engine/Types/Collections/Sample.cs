@@ -1,3 +1,4 @@
+using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Store;
 
 namespace Redis.Server.Engine.Types;
@@ -9,8 +10,11 @@ internal static class Sample
     /// Picks <paramref name="count"/> distinct numbers below <paramref name="size"/> uniformly at random in O(count),
     /// with Floyd's algorithm.
     /// </summary>
-    public static IReadOnlySet<int> Distinct(DeterministicRandom random, int count, int size)
+    public static IReadOnlySet<int> Distinct(CommandContext context, int count, int size)
     {
+        const int bytesPerNumber = 20;
+        context.Budget.Charge((long)count * bytesPerNumber);
+        DeterministicRandom random = context.Step.Random;
         HashSet<int> picked = new(count);
         for (int limit = size - count; limit < size; limit++)
         {

@@ -76,7 +76,7 @@ internal static class GeoSearchCommands
             return;
         }
 
-        List<GeoMatch> matches = source == null ? [] : Search(source, query, context.Version);
+        List<GeoMatch> matches = source == null ? [] : Search(context, source, query);
         // In the query, a Count, Order or StoreKeyIndex of 0 means that the option was not given.
         int count = (int)Math.Min(matches.Count, query.Count == 0 ? int.MaxValue : query.Count);
         if (query.Order != 0)
@@ -88,9 +88,9 @@ internal static class GeoSearchCommands
             Store(context, args[query.StoreKeyIndex], query, wanted, kind);
     }
 
-    private static List<GeoMatch> Search(SortedSetValue source, GeoQuery query, int groupVersion)
+    private static List<GeoMatch> Search(CommandContext context, SortedSetValue source, GeoQuery query)
     {
-        GeoShape shape = query.Shape with { Trigonometry = new GeoTrigonometry(groupVersion) };
+        GeoShape shape = query.Shape with { Trigonometry = new GeoTrigonometry(context.Version) };
         List<GeoMatch> matches = [];
         GeoHash last = default;
         foreach (GeoHash cell in shape.Cells())
@@ -100,7 +100,7 @@ internal static class GeoSearchCommands
                 continue;
             if (query.IsAny && matches.Count >= query.Count)
                 break;
-            SearchCell(source, cell, shape, query.IsAny ? query.Count : long.MaxValue, matches);
+            SearchCell(source, cell, shape, query.IsAny ? query.Count : long.MaxValue, matches, context.Budget);
             last = cell;
         }
 
@@ -108,8 +108,9 @@ internal static class GeoSearchCommands
     }
 
     private static void SearchCell(SortedSetValue source, GeoHash cell, GeoShape shape, long limit,
-        List<GeoMatch> matches)
+        List<GeoMatch> matches, MemoryBudget budget)
     {
+        const int bytesPerMatch = 176; // in a list that doubles, with the header of the member's array
         RankRange ranks = source.Within(
             new ScoreRange(cell.FirstScore, IsMinExcluded: false, cell.EndScore, IsMaxExcluded: true));
         if (ranks.Count == 0)
@@ -120,7 +121,11 @@ internal static class GeoSearchCommands
             double score = cursor.Score;
             GeoPoint point = GeoHash.PointOf(score);
             if (shape.Contains(point, out double distance))
+            {
+                budget.Charge(bytesPerMatch + (long)cursor.Member.Text.Length);
                 matches.Add(new GeoMatch(cursor.Member.ToArray(), score, point, distance));
+            }
+
             if (left > 1)
                 cursor.MoveNext();
         }
@@ -179,6 +184,7 @@ internal static class GeoSearchCommands
             SortedSetValue set = SortedSetValue.Create(context.Options, matches.Length, longest);
             foreach (ref readonly GeoMatch match in matches)
             {
+                context.Budget.ChargeResult(set, match.Member.Length);
                 set.Set(match.Member, query.StoresDistance ? match.Distance / query.Unit : match.Score,
                     context.Options);
             }

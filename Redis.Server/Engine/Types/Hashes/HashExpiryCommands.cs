@@ -51,7 +51,7 @@ internal static class HashExpiryCommands
         new(name, -6, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash,
             FieldBlock.WithOptionsFirst(handler, 1),
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update))
-        { DeniesOomBefore = GroupVersion.Redis88Details };
+        { DeniesOomBefore = GroupVersion.Redis88Details, Traits = CommandTraits.MayGrow };
 
     private static void HExpire(CommandContext context, CommandArgs args) => Expire(context, args, context.Now, 1000);
 

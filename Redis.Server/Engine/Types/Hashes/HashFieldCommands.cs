@@ -15,7 +15,7 @@ internal static class HashFieldCommands
         new("hgetex", -5, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash,
             FieldBlock.WithOptionsFirst(HGetEx, 1),
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update))
-        { Since = GroupVersion.HashFieldCommands },
+        { Since = GroupVersion.HashFieldCommands, Traits = CommandTraits.MayGrow },
         new("hsetex", -6, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Fast, AclCategories.Hash,
             FieldBlock.WithOptionsFirst(HSetEx, 2),
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update)) { Since = GroupVersion.HashFieldCommands },

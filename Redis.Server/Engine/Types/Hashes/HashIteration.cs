@@ -115,7 +115,7 @@ internal static class HashIteration
             ReplySkippingExpired(context, hash, (int)count, hasValues);
             return;
         }
-        IReadOnlySet<int> picked = Sample.Distinct(context.Step.Random, (int)count, liveCount);
+        IReadOnlySet<int> picked = Sample.Distinct(context, (int)count, liveCount);
         if (drawsByIndex && liveCount == hash.Count)
         {
             foreach (int index in picked)

@@ -17,7 +17,7 @@ internal static class SetAlgebra
     public static void SInterStore(CommandContext context, CommandArgs args)
     {
         if (TryReadAll(context, args, 2, args.Count - 2, out SetValue?[] sets))
-            Store(context, args[1], Intersect(sets, context.Options), "sinterstore"u8);
+            Store(context, args[1], Intersect(context, sets), "sinterstore"u8);
     }
 
     public static void SInterCard(CommandContext context, CommandArgs args)
@@ -45,25 +45,25 @@ internal static class SetAlgebra
     public static void SUnion(CommandContext context, CommandArgs args)
     {
         if (TryReadAll(context, args, 1, args.Count - 1, out SetValue?[] sets))
-            SetCommands.ReplyAll(context.Reply, Union(sets, context.Options));
+            SetCommands.ReplyAll(context.Reply, Union(context, sets));
     }
 
     public static void SUnionStore(CommandContext context, CommandArgs args)
     {
         if (TryReadAll(context, args, 2, args.Count - 2, out SetValue?[] sets))
-            Store(context, args[1], Union(sets, context.Options), "sunionstore"u8);
+            Store(context, args[1], Union(context, sets), "sunionstore"u8);
     }
 
     public static void SDiff(CommandContext context, CommandArgs args)
     {
         if (TryReadAll(context, args, 1, args.Count - 1, out SetValue?[] sets))
-            SetCommands.ReplyAll(context.Reply, Subtract(sets, context.Options));
+            SetCommands.ReplyAll(context.Reply, Subtract(context, sets));
     }
 
     public static void SDiffStore(CommandContext context, CommandArgs args)
     {
         if (TryReadAll(context, args, 2, args.Count - 2, out SetValue?[] sets))
-            Store(context, args[1], Subtract(sets, context.Options), "sdiffstore"u8);
+            Store(context, args[1], Subtract(context, sets), "sdiffstore"u8);
     }
 
     /// <summary>
@@ -124,26 +124,26 @@ internal static class SetAlgebra
         reply.EndDeferred(headerOffset, '~', count);
     }
 
-    private static SetValue Intersect(SetValue?[] sets, DataOptions options)
+    private static SetValue Intersect(CommandContext context, SetValue?[] sets)
     {
         SetValue result = SetValue.CreateIntegers();
         for (IntersectionCursor cursor = new(sets); cursor.MoveNext();)
-            result.Add(cursor.Member, options);
+            Add(context, result, cursor.Member);
         return result;
     }
 
-    private static SetValue Union(SetValue?[] sets, DataOptions options)
+    private static SetValue Union(CommandContext context, SetValue?[] sets)
     {
         SetValue result = SetValue.CreateIntegers();
         foreach (SetValue? set in sets)
         {
             for (int index = 0; index < set?.Count; index++)
-                result.Add(set[index], options);
+                Add(context, result, set[index]);
         }
         return result;
     }
 
-    private static SetValue Subtract(SetValue?[] sets, DataOptions options)
+    private static SetValue Subtract(CommandContext context, SetValue?[] sets)
     {
         SetValue result = SetValue.CreateIntegers();
         // The difference is empty if the first set is missing, or is also one of the subtracted sets.
@@ -166,18 +166,24 @@ internal static class SetAlgebra
             for (int index = 0; index < first.Count; index++)
             {
                 if (!IsInAnyOther(sets, first[index]))
-                    result.Add(first[index], options);
+                    Add(context, result, first[index]);
             }
             return result;
         }
         for (int index = 0; index < first.Count; index++)
-            result.Add(first[index], options);
+            Add(context, result, first[index]);
         for (int other = 1; other < sets.Length && result.Count > 0; other++)
         {
             for (int index = 0; index < sets[other]?.Count; index++)
                 result.Remove(sets[other]![index]);
         }
         return result;
+    }
+
+    private static void Add(CommandContext context, SetValue result, PackedElement member)
+    {
+        context.Budget.ChargeResult(result, member.Text.Length);
+        result.Add(member, context.Options);
     }
 
     /// <summary>Whether any set other than the first contains the member.</summary>

@@ -115,7 +115,7 @@ internal static class SetRandom
         bool[] stays = new bool[set.Count];
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         SetValue? rest = null;
-        foreach (int index in Sample.Distinct(context.Step.Random, remaining, set.Count))
+        foreach (int index in Sample.Distinct(context, remaining, set.Count))
         {
             stays[index] = true;
             rest ??= SetValue.CreateFor(set[index].AsText(scratch), context.Options);
@@ -161,7 +161,7 @@ internal static class SetRandom
             return;
         }
         context.Reply.ArrayHeader((int)count);
-        foreach (int index in Sample.Distinct(context.Step.Random, (int)count, set.Count))
+        foreach (int index in Sample.Distinct(context, (int)count, set.Count))
             context.Reply.BulkString(set[index]);
     }
 }

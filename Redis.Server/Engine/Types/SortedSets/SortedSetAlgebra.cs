@@ -8,7 +8,7 @@ namespace Redis.Server.Engine.Types;
 /// <summary>ZUNION, ZINTER, ZDIFF, and the forms that store or count the result.</summary>
 internal static class SortedSetAlgebra
 {
-    private delegate SortedSetTable Operation(SortedSetAlgebraQuery query);
+    private delegate SortedSetTable Operation(SortedSetAlgebraQuery query, MemoryBudget budget);
 
     public static void ZUnion(CommandContext context, CommandArgs args) => Reply(context, args, Union);
 
@@ -59,14 +59,14 @@ internal static class SortedSetAlgebra
     private static void Store(CommandContext context, CommandArgs args, Operation operation, ReadOnlySpan<byte> name)
     {
         if (SortedSetAlgebraQuery.Parse(context, args, 2, AlgebraForm.Store, operation == Subtract) is { } query)
-            Store(context, args[1], SortedSetValue.FromTable(operation(query), context.Options), name);
+            Store(context, args[1], SortedSetValue.FromTable(operation(query, context.Budget), context.Options), name);
     }
 
     private static void Reply(CommandContext context, CommandArgs args, Operation operation)
     {
         if (SortedSetAlgebraQuery.Parse(context, args, 1, AlgebraForm.Reply, operation == Subtract) is not { } query)
             return;
-        SortedSetTable result = operation(query);
+        SortedSetTable result = operation(query, context.Budget);
         SortedSetReplies.Header(context.Reply, result.Count, query.HasScores);
         if (result.Count == 0)
             return;
@@ -75,7 +75,7 @@ internal static class SortedSetAlgebra
             SortedSetReplies.Entry(context.Reply, PackedElement.FromBytes(at.Member), at.Score, query.HasScores);
     }
 
-    private static SortedSetTable Intersect(SortedSetAlgebraQuery query)
+    private static SortedSetTable Intersect(SortedSetAlgebraQuery query, MemoryBudget budget)
     {
         SortBySize(query.Sources);
         SortedSetTable result = new();
@@ -84,7 +84,7 @@ internal static class SortedSetAlgebra
         {
             ReadOnlySpan<byte> member = cursor.Member.AsText(scratch);
             if (TryIntersect(query, member, cursor.Score, out double score))
-                result.Set(member, score);
+                Add(result, member, score, budget);
         }
         return result;
     }
@@ -107,27 +107,41 @@ internal static class SortedSetAlgebra
         return true;
     }
 
-    private static SortedSetTable Union(SortedSetAlgebraQuery query)
+    private static SortedSetTable Union(SortedSetAlgebraQuery query, MemoryBudget budget)
     {
         SortBySize(query.Sources);
-        Dict<double> scores = new();
+        ElementTable<double> scores = new();
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         foreach (SortedSetSource source in query.Sources)
         {
             for (SortedSetSourceCursor cursor = source.Walk(); cursor.MoveNext();)
             {
                 double weighted = source.ApplyWeight(cursor.Score);
-                ref double score = ref scores.GetOrAdd(cursor.Member.AsText(scratch), out bool existed);
-                score = existed ? Combine(score, weighted, query.Aggregate) : weighted;
+                ReadOnlySpan<byte> member = cursor.Member.AsText(scratch);
+                int index = scores.IndexOf(member);
+                if (index >= 0)
+                {
+                    scores.SetValue(index, Combine(scores.ValueAt(index), weighted, query.Aggregate));
+                    continue;
+                }
+
+                budget.Charge(CountedSize.OrderedEntry + (long)member.Length);
+                scores.SetValue(scores.GetOrAddIndex(member, out _), weighted);
             }
         }
         SortedSetTable result = new();
         for (int index = 0; index < scores.Count; index++)
-            result.Set(scores.KeyAt(index), scores.ValueAt(index));
+            Add(result, scores.KeyAt(index), scores.ValueAt(index), budget);
         return result;
     }
 
-    private static SortedSetTable Subtract(SortedSetAlgebraQuery query)
+    private static void Add(SortedSetTable result, ReadOnlySpan<byte> member, double score, MemoryBudget budget)
+    {
+        budget.Charge(CountedSize.OrderedEntry + (long)member.Length);
+        result.Set(member, score);
+    }
+
+    private static SortedSetTable Subtract(SortedSetAlgebraQuery query, MemoryBudget budget)
     {
         SortedSetSource[] sources = query.Sources;
         SortedSetTable result = new();
@@ -147,7 +161,7 @@ internal static class SortedSetAlgebra
         {
             ReadOnlySpan<byte> member = cursor.Member.AsText(scratch);
             if (!isLookup || !IsInLaterInput(sources, member))
-                result.Set(member, cursor.Score);
+                Add(result, member, cursor.Score, budget);
         }
         for (int other = 1; !isLookup && other < sources.Length && result.Count > 0; other++)
         {

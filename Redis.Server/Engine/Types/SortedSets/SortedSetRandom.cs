@@ -51,7 +51,7 @@ internal static class SortedSetRandom
     private static void ReplyDistinct(CommandContext context, SortedSetValue set, int count, bool hasScores)
     {
         SortedSetReplies.Header(context.Reply, count, hasScores);
-        foreach (int rank in Sample.Distinct(context.Step.Random, count, set.Count))
+        foreach (int rank in Sample.Distinct(context, count, set.Count))
         {
             SortedSetCursor cursor = set.Seek(rank);
             SortedSetReplies.Entry(context.Reply, cursor.Member, cursor.Score, hasScores);

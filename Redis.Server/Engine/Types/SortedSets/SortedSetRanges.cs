@@ -43,7 +43,11 @@ internal static class SortedSetRanges
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         SortedSetCursor cursor = source!.Seek(range.First);
         for (int left = range.Count; left > 0; left--, cursor.MoveNext())
+        {
+            context.Budget.ChargeResult(result, cursor.Member.Text.Length);
             result.Set(cursor.Member.AsText(scratch), cursor.Score, context.Options);
+        }
+
         SortedSetAlgebra.Store(context, args[1], result, "zrangestore"u8);
     }
 

@@ -22,7 +22,7 @@ internal readonly struct StreamReadArguments
     public int Group { get; private init; }
 
     /// <summary>COUNT: the maximum number of entries per stream.</summary>
-    public long MaxCount { get; private init; }
+    public long MaxCount { get; init; }
 
     /// <summary>BLOCK: whether the command blocks if there are no entries.</summary>
     public bool Blocks { get; private init; }

@@ -22,7 +22,7 @@ internal static class StreamReadCommands
         {
             Since = GroupVersion.Streams, WaitsIf = StreamReadArguments.HasBlock,
             QuickIf = StreamReadArguments.IsSmallRead, KeyParser = StreamReadArguments.ParseKeys,
-            WakesAt = StreamClaimWait.NextTime,
+            WakesAt = StreamClaimWait.NextTime, Traits = CommandTraits.MayGrow,
         },
     ];
 
@@ -115,6 +115,10 @@ internal static class StreamReadCommands
                 return;
         }
 
+        // Each new delivery adds a pending entry, so it returns no more than fit. The consumer reads the rest later.
+        context.Budget.Charge((long)read.KeyCount * (CountedSize.Table + args[read.Group + 1].Length));
+        long fitting = Math.Max(1, context.Budget.Available / CountedSize.PendingEntry / read.KeyCount);
+        StreamReadArguments limited = read.IsNoAck ? read : read with { MaxCount = Math.Min(read.MaxCount, fitting) };
         int headerOffset = context.Reply.BeginDeferred();
         int count = 0;
         for (int i = 0; i < read.KeyCount; i++)
@@ -131,7 +135,7 @@ internal static class StreamReadCommands
             StreamConsumer consumer = StreamDelivery.GetOrAddConsumer(context, key, group!, args[read.Group + 1]);
             if (isHistory)
                 StreamDelivery.ReplyHistory(context, key, stream!, group!, consumer, after, read.MaxCount);
-            else if (!StreamDelivery.TryDeliver(context, key, stream!, group!, consumer, read))
+            else if (!StreamDelivery.TryDeliver(context, key, stream!, group!, consumer, limited))
                 continue;
             count++;
         }

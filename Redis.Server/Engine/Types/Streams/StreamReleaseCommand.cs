@@ -22,7 +22,8 @@ internal static class StreamReleaseCommand
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("xnack", -7, CommandFlags.Write | CommandFlags.Fast, AclCategories.Stream, XNack,
-            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update)) { Since = GroupVersion.Redis88 },
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update))
+        { Since = GroupVersion.Redis88, Traits = CommandTraits.MayGrow },
     ];
 
     private static void XNack(CommandContext context, CommandArgs args)

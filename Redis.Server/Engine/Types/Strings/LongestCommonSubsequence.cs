@@ -34,6 +34,7 @@ internal static class LongestCommonSubsequence
             return;
         }
 
+        context.Budget.Charge(cells * sizeof(uint));
         uint[] table = Fill(a, b, (int)cells);
         if (options.WantsRanges)
             ReplyRanges(context.Reply, a, b, table, options);

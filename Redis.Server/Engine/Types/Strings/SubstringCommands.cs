@@ -40,7 +40,7 @@ internal static class SubstringCommands
             if (!TryCheckLength(context, oldLength, suffix.Length))
                 return;
             length += oldLength;
-            RedisValue value = old.Resize(length);
+            RedisValue value = context.Budget.Resize(old, length);
             suffix.CopyTo(context.Keyspace.BufferForWrite(value, oldLength, suffix.Length)[oldLength..]);
             context.Keyspace.Store(entry, value);
         }
@@ -94,7 +94,7 @@ internal static class SubstringCommands
         if (!TryCheckLength(context, offset, replacement.Length))
             return;
         int length = Math.Max(oldLength, (int)offset + replacement.Length);
-        value = value.Resize(length);
+        value = context.Budget.Resize(value, length);
         replacement.CopyTo(context.Keyspace.BufferForWrite(value, (int)offset, replacement.Length)[(int)offset..]);
         if (entry < 0)
             context.Keyspace.Set(key, value);

@@ -15,6 +15,7 @@ internal sealed class HashValue : RedisObject
 {
     private const int MaxFlatFields = 64;
     private const int ObjectBytes = 56;
+    private const int FlatHeaderBytes = RecordHeader.PrefixSize + ListPack.HeaderSize + 1;
 
     private ListPack _pack;
     private ElementTable<byte>? _table;
@@ -44,8 +45,14 @@ internal sealed class HashValue : RedisObject
     public override long MemoryBytes => ObjectBytes + (_expiry?.MemoryBytes ?? 0)
         + (IsListPack ? HeapSize.Array(_pack.Capacity) : (_table?.NominalBytes ?? _shape.NominalBytes) + _elementBytes);
 
-    public override long HeapBytes =>
-        ObjectBytes + (_expiry?.HeapBytes ?? 0) + (_table?.HeapBytes ?? HeapSize.Array(_pack.Capacity));
+    // A small table counts as flat whether it is or not, because loading a snapshot makes it so.
+    public override long CountedBytes => (_expiry?.CountedBytes ?? 0)
+        + (IsListPack ? CountedSize.OfPack(_pack.Size)
+            : IsFlatWithin(1) ? FlatHeaderBytes + TextBytes
+            : CountedSize.Table + TextBytes + ((long)Count * CountedSize.TableEntry));
+
+    public override bool IsSparse =>
+        _expiry?.IsSparse == true || (_table != null && (_table.IsSparse || IsFlatWithin(2)));
 
     /// <summary>The expiry times of the fields; null if no field expires.</summary>
     public ExpiryTable? Expiry => _expiry;
@@ -54,6 +61,9 @@ internal sealed class HashValue : RedisObject
     public ListPack? Packed => IsListPack ? _pack : null;
 
     private bool IsFlat => _shape.Buckets != 0;
+
+    // The fields and values of a table, each rounded up to 8 bytes, which stands in for its header.
+    private long TextBytes => _elementBytes - (2 * Count * HeapSize.Array(0));
 
     private long FlatPrefix => _elementBytes << 32 | Unsafe.BitCast<TableShape, uint>(_shape);
 
@@ -333,6 +343,10 @@ internal sealed class HashValue : RedisObject
         digest.AddUnordered(pair);
         return name.Length + length;
     }
+
+    /// <summary>Whether a table is within the limits of a flat hash, divided by <paramref name="divisor"/>.</summary>
+    private bool IsFlatWithin(int divisor) =>
+        _expiry == null && Count <= MaxFlatFields / divisor && TextBytes <= RecordHeader.MaxLongBytes / divisor;
 
     private int Find(ReadOnlySpan<byte> field) =>
         _pack.Find(IsFlat ? PackedElement.FromBytes(field) : PackedElement.FromText(field), _pack.First, skip: 1);

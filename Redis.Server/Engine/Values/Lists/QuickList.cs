@@ -17,11 +17,15 @@ internal sealed class QuickList : RedisObject
     // The minimum of list-max-listpack-size.
     private const int MinFill = -5;
 
+    // A node's object and the header of its array.
+    private const int NodeBytes = 96;
+
     private int _fill;
     private QuickListNode? _head;
     private QuickListNode? _tail;
     private int _count;
     private long _packBytes;
+    private long _packSizes;
 
     // A small list is stored together with its key in one "record", inside a large shared block (RecordArena). This
     // flag says whether a node's listpack may still point into that record instead of owning its memory.
@@ -42,6 +46,8 @@ internal sealed class QuickList : RedisObject
 
     // 72 bytes for this object and 56 for each node object, plus the listpacks.
     public override long MemoryBytes => 72 + 56L * NodeCount + _packBytes;
+
+    public override long CountedBytes => CountedSize.OfPack(_packSizes) + (NodeBytes * Math.Max(NodeCount - 1L, 0));
 
     public int NodeCount { get; private set; }
 
@@ -336,7 +342,7 @@ internal sealed class QuickList : RedisObject
         else
             node.Next.Previous = node;
         NodeCount++;
-        node.AccountedCapacity = 0;
+        node.AccountedCapacity = node.AccountedSize = 0;
         OnNodeResized(node, 0);
     }
 
@@ -352,6 +358,7 @@ internal sealed class QuickList : RedisObject
             node.Next.Previous = node.Previous;
         NodeCount--;
         _packBytes -= node.AccountedCapacity;
+        _packSizes -= node.AccountedSize;
     }
 
     /// <summary>Updates a node's count and the memory total after a change.</summary>
@@ -360,5 +367,7 @@ internal sealed class QuickList : RedisObject
         node.Count += added;
         _packBytes += node.Pack.Capacity - node.AccountedCapacity;
         node.AccountedCapacity = node.Pack.Capacity;
+        _packSizes += node.Pack.Size - node.AccountedSize;
+        node.AccountedSize = node.Pack.Size;
     }
 }

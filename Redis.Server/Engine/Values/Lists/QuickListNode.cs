@@ -62,6 +62,9 @@ internal sealed class QuickListNode
     /// <summary>The listpack's capacity when it was last added to the list's memory usage.</summary>
     public int AccountedCapacity { get; set; }
 
+    /// <summary>The listpack's size at that time.</summary>
+    public int AccountedSize { get; set; }
+
     public QuickListNode? Previous { get; set; }
 
     public QuickListNode? Next { get; set; }

@@ -56,7 +56,11 @@ internal sealed class SetValue : RedisObject
         ? HeapSize.Array(_isPacked ? _members.Pack.Capacity : _integers.Capacity)
         : _table.NominalBytes + _memberBytes);
 
-    public override long HeapBytes => _table == null ? MemoryBytes : 96 + _table.HeapBytes;
+    public override long CountedBytes => _table == null
+        ? CountedSize.OfPack(_isPacked ? _members.Pack.Size : _integers.Bytes.Length)
+        : CountedSize.Table + _table.Blocks.LiveBytes + ((long)_table.Count * CountedSize.TableEntry);
+
+    public override bool IsSparse => _table?.IsSparse == true;
 
     /// <summary>The intset, for writing RDB; null for any other encoding.</summary>
     public IntSet? Integers => HasIntegers ? _integers : null;

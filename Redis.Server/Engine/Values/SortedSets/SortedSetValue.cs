@@ -27,7 +27,10 @@ internal sealed class SortedSetValue : RedisObject
     // 40 bytes are the estimate for this object itself.
     public override long MemoryBytes => 40 + (_table?.MemoryBytes ?? HeapSize.Array(_pack.Pack.Capacity));
 
-    public override long HeapBytes => _table == null ? MemoryBytes : 40 + _table.HeapBytes;
+    public override long CountedBytes => _table == null ? CountedSize.OfPack(_pack.Pack.Size)
+        : CountedSize.OrderedTable + _table.Members.Blocks.LiveBytes + ((long)Count * CountedSize.OrderedEntry);
+
+    public override bool IsSparse => _table?.Members.IsSparse == true;
 
     /// <summary>The listpack of a small set, for RDB; null once it is a table.</summary>
     public ListPack? Packed => _table == null ? _pack.Pack : null;

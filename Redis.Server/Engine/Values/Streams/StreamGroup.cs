@@ -36,7 +36,7 @@ internal sealed class StreamGroup : INamed
         _consumers = new NameTable<StreamConsumer>();
         _consumersByNumber = [];
         _freeNumbers = [];
-        memory.Bytes += MemoryBytes;
+        memory.AddOwner(MemoryBytes);
     }
 
     private StreamGroup(StreamGroup other, MemoryCounter memory)
@@ -50,7 +50,8 @@ internal sealed class StreamGroup : INamed
         _freeNumbers = new Stack<int>(other._freeNumbers);
         (LastDeliveredId, EntriesRead) = (other.LastDeliveredId, other.EntriesRead);
         (ReleasedCount, _lastReleaseSequence) = (other.ReleasedCount, other._lastReleaseSequence);
-        memory.Bytes += MemoryBytes;
+        CountPending(_pending.Count);
+        memory.AddOwner(MemoryBytes);
     }
 
     public ReadOnlySpan<byte> Name => _name;
@@ -140,7 +141,7 @@ internal sealed class StreamGroup : INamed
         _consumers.Remove(consumer.Name);
         _consumersByNumber[consumer.Number] = null;
         _freeNumbers.Push(consumer.Number);
-        _memory.Bytes -= consumer.MemoryBytes;
+        _memory.AddOwner(consumer.MemoryBytes, -1);
         return count;
     }
 
@@ -150,12 +151,13 @@ internal sealed class StreamGroup : INamed
         foreach (StreamConsumer consumer in _consumers)
         {
             consumer.Pending.Release();
-            _memory.Bytes -= consumer.MemoryBytes;
+            _memory.AddOwner(consumer.MemoryBytes, -1);
         }
 
         _deliveryOrder?.Release();
         _pending.Release();
-        _memory.Bytes -= MemoryBytes;
+        _memory.AddOwner(MemoryBytes, -1);
+        CountPending(-_pending.Count);
     }
 
     public bool TryFindPending(StreamId id, out PendingEntry entry)
@@ -201,7 +203,7 @@ internal sealed class StreamGroup : INamed
     /// Returns false for a duplicate.
     /// </summary>
     public bool TryLoadPending(StreamId id, long deliveryTime, long deliveryCount) =>
-        _pending.TryAdd(id, new Delivery(deliveryTime, deliveryCount, NoOwner));
+        TryAddPending(id, new Delivery(deliveryTime, deliveryCount, NoOwner));
 
     /// <summary>
     /// Marks a loaded entry as released. Call it in the order of the releases. Returns false if it is not pending or
@@ -246,7 +248,7 @@ internal sealed class StreamGroup : INamed
     private int Store(StreamId id, Delivery delivery)
     {
         _deliveryOrder?.Add(delivery.Time, id);
-        if (_pending.TryAdd(id, delivery))
+        if (TryAddPending(id, delivery))
             return NoOwner;
         _pending.TryFind(id, out IdPosition place);
         ref Delivery found = ref _pending.ValueForWrite(place);
@@ -272,7 +274,17 @@ internal sealed class StreamGroup : INamed
     {
         _deliveryOrder?.Remove(_pending.ValueAt(place).Time, _pending.IdAt(place));
         _pending.RemoveAt(place);
+        CountPending(-1);
     }
+
+    private bool TryAddPending(StreamId id, Delivery delivery)
+    {
+        bool isNew = _pending.TryAdd(id, delivery);
+        CountPending(isNew ? 1 : 0);
+        return isNew;
+    }
+
+    private void CountPending(long entries) => _memory.CountedBytes += entries * CountedSize.PendingEntry;
 
     private DeliveryOrder MakeOrder()
     {

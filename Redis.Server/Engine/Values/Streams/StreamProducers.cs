@@ -21,6 +21,7 @@ internal sealed class StreamProducers
     // An index of _records by producer name. It is built on first use, so a copy made for a snapshot never builds it.
     private Dict<Producer>? _producers;
     private long _bytes;
+    private long _countedBytes;
 
     public StreamProducers(MemoryCounter memory)
     {
@@ -33,7 +34,7 @@ internal sealed class StreamProducers
         _memory = memory;
         _records = other._records.Share(memory);
         (Duration, MaxSize, Added, Duplicates) = (other.Duration, other.MaxSize, other.Added, other.Duplicates);
-        AddMemory(other._bytes);
+        AddMemory(other._bytes, other._countedBytes);
     }
 
     /// <summary>How long an id is kept, in seconds.</summary>
@@ -138,7 +139,7 @@ internal sealed class StreamProducers
     {
         if (!_records.TryAdd(entry, item))
             return false;
-        AddMemory(CostOf(item));
+        AddMemory(CostOf(item), CostOf(item) + item.Producer.Length);
         if (_producers is not null)
             Index(_producers, entry, item);
         return true;
@@ -179,11 +180,13 @@ internal sealed class StreamProducers
         if (producer.Order.Count == 0)
             Producers.Remove(evicted.Producer);
         _records.RemoveAt(place);
-        AddMemory(-CostOf(evicted));
+        AddMemory(-CostOf(evicted), -CostOf(evicted) - evicted.Producer.Length);
     }
 
-    private void AddMemory(long bytes)
+    private void AddMemory(long bytes, long countedBytes)
     {
+        _countedBytes += countedBytes;
+        _memory.CountedBytes += countedBytes;
         _bytes += bytes;
         _memory.Bytes += bytes;
     }

@@ -15,12 +15,17 @@ internal sealed class StreamValue : RedisObject
 
     private const int OverheadBytes = 200;
 
+    // What the stream's own objects count, and what each node adds to its listpack.
+    private const int CountedOverheadBytes = 640;
+    private const int CountedNodeBytes = 72;
+
     private readonly MemoryCounter _memory = new();
     private readonly IdTable<StreamNode> _nodes;
     private readonly NodeBlocks _blocks;
     private readonly NameTable<StreamGroup> _groups;
     private int _count;
     private long _nodeBytes;
+    private long _countedNodeBytes;
 
     // Counts the nodes removed so far. A bookmark (the saved position of an entry) is valid only while this count is
     // unchanged.
@@ -41,7 +46,7 @@ internal sealed class StreamValue : RedisObject
         _blocks = new NodeBlocks(_nodes);
         _groups = new NameTable<StreamGroup>(other._groups.Select(group => group.Share(_memory)));
         _count = other._count;
-        _nodeBytes = other._nodeBytes;
+        (_nodeBytes, _countedNodeBytes) = (other._nodeBytes, other._countedNodeBytes);
         Producers = other.Producers?.Share(_memory);
         (FirstId, LastId, MaxDeletedId, EntriesAdded) =
             (other.FirstId, other.LastId, other.MaxDeletedId, other.EntriesAdded);
@@ -56,6 +61,8 @@ internal sealed class StreamValue : RedisObject
     public override int Count => _count;
 
     public override long MemoryBytes => OverheadBytes + _nodeBytes + _memory.Bytes;
+
+    public override long CountedBytes => CountedOverheadBytes + _countedNodeBytes + _memory.CountedBytes;
 
     /// <summary>The id of the first entry; 0-0 when there is none.</summary>
     public StreamId FirstId { get; private set; }
@@ -96,7 +103,7 @@ internal sealed class StreamValue : RedisObject
         ref StreamNode node = ref NodeForWrite(last);
         node.Append(unchecked((long)(id.Milliseconds - master.Milliseconds)),
             unchecked((long)(id.Sequence - master.Sequence)), pairs);
-        _nodeBytes += node.MemoryBytes;
+        Account(node, 1);
         if (++_count == 1)
             FirstId = id;
         LastId = id;
@@ -260,7 +267,7 @@ internal sealed class StreamValue : RedisObject
     public bool TryLoadNode(StreamId id, ListPack pack)
     {
         StreamNode node = new(pack, _nodes.Generation);
-        _nodeBytes += node.MemoryBytes;
+        Account(node, 1);
         _count += node.Entries;
         return _nodes.TryAdd(id, node);
     }
@@ -367,7 +374,7 @@ internal sealed class StreamValue : RedisObject
     private ref StreamNode NodeForWrite(IdPosition place)
     {
         ref StreamNode node = ref _nodes.ValueForWrite(place);
-        _nodeBytes -= node.MemoryBytes;
+        Account(node, -1);
         node.EnsureUnshared(_nodes.Generation);
         return ref node;
     }
@@ -379,12 +386,12 @@ internal sealed class StreamValue : RedisObject
         {
             ref StreamNode full = ref NodeForWrite(_nodes.Last);
             _blocks.SealNode(ref full);
-            _nodeBytes += full.MemoryBytes;
+            Account(full, 1);
             pack = _blocks.AllocateNode(pairs.TotalLength, _nodeBytes);
         }
 
         StreamNode node = StreamNode.CreateWithMasterEntry(pairs, _nodes.Generation, pack);
-        _nodeBytes += node.MemoryBytes;
+        Account(node, 1);
         _nodes.TryAdd(id, node);
     }
 
@@ -392,13 +399,20 @@ internal sealed class StreamValue : RedisObject
     {
         StreamId id = _nodes.IdAt(place);
         StreamNode removed = _nodes.ValueAt(place);
-        _nodeBytes -= removed.MemoryBytes;
+        Account(removed, -1);
         _nodes.RemoveAt(place);
         _nodeBytes += _blocks.Remove(id, removed, _nodeBytes);
         _removedNodeCount++;
     }
 
     /// <summary>The id of a node's last entry, deleted or not, which Redis also uses to trim by MINID.</summary>
+    /// <summary>Adds a node to the stream's sizes, or subtracts it if <paramref name="sign"/> is -1.</summary>
+    private void Account(in StreamNode node, int sign)
+    {
+        _nodeBytes += sign * node.MemoryBytes;
+        _countedNodeBytes += sign * ((long)node.Pack.Size + CountedNodeBytes);
+    }
+
     private StreamId LastIdOf(IdPosition place) => _nodes.ValueAt(place).LastIdFrom(_nodes.IdAt(place));
 
     private void DeleteWithin(IdPosition place, int position)
@@ -406,7 +420,7 @@ internal sealed class StreamValue : RedisObject
         ref StreamNode node = ref NodeForWrite(place);
         node.MarkDeleted(position);
         node.CountDeleted(1);
-        _nodeBytes += node.MemoryBytes;
+        Account(node, 1);
     }
 
     /// <summary>
@@ -488,7 +502,7 @@ internal sealed class StreamValue : RedisObject
         }
 
         node.CountDeleted(deletedCount);
-        _nodeBytes += node.MemoryBytes;
+        Account(node, 1);
         _count -= deletedCount;
     }
 }

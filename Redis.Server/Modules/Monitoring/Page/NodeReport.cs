@@ -169,7 +169,7 @@ internal sealed record NodeReport
             Keys = node.Engine.Databases.Count,
             Clients = node.Clients.Count,
             Memory = node.Capacity.UsedMemory,
-            MemoryLimit = node.Options.Data.MaxMemory,
+            MemoryLimit = node.Capacity.MaxMemory,
             ProcessMemory = Environment.WorkingSet,
             MachineMemory = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes,
             DiskFree = DiskSpace.FreeBytes(node.Options.Directory),

@@ -27,6 +27,7 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
     // Reports what each log entry has changed, as commands that a replica can replay.
     private readonly EffectStream _effects = EffectStream.Of(context);
     private bool _isRunning;
+    private bool _isWithinEntry;
     private long _leaseEnd;
 
     /// <summary>The retained part of the stream.</summary>
@@ -121,6 +122,7 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
 
         _leaseEnd = leaseEnd;
         _offsets.Clear();
+        _isWithinEntry = false;
         _effects.Recorder!.Clear();
         Backlog.Begin(replicationId, offset);
     }
@@ -146,10 +148,17 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
     private void Append(ReadOnlySpan<byte> commands)
     {
         bool isTransaction = _effects.Recorder!.Count > 1;
-        if (isTransaction)
+        if (isTransaction && !_isWithinEntry)
             Backlog.Append("*1\r\n$5\r\nMULTI\r\n"u8);
 
         Backlog.Append(commands);
+        _isWithinEntry = _effects.IsPartial;
+        if (_isWithinEntry)
+        {
+            Backlog.WakeReaders();
+            return;
+        }
+
         if (isTransaction)
             Backlog.Append("*1\r\n$4\r\nEXEC\r\n"u8);
 

@@ -47,7 +47,9 @@ internal sealed class Replicas : IDisposable
         Snapshots = node.Control.Snapshots;
         Feed = ReplicaFeed.Of(node.Engine);
         Backlog.Size = () => options.Replication.BacklogSize;
-        Backlog.MaxReaderLag = () => options.OutputBufferLimits.Replica.Hard;
+        // A slow replica must not exhaust the heap, whatever its limit is.
+        Backlog.MaxReaderLag = () => Math.Min(HeapBudget.Memory / 8,
+            options.OutputBufferLimits.Replica.Hard is > 0 and long limit ? limit : long.MaxValue);
         _timer = Platform.Time.CreateTimer(_ => OnTimer(), null, RenewalInterval, RenewalInterval);
     }
 

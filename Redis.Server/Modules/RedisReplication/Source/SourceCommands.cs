@@ -102,7 +102,7 @@ internal sealed class SourceCommands(CommandContext context)
         context.Observers.OnCalling(isInScript: false);
         try
         {
-            context.Run(command, args);
+            context.Budget.Run(command, args);
         }
         catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))
         {

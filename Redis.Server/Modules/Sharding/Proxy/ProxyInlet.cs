@@ -16,7 +16,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ModuleContext no
 
     private readonly CrossGroupRequests? _crossGroup =
         from == PeerHandshake.OtherGroup
-            ? new CrossGroupRequests(node.Commands, () => node.Capacity.IsOutOfMemory) : null;
+            ? new CrossGroupRequests(node.Commands, () => node.Capacity.RefusesBeforeLog) : null;
     private readonly SendQueue _output = new(transport, _ => transport.Close());
     private readonly Dictionary<long, ProxiedClient> _clients = [];
     private readonly Dictionary<long, RemoteLogin> _unverifiedLogins = [];

@@ -1,0 +1,72 @@
+using System.Diagnostics;
+using NUnit.Framework;
+
+namespace Redis.Server.Tests.Cluster.Limits;
+
+/// <summary>No request ends a node. TEST_SCALE=75 makes this run for ten minutes.</summary>
+[Category("Long")]
+[NonParallelizable]
+internal sealed class WastefulLoadTests
+{
+    private const int Limit = 224 << 20;
+
+    [Test]
+    public async Task ThreeNodesOf512MB_SurviveWastefulRequests_AndStartAgain()
+    {
+        // Small logs and frequent digests keep old values alive beside the data.
+        using TestCluster cluster = new("--raft.election-timeout", "10000", "--raft.proxy-response-timeout", "60000",
+            "--busy-reply-threshold", "60000", "--raft.log-max-file-size", "100kb", "--raft.digest-interval", "2000",
+            "--once-retention", "5");
+        cluster.Variables["DOTNET_GCHeapHardLimit"] = "18000000"; // 384 MB, as in a container of 512 MB
+        await cluster.AddAsync(3);
+        await cluster.FormAsync();
+        try
+        {
+            TimeSpan duration = TimeSpan.FromSeconds(TestScale.Of(8));
+            int[] refused = await Task.WhenAll(cluster.Nodes.Select((node, seed) => LoadAsync(node, seed, duration)));
+            Assert.That(cluster.Nodes.Where(node => !node.IsRunning).Select(node => node.Output), Is.Empty);
+            Assert.That(refused.Sum(), Is.Positive, "the limit was never met");
+
+            TestNode follower = await cluster.FollowerAsync(), leader = await cluster.LeaderAsync();
+            Assert.That(await follower.TerminateAsync(), Is.Zero, follower.Output);
+            follower.Start(cluster.Variables);
+            await follower.ReadyAsync();
+            await cluster.SettledAsync();
+            await Eventually.TrueAsync("equal digests",
+                async () => (await leader.AskAsync("RAFT.COMPARE")).Contains("equal", StringComparison.Ordinal));
+            Assert.That(cluster.Nodes.Select(node => node.Output), Has.None.Contains("diverged"));
+            Assert.That(await follower.AskAsync("FLUSHALL"), Is.EqualTo("+OK"));
+        }
+        catch
+        {
+            cluster.Report();
+            throw;
+        }
+    }
+
+    /// <summary>Returns how many requests got OOM.</summary>
+    private static async Task<int> LoadAsync(TestNode node, int seed, TimeSpan duration)
+    {
+        WastefulCommands commands = new(new Random(seed), Limit);
+        int refused = 0, sent = 0;
+        for (Stopwatch clock = Stopwatch.StartNew(); clock.Elapsed < duration || sent < 30; sent++)
+        {
+            // Tokens are unique for each client. A node may close a connection whose reply does not fit.
+            Request[] requests = [.. commands.Next().Select(one => one.Name != "raft.once" ? one
+                : new Request([one.Args[0], [.. one.Args[1], (byte)seed], .. one.Args[2..]]))];
+            using TestClient client = await node.ConnectAsync();
+            try
+            {
+                Reply[] replies = await client.PipelineAsync(requests);
+                refused += replies.Count(reply => reply.Raw.AsSpan().StartsWith("-OOM"u8));
+            }
+            catch (Exception exception) when (exception is IOException or System.Net.Sockets.SocketException)
+            {
+                TestContext.Out.WriteLine($"Closed after {requests[^1]}");
+            }
+        }
+
+        TestContext.Out.WriteLine($"Client {seed} sent {sent} groups of requests, and got OOM {refused} times");
+        return refused;
+    }
+}

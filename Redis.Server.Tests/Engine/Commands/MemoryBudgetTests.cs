@@ -1,0 +1,324 @@
+using System.Runtime.ExceptionServices;
+using System.Text;
+using NUnit.Framework;
+using Raft.Core;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Effects;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Execution;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Rdb;
+using Redis.Server.Engine.Scripting;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Snapshots;
+
+namespace Redis.Server.Tests.Engine.Commands;
+
+internal sealed class MemoryBudgetTests
+{
+    // The data may take 1 MiB, and 1.125 MiB at most.
+    private const int Memory = 8 << 20;
+    private const string Call = "return redis.pcall(unpack(ARGV))";
+
+    [Test]
+    public void ASmallRequestWithALargeResult_GetsOomBeforeItAllocates(
+        [Values(
+            "SETBIT new 4000000000 1", "SETBIT text 4000000000 1", "SETRANGE new 500000000 x", "APPEND text x",
+            "SETRANGE text 500000000 x", "BITFIELD new SET u8 #500000000 1", "BITOP ONE new text text",
+            "BITOP NOT new text", "COPY text new", "COPY set new", "SUNIONSTORE new set", "SINTERSTORE new set set",
+            "SDIFFSTORE new set none", "ZUNIONSTORE new 1 set", "ZINTERSTORE new 1 set", "ZDIFFSTORE new 1 set",
+            "ZRANGESTORE new places 0 -1", "GEOSEARCHSTORE new places FROMLONLAT 1 1 BYRADIUS 9 km",
+            "SORT names BY nosort GET * STORE new", "SORT names ALPHA BY *", "SORT set ALPHA", "LCS short short",
+            "SUNION set", "ZUNION 1 set", "DUMP text")] string line,
+        [Values] Wrapping wrapping)
+    {
+        using Replica node = new();
+        node.Run("SETRANGE text 300000 x");
+        node.Run("SETRANGE short 9000 x");
+        node.Loop(9000, "'SADD', 'set', 'm' .. i");
+        node.Loop(4000, "'GEOADD', 'places', 1, 1, i");
+        node.Loop(1000, "'RPUSH', 'names', 'text'");
+        node.Run($"SETRANGE filler {node.Budget.MaxMemory - node.Budget.UsedBytes - 2000} x");
+        node.Run(new Request("EVAL", Call, "0", "PING"));
+        Assert.That(node.Budget.MaxMemory - node.Budget.UsedBytes, Is.InRange(0, 2000));
+        Digest before = Digest.Of(node.Context.Databases);
+
+        long allocated = GC.GetAllocatedBytesForCurrentThread();
+        string reply = node.Run(Wrap(wrapping, line.Split(' ')));
+
+        Assert.That(GC.GetAllocatedBytesForCurrentThread() - allocated, Is.LessThan(Memory / 8));
+        Assert.That(reply, Does.Contain("-OOM command not allowed when it needs more memory"));
+        if (wrapping != Wrapping.Token)
+            Assert.That(Digest.Of(node.Context.Databases), Is.EqualTo(before));
+    }
+
+    [TestCase("SETRANGE source 2000000 x")]
+    [TestCase("EVAL \"for i = 1, 30000 do redis.call('SADD', 'source', i) end\" 0")]
+    [TestCase("EVAL \"for i = 1, 200 do redis.call('RPUSH', 'source', string.rep('x', 9000)) end\" 0")]
+    public void APayloadThatExpands_IsNotRestored(string fill)
+    {
+        using LocalExecutor large = new();
+        large.Run(Request.Parse(fill));
+        string payload = large.Run("DUMP", "source").AsString;
+        using Replica node = new();
+
+        Assert.That(payload, Has.Length.LessThan(node.Budget.MaxMemory / 4));
+        Assert.That(node.Run(new Request("RESTORE", "copy", "0", payload)), Does.StartWith("-OOM"));
+        Assert.That(node.Run("DBSIZE"), Is.EqualTo(":0"));
+    }
+
+    [Test]
+    public void AReplyThatEveryNodeBuilds_IsBounded([Values(Wrapping.Script, Wrapping.Token)] Wrapping wrapping)
+    {
+        using Replica node = new();
+        node.Run("SETRANGE text 900000 x");
+        node.Run("SADD set member");
+
+        Assert.That(node.Run(Wrap(wrapping, "GETEX", "text")), Does.Match("longer than|too long"));
+        Assert.That(node.Run(Wrap(wrapping, "SRANDMEMBER", "set", "-9000000000")), Does.Match("longer than|too long"));
+        Assert.That(node.Budget.UsedBytes, Is.LessThan(910_000));
+    }
+
+    [Test]
+    public void Maxmemory_IsComparedBeforeEachRequest_AndAScriptPassesItUpToTheHardLimit()
+    {
+        using Replica node = new();
+        node.Context.Options = node.Context.Options with { MaxMemory = 100_000 };
+
+        Assert.That(node.Run(Wrap(Wrapping.Transaction, "SETRANGE", "a", "200000", "x")), Does.EndWith(":200001"));
+        Assert.That(node.Run("SET b 1"), Is.EqualTo("-OOM command not allowed when used memory > 'maxmemory'."));
+        Assert.That(node.Run(Wrap(Wrapping.Transaction, "SET", "b", "1")), Does.StartWith("-EXECABORT"));
+        Assert.That(node.Run(Wrap(Wrapping.Script, "SET", "b", "1")), Does.StartWith("-OOM"));
+        Assert.That(node.Run("DEL a"), Is.EqualTo(":1"));
+        Assert.That(node.Loop(1_000_000, "'SET', i, 'value'"), Does.StartWith("-OOM"));
+        Assert.That(node.Budget.HardLimit - node.Budget.UsedBytes, Is.InRange(0, 40_000));
+        Assert.That(node.Run(Wrap(Wrapping.Script, "DEL", "1")), Is.EqualTo(":1"));
+        Assert.That(node.Run("FLUSHALL"), Is.EqualTo("+OK"));
+        Assert.That(node.Run("SET b 1"), Is.EqualTo("+OK"));
+    }
+
+    [Test]
+    public void AConsumer_GetsNoMoreEntriesThanItsGroupCanRemember()
+    {
+        using Replica node = new();
+        node.Loop(40_000, "'XADD', 'log', '1-*', 'f', 'v'");
+        node.Run("XGROUP CREATE log workers 0");
+
+        Assert.That(node.Run("XREADGROUP GROUP workers one STREAMS log >"), Does.StartWith("*1"));
+        Assert.That(node.Budget.HardLimit - node.Budget.UsedBytes, Is.InRange(0, 40_000));
+    }
+
+    [Test]
+    public void AboveTheHardLimit_NoCommandAddsData([Range(0, 1)] int round)
+    {
+        using Replica node = new();
+        foreach (Request[] requests in GeneratedCommands.Sequence(4000, (ulong)round).Chunk(2))
+        {
+            node.SetMemory(Memory);
+            node.Run(requests[0]);
+            node.SetMemory(8);
+            long Bytes() => node.Context.Databases.UsedMemory - node.Context.Databases.TableBytes; // without expiries
+            long before = Bytes();
+            node.Run(requests[^1]);
+
+            // PFCOUNT stores its estimate, and SPOP may change an encoding.
+            Assert.That(Bytes(), Is.LessThanOrEqualTo(before + 64), $"{requests[^1]}");
+        }
+    }
+
+    [Test]
+    public void NodesWithDifferentHistories_CountAndRefuseAlike([Range(0, 1)] int seed) => CompareHistories(seed, 250);
+
+    [Test]
+    [Category("Long")]
+    public void NodesWithDifferentHistories_CountAndRefuseAlike_ForManySeeds()
+    {
+        for (int seed = 10; seed < 10 + TestScale.Of(6); seed++)
+            CompareHistories(seed, 1500);
+    }
+
+    [TestCase("'SET', 'doc', text:sub(1, 3000 + i * 997 % 3000)")]
+    [TestCase("'SET', 'doc' .. i % 2, text:sub(1, i * 997 % 1000)")]
+    public void OverwrittenValues_AreReusedDuringAScript(string arguments)
+    {
+        using Replica node = new();
+        List<long> garbage = [];
+        node.Runner.Observers.Allocating = _ => garbage.Add(node.Context.Keyspace.GarbageBytes);
+
+        Assert.That(node.Loop(30_000, arguments), Is.EqualTo("$-1"));
+        Assert.That(garbage, Has.Count.GreaterThan(30).And.All.LessThan(300_000));
+    }
+
+    [Test]
+    public void AGrowingString_IsCopiedABoundedNumberOfTimes()
+    {
+        using Replica node = new();
+        node.SetMemory(1L << 30);
+        node.Run($"SETRANGE log {40 << 20} x");
+        long allocated = GC.GetAllocatedBytesForCurrentThread();
+
+        Assert.That(node.Loop(800, "'APPEND', 'log', text"), Is.EqualTo("$-1"));
+        Assert.That(GC.GetAllocatedBytesForCurrentThread() - allocated, Is.LessThan(50 << 20));
+    }
+
+    [TestCase("'SADD', 'key', 'm' .. i", "'SREM', 'key', 'm' .. i")]
+    [TestCase("'HSET', 'key', i, 1", "'HDEL', 'key', i")]
+    [TestCase("'ZADD', 'key', 1, i", "'ZREM', 'key', i")]
+    public void AValueThatHasShrunk_KeepsNoMoreMemoryThanItCounts(string add, string remove)
+    {
+        using Replica node = new();
+        node.Loop(1000, add);
+        node.Loop(999, remove);
+
+        Assert.That(node.Context.Keyspace.MemoryOf("key"u8), Is.LessThan(1000));
+    }
+
+    [Test]
+    public void TheEffectsOfALongScript_LeaveInParts()
+    {
+        using Replica node = new();
+        List<(int Length, bool IsPartial)> parts = [];
+        EffectStream effects = EffectStream.Of(node.Context);
+        effects.EntryApplied += commands => parts.Add((commands.Length, effects.IsPartial));
+
+        node.Loop(1000, "'SET', 'doc', text");
+
+        int each = TestClient.Encode(new Request("SET", "doc", new string('x', 6000))).Length;
+        Assert.That(parts.Sum(part => part.Length), Is.EqualTo(1000 * each));
+        Assert.That(parts.Max(part => part.Length), Is.LessThan(1_100_000));
+        Assert.That(parts.FindIndex(part => !part.IsPartial), Is.EqualTo(parts.Count - 1));
+    }
+
+    [Test]
+    public void ADamagedSnapshotField_IsRejected()
+    {
+        RdbExtras extras = [];
+        extras.Add("raft-member-memory", [1, 2, 3]);
+        Assert.Throws<FormatException>(() => new GroupMemory().Restore(extras));
+    }
+
+    /// <summary>One node keeps its state, and the other often loads a snapshot and discards its replies.</summary>
+    private static void CompareHistories(int seed, int steps)
+    {
+        Random random = new(seed);
+        WastefulCommands wasteful = new(random, Memory / 8);
+        IReadOnlyList<Request> ordinary = GeneratedCommands.Sequence(4 * steps, (ulong)seed);
+        using Replica steady = new(), restarting = new();
+        steady.Context.Options = restarting.Context.Options = new DataOptions
+        {
+            OnceRetention = 2000,
+            HashMaxListpackEntries = 2 << seed % 8,
+            SetMaxListpackEntries = 2 << seed % 8,
+            ZsetMaxListpackEntries = 2 << seed % 8,
+        };
+        int refused = 0;
+        foreach (Request[] some in ordinary.Chunk(4))
+        {
+            foreach (Request[] requests in some.Where(one => one.Name != "flushall").Select(one => new[] { one })
+                .Append(wasteful.Next()).SelectMany(group => group[0].Name == "multi" ? [group] : group.Chunk(1)))
+            {
+                refused += steady.Run(requests).Contains("-OOM", StringComparison.Ordinal) ? 1 : 0;
+                restarting.Run(requests, isMuted: true);
+                Assert.That(restarting.Budget.UsedBytes, Is.EqualTo(steady.Budget.UsedBytes), $"{requests[^1]}");
+                Assert.That(steady.Budget.UsedBytes, Is.LessThanOrEqualTo(steady.Budget.HardLimit), $"{requests[^1]}");
+            }
+
+            if (random.Next(10) == 0)
+            {
+                restarting.Reload();
+                Assert.That(restarting.Budget.UsedBytes, Is.EqualTo(steady.Budget.UsedBytes), "after a snapshot");
+            }
+        }
+
+        Assert.That(Digest.Of(restarting.Context.Databases), Is.EqualTo(Digest.Of(steady.Context.Databases)));
+        Assert.That(refused, Is.InRange(steps / 50, 3 * steps), "the data must cross the limits");
+    }
+
+    private static Request[] Wrap(Wrapping wrapping, params string[] words) => wrapping switch
+    {
+        Wrapping.Transaction => [new("MULTI"), new(words), new("EXEC")],
+        Wrapping.Script => [new(["EVAL", Call, "0", .. words])],
+        Wrapping.Token => [new(["RAFT.ONCE", string.Concat(words), "EVAL", Call, "0", .. words])],
+        _ => [new(words)],
+    };
+
+    internal enum Wrapping
+    {
+        None,
+        Transaction,
+        Script,
+        Token,
+    }
+
+    /// <summary>An engine that applies every request as an entry.</summary>
+    private sealed class Replica : IDisposable
+    {
+        private long _index;
+
+        public Replica()
+        {
+            Runner = new CommandRunner(Context, meter: null, ExceptionDispatchInfo.Throw);
+            Budget.Members.SetMembers([1]);
+            SetMemory(Memory);
+        }
+
+        public CommandContext Context { get; } = EngineState.Create();
+
+        public CommandRunner Runner { get; }
+
+        public MemoryBudget Budget => Context.Budget;
+
+        public void SetMemory(long bytes) => Apply([EntryPayload.MemberMemory, .. GroupMemory.Encode(1, bytes)]);
+
+        public string Run(string line) => Run(Request.Parse(line));
+
+        public string Run(Request request) => Run([request]);
+
+        /// <summary>Applies one request, or a transaction from MULTI to EXEC, and returns the reply as RESP.</summary>
+        public string Run(Request[] requests, bool isMuted = false)
+        {
+            Context.Reply.Clear();
+            Context.Reply.IsMuted = isMuted;
+            Apply(requests.Length == 1 ? TestClient.Encode(requests)
+                : TransactionPayload.Build([.. requests[1..^1].Select(one => TestClient.Encode(one))], []));
+            return Encoding.Latin1.GetString(Context.Reply.Head[..Math.Min(Context.Reply.Head.Length, 200)]).TrimEnd();
+        }
+
+        /// <summary>Runs a script that calls a command many times.</summary>
+        public string Loop(int rounds, string arguments) => Run(new Request(
+            "EVAL", $"local text = string.rep('x', 6000) for i = 1, {rounds} do redis.call({arguments}) end", "0"));
+
+        public void Reload()
+        {
+            RdbExtras extras = [];
+            new SnapshotFields(new EntryId(1, _index), Context.Now, new string('0', 32), ClusterConfiguration.Empty)
+                .AddTo(extras);
+            foreach (ISnapshotPart part in Context.State.SnapshotParts)
+                part.Save(extras);
+            SnapshotSink sink = new(long.MaxValue);
+            using (SnapshotView view = SnapshotView.Begin(Context.Databases, extras, sink, compress: false))
+                Assert.That(view.Step(int.MaxValue));
+
+            using MemoryStream file = new();
+            sink.WriteTo(file);
+            file.Position = 0;
+            RdbReader reader = new(file, Context.Options);
+            Databases loaded = new() { Now = Context.Now };
+            reader.Load(loaded);
+            Context.Databases.ReplaceWith(loaded);
+            foreach (ISnapshotPart part in Context.State.SnapshotParts)
+                part.Restore(reader.Extras);
+        }
+
+        public void Dispose()
+        {
+            Scripts.Of(Context).Dispose();
+            Context.Reply.Dispose();
+        }
+
+        private void Apply(byte[] payload) =>
+            Runner.Apply(Runner.Prepare(payload), new EntryPosition(1, ++_index), 1_700_000_000_000 + (7 * _index));
+    }
+}

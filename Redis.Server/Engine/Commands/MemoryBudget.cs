@@ -1,0 +1,199 @@
+using System.Diagnostics.CodeAnalysis;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Commands;
+
+/// <summary>
+/// Decides in log order whether a command fits into memory. Without it, one small request could exhaust the heap of
+/// every node, and again at each replay. Its inputs are replicated state (<see cref="CountedSize"/>,
+/// <see cref="GroupMemory"/>, <see cref="DataOptions.MaxMemory"/>), so all nodes refuse the same commands.
+/// </summary>
+/// <remarks>
+/// <para>
+/// <see cref="MaxMemory"/> works as in Redis: it is compared with the data once, before a request, which may pass it.
+/// <see cref="HardLimit"/> bounds the data together with what a command is about to allocate, for each command.
+/// </para>
+/// <para>
+/// Memory in proportion to the request is charged here. A handler that may need more calls <see cref="Charge"/> before
+/// it allocates, and before it changes anything, because a refusal unwinds the handler.
+/// </para>
+/// </remarks>
+internal sealed class MemoryBudget(CommandContext context)
+{
+    public const long Unlimited = long.MaxValue;
+
+    // The memory of a process without any data.
+    private const long BaselineBytes = 48 << 20;
+
+    // An argument is in memory as input, in the entry and in the value. In a table it also needs an entry.
+    private const int ArgumentCopies = 3;
+    private const int BytesPerArgument = CountedSize.PendingEntry;
+
+    // What any write may add: a dense HyperLogLog, or the conversion of a listpack to a table.
+    private const int BytesPerWrite = 32 * 1024;
+
+    // A command that adds no data gets this share of the hard limit, however full the node is.
+    private const int WorkingShare = 16;
+
+    // The cache of EVAL holds a few hundred scripts. Short ones may enter it on a full node, to delete keys.
+    private const int MaxUnchargedScript = 4096;
+
+    private const int ReportIntervalBytes = 1 << 20;
+    private const int MaxUncheckedEntry = 1 << 20;
+
+    private readonly Databases _databases = context.Databases;
+    private long _resultBytes;
+    private long _unreportedBytes;
+
+    public GroupMemory Members { get; } = new();
+
+    /// <summary>The bytes of cached scripts and function libraries.</summary>
+    public Func<long> ScriptBytes { get; set; } = static () => 0;
+
+    /// <summary>The bytes that count towards both limits (used_memory). Thread-safe.</summary>
+    public long UsedBytes => _databases.UsedMemory + ScriptBytes();
+
+    /// <summary>The limit that no command passes; <see cref="Unlimited"/> in older groups. Thread-safe.</summary>
+    public long HardLimit => Members.Smallest is > 0 and long memory ? HardLimitFor(memory) : Unlimited;
+
+    /// <summary>The group's maxmemory, lowered to what the smallest member can hold. Thread-safe.</summary>
+    public long MaxMemory => Lower(context.Options.MaxMemory);
+
+    /// <summary>Whether requests that may add data are refused.</summary>
+    public bool IsFull => UsedBytes > MaxMemory;
+
+    /// <summary>The bytes that the running command may still allocate.</summary>
+    public long Available { get; private set; } = Unlimited;
+
+    // Beyond this, data and buffers would exhaust the smallest member's heap.
+    private long UsableHeap => Members.Smallest / 8 * 7;
+
+    /// <summary>The most data for a process with this much memory. The rest is for garbage and buffers.</summary>
+    public static long MaxMemoryFor(long memory) => Math.Max(memory / 8, (memory - BaselineBytes) / 3 * 2);
+
+    public static long HardLimitFor(long memory) => MaxMemoryFor(memory) / 8 * 9;
+
+    /// <summary>The limit that is in effect for a value of maxmemory. Thread-safe.</summary>
+    public long Lower(long maxMemory) => Math.Min(maxMemory > 0 ? maxMemory : Unlimited,
+        Members.Smallest is > 0 and long memory ? MaxMemoryFor(memory) : Unlimited);
+
+    /// <summary>
+    /// The longest reply or request that every node may build now, for a script or a token. A buffer that doubles
+    /// briefly takes three times its length. Call it only between commands.
+    /// </summary>
+    public long MeasureBufferLimit()
+    {
+        Settle();
+        return Members.Smallest == 0 ? Unlimited : AvailableFor(addsData: false) / 3;
+    }
+
+    /// <summary>
+    /// Whether all members can receive an entry of this length, which they hold before it is judged. Thread-safe.
+    /// </summary>
+    public bool CanReplicate(int length) => length <= MaxUncheckedEntry || Members.Smallest == 0
+        || (long)length * ArgumentCopies <= UsableHeap - UsedBytes;
+
+    /// <summary>Whether the hard limit leaves space for a few more bytes of data.</summary>
+    public bool HasSpaceForWrite => UsedBytes + BytesPerWrite <= HardLimit;
+
+    /// <summary>
+    /// Runs a command, which changes nothing and gets OOM if it does not fit. Values that were looked up earlier must
+    /// not be used afterwards.
+    /// </summary>
+    public void Run(Command command, in CommandArgs args)
+    {
+        Settle();
+        if (Members.Smallest == 0)
+        {
+            context.Run(command, args);
+            return;
+        }
+
+        bool addsData = command.MayAddData
+            || (command.Has(CommandTraits.TakesScriptSource) && args[1].Length > MaxUnchargedScript);
+        long requestBytes = !addsData ? 0
+            : ((long)args.TotalLength * ArgumentCopies) + ((long)args.Count * BytesPerArgument);
+        long available = AvailableFor(addsData);
+        if (requestBytes > available)
+        {
+            context.Reply.Error(Errors.OverHardLimit);
+            return;
+        }
+
+        (Available, _resultBytes) = (available, 0);
+        int replyAt = context.Reply.Length;
+        try
+        {
+            Charge(requestBytes);
+            context.Run(command, args);
+        }
+        catch (BudgetExceededException)
+        {
+            context.Reply.Truncate(replyAt);
+            context.Reply.Error(Errors.OverHardLimit);
+        }
+        finally
+        {
+            Available = Unlimited;
+        }
+    }
+
+    /// <summary>Charges memory that the running command is about to allocate, or ends the command.</summary>
+    public void Charge(long bytes)
+    {
+        if (bytes > Available)
+            ThrowExceeded();
+
+        Available -= bytes;
+        _unreportedBytes += bytes;
+        if (_unreportedBytes < ReportIntervalBytes)
+            return;
+
+        context.Observers.OnAllocating(_unreportedBytes);
+        _unreportedBytes = 0;
+    }
+
+    /// <summary>
+    /// Charges the growth of the one result that the running command builds apart from the keyspace, before an element
+    /// of <paramref name="length"/> bytes is added to it.
+    /// </summary>
+    public void ChargeResult(RedisObject result, int length)
+    {
+        long growth = result.CountedBytes + length - _resultBytes;
+        if (growth <= 0)
+            return;
+
+        Charge(growth);
+        _resultBytes += growth;
+    }
+
+    /// <summary>Like <see cref="RedisValue.Resize"/>, after charging the new buffer.</summary>
+    public RedisValue Resize(in RedisValue value, int length)
+    {
+        // Whether the old buffer has space depends on the node's history, so the charge assumes that it has none.
+        if (value.IsNone || length > value.Length)
+            Charge(value.IsNone ? length : RedisValue.CapacityFor(length));
+
+        // In older logs, scripts may have stored the capacity that MEMORY USAGE showed on each node.
+        return value.Resize(length, growsAsRedis: context.Version < GroupVersion.AgreedLocalReplies);
+    }
+
+    // Packing values early shows in MEMORY USAGE, which scripts of older logs may have stored.
+    private void Settle() => _databases.Settle(mayRepack: context.Version >= GroupVersion.AgreedLocalReplies);
+
+    [DoesNotReturn]
+    private static void ThrowExceeded() => throw new BudgetExceededException();
+
+    private long AvailableFor(bool addsData)
+    {
+        // A refusal ends the replication from an upstream Redis, whose commands the leader has checked already. They
+        // fail only where the heap would.
+        long limit = context.Request.IsFromSource ? UsableHeap : HardLimit, free = limit - UsedBytes;
+        return addsData ? free - BytesPerWrite : Math.Max(free, limit / WorkingShare);
+    }
+
+    [SuppressMessage("Design", "CA1064", Justification = "It never leaves Run.")]
+    private sealed class BudgetExceededException : Exception;
+}
