@@ -285,7 +285,8 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     /// Also true for any write of a killed client.
     /// </summary>
     bool IReplicaHost<RaftWaiter>.IsWithdrawn(in RaftWaiter waiter) =>
-        waiter is { Queue.IsGone: true, Request.MayBlock: true } or { Queue.IsKilled: true };
+        waiter is { Queue.Lifecycle.IsGone: true, Request.MayBlock: true }
+            or { Queue.Lifecycle.State: ConnectionState.Killed };
 
     void IReplicaHost<RaftWaiter>.OnCommitted(in LogEntry entry, ProposalId id, in RaftWaiter waiter) =>
         ApplyLoop.Add(new Work(WorkKind.Apply, waiter.Queue, waiter.Number, entry,
@@ -300,7 +301,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         if (waiter.Queue is { } queue)
         {
             if (reason == ProposalRefusal.Withdrawn)
-                queue.HasLeftWhileBlocked = true;
+                queue.Lifecycle.CloseIfGone();
 
             byte[] reply = reason switch
             {
@@ -332,7 +333,8 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
             ApplyLoop.Add(new Work(kind, waiter.Queue, waiter.Number + i));
     }
 
-    void IReplicaHost<RaftWaiter>.OnProposalRequeued(in RaftWaiter waiter) => waiter.Queue?.ForgetEntry(waiter.Number);
+    void IReplicaHost<RaftWaiter>.OnProposalRequeued(in RaftWaiter waiter) =>
+        waiter.Queue?.Blocking.ForgetEntry(waiter.Number);
 
     private void OnStateChanged(RaftChange change)
     {

@@ -257,7 +257,7 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
             // Remember the entry, so that the command can be unblocked. A request that another node relayed has no
             // parsed Command. Whether it blocks is therefore unknown, so its entry is remembered too.
             if (write.MayBlock || (write.Command is null && queue.Client.IsProxied))
-                queue.SetEntry(write.Number, entry.Position);
+                queue.Blocking.SetEntry(write.Number, entry.Position);
         }
 
         return result;

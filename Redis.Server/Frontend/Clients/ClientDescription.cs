@@ -55,7 +55,8 @@ internal static class ClientDescription
             client.ApplySide.IsMonitor ? "O" : "",
             client.ApplySide.Subscriptions.Total > 0 ? "P" : "",
             client.Transaction.IsOpen || client.Transaction.InFlight.Count >= 0 ? "x" : "",
-            client.IsPaused || client.Requests.BlockedEntry is not null || client.Requests.Wait is not null ? "b" : "",
+            client.IsPaused || client.Requests.Blocking.Entry is not null
+                || client.Requests.Blocking.Wait is not null ? "b" : "",
             client.Requests.Tracking is not null ? "t" : "",
             client.Requests.Tracking is { IsRedirectBroken: true } ? "R" : "",
             client.Requests.Tracking?.Has(TrackingModes.Broadcast) == true ? "B" : "",

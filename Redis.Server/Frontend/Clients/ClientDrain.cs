@@ -32,7 +32,7 @@ internal sealed class ClientDrain(ServerApplyLoop applyLoop, ClientRegistry clie
                 if (client is { IsPaused: false, Session.PeerUser: null, Requests.IsSubmitting: false }
                     && client.Requests.LastPublished > 0)
                 {
-                    client.LingerWhenIdle();
+                    client.End(EndReason.NodeStopping);
                 }
             }
 

@@ -46,7 +46,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
                 client.ApplySide.Subscriptions.NamesOf(kind)
                     .Any(name => !user.Rights.AllowsChannel(name, isPattern: kind == SubscriptionKind.Pattern)));
             if (hasForbiddenChannel || users.Replicated.LocksOut(client.Session.AdmittedAt))
-                client.Kill();
+                client.End(EndReason.Killed);
         }
     }
 
@@ -57,7 +57,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     private void DisconnectClientsOf(AclUser user)
     {
         foreach (ClientConnection client in clients.All.Where(client => client.Session.User == user))
-            client.OnUserDeleted();
+            client.End(EndReason.UserDeleted);
     }
 
     /// <summary>

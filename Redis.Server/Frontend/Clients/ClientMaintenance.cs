@@ -45,7 +45,7 @@ internal sealed class ClientMaintenance(
         foreach (ClientConnection client in clients.InAnyOrder)
         {
             if (idle > 0 && client.SampleIdleTime(now) > idle)
-                client.Kill();
+                client.End(EndReason.Killed);
             else
                 client.ApplySide.KillIfTooSlow();
 

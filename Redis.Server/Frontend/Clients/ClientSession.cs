@@ -3,6 +3,19 @@ using Redis.Server.Frontend.Security;
 
 namespace Redis.Server.Frontend.Clients;
 
+/// <summary>Why a client asks for a node's role.</summary>
+internal enum RoleQuery
+{
+    /// <summary>HELLO and INFO replication: client libraries decide from them whether to send writes here.</summary>
+    Routing,
+
+    /// <summary>
+    /// ROLE and the full INFO. Sentinel clients use them to verify the master or replica that they were sent to, and
+    /// monitoring tools use them to count masters.
+    /// </summary>
+    Topology,
+}
+
 /// <summary>The identity, authentication and settings of a client connection.</summary>
 internal sealed class ClientSession
 {

@@ -16,6 +16,7 @@ internal sealed class ClientSocket : ISendTarget
     private readonly TransportReader _input;
     private readonly ClientSession _session;
     private readonly ServerOptions _options;
+    private readonly Func<bool> _readsAfterEnd;
     private long _lastSendAt;
     private long _bytesReceived;
     private long _reads;
@@ -24,9 +25,12 @@ internal sealed class ClientSocket : ISendTarget
     /// <param name="transport">The connection.</param>
     /// <param name="session">The session whose last-activity time is updated on each read and send.</param>
     /// <param name="options">The server's options.</param>
+    /// <param name="readsAfterEnd">Whether to go on receiving after <see cref="Output"/> has ended the stream.</param>
     /// <param name="onOutOfMemory">Called if a reply cannot be queued. The connection then ends.</param>
-    public ClientSocket(Transport transport, ClientSession session, ServerOptions options, Action onOutOfMemory)
+    public ClientSocket(Transport transport, ClientSession session, ServerOptions options, Func<bool> readsAfterEnd,
+        Action onOutOfMemory)
     {
+        _readsAfterEnd = readsAfterEnd;
         (Transport, _input, _session, _options) = (transport, transport.Reader, session, options);
         Output = new SendQueue(this, exception =>
         {
@@ -40,9 +44,6 @@ internal sealed class ClientSocket : ISendTarget
     public Transport Transport { get; }
 
     public SendQueue Output { get; }
-
-    /// <summary>Whether the socket goes on receiving after <see cref="Output"/> has ended the stream.</summary>
-    public bool Lingers { get; set; }
 
     /// <summary>The bytes received and not yet parsed.</summary>
     public ReadOnlyMemory<byte> Unread => _input.Unread;
@@ -146,7 +147,7 @@ internal sealed class ClientSocket : ISendTarget
 
     void ISendTarget.Shutdown()
     {
-        if (Lingers)
+        if (_readsAfterEnd())
             Transport.ShutdownSend();
         else
             Transport.Shutdown();

@@ -1,4 +1,3 @@
-using Microsoft.Extensions.Logging;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Requests;
 using Redis.Server.Frontend.Security;
@@ -12,8 +11,6 @@ namespace Redis.Server.Frontend.Clients;
 internal sealed class LocalClient(ConnectionContext node, ClientConnection connection) : IRequester, ISubscriber
 {
     private readonly OutputLimitTracker _outputLimitTracker = new();
-    private bool _closesWhenIdle;
-    private bool _isDismissed;
 
     public string Address => connection.Session.Address;
 
@@ -60,7 +57,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     public LocalResult ExecuteLocal(ClientRequest request, RespWriter reply)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (Requests.IsKilled)
+        if (Requests.Lifecycle.State == ConnectionState.Killed)
             return LocalResult.Replied;
 
         RequestParser parser = node.Handlers.Parser;
@@ -133,10 +130,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     {
         Affinity.Require(ThreadRole.Apply);
         if (Subscriptions.Total == 0)
-        {
-            Requests.DropsReplies = true;
-            CloseAfterPending();
-        }
+            connection.End(EndReason.GroupUnreachable);
     }
 
     /// <summary>
@@ -152,22 +146,20 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
 
         bool waits = Requests.Head is { WasRelayed: true }
             or { State: not (RequestState.Confirming or RequestState.Ready or RequestState.Resolved) };
-        if (_isDismissed || !(waits || Subscriptions.Total > 0 || Requests.Tracking is not null))
+        if (!Requests.Lifecycle.SendsReplies || !(waits || Subscriptions.Total > 0 || Requests.Tracking is not null))
             return;
 
         if (waits && !Requests.WantsNoReply)
             connection.Output.Append([(byte)'-', .. Errors.NotCommitted, .. "\r\n"u8]);
 
-        _isDismissed = true;
-        Requests.DropsReplies = true;
         connection.Output.Flush();
-        CloseAfterPending();
+        connection.End(EndReason.ScriptOverdue);
     }
 
     public void Respond(RespWriter reply)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (_isDismissed)
+        if (!Requests.Lifecycle.SendsReplies)
             return; // the script's own reply was begun before, so it is not muted
 
         // A MOVED or ASK reply may need a different port for this client.
@@ -183,8 +175,8 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
 
     public void OnAnswered()
     {
-        connection.Pipeline.OnAnswered();
-        CloseIfIdle();
+        connection.OnAnswered();
+        connection.EndIfIdle();
         KillIfTooSlow();
     }
 
@@ -198,15 +190,6 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     /// <inheritdoc cref="ISubscriber.CloseAfterPending"/>
     /// <remarks>Thread-safe.</remarks>
     public void CloseAfterPending() => connection.Output.ShutdownWhenSent();
-
-    /// <summary>
-    /// Closes the connection once all its requests are answered, unless it is a subscriber or a monitor.
-    /// </summary>
-    public void CloseWhenIdle()
-    {
-        _closesWhenIdle = true;
-        CloseIfIdle();
-    }
 
     /// <summary>Ends the client's subscriptions, monitoring and tracking.</summary>
     public void EndPushes()
@@ -245,25 +228,8 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     public void CutOff(bool lacksMemory)
     {
         if (lacksMemory)
-        {
             connection.LogOutOfMemory("reply");
-        }
-        else
-        {
-            node.Logger.LogWarning("Client {Id} at {Address} closed: its output exceeds client-output-buffer-limit",
-                connection.Session.Id, Address);
-            node.Clients.CountOutputLimitDisconnect();
-        }
 
-        connection.Kill();
-    }
-
-    private void CloseIfIdle()
-    {
-        if (_closesWhenIdle && Requests.InFlight == 0
-            && (connection.IgnoresInput || (!connection.IsPaused && !ReceivesPushes)))
-        {
-            connection.EndBetweenRequests();
-        }
+        connection.End(lacksMemory ? EndReason.Killed : EndReason.OutputLimit);
     }
 }

@@ -4,19 +4,6 @@ using Redis.Server.Frontend.Requests;
 
 namespace Redis.Server.Frontend.Clients;
 
-/// <summary>Why a client asks for a node's role.</summary>
-internal enum RoleQuery
-{
-    /// <summary>HELLO and INFO replication: client libraries decide from them whether to send writes here.</summary>
-    Routing,
-
-    /// <summary>
-    /// ROLE and the full INFO. Sentinel clients use them to verify the master or replica that they were sent to, and
-    /// monitoring tools use them to count masters.
-    /// </summary>
-    Topology,
-}
-
 /// <summary>
 /// Decides which Redis role, master or replica, this node reports to a client. A follower accepts writes and forwards
 /// them to the leader, but client libraries send no writes to a replica. So a follower normally reports itself as a
@@ -123,11 +110,11 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
                 continue;
             }
 
-            client.ApplySide.CloseWhenIdle();
+            client.End(EndReason.RoleChanged);
             notifies |= client.Session.IsStackExchange && client.ApplySide.ReceivesPushes;
         }
 
-        // CloseWhenIdle never closes a subscribed connection, so ask StackExchange.Redis to query the roles again.
+        // A subscribed connection is never idle, so ask StackExchange.Redis to query the roles again.
         if (notifies)
             channels.PublishServerEvent(StackExchangeChannel, "*"u8.ToArray(), null);
     }

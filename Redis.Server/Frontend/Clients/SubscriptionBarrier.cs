@@ -121,7 +121,7 @@ internal sealed class SubscriptionBarrier
         long now = Platform.TickCount;
         foreach (SubscriptionChange change in _pending.ToArray())
         {
-            if (change.Client.Requests.HasInputEnded)
+            if (change.Client.Lifecycle.HasInputEnded)
                 Finish(change, refusal: []);
             else if (now >= change.Deadline || !(change.Subscribes || HasLeader))
                 Finish(change, _group.RefusalFor(Need.Leader) ?? Refusal.NoLeader.Reply);

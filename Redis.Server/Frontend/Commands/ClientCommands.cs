@@ -295,7 +295,7 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
         if (args.Is(2, "on"u8))
         {
             client.Requests.ReplyMode = ReplyMode.On;
-            reply.IsMuted = client.Requests.DropsReplies;
+            reply.IsMuted = !client.Lifecycle.SendsReplies;
             reply.Ok();
         }
         else if (args.Is(2, "off"u8))
@@ -357,11 +357,11 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
     {
         if (target == caller)
         {
-            caller.CloseAfterReply();
+            caller.End(EndReason.Quit);
         }
         else
         {
-            target.Kill();
+            target.End(EndReason.Killed);
             target.ApplySide.EndPushes(); // ends its subscriptions, MONITOR and key tracking
         }
     }

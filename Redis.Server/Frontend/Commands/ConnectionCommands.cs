@@ -70,7 +70,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
     private static void Quit(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         reply.Ok();
-        client.CloseAfterReply();
+        client.End(EndReason.Quit);
     }
 
     private void Select(ClientConnection client, CommandArgs args, RespWriter reply)
@@ -271,7 +271,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
         client.Requests.Watches = null;
         client.ApplySide.EndPushes(); // subscriptions, MONITOR and tracking
         client.Requests.ReplyMode = ReplyMode.On;
-        reply.IsMuted = client.Requests.DropsReplies;
+        reply.IsMuted = !client.Lifecycle.SendsReplies;
         client.Session.IsExemptFromEviction = false;
         client.Requests.IsNoTouch = false;
         client.Session.Name = "";

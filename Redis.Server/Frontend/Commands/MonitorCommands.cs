@@ -20,7 +20,7 @@ internal sealed class MonitorCommands(CommandMeter meter)
     private void StartMonitoring(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         // As in Redis, a repeated MONITOR gets no reply. Neither does a client that has closed its sending side.
-        if (client.ApplySide.IsMonitor || client.Requests.HasInputEnded)
+        if (client.ApplySide.IsMonitor || client.Lifecycle.HasInputEnded)
             return;
 
         client.ApplySide.IsMonitor = true;

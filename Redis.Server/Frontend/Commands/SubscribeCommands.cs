@@ -184,10 +184,10 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
     /// </summary>
     private static void WriteUnmuted(ClientConnection client, RespWriter reply, Action write)
     {
-        if (!client.Requests.HasInputEnded)
+        if (!client.Lifecycle.HasInputEnded)
         {
             bool wasMuted = reply.IsMuted;
-            reply.IsMuted = client.Requests.DropsReplies;
+            reply.IsMuted = !client.Lifecycle.SendsReplies;
             write();
             reply.IsMuted = wasMuted;
         }

@@ -89,7 +89,7 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
             }
 
             // Nothing would end the tracking of a client that has left meanwhile.
-            if (!client.Requests.HasInputEnded)
+            if (!client.Lifecycle.HasInputEnded)
                 relay.Attach(Enable(client, modes, redirect, prefixes), owner.Member);
 
             reply.Ok();

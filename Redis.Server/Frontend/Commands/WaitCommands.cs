@@ -37,14 +37,14 @@ internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, 
 
         // The WAIT may still be queued behind earlier writes. Create its unblock signal now, so that the WAIT ends as
         // soon as it starts.
-        if (client.Wait is null
+        if (client.Blocking.Wait is null
             && client.Newest is { State: RequestState.Ready, Command: { } command }
             && Rows.Contains(command))
         {
-            client.Wait = new TaskCompletionSource<UnblockReason>();
+            client.Blocking.Wait = new TaskCompletionSource<UnblockReason>();
         }
 
-        return client.Wait?.TrySetResult(reason) == true;
+        return client.Blocking.Wait?.TrySetResult(reason) == true;
     }
 
     private LocalResult Wait(ClientConnection client, CommandArgs args, RespWriter reply)
@@ -52,7 +52,7 @@ internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, 
         if (TryParse(args, reply, out WaitCondition wanted))
             return Begin(client, wanted, reply);
 
-        client.Requests.Wait = null;
+        client.Requests.Blocking.Wait = null;
         return LocalResult.Replied;
     }
 
@@ -68,13 +68,13 @@ internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, 
         (bool IsLocal, int Others) has = Count(wanted);
         if (wanted.IsMetBy(has))
         {
-            client.Requests.Wait = null;
+            client.Requests.Blocking.Wait = null;
             wanted.Reply(reply, has);
             return LocalResult.Replied;
         }
 
         hooks.ExternalReplication?.RequestAcknowledgements();
-        _ = WaitAsync(client, wanted, client.Requests.Wait ??= new TaskCompletionSource<UnblockReason>());
+        _ = WaitAsync(client, wanted, client.Requests.Blocking.Wait ??= new TaskCompletionSource<UnblockReason>());
         return LocalResult.Deferred;
     }
 
@@ -87,9 +87,9 @@ internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, 
             await Platform.Delay(PollInterval).ConfigureAwait(false);
             has = Count(wanted);
         }
-        while (!wanted.IsMetBy(has) && Platform.TickCount < wanted.Deadline && !client.Requests.HasInputEnded
+        while (!wanted.IsMetBy(has) && Platform.TickCount < wanted.Deadline && !client.Lifecycle.IsGone
             && !unblocked.Task.IsCompleted);
-        client.Requests.Wait = null;
+        client.Requests.Blocking.Wait = null;
         // TrySetCanceled fails if CLIENT UNBLOCK has already ended the wait. If that CLIENT UNBLOCK had the ERROR
         // option, the WAIT replies with an error.
         bool fails = !unblocked.TrySetCanceled() && await unblocked.Task.ConfigureAwait(false) == UnblockReason.Error;

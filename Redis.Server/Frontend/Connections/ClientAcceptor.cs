@@ -11,7 +11,7 @@ namespace Redis.Server.Frontend.Connections;
 /// <summary>
 /// Turns an accepted socket into a client: runs the TLS handshake, and enforces protected mode and maxclients.
 /// </summary>
-internal sealed class ClientAcceptor(ConnectionContext node, TlsEndpoint tls, Func<byte[]> healthReply)
+internal sealed class ClientAcceptor(PipelineContext node, TlsEndpoint tls, Func<byte[]> healthReply)
 {
     private static readonly byte[] TooManyClients = "-ERR max number of clients reached\r\n"u8.ToArray();
 
@@ -137,7 +137,7 @@ internal sealed class ClientAcceptor(ConnectionContext node, TlsEndpoint tls, Fu
         });
         node.Logins.Admit(client.Session);
         node.Clients.Add(client);
-        _ = client.RunAsync(isOverLimit);
+        _ = new ConnectionLoop(node, client).RunAsync(isOverLimit);
     }
 
     private Task RejectAsync(Transport transport, byte[] refusal)

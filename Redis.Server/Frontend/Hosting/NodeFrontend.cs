@@ -122,9 +122,9 @@ internal sealed class NodeFrontend : IDisposable
         // Let scripts call commands that describe this node, such as INFO.
         scripts.NodeLocalHandlers = command => handlers.Find(command)?.InScript is { } answer ? answer.Invoke : null;
 
-        ConnectionContext connections = new(options, commands, handlers, context, group, readBarrier, submitter,
-            applyLoop, control, nodeStatus, capacity, users, userEntries, logins, peers, clients, meter, hooks,
-            _logger);
+        PipelineContext connections = new(
+            new(options, commands, handlers, context, applyLoop, users, clients, meter, hooks, _logger),
+            group, readBarrier, submitter, control, nodeStatus, capacity, userEntries, logins, peers);
         Listener = new Listener(options, control, hooks, _logger, new ClientAcceptor(connections, tls, health.Reply));
     }
 

@@ -166,7 +166,7 @@ internal sealed class ServerInfo
             ("client_recent_max_input_buffer", input),
             ("client_recent_max_output_buffer", output),
             ("blocked_clients", _applyLoop.BlockedClients + _clients.Pause.PausedClients
-                + _clients.InAnyOrder.Count(client => client.Requests.Wait is not null)),
+                + _clients.InAnyOrder.Count(client => client.Requests.Blocking.Wait is not null)),
             ("tracking_clients", _invalidations.ClientCount),
             ("pubsub_clients", _clients.InAnyOrder.Count(client => client.ApplySide.Subscriptions.Total > 0)),
             ("watching_clients", _databases.Watchers),

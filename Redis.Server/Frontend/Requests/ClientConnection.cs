@@ -1,4 +1,3 @@
-using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
 using Redis.Server.Frontend.Clients;
 using Redis.Server.Frontend.Configuration;
@@ -7,10 +6,30 @@ using Redis.Server.Frontend.Statistics;
 
 namespace Redis.Server.Frontend.Requests;
 
+/// <summary>Why a connection does not begin its next request.</summary>
+internal enum WaitReason : byte
+{
+    None,
+
+    /// <summary>An earlier request, such as AUTH, may change the meaning of the next one.</summary>
+    Replies,
+
+    /// <summary>This node must first apply what has been acknowledged elsewhere.</summary>
+    Barrier,
+
+    /// <summary>CLIENT PAUSE, or an election.</summary>
+    Pause,
+
+    /// <summary>The client has to read its replies.</summary>
+    Output,
+
+    /// <summary>Too many bytes wait to be committed or relayed.</summary>
+    Capacity,
+}
+
 /// <summary>
-/// One client connection and its life cycle. Its loop alternates between reading from the <see cref="ClientSocket"/>
-/// and submitting batches through the <see cref="RequestPipeline"/>, while the apply thread (which runs all commands)
-/// sends the replies.
+/// One client connection, as commands see it. The <see cref="RequestPipeline"/> feeds it from the socket, while the
+/// apply thread (which runs all commands) sends the replies.
 /// </summary>
 internal sealed class ClientConnection
 {
@@ -21,25 +40,25 @@ internal sealed class ClientConnection
     private static readonly TimeSpan GraceForReplies = TimeSpan.FromSeconds(1);
 
     private readonly ConnectionContext _node;
-    private readonly ClientSocket _socket;
-    private volatile bool _hasLostUser;
-    private volatile bool _closing;
-    private bool _isOverLimit;
-    private InboundPeer? _peer;
-    private ReplicaHandler? _replica;
+    private volatile WaitReason _waitsFor;
+    private volatile TaskCompletionSource? _drained;
 
     // When SampleIdleTime first saw that the client's exemption from the timeout had ended; null while it lasts.
     private long? _exemptUntil = long.MinValue;
 
+    // The start time and the number of the request whose latency is being sampled. The number is 0 if there is none.
+    private long _timedSince;
+    private long _timedRequest;
+
     public ClientConnection(ConnectionContext node, Transport transport, ClientSession session)
     {
         _node = node;
-        _socket = new ClientSocket(transport, session, node.Options, () => LogOutOfMemory("reply"));
+        Socket = new ClientSocket(transport, session, node.Options, () => Lifecycle.ReadsAfterEnd,
+            () => LogOutOfMemory("reply"));
         Session = session;
         ApplySide = new LocalClient(node, this);
         Requests = new RequestQueue(ApplySide, Output);
         Transaction = new TransactionQueue(node.Clients.CountQueued);
-        Pipeline = new RequestPipeline(node, this, _socket);
     }
 
     public ClientSession Session { get; }
@@ -47,16 +66,17 @@ internal sealed class ClientConnection
     /// <summary>The client's unanswered requests.</summary>
     public RequestQueue Requests { get; }
 
-    /// <summary>Parses, checks and submits the client's requests.</summary>
-    public RequestPipeline Pipeline { get; }
+    public ClientSocket Socket { get; }
 
-    /// <summary>
-    /// Whether no more requests are parsed, because the connection is closing or is becoming a link from another node.
-    /// </summary>
-    public bool IsEnding => _closing || _peer is not null;
+    public ConnectionLifecycle Lifecycle => Requests.Lifecycle;
 
-    /// <summary>Whether the client's ACL user has been deleted.</summary>
-    public bool HasLostUser => Session.User.IsDeleted || _hasLostUser;
+    /// <summary>Set on the network thread; any thread may read it.</summary>
+    public WaitReason WaitsFor { get => _waitsFor; set => _waitsFor = value; }
+
+    /// <summary>Set by SYNC or PSYNC: serves the connection from then on. Thread-safe.</summary>
+    public ReplicaHandler? Replica { get; set; }
+
+    public bool IsReplica => Replica is not null;
 
     /// <summary>The side of the connection that the apply thread uses.</summary>
     public LocalClient ApplySide { get; }
@@ -65,11 +85,11 @@ internal sealed class ClientConnection
 
     /// <summary>Whether an option such as enable-debug-command admits this client.</summary>
     public bool IsAllowedBy(CommandAccess access) => access == CommandAccess.Yes
-        || (access == CommandAccess.Local && ProtectedMode.IsLocal(_socket.Transport.Remote));
+        || (access == CommandAccess.Local && ProtectedMode.IsLocal(Socket.Transport.Remote));
 
     /// <summary>Whether the connection uses TLS, and whether the client presented a certificate.</summary>
     public (bool IsEncrypted, bool ShowedCertificate) TlsState =>
-        (_socket.Transport.IsEncrypted, _socket.Transport.HasPeerCertificate);
+        (Socket.Transport.IsEncrypted, Socket.Transport.HasPeerCertificate);
 
     /// <summary>
     /// The database of the next request that is queued for execution. Network thread only.
@@ -97,10 +117,7 @@ internal sealed class ClientConnection
         (type == "slave" ? "replica" : type)
             == (IsReplica ? "replica" : ApplySide.Subscriptions.Total > 0 ? "pubsub" : "normal");
 
-    /// <summary>
-    /// Whether the client's next request waits for the end of CLIENT PAUSE, or for a leader. Thread-safe.
-    /// </summary>
-    public bool IsPaused => Pipeline.IsPaused;
+    public bool IsPaused => WaitsFor == WaitReason.Pause;
 
     /// <summary>
     /// Whether the timeout option may disconnect the client for being idle. A client that waits for the server is
@@ -108,84 +125,37 @@ internal sealed class ClientConnection
     /// replies.
     /// </summary>
     private bool MayTimeOut =>
-        (Requests.InFlight == 0 || Requests.IsBackedUp) && !ApplySide.ReceivesPushes && !IsPaused && _peer is null
-            && _replica is null && !Pipeline.IsHeldBack && !Requests.IsFlushPending;
+        (Requests.InFlight == 0 || Requests.IsBackedUp) && !ApplySide.ReceivesPushes && !IsReplica
+            && WaitsFor is not (WaitReason.Barrier or WaitReason.Pause or WaitReason.Capacity)
+            && !Requests.IsFlushPending;
 
     /// <summary>
     /// A RESP2 client with subscriptions may call only a few commands, because messages would be taken for replies.
     /// </summary>
     public bool IsInSubscribedMode => ApplySide.Subscriptions.Total > 0 && Requests.ProtocolVersion == 2;
 
-    public SendQueue Output => _socket.Output;
+    public SendQueue Output => Socket.Output;
 
-    public long Handle => _socket.Transport.Handle;
+    public long Handle => Socket.Transport.Handle;
 
     /// <summary>The connection's traffic counters.</summary>
     public Traffic Traffic =>
-        new(_socket.BytesReceived, Output.BytesSent, _socket.Reads, Output.Sends, Requests.LastAnswered);
+        new(Socket.BytesReceived, Output.BytesSent, Socket.Reads, Output.Sends, Requests.LastAnswered);
 
     /// <summary>The bytes received and not yet run, and the free space after them.</summary>
     public (int Used, int Free) QueryBuffer =>
-        (_socket.Length + ApplySide.RequestBytes,
-            Math.Max(0, _socket.Capacity - _socket.Length - ApplySide.RequestBytes));
+        (Socket.Length + ApplySide.RequestBytes,
+            Math.Max(0, Socket.Capacity - Socket.Length - ApplySide.RequestBytes));
 
     /// <summary>The memory that the client uses on this node (CLIENT LIST tot-mem, maxmemory-clients).</summary>
-    public long MemoryBytes => BaseBytes + _socket.Capacity + Output.Capacity + Transaction.Bytes +
+    public long MemoryBytes => BaseBytes + Socket.Capacity + Output.Capacity + Transaction.Bytes +
         ApplySide.ArgumentBytes + ApplySide.Subscriptions.Bytes + (Requests.Tracking?.PrefixBytes ?? 0);
-
-    /// <summary>Serves the client until either side ends the connection.</summary>
-    /// <param name="isOverLimit">
-    /// Whether the connection exceeds maxclients. If so, it is closed unless it turns out to come from another node.
-    /// </param>
-    public async Task RunAsync(bool isOverLimit)
-    {
-        _isOverLimit = isOverLimit;
-        try
-        {
-            await ServeAsync().ConfigureAwait(false);
-        }
-        catch (Exception exception) when (exception is IOException or SocketException or ObjectDisposedException)
-        {
-            // The client has disconnected.
-        }
-        catch (OutOfMemoryException)
-        {
-            LogOutOfMemory("request");
-        }
-        catch (Exception exception)
-        {
-            _node.Logger.LogError(exception, "Closing client {Id} at {Address}", Session.Id, Session.Address);
-        }
-        finally
-        {
-            // Only an orderly close (_closing) still sends the outstanding replies.
-            if (!_closing)
-                Requests.DropsReplies = true;
-
-            OnInputEnded();
-            _ = ReleaseAsync();
-            await CloseAsync().ConfigureAwait(false);
-        }
-    }
-
-    /// <summary>
-    /// Closes the connection after its last replies. Until they are sent, the client counts toward maxclients and its
-    /// output limit applies. The client is removed from CLIENT LIST before it can see the end of the stream.
-    /// </summary>
-    private async ValueTask CloseAsync()
-    {
-        if (_closing)
-            await _socket.FlushAsync().ConfigureAwait(false);
-
-        _node.Clients.Remove(this);
-        _socket.Close(isGraceful: _closing);
-    }
 
     /// <summary>
     /// Whether the client has no unanswered request and gets no push messages, so that a reply can bypass the apply
     /// loop.
     /// </summary>
-    public bool IsIdle => Pipeline.IsEmpty && !Requests.WantsNoReply && !ApplySide.ReceivesPushes
+    public bool IsIdle => Requests.IsEmpty && !Requests.WantsNoReply && !ApplySide.ReceivesPushes
         && !Transaction.IsOpen && Requests.Tracking is null;
 
     /// <summary>
@@ -210,106 +180,133 @@ internal sealed class ClientConnection
         return now - Math.Max(_exemptUntil ?? now, Session.LastActiveAt);
     }
 
-    /// <summary>Ends the connection at once (CLIENT KILL, output limits, time-out).</summary>
-    public void Kill()
+    /// <summary>Completes when all requests in flight are answered.</summary>
+    /// <param name="continuesInline">Whether the caller may continue on the apply thread.</param>
+    public Task DrainAsync(bool continuesInline)
     {
-        Requests.IsKilled = true;
-        Requests.DropsReplies = true;
-        _node.Clients.Remove(this);
-        _socket.Abort();
+        if (Requests.InFlight == 0)
+            return Task.CompletedTask;
+
+        TaskCompletionSource drained = continuesInline ? new TaskCompletionSource() : new Completion();
+        _drained = drained;
+        Interlocked.MemoryBarrier(); // pairs with the one in RequestQueue.Remove
+        if (Requests.InFlight == 0)
+            drained.TrySetResult();
+
+        return drained is Completion completion ? completion.Task : drained.Task;
     }
 
-    /// <summary>
-    /// Revokes all permissions because the client's user was deleted, and closes the connection after the queued
-    /// replies. Apply thread only.
-    /// </summary>
-    public void OnUserDeleted()
+    /// <summary>Called on the apply thread after each reply.</summary>
+    public void OnAnswered()
     {
         Affinity.Require(ThreadRole.Apply);
-        _hasLostUser = true;
-        Session.Login = _node.Users.Anonymous;
-        Session.IsAuthenticated = false;
-        _node.Clients.Remove(this);
-        Output.ShutdownWhenSent();
-        Platform.Delay(GraceForReplies).ConfigureAwait(false).GetAwaiter().OnCompleted(Kill);
-    }
-
-    /// <summary>
-    /// Answers all earlier requests, then sends <paramref name="reply"/> and ends the connection (QUIT, protocol
-    /// errors).
-    /// </summary>
-    public void StageClose(ReadOnlyMemory<byte> reply)
-    {
-        Pipeline.Stage(RequestKind.Reply, null, reply);
-        _closing = true;
-    }
-
-    /// <summary>
-    /// Ends the stream after the last reply, but keeps reading, because a request in transit would otherwise reset the
-    /// connection and could discard that reply. Only for a node that stops, and so holds all new requests back.
-    /// </summary>
-    public void LingerWhenIdle()
-    {
-        _socket.Lingers = true;
-        ApplySide.CloseWhenIdle();
-    }
-
-    /// <summary>Whether the connection is about to end, so that no further request may run. Thread-safe.</summary>
-    public bool IgnoresInput { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
-
-    /// <summary>
-    /// Ends a connection that has no request in flight. Every request either gets its reply or does not run, because a
-    /// pop without a reply would lose its element.
-    /// </summary>
-    public void EndBetweenRequests()
-    {
-        if (!_socket.Lingers)
+        if (Volatile.Read(ref _timedRequest) is > 0 and long timed && Requests.LastAnswered >= timed)
         {
-            // The network thread either sees the flag, or is seen as submitting and then asks for another attempt.
-            IgnoresInput = true;
-            Interlocked.MemoryBarrierProcessWide();
-            if (Requests.IsSubmitting || Requests.InFlight > 0)
-                return;
+            _node.Meter.ReplyLatency.End(_timedSince);
+            Volatile.Write(ref _timedRequest, 0);
+        }
 
-            _socket.Lingers = true;
-            _ = KillAfterGraceAsync();
+        // Read the waiter first. It was set after its requests were published, so InFlight then covers them. In the
+        // other order, it could be the waiter of a request that the network thread has submitted in between.
+        TaskCompletionSource? drained = _drained;
+        if (Requests.InFlight > 0)
+            return;
+
+        // A count of -1 means that no EXEC was in flight.
+        if (Transaction.InFlight.Count >= 0)
+            Transaction.OnExecAnswered(); // nothing is staged after an EXEC in flight
+
+        if (drained is null)
+            return;
+
+        // If no input is buffered, resume the connection inline. The connection is then already reading when the reply
+        // goes out, so the client's next request is not overtaken by later requests of other clients. If input is
+        // buffered, resume the connection on another thread, so that the apply thread does not parse requests.
+        if (Socket.Length == 0)
+            drained.TrySetResult();
+        else if (!drained.Task.IsCompleted)
+            Platform.Queue(static waiting => waiting.TrySetResult(), drained);
+    }
+
+    /// <summary>
+    /// Samples the latency of a request, unless it may block, in which case its latency depends on other clients.
+    /// </summary>
+    public void BeginTiming(ClientRequest last)
+    {
+        if (last.Kind is RequestKind.Read or RequestKind.Write && !last.MayBlock
+            && Volatile.Read(ref _timedRequest) == 0)
+        {
+            _timedSince = _node.Meter.ReplyLatency.Begin();
+            Volatile.Write(ref _timedRequest, last.Number);
+        }
+    }
+
+    /// <summary>
+    /// Moves the connection to the <see cref="ConnectionLifecycle.StateAfter"/> the reason, and does what that takes.
+    /// Thread-safe, but the states before Quiescing and the loss of the user belong to the apply thread.
+    /// </summary>
+    public void End(EndReason reason)
+    {
+        ConnectionState next = ConnectionLifecycle.StateAfter(reason);
+        if (Lifecycle.TryBecome(next, reason))
+            ReportLimit(reason);
+
+        if (next < ConnectionState.Quiescing)
+        {
+            EndIfIdle();
+        }
+        else if (next == ConnectionState.Killed)
+        {
+            _node.Clients.Remove(this);
+            Socket.Abort();
+        }
+        else if (reason == EndReason.UserDeleted)
+        {
+            Affinity.Require(ThreadRole.Apply);
+            (Session.Login, Session.IsAuthenticated) = (_node.Users.Anonymous, false);
+            _ = KillAfterGraceAsync(Task.CompletedTask);
+            Output.ShutdownWhenSent();
+        }
+        else if (reason is EndReason.GroupUnreachable or EndReason.ScriptOverdue)
+        {
+            Output.ShutdownWhenSent();
+        }
+    }
+
+    /// <summary>
+    /// Ends a retiring connection between two requests. Every request either gets its reply or does not run, because a
+    /// pop without a reply would lose its element. Apply thread only.
+    /// </summary>
+    public void EndIfIdle()
+    {
+        ConnectionState state = Lifecycle.State;
+        if (state is ConnectionState.Open or > ConnectionState.Quiescing || Requests.InFlight > 0
+            || (state != ConnectionState.Quiescing && (IsPaused || ApplySide.ReceivesPushes)))
+        {
+            return;
+        }
+
+        if (state != ConnectionState.Stopping)
+        {
+            // The network thread either sees the state, or is seen as submitting and then asks for another attempt.
+            Lifecycle.TryBecome(ConnectionState.Quiescing, Lifecycle.Reason);
+            Interlocked.MemoryBarrierProcessWide();
+            if (Requests.IsSubmitting || Requests.InFlight > 0
+                || !Lifecycle.TryBecome(ConnectionState.Lingering, Lifecycle.Reason))
+            {
+                return;
+            }
+
+            _ = KillAfterGraceAsync(Output.WaitUntilEmptyAsync());
         }
 
         Output.ShutdownWhenSent();
     }
 
-    /// <summary>Ends the connection without further replies.</summary>
-    public void Abandon()
-    {
-        StageClose(default);
-        Kill();
-    }
-
-    /// <summary>Ends the connection after the reply to the command that runs now.</summary>
-    public void CloseAfterReply() => _closing = true;
-
-    /// <summary>Whether the client is a Redis replica that has sent SYNC or PSYNC. Thread-safe.</summary>
-    public bool IsReplica => _replica is not null;
-
-    /// <summary>Turns the connection into a link from another node.</summary>
-    public void BecomePeer(InboundPeer handshake) => _peer = handshake;
-
-    /// <summary>Turns the connection into a replication stream, after SYNC or PSYNC.</summary>
-    public void BecomeReplica(ReplicaHandler handler) => _replica = handler;
-
     /// <summary>Logs that the connection is closed for lack of memory. Thread-safe.</summary>
     public void LogOutOfMemory(string purpose) => _node.Logger.LogWarning(
         "Client {Id} at {Address} closed: this node has no memory left for its {Purpose}. INFO memory shows what it may use as total_system_memory",
         Session.Id, Session.Address, purpose);
-
-    /// <summary>Closes the connection because a request exceeds client-query-buffer-limit.</summary>
-    public void CloseForQueryBufferLimit()
-    {
-        _node.Logger.LogWarning("Client {Id} at {Address} closed: its request exceeds client-query-buffer-limit",
-            Session.Id, Session.Address);
-        _node.Clients.CountInputLimitDisconnect();
-        Abandon();
-    }
 
     /// <summary>
     /// Called when the client has closed its sending side. The client may still read its replies, but its blocked
@@ -317,7 +314,7 @@ internal sealed class ClientConnection
     /// </summary>
     public void OnInputEnded()
     {
-        Requests.HasInputEnded = true;
+        Lifecycle.OnInputEnded();
         if (Requests.InFlight > 0 || ApplySide.ReceivesPushes || Requests.Tracking is not null)
         {
             _node.ApplyLoop.Post(() =>
@@ -330,95 +327,31 @@ internal sealed class ClientConnection
         _node.Hooks.Router?.Unblock(Requests, UnblockReason.Disconnected);
     }
 
-    /// <summary>
-    /// Releases what a closed connection has registered. This waits for its last request, because a request in flight,
-    /// such as WATCH or CLIENT TRACKING, may still register more.
-    /// </summary>
-    private async Task ReleaseAsync()
+    private async Task KillAfterGraceAsync(Task repliesSent)
     {
-        await Pipeline.DrainAsync(continuesInline: false).ConfigureAwait(false);
-        Transaction.Close();
-        if (Requests.Watches is { } watches)
-            _node.ApplyLoop.Post(() => _node.ApplyLoop.Unwatch(watches));
-
-        if (ApplySide.ReceivesPushes || Requests.Tracking is not null)
-            _node.ApplyLoop.Post(ApplySide.EndPushes);
-    }
-
-    private async Task KillAfterGraceAsync()
-    {
-        await Output.WaitUntilEmptyAsync().ConfigureAwait(false);
+        await repliesSent.ConfigureAwait(false);
         _node.Clients.Remove(this);
         await Platform.Delay(GraceForReplies).ConfigureAwait(false);
-        Kill();
+        End(EndReason.Killed);
     }
 
-    /// <summary>Backpressure: waits until Raft, or else the shard router, has capacity for more writes.</summary>
-    private Task WaitForCapacityAsync()
+    private void ReportLimit(EndReason reason)
     {
-        Task capacity = _node.Submitter.WaitForCapacityAsync();
-        return capacity.IsCompleted && _node.Hooks.Router is { } router ? router.WaitForCapacityAsync() : capacity;
-    }
-
-    private async Task ServeAsync()
-    {
-        while (true)
+        string? cause = reason switch
         {
-            await _socket.YieldIfBusyAsync().ConfigureAwait(false);
-            Requests.IsSubmitting = true;
-            bool needsInput = Pipeline.SubmitBatch();
-            Requests.IsSubmitting = false;
-            if (IgnoresInput && !_socket.Lingers)
-                _node.ApplyLoop.Post(ApplySide.CloseWhenIdle);
+            EndReason.InputLimit => "its request exceeds client-query-buffer-limit",
+            EndReason.OutputLimit => "its output exceeds client-output-buffer-limit",
+            EndReason.UnreadReplies => "it reads no replies, and its waiting requests have reached "
+                + "client-query-buffer-limit. Send shorter pipelines",
+            _ => null,
+        };
+        if (cause is null)
+            return;
 
-            // A connection beyond maxclients is closed unless its first input was the handshake of another node.
-            // The apply thread may be setting _closing for QUIT, so false must never be written back.
-            if (needsInput && _isOverLimit && _peer is null)
-                _closing = true;
-
-            if (IsEnding)
-            {
-                await Pipeline.DrainAsync(continuesInline: false).ConfigureAwait(false);
-            }
-            else if (Pipeline.MustWait)
-            {
-                await Pipeline.WaitAsync().ConfigureAwait(false);
-                needsInput = false; // the wait may have buffered a request; parse it before reading again
-            }
-
-            if (_closing)
-                return;
-
-            if (_peer is { } peer)
-            {
-                _node.Clients.Remove(this);
-                await _node.Peers.RunAsync(peer, _socket.Transport).ConfigureAwait(false);
-                return;
-            }
-
-            if (_replica is { } replica)
-            {
-                await replica(_socket.Transport).ConfigureAwait(false);
-                return;
-            }
-
-            if (Output.QueuedBytes > Responder.MaxUnsentBytes)
-            {
-                await Pipeline.WaitForOutputAsync().ConfigureAwait(false);
-                needsInput = false;
-            }
-
-            if (Pipeline.AddsToBacklog && WaitForCapacityAsync() is { IsCompleted: false } capacity)
-                await Pipeline.WaitForCapacityAsync(capacity).ConfigureAwait(false);
-
-            if (needsInput
-                && (Requests.HasInputEnded
-                    || !_socket.TryAppendReceived(
-                        await _socket.ReceiveAsync(Pipeline.NeededBytes).ConfigureAwait(false))))
-            {
-                OnInputEnded();
-                _closing = true;
-            }
-        }
+        _node.Logger.LogWarning("Client {Id} at {Address} closed: {Cause}", Session.Id, Session.Address, cause);
+        if (reason == EndReason.OutputLimit)
+            _node.Clients.CountOutputLimitDisconnect();
+        else
+            _node.Clients.CountInputLimitDisconnect();
     }
 }

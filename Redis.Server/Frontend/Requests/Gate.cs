@@ -27,7 +27,7 @@ internal readonly record struct StagedToken(bool IsInFrame = false, byte[]? AclC
 /// <see cref="RequestClassifier"/>, which stages it. The prefixes RAFT and RAFT.ONCE (which adds an idempotency token)
 /// are unwrapped here. Network thread only.
 /// </summary>
-internal sealed class Gate(ConnectionContext node, ClientConnection client, RequestPipeline pipeline)
+internal sealed class Gate(PipelineContext node, ClientConnection client, RequestPipeline pipeline)
 {
     /// <summary>
     /// The prefix with which clients of the RedisRaft module send a command through Raft. In this server no command
@@ -47,7 +47,6 @@ internal sealed class Gate(ConnectionContext node, ClientConnection client, Requ
 
     private readonly AccessCheck _access = new(node.Users.Log, client);
     private readonly RequestClassifier _classifier = new(node, client, pipeline);
-    private readonly TransactionControl _transactions = new(node);
 
     // The "verdict" for the fast path (TryStagePlain): the cached result of the checks that do not depend on the
     // command. If they passed, this holds the user's ACL rights, which remain to be checked for each command. If it is
@@ -74,7 +73,8 @@ internal sealed class Gate(ConnectionContext node, ClientConnection client, Requ
         || Scripts.Of(node.Engine).Monitor.BusyError is not null;
 
     /// <summary>The verdict: whether only permissions can keep a plain command from being staged as it is.</summary>
-    private bool IsOrdinary => IsLoggedIn && !client.HasLostUser && !IsRestricted && !_classifier.ChangesPlainCommands;
+    private bool IsOrdinary => IsLoggedIn && !client.Session.User.IsDeleted && client.Lifecycle.MayBeginRequest
+        && !IsRestricted && !_classifier.ChangesPlainCommands;
 
     /// <summary>Whether the client has to log in before it may run the command.</summary>
     private bool NeedsAuth(Command command) => !IsLoggedIn && !command.Has(CommandFlags.NoAuth);
@@ -86,24 +86,6 @@ internal sealed class Gate(ConnectionContext node, ClientConnection client, Requ
             first++;
 
         return first;
-    }
-
-    /// <summary>
-    /// Stages an error reply. An open transaction is marked so that its EXEC fails. If the refused command is EXEC
-    /// itself, the transaction ends.
-    /// </summary>
-    public static void Refuse(ClientConnection client, Command? command, byte[] reply)
-    {
-        if (command is not null && TransactionControl.IsExec(command))
-        {
-            TransactionControl.RefuseExec(client, reply);
-            return;
-        }
-
-        if (client.Transaction.IsOpen)
-            client.Transaction.HasQueueError = true;
-
-        client.Pipeline.Stage(RequestKind.Reply, command, reply);
     }
 
     /// <summary>
@@ -193,13 +175,13 @@ internal sealed class Gate(ConnectionContext node, ClientConnection client, Requ
         if (args.Is(0, "post"u8) || args.Is(0, "host:"u8))
         {
             node.Logins.Refusals.LogHttpRequest(client.Session.Address);
-            client.Abandon();
+            client.End(EndReason.Killed);
             return;
         }
 
         using RespWriter refusal = new();
         client.Commands.Resolve(args, refusal);
-        Refuse(client, command, refusal.Written.ToArray());
+        pipeline.Transactions.Refuse(command, refusal.Written.ToArray());
     }
 
     /// <summary>Returns false if the request was refused, or has to be checked again after the barrier.</summary>
@@ -214,8 +196,11 @@ internal sealed class Gate(ConnectionContext node, ClientConnection client, Requ
             (NeedsCurrentUsers(command, args, needsAuth, denial.IsDenied) && node.Users.AreReplicated(node.Status))
             || (!needsAuth && (MayLackMemory(command) || ShowsReplicatedState(command, args)));
         needsCurrentState |= !needsAuth && (Barrier.MayMissFollowersWrite(command, args) || SeemsReadOnly(command));
-        if (needsCurrentState && Barrier.TryRequest())
+        if (needsCurrentState && Barrier.IsDue)
+        {
+            client.WaitsFor = WaitReason.Barrier;
             return false;
+        }
 
         if ((needsAuth || denial.IsDenied) && command == PeerHandshake.Row)
             LogRefusedPeer(needsAuth);
@@ -226,7 +211,7 @@ internal sealed class Gate(ConnectionContext node, ClientConnection client, Requ
             : RefusalOf(command, token.IsInFrame || client.Transaction.HasIdempotencyToken)
                 ?? node.Hooks.CheckRequest?.Invoke(client, command, args);
         if (refusal is not null)
-            Refuse(client, command, refusal);
+            pipeline.Transactions.Refuse(command, refusal);
 
         return refusal is null;
     }
@@ -253,7 +238,7 @@ internal sealed class Gate(ConnectionContext node, ClientConnection client, Requ
         {
             _access.RecheckQueued();
             client.Requests.SentLowerCaseMultiExec = args[0] is [>= (byte)'a', ..];
-            _transactions.Stage(client, command, args, _classifier.WithOriginalName(command, args, frame));
+            pipeline.Transactions.Stage(command, args, _classifier.WithOriginalName(command, args, frame));
         }
         else
         {
@@ -374,7 +359,7 @@ internal sealed class Gate(ConnectionContext node, ClientConnection client, Requ
         Command? inside = OnceCommand.WrapsCommand(once, args) ? client.Commands.Lookup(args.From(first)) : null;
         if (OnceRules.Refusal(client, args, inside) is { } refusal)
         {
-            Refuse(client, once, refusal);
+            pipeline.Transactions.Refuse(once, refusal);
         }
         else if (!OnceCommand.WrapsCommand(once, args))
         {
@@ -415,7 +400,7 @@ internal sealed class Gate(ConnectionContext node, ClientConnection client, Requ
         if (node.Peers.TryAccept(args, client, out InboundPeer? handshake, out string refusal))
         {
             AnswerPeer($"+OK {handshake.Version}\r\n");
-            client.BecomePeer(handshake);
+            pipeline.Peer = handshake;
         }
         else
         {
@@ -426,7 +411,7 @@ internal sealed class Gate(ConnectionContext node, ClientConnection client, Requ
             }
 
             AnswerPeer($"-ERR {refusal}\r\n");
-            client.CloseAfterReply();
+            client.End(EndReason.ProtocolError);
         }
     }
 

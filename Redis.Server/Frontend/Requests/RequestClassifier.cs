@@ -8,7 +8,7 @@ namespace Redis.Server.Frontend.Requests;
 /// arity and permissions. It rewrites the request's frame (its RESP bytes) for the log where necessary. Then it either
 /// queues the request in the open MULTI, or stages it (adds it to the connection's next batch). Network thread only.
 /// </summary>
-internal sealed class RequestClassifier(ConnectionContext node, ClientConnection client, RequestPipeline pipeline)
+internal sealed class RequestClassifier(PipelineContext node, ClientConnection client, RequestPipeline pipeline)
 {
     // Transactions may queue this much even if maxmemory is smaller.
     private const long MinQueueLimit = 16 << 20;
@@ -63,7 +63,7 @@ internal sealed class RequestClassifier(ConnectionContext node, ClientConnection
         if (changesUsers && node.Control.HasPeers
             && node.UserEntries.CheckPeerLockout(args, node.Options) is { } reason)
         {
-            Gate.Refuse(client, command, AclText.Bytes($"-{reason}\r\n"));
+            pipeline.Transactions.Refuse(command, AclText.Bytes($"-{reason}\r\n"));
             return;
         }
 
@@ -146,13 +146,13 @@ internal sealed class RequestClassifier(ConnectionContext node, ClientConnection
         TransactionQueue queue = client.Transaction;
         if (ExceedsQueueMemory(command, queue.HasIdempotencyToken))
         {
-            Gate.Refuse(client, command, OutOfMemoryReply.Build(node.Engine.Databases));
+            pipeline.Transactions.Refuse(command, OutOfMemoryReply.Build(node.Engine.Databases));
             return;
         }
 
         if (frame.Length + queue.Bytes > node.Options.ClientQueryBufferLimit)
         {
-            client.CloseForQueryBufferLimit();
+            client.End(EndReason.InputLimit);
             return;
         }
 

@@ -1,23 +1,6 @@
-using System.Runtime.CompilerServices;
-using Redis.Server.Frontend.Statistics;
-
 namespace Redis.Server.Frontend.Requests;
 
-/// <summary>The mode set by CLIENT REPLY.</summary>
-internal enum ReplyMode : byte
-{
-    On,
-
-    /// <summary>CLIENT REPLY SKIP is running; the reply to the next request is dropped.</summary>
-    SkipNext,
-
-    /// <summary>The reply to the current request is dropped.</summary>
-    Skip,
-
-    Off,
-}
-
-/// <summary>One client's unanswered requests in order, and the settings that decide how they are answered.</summary>
+/// <summary>One client's unanswered requests in order.</summary>
 /// <remarks>
 /// <para>
 /// The requests are in a ring of reusable slots with one producer and one consumer, so neither needs a lock. A request
@@ -30,7 +13,7 @@ internal enum ReplyMode : byte
 /// <see cref="LastStaged"/>.
 /// </para>
 /// </remarks>
-internal sealed class RequestQueue(IRequester client, SendQueue output) : EngineClient, IClientIdentity
+internal sealed class RequestQueue(IRequester client, SendQueue output) : ClientSettings(client)
 {
     // Capacities are powers of two.
     private const int InitialCapacity = 2;
@@ -38,10 +21,8 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Engine
 
     private static readonly byte[] NotCommitted = [(byte)'-', .. Errors.NotCommitted, .. "\r\n"u8];
     private static readonly byte[] NoQuorum = [(byte)'-', .. Errors.NoQuorum, .. "\r\n"u8];
-    private static readonly byte[] Resp2Null = "*-1\r\n"u8.ToArray();
-    private static readonly byte[] Resp3Null = "_\r\n"u8.ToArray();
 
-    // Guards _lastEntry, and keeps TrimExcess from replacing the ring while a batch begins.
+    // Keeps TrimExcess from replacing the ring while a batch begins.
     private readonly Lock _lock = new();
     private volatile ClientRequest?[] _ring = new ClientRequest?[InitialCapacity];
     private long _lastStaged;
@@ -51,113 +32,22 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Engine
     // The most slots in use at once since the last TrimExcess.
     private long _peak;
 
-    // The request number and log entry of the latest write that may block. The number is -1 after ForgetEntry.
-    private (long Number, EntryPosition Position) _lastEntry;
-    private volatile bool _hasInputEnded;
-    private volatile bool _hasLeftWhileBlocked;
-    private volatile StrongBox<EntryPosition>? _blockedEntry;
+    public ConnectionLifecycle Lifecycle { get; } = new();
 
-    public IRequester Client => client;
+    public BlockingState Blocking { get; } = new();
 
     /// <summary>The queue that replies are written to.</summary>
     public SendQueue Output => output;
 
-    public string Address => client.Address;
-
-    public string Name => client.Name;
-
-    public override ISubscriber? Subscriber => client.Subscriber;
-
-    public override IDenialObserver DenialObserver => client;
-
-    // The network thread sets the next properties before it stages or submits the requests that they apply to.
-
-    /// <summary>Whether the last MULTI or EXEC was sent in lower case. MONITOR shows them as they were sent.</summary>
-    public bool SentLowerCaseMultiExec { get; set; }
-
-    /// <summary>
-    /// The prefix for this client's log entries that names its ACL user (<see cref="UserPayload"/>). Null if
-    /// permissions need no second check when the entry is applied.
-    /// </summary>
-    public byte[]? UserHeader { get; set; }
-
-    /// <summary>
-    /// The error reply for reads and writes if the leader would not accept the client's credentials; otherwise null
-    /// (<see cref="Clients.AccessComparison"/>).
-    /// </summary>
-    public Refusal? LoginRefusal { get; set; }
-
-    /// <summary>The commands in the current EXEC that run only on this node; null if it has none.</summary>
-    public TransactionLocalCommands? LocalCommands { get; set; }
-
-    /// <summary>
-    /// Whether the client is another node, which retries a request after a temporary refusal. After such a refusal all
-    /// later requests are refused too, so that they cannot overtake the retry.
-    /// </summary>
-    public bool StopsAtRefusal { get; init; }
-
-    /// <summary>
-    /// With <see cref="StopsAtRefusal"/>, the first refusal, which all later requests also get. Guarded by the
-    /// consensus lock.
-    /// </summary>
-    public Refusal? Refusal { get; set; }
-
-    /// <summary>Per-client state that only the <see cref="IShardRouter"/> uses.</summary>
-    public object? RouterState { get; set; }
-
     // The next properties are changed on the apply thread only.
-
-    /// <summary>The RESP version (HELLO).</summary>
-    public int ProtocolVersion { get; set; } = 2;
-
-    public ReplyMode ReplyMode { get; set; }
-
-    /// <summary>READONLY: a follower answers reads even with raft.follower-proxy no.</summary>
-    public bool AllowsFollowerReads { get; set; }
 
     /// <summary>The reads up to this request number have a confirmed read index.</summary>
     public long ConfirmedThrough { get; set; }
 
-    /// <summary>
-    /// The request that the last CLIENT UNBLOCK was aimed at, and whether it ends in a timeout or an error.
-    /// </summary>
-    public (long Number, UnblockReason Reason) RequestedUnblock { get; set; }
-
-    /// <summary>
-    /// Whether this node ends the client's blocking commands, so that they are sent again elsewhere. That happens when
-    /// the node stops, or when the node that relays them is silent.
-    /// </summary>
-    public bool IsWithdrawn { get; set; }
-
     /// <summary>Whether <see cref="Responder"/> will flush the output at the end of its batch.</summary>
     public bool IsFlushPending { get; set; }
 
-    /// <summary>The total running time of the client's commands, in nanoseconds.</summary>
-    public long RunningNanoseconds { get; private set; }
-
     // The next properties may be used from any thread.
-
-    /// <summary>Whether the connection is closed, so that replies are dropped.</summary>
-    public bool DropsReplies { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
-
-    /// <summary>Whether this node has ended the connection, so that requests which have not begun never run.</summary>
-    public bool IsKilled { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
-
-    /// <summary>Whether the client has closed its sending side. Its blocking commands then stop waiting.</summary>
-    public bool HasInputEnded
-    {
-        get => _hasInputEnded;
-        set => _hasInputEnded = value;
-    }
-
-    /// <summary>
-    /// Whether the client disconnected during a blocking command. The requests pipelined after it are discarded.
-    /// </summary>
-    public bool HasLeftWhileBlocked
-    {
-        get => _hasLeftWhileBlocked;
-        set => _hasLeftWhileBlocked = value;
-    }
 
     /// <summary>
     /// Backpressure: whether the next request must wait until the client has read its earlier replies.
@@ -167,39 +57,11 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Engine
     /// <summary>Whether a network thread is working on requests that <see cref="InFlight"/> lacks so far.</summary>
     public bool IsSubmitting { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
-    /// <summary>Completing this ends the client's WAIT command early; null if the client is not in WAIT.</summary>
-    public TaskCompletionSource<UnblockReason>? Wait { get; set; }
-
-    /// <summary>The entry of the request that is <see cref="RequestState.Blocked"/>; null if there is none.</summary>
-    public EntryPosition? BlockedEntry
-    {
-        get => _blockedEntry?.Value;
-        set => _blockedEntry = value is { } entry ? new StrongBox<EntryPosition>(entry) : null;
-    }
-
-    /// <summary>
-    /// The log entry that CLIENT UNBLOCK targets: the entry of a command that is blocked, or may block once it is
-    /// applied.
-    /// </summary>
-    public EntryPosition? UnblockableEntry
-    {
-        get
-        {
-            lock (_lock)
-            {
-                return BlockedEntry
-                    ?? (_lastEntry.Number == LastPublished && InFlight > 0 ? _lastEntry.Position : null);
-            }
-        }
-    }
-
-    public bool IsGone => HasInputEnded || DropsReplies;
-
     /// <summary>Whether the reply to the request at the head is dropped.</summary>
-    public bool WantsNoReply => DropsReplies || ReplyMode >= ReplyMode.Skip;
+    public bool WantsNoReply => !Lifecycle.SendsReplies || ReplyMode >= ReplyMode.Skip;
 
-    /// <summary>The reply of an aborted EXEC, and of a blocking command that received nothing.</summary>
-    public byte[] NullReply => ProtocolVersion == 3 ? Resp3Null : Resp2Null;
+    /// <summary>The entry that CLIENT UNBLOCK targets: of a command that is blocked, or may yet block.</summary>
+    public EntryPosition? UnblockableEntry => Blocking.Entry ?? (InFlight > 0 ? Blocking.EntryOf(LastPublished) : null);
 
     /// <summary>The number of the last staged request. Network thread only.</summary>
     public long LastStaged => _lastStaged;
@@ -212,6 +74,9 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Engine
 
     /// <summary>Requests that are published and not answered.</summary>
     public int InFlight => (int)(LastPublished - LastAnswered);
+
+    /// <summary>Whether no request is staged or in flight. Network thread only.</summary>
+    public bool IsEmpty => _lastStaged == LastAnswered;
 
     /// <summary>Requests that are staged and not published. Network thread only.</summary>
     public int StagedCount => (int)(_lastStaged - _lastPublished);
@@ -285,25 +150,9 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Engine
         Volatile.Write(ref _lastAnswered, _lastAnswered + 1);
 
         // The caller next checks whether the network thread is waiting for the last reply. This barrier pairs with the
-        // one in RequestPipeline.DrainAsync, so that the wake-up cannot be missed.
+        // one in ClientConnection.DrainAsync, so that the wake-up cannot be missed.
         if (_lastAnswered == LastPublished)
             Interlocked.MemoryBarrier();
-    }
-
-    /// <summary>Records the entry of a write that may block, for <see cref="UnblockableEntry"/>. Thread-safe.</summary>
-    public void SetEntry(long number, EntryPosition entry)
-    {
-        lock (_lock)
-            _lastEntry = (number, entry);
-    }
-
-    /// <summary>
-    /// Undoes <see cref="SetEntry"/>, because the write is proposed again or was refused. Thread-safe.
-    /// </summary>
-    public void ForgetEntry(long number)
-    {
-        lock (_lock)
-            _lastEntry = _lastEntry.Number == number ? (-1, default) : _lastEntry;
     }
 
     /// <summary>
@@ -358,17 +207,6 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Engine
             _peak = 0;
         }
     }
-
-    public void AddCommandTime(long nanoseconds) => RunningNanoseconds += nanoseconds;
-
-    /// <summary>
-    /// The original command at a position in the running transaction, if the log has only a placeholder for that
-    /// command. A placeholder is logged for a command that may contain a password.
-    /// </summary>
-    public override byte[]? UnloggedRequestAt(int position) => LocalCommands?.At(position);
-
-    public override void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply) =>
-        client.ExecuteInTransaction(command, args, reply);
 
     private void FailReads(long through, bool includesConfirmed)
     {

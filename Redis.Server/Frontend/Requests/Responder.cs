@@ -154,7 +154,7 @@ internal sealed class Responder
     public void Finish(RequestQueue queue, ClientRequest request, RespWriter reply)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (queue.IsWithdrawn && (request.MayBlock || request.State == RequestState.Blocked)
+        if (queue.Blocking.IsWithdrawn && (request.MayBlock || request.State == RequestState.Blocked)
             && reply.Head.SequenceEqual(queue.NullReply))
         {
             ReplaceWithdrawnReply(queue, reply);

@@ -403,7 +403,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             write.Assert(write.CarriesWatches, "only a transaction with watched keys is undecided");
             if (!write.Watches!.AbortsExec)
             {
-                queue.ForgetEntry(write.Number);
+                queue.Blocking.ForgetEntry(write.Number);
                 _submitter.ProposeAgain(queue, WatchedPayload.NextAttempt(entry.Payload.Span, entry.Index));
                 return;
             }

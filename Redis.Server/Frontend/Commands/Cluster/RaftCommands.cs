@@ -132,7 +132,7 @@ internal sealed class RaftCommands(ServerOptions options, IGroupView group, INod
         Task<string?> joining = membership.JoinAsync(addresses, disconnected.Token);
         while (await Task.WhenAny(joining, Platform.Delay(PollInterval)).ConfigureAwait(false) != joining)
         {
-            if (client.Requests.HasInputEnded)
+            if (client.Lifecycle.HasInputEnded)
             {
                 disconnected.Cancel();
                 break;

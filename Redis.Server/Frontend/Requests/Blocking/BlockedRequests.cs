@@ -62,7 +62,7 @@ internal sealed class BlockedRequests : IWaiterReplies
         // With sharding, keep the request, so that it can be redirected if its key moves to another shard group.
         request.MarkBlocked(_context.State.Slots is null ? default : payload.ToArray());
         _queues[entry] = queue;
-        queue.BlockedEntry = entry;
+        queue.Blocking.Entry = entry;
         if (ReasonToRemove(entry) is { } reason)
             Reconciler.Remove(entry, reason); // the client left, or was unblocked, before its entry was applied
 
@@ -75,14 +75,15 @@ internal sealed class BlockedRequests : IWaiterReplies
         if (!_queues.TryGetValue(waiter, out RequestQueue? queue))
             return UnblockReason.Disconnected;
 
-        if (queue.IsWithdrawn)
+        if (queue.Blocking.IsWithdrawn)
             return UnblockReason.TimedOut;
 
         // A connected client keeps waiting, unless CLIENT UNBLOCK was called for its oldest unanswered request.
-        if (!queue.IsGone)
-            return queue.RequestedUnblock.Number == queue.LastAnswered + 1 ? queue.RequestedUnblock.Reason : null;
+        (long number, UnblockReason reason) = queue.Blocking.RequestedUnblock;
+        if (!queue.Lifecycle.IsGone)
+            return number == queue.LastAnswered + 1 ? reason : null;
 
-        queue.HasLeftWhileBlocked = true;
+        queue.Lifecycle.CloseIfGone();
         return UnblockReason.Disconnected;
     }
 
@@ -97,13 +98,13 @@ internal sealed class BlockedRequests : IWaiterReplies
         if (_heldReplies.Count > 0)
             Reconciler.ClaimSoon();
 
-        if ((reason == UnblockReason.Disconnected ? queue.BlockedEntry : queue.UnblockableEntry) is not { } entry)
+        if ((reason == UnblockReason.Disconnected ? queue.Blocking.Entry : queue.UnblockableEntry) is not { } entry)
             return false;
 
         if (reason == UnblockReason.Disconnected)
-            queue.HasLeftWhileBlocked = true;
+            queue.Lifecycle.CloseIfGone();
         else
-            queue.RequestedUnblock = (queue.LastPublished, reason);
+            queue.Blocking.RequestedUnblock = (queue.LastPublished, reason);
 
         Reconciler.Remove(entry, reason);
         return true;
@@ -113,7 +114,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     public void Withdraw(RequestQueue queue)
     {
         Affinity.Require(ThreadRole.Apply);
-        queue.IsWithdrawn = true;
+        queue.Blocking.IsWithdrawn = true;
         Reconciler.ReconcileSoon();
     }
 
@@ -121,7 +122,8 @@ internal sealed class BlockedRequests : IWaiterReplies
     public ClientPresence PresenceOf(EntryPosition waiter)
     {
         // The reply is missing if the reservation came in a snapshot. The command is then repeated after its release.
-        if (!_queues.TryGetValue(waiter, out RequestQueue? queue) || queue.IsGone || queue.IsWithdrawn
+        if (!_queues.TryGetValue(waiter,
+            out RequestQueue? queue) || queue.Lifecycle.IsGone || queue.Blocking.IsWithdrawn
             || !_heldReplies.ContainsKey(waiter))
         {
             return ClientPresence.Gone;
@@ -154,8 +156,8 @@ internal sealed class BlockedRequests : IWaiterReplies
 
         // For CLIENT LIST and CLIENT UNBLOCK, the command has been served.
         _heldReplies[waiter.Id] = _reply.Written.ToArray();
-        queue.BlockedEntry = null;
-        queue.ForgetEntry(queue.Head!.Number);
+        queue.Blocking.Entry = null;
+        queue.Blocking.ForgetEntry(queue.Head!.Number);
         _responder.Invalidations.FlushOwnChanges();
         OnStillBlocked();
     }
@@ -176,7 +178,7 @@ internal sealed class BlockedRequests : IWaiterReplies
         Affinity.Require(ThreadRole.Apply);
         if (_queues.TryGetValue(waiter, out RequestQueue? queue))
         {
-            queue.HasLeftWhileBlocked |= queue.IsGone;
+            queue.Lifecycle.CloseIfGone();
             Begin(waiter).Error(Errors.NotCommitted);
             End(waiter);
         }
@@ -201,7 +203,7 @@ internal sealed class BlockedRequests : IWaiterReplies
         if (_queues.Remove(waiter, out RequestQueue? queue))
         {
             _heldReplies.Remove(waiter);
-            queue.BlockedEntry = null;
+            queue.Blocking.Entry = null;
             Answer(queue, queue.Head!);
             _responder.Invalidations.FlushOwnChanges();
         }
@@ -239,7 +241,7 @@ internal sealed class BlockedRequests : IWaiterReplies
         {
             _queues.Remove(waiter.Id);
             _heldReplies.Remove(waiter.Id);
-            queue.BlockedEntry = null;
+            queue.Blocking.Entry = null;
             Resume(queue, queue.Head!, waiter);
             return;
         }
@@ -303,17 +305,17 @@ internal sealed class BlockedRequests : IWaiterReplies
     {
         byte[] payload = [.. queue.UserHeader ?? [], .. ResumedPayload.Build(waiter, _context.Version)];
         request.MarkProposed();
-        queue.ForgetEntry(request.Number);
+        queue.Blocking.ForgetEntry(request.Number);
         _readBarrier.BeginAcrossElections(isCaughtUp =>
         {
-            if (isCaughtUp && !queue.IsGone)
+            if (isCaughtUp && !queue.Lifecycle.IsGone)
             {
                 _submitter.ProposeAgain(queue, payload);
                 return;
             }
 
-            queue.HasLeftWhileBlocked |= queue.IsGone;
-            request.Resolve(queue.IsGone ? queue.NullReply : Refusal.NoLeader.Reply);
+            queue.Lifecycle.CloseIfGone();
+            request.Resolve(queue.Lifecycle.IsGone ? queue.NullReply : Refusal.NoLeader.Reply);
             _responder.Advance(queue, isInline: false);
         });
     }

@@ -29,12 +29,6 @@ internal sealed class UserBarrier(ServerOptions options, Scripts scripts, IGroup
     private long _coveredBytes;
     private long _requestEnd;
 
-    /// <summary>
-    /// Whether the request that <see cref="Gate"/> has just checked needs a barrier, and must be checked again
-    /// afterwards.
-    /// </summary>
-    public bool IsRequested { get; private set; }
-
     /// <summary>Whether this request is decided by this node alone, from the users that it knows.</summary>
     public bool IsDecidedLocally(LocalCommand command, CommandArgs args, ClientSession session)
     {
@@ -58,16 +52,11 @@ internal sealed class UserBarrier(ServerOptions options, Scripts scripts, IGroup
     public void SetRequestEnd(long end) => _requestEnd = end;
 
     /// <summary>
-    /// Requests a barrier for the current request. Returns false if an earlier barrier already covers the request, or
-    /// if no barrier can complete now: the node is not serving, there is no leader, or a long script blocks the apply
-    /// thread.
+    /// Whether the current request can wait for a barrier. False if an earlier barrier already covers it, or if none
+    /// can complete now: the node is not serving, there is no leader, or a long script blocks the apply thread.
     /// </summary>
-    public bool TryRequest()
-    {
-        return IsRequested = _requestEnd > _coveredBytes
-            && nodeStatus.State == NodeState.Up && group.State.Leader != 0
-            && scripts.Monitor.BusyError is null;
-    }
+    public bool IsDue => _requestEnd > _coveredBytes && nodeStatus.State == NodeState.Up && group.State.Leader != 0
+        && scripts.Monitor.BusyError is null;
 
     /// <summary>
     /// Completes when this node has applied all acknowledged ACL changes, or when the read barrier fails or times out.
@@ -75,7 +64,7 @@ internal sealed class UserBarrier(ServerOptions options, Scripts scripts, IGroup
     /// <param name="received">Bytes that the client has sent so far.</param>
     public async Task WaitAsync(long received)
     {
-        (IsRequested, _coveredBytes) = (false, received);
+        _coveredBytes = received;
         Completion passed = new();
         if (readBarrier.TryBegin(_ => passed.TrySetResult()))
         {

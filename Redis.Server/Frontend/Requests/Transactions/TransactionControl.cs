@@ -8,7 +8,7 @@ namespace Redis.Server.Frontend.Requests;
 /// requests pipelined after them mean. To "stage" a request is to add it to the connection's next batch for the apply
 /// thread. If the reply is already known, the reply is staged instead.
 /// </summary>
-internal sealed class TransactionControl(ConnectionContext node)
+internal sealed class TransactionControl(PipelineContext node, ClientConnection client, RequestPipeline pipeline)
 {
     private const CommandFlags Flags = CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale |
         CommandFlags.AllowBusy;
@@ -47,124 +47,139 @@ internal sealed class TransactionControl(ConnectionContext node)
         command == Multi || command == Exec || command == Discard || command.Has(CommandTraits.Watches)
             || (command == Unwatch && !queue.IsOpen);
 
-    public void Stage(ClientConnection client, Command command, CommandArgs args, ReadOnlyMemory<byte> frame)
+    public void Stage(Command command, CommandArgs args, ReadOnlyMemory<byte> frame)
     {
         TransactionQueue queue = client.Transaction;
         if (command == Multi)
         {
-            Reply(client, command, queue.IsOpen ? Nested : Ok, hasFailed: queue.IsOpen);
+            Reply(command, queue.IsOpen ? Nested : Ok, hasFailed: queue.IsOpen);
             queue.Open();
         }
         else if (command == Exec)
         {
-            StageExec(client, queue, args, args.Count > 1 ? frame : default);
+            StageExec(queue, args, args.Count > 1 ? frame : default);
         }
         else if (command == Discard)
         {
-            StageDiscard(client, queue);
+            StageDiscard(queue);
         }
         else if (command == Unwatch)
         {
-            client.Pipeline.StageEndOfWatch(RequestKind.Reply, Unwatch, Ok);
+            pipeline.StageEndOfWatch(RequestKind.Reply, Unwatch, Ok);
         }
         else
         {
-            StageWatch(client, queue, command, frame);
+            StageWatch(queue, command, frame);
         }
+    }
+
+    /// <summary>
+    /// Stages an error reply. An open transaction is marked so that its EXEC fails. If the refused command is EXEC
+    /// itself, the transaction ends.
+    /// </summary>
+    public void Refuse(Command? command, byte[] reply)
+    {
+        if (command is not null && IsExec(command))
+        {
+            RefuseExec(reply);
+            return;
+        }
+
+        if (client.Transaction.IsOpen)
+            client.Transaction.HasQueueError = true;
+
+        pipeline.Stage(RequestKind.Reply, command, reply);
     }
 
     /// <summary>
     /// Ends the transaction because EXEC itself was refused, and wraps that error reply in EXECABORT.
     /// </summary>
-    public static void RefuseExec(ClientConnection client, ReadOnlySpan<byte> error)
+    private void RefuseExec(ReadOnlySpan<byte> error)
     {
         // Strip the leading '-' and the trailing CR LF.
         string reason = Encoding.Latin1.GetString(error[1..^2]);
         reason = reason.StartsWith("ERR ", StringComparison.Ordinal) ? reason[4..] : reason;
-        client.Pipeline.StageEndOfWatch(RequestKind.Reply, Exec,
+        pipeline.StageEndOfWatch(RequestKind.Reply, Exec,
             Encoding.Latin1.GetBytes($"-EXECABORT Transaction discarded because of: {reason}\r\n"));
-        End(client);
+        End();
     }
 
-    private static void StageWatch(ClientConnection client, TransactionQueue queue, Command command,
-        ReadOnlyMemory<byte> frame)
+    private void StageWatch(TransactionQueue queue, Command command, ReadOnlyMemory<byte> frame)
     {
         if (queue.IsOpen)
         {
-            Reply(client, command, WatchInside, hasFailed: true);
+            Reply(command, WatchInside, hasFailed: true);
             return;
         }
 
-        if (client.Pipeline.IsCrossShard)
+        if (pipeline.IsCrossShard)
         {
-            Reply(client, command, CrossSlotError, hasFailed: true);
+            Reply(command, CrossSlotError, hasFailed: true);
             return;
         }
 
         (client.Requests.Watches ??= new WatchSet()).OnWatchSent();
-        client.Pipeline.Stage(RequestKind.Read, command, frame);
-        client.Pipeline.DrainAfterThis(); // later requests wait, because a pipelined EXEC depends on the WATCH
+        pipeline.Stage(RequestKind.Read, command, frame);
+        pipeline.DrainAfterThis(); // later requests wait, because a pipelined EXEC depends on the WATCH
     }
 
-    private static void StageDiscard(ClientConnection client, TransactionQueue queue)
+    private void StageDiscard(TransactionQueue queue)
     {
         if (!queue.IsOpen)
         {
-            Reply(client, Discard, DiscardWithoutMulti, hasFailed: true);
+            Reply(Discard, DiscardWithoutMulti, hasFailed: true);
             return;
         }
 
-        client.Pipeline.StageEndOfWatch(RequestKind.Reply, Discard, Ok);
-        End(client);
+        pipeline.StageEndOfWatch(RequestKind.Reply, Discard, Ok);
+        End();
     }
 
     /// <summary>
     /// Closes the transaction. This also clears a preceding ASKING, whether or not the transaction ran.
     /// </summary>
-    private static void End(ClientConnection client)
+    private void End()
     {
         client.IsAsking = false;
         client.Transaction.Close();
     }
 
     /// <summary>Stages the queued commands as one payload, or the reply that aborts them.</summary>
-    /// <param name="client">The sender.</param>
-    /// <param name="queue">Its transaction.</param>
+    /// <param name="queue">The transaction.</param>
     /// <param name="args">The EXEC request.</param>
     /// <param name="conditions">The frame of an EXEC with conditions such as IFEQ; otherwise empty.</param>
-    private void StageExec(ClientConnection client, TransactionQueue queue, CommandArgs args,
-        ReadOnlyMemory<byte> conditions)
+    private void StageExec(TransactionQueue queue, CommandArgs args, ReadOnlyMemory<byte> conditions)
     {
         if (!queue.IsOpen)
         {
-            Reply(client, Exec, ExecWithoutMulti, hasFailed: true);
+            Reply(Exec, ExecWithoutMulti, hasFailed: true);
             return;
         }
 
         if (queue.HasQueueError)
         {
-            client.Pipeline.StageEndOfWatch(RequestKind.Reply, Exec, Aborted).IsFailedCall = true;
+            pipeline.StageEndOfWatch(RequestKind.Reply, Exec, Aborted).IsFailedCall = true;
         }
         else if (!conditions.IsEmpty && !ExecConditions.TryFindKeys(args, []))
         {
-            RefuseExec(client, [(byte)'-', .. Errors.Syntax, .. "\r\n"u8]);
+            RefuseExec([(byte)'-', .. Errors.Syntax, .. "\r\n"u8]);
         }
         else if (!conditions.IsEmpty && node.Group.Version < GroupVersion.Redis88)
         {
-            RefuseExec(client,
+            RefuseExec(
                 "-ERR conditions can be used once all nodes of the cluster run a release that knows them: INFO raft shows their versions\r\n"u8);
         }
         else if (OnceRules.RefusalOfExec(queue) is { } refusal)
         {
-            RefuseExec(client, refusal);
+            RefuseExec(refusal);
         }
-        else if (client.Pipeline.IsCrossShard)
+        else if (pipeline.IsCrossShard)
         {
-            client.Pipeline.StageEndOfWatch(RequestKind.Reply, Exec, CrossSlotError).IsFailedCall = true;
+            pipeline.StageEndOfWatch(RequestKind.Reply, Exec, CrossSlotError).IsFailedCall = true;
         }
         else if (queue.Frames.Count == 0 && client.Requests.Watches is null && conditions.IsEmpty)
         {
-            Reply(client, Exec, Empty);
+            Reply(Exec, Empty);
         }
         else
         {
@@ -173,7 +188,7 @@ internal sealed class TransactionControl(ConnectionContext node)
                 UnblockEntry.RewriteQueued(node.Clients, node.Group, node.Engine.Table, queue);
 
             ReadOnlyMemory<byte> payload = TransactionPayload.Build(
-                [.. queue.Frames.Select(queued => RedactForLog(client, queued.Command, queued.Frame))],
+                [.. queue.Frames.Select(queued => RedactForLog(queued.Command, queued.Frame))],
                 conditions.Span);
             // Wrap the payload in the headers that it needs: the idempotency token (RAFT.ONCE), the caller's ACL rules,
             // and this node's script and memory limits.
@@ -185,18 +200,18 @@ internal sealed class TransactionControl(ConnectionContext node)
                 ? LimitsPayload.Wrap(node.Capacity.ScriptLimits, payload) : payload;
             client.Requests.LocalCommands = LocalCommandsOf(queue);
             queue.OnExecStaged();
-            client.Pipeline.StageEndOfWatch(queue.HasWrite ? RequestKind.Write : RequestKind.Read, null, payload);
-            client.Pipeline.DrainAfterThis(); // a queued HELLO or AUTH may change what follows
+            pipeline.StageEndOfWatch(queue.HasWrite ? RequestKind.Write : RequestKind.Read, null, payload);
+            pipeline.DrainAfterThis(); // a queued HELLO or AUTH may change what follows
         }
 
-        End(client);
+        End();
     }
 
     /// <summary>
     /// Returns a queued command as it is written to the log. Passwords in local commands are redacted; the unredacted
     /// commands stay on this node in <see cref="TransactionLocalCommands"/>.
     /// </summary>
-    private static byte[] RedactForLog(ClientConnection client, Command command, byte[] frame) =>
+    private byte[] RedactForLog(Command command, byte[] frame) =>
         command is LocalCommand ? new SecretArguments(client.Options.Table).Redact(command, frame) : frame;
 
     private static TransactionLocalCommands? LocalCommandsOf(TransactionQueue queue) => !queue.HasLocal ? null
@@ -204,6 +219,6 @@ internal sealed class TransactionControl(ConnectionContext node)
             .Select((queued, position) => new QueuedLocalCommand(position, queued.Command, queued.Frame))
             .Where(part => part.Command is LocalCommand)]);
 
-    private static void Reply(ClientConnection client, Command command, byte[] reply, bool hasFailed = false) =>
-        client.Pipeline.Stage(RequestKind.Reply, command, reply).IsFailedCall = hasFailed;
+    private void Reply(Command command, byte[] reply, bool hasFailed = false) =>
+        pipeline.Stage(RequestKind.Reply, command, reply).IsFailedCall = hasFailed;
 }

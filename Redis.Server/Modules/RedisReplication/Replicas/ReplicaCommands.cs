@@ -103,7 +103,7 @@ internal sealed class ReplicaCommands(CommandContext context, IGroupView group, 
     private void Begin(ClientConnection client, string? id, long offset, RespWriter reply)
     {
         if (nodeStatus.State == NodeState.Up)
-            client.BecomeReplica(new ReplicaConnection(client, replicas, id, offset).RunAsync);
+            client.Replica = new ReplicaConnection(client, replicas, id, offset).RunAsync;
         else
             reply.Error("NOMASTERLINK Can't SYNC while not connected with my master"u8);
     }

@@ -166,7 +166,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ModuleContext no
 
     private void End(RequestQueue queue)
     {
-        queue.HasInputEnded = true;
+        queue.Lifecycle.OnInputEnded();
         node.Clients.RemoveRelayed(queue);
         Unwatch(queue);
         node.ApplyLoop.Post(() => node.ApplyLoop.Unblock(queue, UnblockReason.Disconnected));

@@ -216,7 +216,7 @@ internal sealed class ProxyLink : IPeerReceiver
     {
         lock (_lock)
         {
-            if (_byId.TryGetValue(id, out ProxySession? session) && !session.Queue.IsGone)
+            if (_byId.TryGetValue(id, out ProxySession? session) && !session.Queue.Lifecycle.IsGone)
                 ProxyCodec.WriteNote(_output, id, ProxyNote.Waiting);
         }
 

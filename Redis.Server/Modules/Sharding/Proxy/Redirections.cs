@@ -20,7 +20,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
     public bool TryFollow(RequestQueue queue, ReadOnlySpan<byte> reply, ReadOnlyMemory<byte> payload)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (queue.Client.IsProxied || queue.DropsReplies || Refusal.Parse(reply) is not { } refusal
+        if (queue.Client.IsProxied || !queue.Lifecycle.SendsReplies || Refusal.Parse(reply) is not { } refusal
             || !refusal.Has(RefusalTraits.Retryable) || queue.Head is not { } head)
         {
             return false;
@@ -105,7 +105,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         link.Send(queue, [new ProxyCandidate(traits, head.Payload, head.Number, head.MayBlock,
             isWatch ? queue.Watches : null, head.Watches)]);
         link.Flush();
-        if (queue.HasInputEnded)
+        if (queue.Lifecycle.HasInputEnded)
             link.Notify(queue, ProxyNote.End); // the disconnection was reported before this session existed
     }
 

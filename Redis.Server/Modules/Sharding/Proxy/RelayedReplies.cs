@@ -17,8 +17,8 @@ internal sealed class RelayedReplies(CommandContext context, Invalidations inval
             queue.Watches?.OnWatchConfirmed();
 
         // The other group ends a blocking command with a null reply when the client has disconnected.
-        if (queue.HasInputEnded && request.MayBlock && remote.SequenceEqual(queue.NullReply))
-            queue.HasLeftWhileBlocked = true;
+        if (request.MayBlock && remote.SequenceEqual(queue.NullReply))
+            queue.Lifecycle.CloseIfGone();
 
         if (request.Command is null && queue.LocalCommands is { } local)
             WriteTransaction(queue, local.Commands, remote, reply);

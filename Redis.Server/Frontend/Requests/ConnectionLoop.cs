@@ -1,0 +1,243 @@
+using System.Net.Sockets;
+using System.Runtime.CompilerServices;
+using Microsoft.Extensions.Logging;
+using Redis.Server.Frontend.Clients;
+
+namespace Redis.Server.Frontend.Requests;
+
+/// <summary>
+/// Serves one connection: alternates between reading its socket, submitting a batch through the
+/// <see cref="RequestPipeline"/>, and waiting for what its <see cref="WaitReason"/> names.
+/// </summary>
+internal sealed class ConnectionLoop(PipelineContext node, ClientConnection client)
+{
+    // The limit of unparsed input that is buffered while earlier requests are still in progress.
+    private const int MaxReadAhead = 1024 * 1024;
+
+    // A client's disconnect is seen only after all its pipelined requests are read. A blocking command may wait
+    // indefinitely, so a blocked client gets a higher limit, which lets the server read far enough to see a disconnect.
+    private const int MaxReadAheadWhileBlocked = 64 * 1024 * 1024;
+
+    // The input is one array that grows by doubling, so this caps a higher client-query-buffer-limit.
+    private const int MaxReadAheadWhileBackedUp = 1 << 30;
+
+    // A client that takes no replies for this long is presumed to send its whole pipeline first.
+    private const int NotReadingMilliseconds = 100;
+
+    // How long such a client may stay at the limit of its input before it is disconnected.
+    private const int DeadlockMilliseconds = 5000;
+
+    private readonly ClientSocket _socket = client.Socket;
+    private readonly RequestPipeline _pipeline = new(node, client);
+
+    private ConnectionLifecycle Lifecycle => client.Lifecycle;
+
+    /// <summary>Serves the client until either side ends the connection.</summary>
+    /// <param name="isOverLimit">
+    /// Whether the connection exceeds maxclients. If so, it is closed unless it turns out to come from another node.
+    /// </param>
+    public async Task RunAsync(bool isOverLimit)
+    {
+        bool isOrderly = false;
+        try
+        {
+            isOrderly = await ServeAsync(isOverLimit).ConfigureAwait(false);
+        }
+        catch (Exception exception) when (exception is IOException or SocketException or ObjectDisposedException)
+        {
+            // The client has disconnected.
+        }
+        catch (OutOfMemoryException)
+        {
+            client.LogOutOfMemory("request");
+        }
+        catch (Exception exception)
+        {
+            node.Logger.LogError(
+                exception, "Closing client {Id} at {Address}", client.Session.Id, client.Session.Address);
+        }
+        finally
+        {
+            if (!isOrderly)
+                client.End(EndReason.Disconnected);
+
+            client.OnInputEnded();
+            _ = ReleaseAsync();
+
+            // Until its last replies are sent, the client counts toward maxclients and its output limit applies. It is
+            // removed from CLIENT LIST before it can see the end of the stream.
+            if (isOrderly)
+                await _socket.FlushAsync().ConfigureAwait(false);
+
+            node.Clients.Remove(client);
+            _socket.Close(isOrderly);
+        }
+    }
+
+    /// <summary>Returns true once the last request is answered, or false after serving a node or a replica.</summary>
+    private async Task<bool> ServeAsync(bool isOverLimit)
+    {
+        while (true)
+        {
+            await _socket.YieldIfBusyAsync().ConfigureAwait(false);
+            client.Requests.IsSubmitting = true;
+            bool needsInput = _pipeline.SubmitBatch();
+            client.Requests.IsSubmitting = false;
+            if (Lifecycle.State == ConnectionState.Quiescing)
+                node.ApplyLoop.Post(client.EndIfIdle);
+
+            if (needsInput && isOverLimit)
+                client.End(EndReason.TooManyClients); // its first input was no handshake
+
+            if (_pipeline.MustWait && Lifecycle.State < ConnectionState.Closing && _pipeline.Peer is null)
+            {
+                await WaitAsync().ConfigureAwait(false);
+                needsInput = false; // the wait may have buffered a request; parse it before reading again
+            }
+
+            if (Lifecycle.State >= ConnectionState.Closing)
+            {
+                await client.DrainAsync(continuesInline: false).ConfigureAwait(false);
+                return true;
+            }
+
+            if (_pipeline.Peer is { } peer)
+            {
+                await client.DrainAsync(continuesInline: false).ConfigureAwait(false);
+                node.Clients.Remove(client);
+                await node.Peers.RunAsync(peer, _socket.Transport).ConfigureAwait(false);
+                return false;
+            }
+
+            if (client.Replica is { } replica)
+            {
+                await replica(_socket.Transport).ConfigureAwait(false);
+                return false;
+            }
+
+            if (client.Output.QueuedBytes > Responder.MaxUnsentBytes)
+            {
+                client.WaitsFor = WaitReason.Output;
+                await ReceiveUntilAsync(client.Output.WaitUntilEmptyAsync()).ConfigureAwait(false);
+                (client.WaitsFor, needsInput) = (WaitReason.None, false);
+            }
+
+            if (_pipeline.AddsToBacklog && WaitForCapacityAsync() is { IsCompleted: false } capacity)
+            {
+                client.WaitsFor = WaitReason.Capacity;
+                await capacity.ConfigureAwait(false); // without reading
+                client.WaitsFor = WaitReason.None;
+            }
+
+            if (needsInput
+                && (Lifecycle.HasInputEnded
+                    || !_socket.TryAppendReceived(
+                        await _socket.ReceiveAsync(_pipeline.NeededBytes).ConfigureAwait(false))))
+            {
+                client.OnInputEnded();
+                client.End(EndReason.InputEnded);
+            }
+        }
+    }
+
+    /// <summary>Waits until the next batch may be staged.</summary>
+    private async ValueTask WaitAsync()
+    {
+        if (client.WaitsFor == WaitReason.Replies || _pipeline.IsWindowFull)
+        {
+            await ReceiveUntilAsync(client.DrainAsync(continuesInline: true)).ConfigureAwait(false);
+            _pipeline.OnDrained();
+        }
+
+        if (client.WaitsFor == WaitReason.Barrier)
+            await ReceiveUntilAsync(_pipeline.BeginBarrier()).ConfigureAwait(false);
+        else if (client.WaitsFor == WaitReason.Pause)
+            await WaitForEndOfPauseAsync().ConfigureAwait(false);
+
+        client.WaitsFor = WaitReason.None;
+    }
+
+    private async ValueTask WaitForEndOfPauseAsync()
+    {
+        node.Clients.Pause.AddPausedClients(1);
+        try
+        {
+            Task unpaused = node.Clients.Pause.WaitForEndAsync();
+            while (!unpaused.IsCompleted && !Lifecycle.HasInputEnded)
+                await ReadAheadAsync(unpaused).ConfigureAwait(false);
+
+            // As in Redis, the requests of a client that leaves during CLIENT PAUSE never run.
+            if (unpaused.IsCompleted)
+                await ReceiveUntilAsync(node.Submitter.ElectionPause.WaitForEndAsync()).ConfigureAwait(false);
+            else
+                Lifecycle.CloseIfGone();
+        }
+        finally
+        {
+            node.Clients.Pause.AddPausedClients(-1);
+            Lifecycle.OnLongWaitEnded();
+        }
+    }
+
+    /// <summary>Keeps receiving during a wait, because a blocked client's disconnect must be noticed.</summary>
+    private async ValueTask ReceiveUntilAsync(Task ended)
+    {
+        long began = Platform.TickCount;
+        while (!ended.IsCompleted)
+            await ReadAheadAsync(ended).ConfigureAwait(false);
+
+        // If the client's input has ended, treat the client as gone only if the wait was long. After a short wait, the
+        // client may merely have closed its sending side and still expect its replies.
+        if (Platform.TickCount - began >= node.Options.Raft.ElectionTimeout.TotalMilliseconds)
+            Lifecycle.OnLongWaitEnded();
+    }
+
+    /// <summary>One step of a wait: returns when it has ended, input has arrived, or some time has passed.</summary>
+    /// <exception cref="IOException">The client was killed, so there is nothing to wait for.</exception>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
+    private async ValueTask ReadAheadAsync(Task ended)
+    {
+        long limit = client.Requests.Newest is { MayBlock: true } ? MaxReadAheadWhileBlocked : MaxReadAhead;
+        if ((client.WaitsFor == WaitReason.Output || client.Requests.IsBackedUp)
+            && _socket.OutputStalledFor >= NotReadingMilliseconds)
+        {
+            // The server waits for the client to read, and the client may wait for the server to read. Buffer its
+            // requests, which are usually smaller than their replies.
+            if (_pipeline.IsAuthenticated)
+                limit = Math.Min(node.Options.ClientQueryBufferLimit, MaxReadAheadWhileBackedUp);
+
+            if (_socket.Length >= limit && _socket.OutputStalledFor >= DeadlockMilliseconds)
+                client.End(EndReason.UnreadReplies);
+
+            await _socket.YieldIfBusyAsync().ConfigureAwait(false);
+        }
+
+        if (Lifecycle.State == ConnectionState.Killed)
+            throw new IOException("the client was killed");
+
+        if (!await _socket.ReadAheadUntilAsync(ended, _pipeline.NeededBytes, limit).ConfigureAwait(false))
+            client.OnInputEnded();
+    }
+
+    /// <summary>Backpressure: waits until Raft, or else the shard router, has capacity for more writes.</summary>
+    private Task WaitForCapacityAsync()
+    {
+        Task capacity = node.Submitter.WaitForCapacityAsync();
+        return capacity.IsCompleted && node.Hooks.Router is { } router ? router.WaitForCapacityAsync() : capacity;
+    }
+
+    /// <summary>
+    /// Releases what a closed connection has registered. This waits for its last request, because a request in flight,
+    /// such as WATCH or CLIENT TRACKING, may still register more.
+    /// </summary>
+    private async Task ReleaseAsync()
+    {
+        await client.DrainAsync(continuesInline: false).ConfigureAwait(false);
+        client.Transaction.Close();
+        if (client.Requests.Watches is { } watches)
+            node.ApplyLoop.Post(() => node.ApplyLoop.Unwatch(watches));
+
+        if (client.ApplySide.ReceivesPushes || client.Requests.Tracking is not null)
+            node.ApplyLoop.Post(client.ApplySide.EndPushes);
+    }
+}
