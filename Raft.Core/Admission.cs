@@ -15,8 +15,9 @@ internal sealed class Admission(RaftState state, LeadershipTransfer transfer)
         if (payloadLength > state.Options.MaxEntryBytes)
             return ProposeResult.TooLarge;
 
-        // With nothing pending, accept the entry even if it alone exceeds MaxUncommittedBytes.
-        return leadership.WaitingBytes > 0
+        // With nothing pending, accept the entry even if it alone exceeds MaxUncommittedBytes. The backlog of a
+        // held state machine never drains, and must not keep out the entry that ends the hold.
+        return leadership.WaitingBytes > 0 && state.HeldAt == 0
             && leadership.WaitingBytes + payloadLength > state.Options.MaxUncommittedBytes
             ? ProposeResult.Overloaded
             : ProposeResult.Accepted;

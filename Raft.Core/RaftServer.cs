@@ -684,6 +684,23 @@ public sealed class RaftServer
         FinishInput();
     }
 
+    /// <summary>
+    /// Delivers no further entry at or after an index, because the state machine cannot apply that entry. This server
+    /// still votes, stores entries and may lead. It accepts a snapshot that includes the entry (see
+    /// <see cref="SendSnapshot"/>), and as the leader ignores <see cref="RaftOptions.MaxUncommittedBytes"/>.
+    /// </summary>
+    /// <param name="index">The entry's index; 0 ends the hold.</param>
+    public void HoldAt(long index)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegative(index);
+        Enter();
+        _state.HeldAt = index;
+        FinishInput();
+    }
+
+    /// <summary>The index that was last passed to <see cref="HoldAt"/>.</summary>
+    public long HeldAt => _state.HeldAt;
+
     /// <summary>Sends a member the latest snapshot although it may not need it: for operators and tests.</summary>
     /// <param name="nodeId">Another member's id.</param>
     /// <returns>False when this server does not lead, has no snapshot, or there is no such member.</returns>

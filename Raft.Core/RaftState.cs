@@ -89,6 +89,12 @@ internal sealed class RaftState
     /// </summary>
     public bool NeedsSnapshot { get; set; }
 
+    /// <summary>The first entry that must not be delivered (<see cref="RaftServer.HoldAt"/>), or 0.</summary>
+    public long HeldAt { get; set; }
+
+    /// <summary>The last entry that may be delivered.</summary>
+    public long Deliverable => HeldAt == 0 ? Committed : Math.Min(Committed, HeldAt - 1);
+
     public ConfigurationHistory Configurations { get; private set; } = null!;
 
     public ClusterConfiguration Configuration => Configurations.Latest;
@@ -348,9 +354,11 @@ internal sealed class RaftState
 
     /// <summary>
     /// Whether the state machine is faulty and a snapshot that ends at <paramref name="last"/> can replace its state.
-    /// The snapshot must cover every delivered entry, or installing it would roll the state back.
+    /// The snapshot must cover every delivered entry, or installing it would roll the state back. A state machine that
+    /// is held is repaired by a snapshot that includes the entry.
     /// </summary>
-    public bool IsRepairedBy(EntryId last) => NeedsSnapshot && last.Index >= Delivered;
+    public bool IsRepairedBy(EntryId last) => (NeedsSnapshot && last.Index >= Delivered)
+        || (HeldAt != 0 && last.Index >= HeldAt && last.Index > Delivered);
 
     /// <summary>Replaces the log up to the last entry of a snapshot that the host has installed.</summary>
     public void Install(RaftSnapshot snapshot)

@@ -19,10 +19,10 @@ internal sealed class StateMachineFeed(RaftState state, LeaderReads leaderReads,
 
     public void DeliverCommitted()
     {
-        while (state.Delivered < state.Committed && _unappliedBytes < state.Options.MaxUnappliedBytes
+        while (state.Delivered < state.Deliverable && _unappliedBytes < state.Options.MaxUnappliedBytes
             && state.Installing is null && !state.NeedsSnapshot)
         {
-            int count = (int)Math.Min(state.Committed - state.Delivered, BatchEntries);
+            int count = (int)Math.Min(state.Deliverable - state.Delivered, BatchEntries);
             DeliverCommitted(state.Log.Slice(state.Delivered + 1, count, BatchBytes).Span);
         }
 

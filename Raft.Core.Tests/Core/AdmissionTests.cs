@@ -36,6 +36,22 @@ public sealed class AdmissionTests
     }
 
     [Test]
+    public void AHeldLeaderCommitsBeyondTheLimit_AndDeliversOnceItIsReleased()
+    {
+        LoneServer leader = Leader(new RaftOptions { MaxUncommittedBytes = 10 });
+        leader.Server.Propose(new byte[100], out EntryId before);
+        leader.Server.HoldAt(before.Index + 1);
+        Assert.That(leader.Server.Propose(new byte[100], out _), Is.EqualTo(ProposeResult.Accepted));
+        Assert.That(leader.Server.Propose(new byte[100], out EntryId last), Is.EqualTo(ProposeResult.Accepted));
+        leader.Sync();
+        leader.Server.Receive(2, new AppendReply(leader.Server.Term, true, last.Index, default, 0, 2));
+        Assert.That((leader.Server.Cursors.Committed, leader.AppliedEntries[^1]), Is.EqualTo((last.Index, before)));
+
+        leader.Server.HoldAt(0);
+        Assert.That(leader.AppliedEntries[^1], Is.EqualTo(last));
+    }
+
+    [Test]
     public void EntrySizeIsLimitedByTheOptions()
     {
         LoneServer leader = Leader(new RaftOptions { MaxEntryBytes = 10 });

@@ -146,6 +146,13 @@ public sealed class StateDigests
         }
     }
 
+    /// <summary>Replaces a state that is known to be wrong without a comparison.</summary>
+    internal void Reload(RaftServer server)
+    {
+        if (!_isDiverged)
+            Diverge(server, copiesFiles: true);
+    }
+
     internal void JoinCopyThread(TimeSpan timeout) => _copyThread?.Join(timeout);
 
     /// <summary>Called for every entry, after it was queued on the apply loop.</summary>

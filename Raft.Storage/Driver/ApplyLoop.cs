@@ -2,6 +2,7 @@ using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 using Raft.Storage.Driver;
+using Raft.Storage.Holds;
 
 namespace Raft.Storage.LowLevel;
 
@@ -76,6 +77,15 @@ public abstract class ApplyLoop : IDisposable
     /// the majority's. No read may run then. Outside the loop, the value may be stale.
     /// </summary>
     public bool IsDiverged { get; internal set; }
+
+    /// <summary>
+    /// Whether the state includes a command that the group has skipped. Until a snapshot has replaced it, no read may
+    /// run and no entry may be applied. Outside the loop, the value may be stale.
+    /// </summary>
+    public bool DiscardsEntries { get; internal set; }
+
+    /// <summary>Marks the running command, and knows the skipped ones.</summary>
+    internal ApplyGate Gate { get; } = new();
 
     /// <summary>Whether the loop has failed or is disposed.</summary>
     internal bool HasStopped => _stopped.Task.IsCompleted;
@@ -209,7 +219,33 @@ public abstract class ApplyLoop : IDisposable
         ? replica : throw new InvalidOperationException("The apply loop belongs to another replica.");
 
     /// <summary>Moves the applied index to the last entry of a snapshot that has been loaded.</summary>
-    internal void ResetTo(RaftSnapshot snapshot) => SetApplied(snapshot.Id.Last, snapshot.Time);
+    internal void ResetTo(RaftSnapshot snapshot)
+    {
+        DiscardsEntries = false;
+        SetApplied(snapshot.Id.Last, snapshot.Time);
+    }
+
+    /// <summary>
+    /// For <see cref="EntryHolds"/>: records that a command begins, so that the next run knows if this one ends in it.
+    /// </summary>
+    /// <param name="index">The index of its entry.</param>
+    /// <param name="ordinal">Its place in the entry, from 0.</param>
+    /// <returns>
+    /// False if the command is skipped. <see cref="ConfirmCommand"/> and <see cref="EndCommand"/> follow all the same.
+    /// </returns>
+    protected bool BeginCommand(long index, int ordinal) => Gate.Begin(index, ordinal);
+
+    /// <summary>
+    /// Called when the command has run, and before anybody can see its result. From then on it cannot be skipped, so
+    /// this waits while a leader is deciding that.
+    /// </summary>
+    protected void ConfirmCommand(long index, int ordinal) => Gate.Confirm(index, ordinal);
+
+    /// <summary>Records that the process has survived the command.</summary>
+    protected void EndCommand() => Gate.Mark.Pass();
+
+    /// <summary>Called instead of <see cref="EndCommand"/> for a command that is postponed or abandoned.</summary>
+    protected void CancelCommand() => Gate.Mark.Running = 0;
 
     /// <summary>
     /// Records that an entry has been applied. Call it for every entry, before replying to the entry's client.
@@ -274,7 +310,10 @@ public abstract class ApplyLoop : IDisposable
         catch (Exception exception)
         {
             _hasFailed = true;
-            Replica.Fail(exception);
+            Gate.Mark.NoteFailure();
+            if (!(Gate.IsClosed && exception is OperationCanceledException))
+                Replica.Fail(exception);
+
             _stopped.TrySetResult();
             OnFailed();
             return true;

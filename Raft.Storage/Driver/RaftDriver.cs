@@ -92,6 +92,9 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     /// <summary>Compares hashes of the members' states, to detect divergence. Set before <see cref="Start"/>.</summary>
     public StateDigests? Digests { get; set; }
 
+    /// <summary>Null if the host does not hold or skip entries. Set before <see cref="Start"/>.</summary>
+    public EntryHolds? Holds { get; set; }
+
     /// <summary>The number of waiters for entries that this member has appended. Thread-safe.</summary>
     public int PendingCount => _pending.Count;
 
@@ -319,6 +322,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         Affinity.Require(ThreadRole.Consensus);
         Invariant.Check(entry.Index > _delivered, "the host gets each entry once, in order");
         _delivered = entry.Index;
+        Holds?.OnDelivering(entry);
         bool hasWaiter = false;
         TWaiter waiter = default!;
         ReadOnlyMemory<byte> payload = entry.Payload;
@@ -470,6 +474,9 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
             case >= PeerFrame.DigestRequest and <= PeerFrame.ReloadWanted: // the comparison of state hashes
                 Digests?.Receive(server, from, kind, ref reader);
                 break;
+            case >= PeerFrame.HoldPoll and <= PeerFrame.SkipAnswer when Holds is not null:
+                Holds.Receive(server, from, kind, ref reader);
+                break;
             case PeerFrame.HeldRequest: // a follower asks how far each member has synced its log
                 _durability.Answer(server, Steps.Log!, from);
                 break;
@@ -505,7 +512,8 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _forwardedProposalHandler.SendCommitIndex(server);
         _packer.ReleaseFullBlocks();
         LogCursors cursors = server.Cursors;
-        _isApplyLagging = cursors.Applied < cursors.Committed && !server.NeedsSnapshot;
+        _isApplyLagging = cursors.Applied < cursors.Committed && !server.NeedsSnapshot
+            && cursors.Applied + 1 != server.HeldAt;
         _commitNotifier.OnStep(server, cursors.Committed);
         _host.OnStepCompleted(server);
         _logTrace.OnStep(Steps.Log!);

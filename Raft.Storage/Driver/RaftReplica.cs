@@ -90,6 +90,9 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <summary>Compares hashes of the members' states, and repairs this member if it has diverged.</summary>
     public abstract StateDigests Digests { get; }
 
+    /// <summary>Gets past entries that cannot be applied; null without <see cref="ReplicaOptions.HoldHost"/>.</summary>
+    public EntryHolds? Holds { get; private protected init; }
+
     /// <summary>Tells whether the disks have space for more entries.</summary>
     public DiskBudget Disk { get; }
 
@@ -187,6 +190,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
             Snapshots.StartFrom(snapshot);
         }
 
+        Holds?.Open();
         _stopTimeout = options.ElectionTimeout;
         using (Steps.Lock())
         {
@@ -194,6 +198,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
             {
                 StartDriver(callbacks => new RaftServer(NodeId, options, log, callbacks, _options.Random, restart));
                 RaftServer server = Steps.Server!;
+                Holds?.Start(server);
 
                 // The snapshot of the member that bootstrapped the cluster may hold imported data, which no entry
                 // does. Without the first entry, nobody can replay the log onto an empty state instead.
@@ -275,6 +280,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
             _isStopped = true;
             StopDriver();
             Digests.Stop();
+            Holds?.Stop();
         }
 
         _clock?.Dispose();

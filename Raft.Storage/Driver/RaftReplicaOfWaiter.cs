@@ -73,6 +73,7 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
             options.TimeProvider, options.Tracing, options.Logger));
         _steps = Driver.Steps;
         Driver.Digests = Digests = new StateDigests(this, links, options);
+        Driver.Holds = Holds = options.HoldHost is { } holder ? new EntryHolds(this, holder, links, options) : null;
     }
 
     /// <inheritdoc/>

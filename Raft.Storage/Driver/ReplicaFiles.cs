@@ -3,6 +3,7 @@ using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Storage.Digests;
+using Raft.Storage.Holds;
 using Raft.Storage.Log;
 
 namespace Raft.Storage.LowLevel;
@@ -24,6 +25,7 @@ public sealed class ReplicaFiles : IDisposable
     [
         MetadataFile.FileName, MetadataFile.FileName + ".tmp", ResultsName, ResultsName + ".tmp",
         StateDigests.MarkerFileName, StateConfirmation.FileName, RefusalsName, WitnessName,
+        ApplyMark.FileName, HoldFile.FileName, HoldFile.FileName + ".tmp",
     ];
 
     private readonly DataDirectory _directory;

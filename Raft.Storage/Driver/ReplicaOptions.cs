@@ -25,6 +25,9 @@ public sealed record ReplicaOptions
     /// </summary>
     public IDigestSource? DigestSource { get; init; }
 
+    /// <summary>Enables <see cref="RaftReplica.Holds"/>, the way past an entry that cannot be applied.</summary>
+    public IHoldHost? HoldHost { get; init; }
+
     /// <summary>Adjusts the settings of the log when it is opened.</summary>
     public Func<RaftLogOptions, RaftLogOptions>? ConfigureLog { get; init; }
 

@@ -253,7 +253,7 @@ public sealed class SnapshotManager
     /// Within a step: counts the entries, up to the given index, that the external reader still needs (see
     /// <see cref="RetainAfter"/>). Returns 0 if some of those entries have already been compacted.
     /// </summary>
-    private long RetainedCount(long through)
+    internal long RetainedCount(long through)
     {
         Affinity.Require(ThreadRole.Consensus);
         return RetainAfter?.Invoke() is { } after && after >= _replica.Files!.Log!.Base.Index
@@ -270,6 +270,7 @@ public sealed class SnapshotManager
     /// <summary>Why no snapshot can be taken now, or null.</summary>
     private string? GetBlockedReason() => _isInstalling || (_replica.Files is { IsMember: true } && !_replica.IsStarted)
         ? Loading
+        : _replica.Holds?.IsBeforeItsSkip(_loop.AppliedIndex) == true ? "an entry is being skipped"
         : _format.BlockedReason ?? (_loop.AppliedIndex == 0 ? "nothing has been applied yet" : null);
 
     private Task<string?> Begin(bool keepsTail, string? exportPath = null)

@@ -6,8 +6,8 @@ namespace Raft.Storage.Links;
 /// <summary>
 /// The kinds of frame between nodes. The values are part of the wire format: 1 to 9 are Raft's messages, 10 to 12 are
 /// reserved for the Redis server's request proxy, 13 to 16 forward proposals and query log progress, and 20 to 24
-/// compare the members' state digests (<see cref="StateDigests"/>). Values of 32 and above belong to the protocol of
-/// <see cref="RaftNode{TResult}"/>.
+/// compare the members' state digests (<see cref="StateDigests"/>). 28 to 30 belong to <see cref="EntryHolds"/>, and
+/// values of 32 and above to the protocol of <see cref="RaftNode{TResult}"/>.
 /// </summary>
 internal enum PeerFrame : byte
 {
@@ -39,6 +39,13 @@ internal enum PeerFrame : byte
 
     /// <summary>A member whose state differs from the majority's asks the leader for a snapshot.</summary>
     ReloadWanted = 24,
+
+    /// <summary>The leader asks whether a member is held, or for its promise not to apply an entry.</summary>
+    HoldPoll = 28,
+    HoldReport = 29,
+
+    /// <summary>The leader refuses to skip an entry.</summary>
+    SkipAnswer = 30,
 
     /// <summary>The handshake of a member's main connection.</summary>
     Greeting = 32,

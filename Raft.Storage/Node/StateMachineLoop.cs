@@ -30,7 +30,6 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
     // Null unless the state machine keeps its state in a database of its own.
     private readonly DurableState<TResult>? _durable;
     private readonly Watchers<TResult> _watchers;
-    private readonly HashSet<long> _skippedEntries;
     private readonly ILogger _logger;
     private readonly Action<LogEntry>? _observer;
     private TimeSpan _stopTimeout;
@@ -47,7 +46,9 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         _typed = machine as INodeBound<TResult>;
         _watchers = watchers;
         _results = new TokenResults<TResult>(machine as IResultFormat<TResult>);
-        _skippedEntries = [.. options.SkippedEntries];
+        foreach (long index in options.SkippedEntries)
+            Gate.Skip(new EntryPart(index, EntryPart.Whole));
+
         LimitStop(options.Timeout);
         _logger = logger;
         _observer = options.EntryObserver;
@@ -206,7 +207,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         {
             SetApplied(entry.Id, entry.Time);
         }
-        else if (_skippedEntries.Contains(entry.Index))
+        else if (Gate.IsSkipped(entry.Index))
         {
             _logger.LogWarning("Entry {Entry} is passed over", entry.Id);
             _typed?.OnSkipped(entry);
@@ -238,7 +239,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
     /// </summary>
     private void Replay(in LogEntry entry)
     {
-        if (entry.Type == EntryType.Application && !_skippedEntries.Contains(entry.Index)
+        if (entry.Type == EntryType.Application && !Gate.IsSkipped(entry.Index)
             && TokenEntry.TryRead(entry.Payload, out Guid token, out _) && !_results.TryFind(token, entry.Time, out _)
             && _durable!.ResultOf(entry.Index) is { } result)
         {

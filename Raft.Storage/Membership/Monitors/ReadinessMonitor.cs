@@ -8,8 +8,8 @@ namespace Raft.Storage.LowLevel;
 /// <summary>Whether a node can serve requests. Load balancers and rolling updates wait for that.</summary>
 /// <param name="Role">The node's role; null outside a cluster.</param>
 /// <param name="NotReadyReason">
-/// Null if the node is ready; otherwise one word: uninitialized, removed, joining, loading, electing, disconnected,
-/// stalled or behind.
+/// Null if the node is ready; otherwise one word: uninitialized, removed, joining, loading, held, electing,
+/// disconnected, stalled or behind.
 /// </param>
 /// <param name="WasRecentlyReady">
 /// Whether the node was ready within about the last request timeout. A load balancer uses this to keep a node through a
@@ -87,6 +87,7 @@ internal sealed class ReadinessMonitor
             // that keeps reporting it. So a node that loads a snapshot after startup reports "loading" only while it
             // counts as recently ready, and "behind" after that.
             MembershipPhase.Loading => _hasLoaded && !WasRecentlyReady ? "behind" : "loading",
+            _ when _context.Replica.Holds?.Held is not null => "held",
             _ when state.Leader == 0 => "electing",
             _ when !_formation.IsComplete => "joining",
             _ when !_context.Replica.ReachesLeader => "disconnected",

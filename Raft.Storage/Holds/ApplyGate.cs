@@ -1,0 +1,130 @@
+namespace Raft.Storage.Holds;
+
+/// <summary>
+/// What an apply loop passes before and after each command. It marks the command, knows which commands are skipped,
+/// and keeps a command from being confirmed while this member has promised not to apply its entry. Thread-safe.
+/// </summary>
+/// <remarks>
+/// The apply loop stores its position and then reads <see cref="_watchedThrough"/>, without a barrier between the two.
+/// The other side stores that field and then reads the position, and pays for the barrier on all processors. So at
+/// least one of them sees the other's store, and the usual path needs no atomic instruction.
+/// </remarks>
+internal sealed class ApplyGate
+{
+    private readonly object _lock = new();
+    private readonly List<EntryPart> _skipped = [];
+    private volatile bool _isClosed;
+
+    // No later entry is skipped or promised.
+    private long _watchedThrough;
+
+    // The last command of this run that has asked to be confirmed.
+    private long _confirmed;
+
+    // The entry of the promise, and the value of _confirmed when it was given.
+    private long _promised;
+    private long _confirmedBeforePromise;
+
+    /// <summary>Replaced only before the first entry, and by <see cref="Close"/>.</summary>
+    public ApplyMark Mark { get; set; } = ApplyMark.InMemory();
+
+    public bool IsClosed => _isClosed;
+
+    /// <summary>The last command that this run has applied. A promise keeps it from moving within its entry.</summary>
+    public long Reached
+    {
+        get
+        {
+            lock (_lock)
+                return _promised != 0 ? _confirmedBeforePromise : Volatile.Read(ref _confirmed);
+        }
+    }
+
+    /// <summary>Returns false if the command is skipped.</summary>
+    public bool Begin(long index, int ordinal)
+    {
+        Mark.Running = EntryPart.PositionOf(index, ordinal);
+        return !IsSkipped(index, ordinal);
+    }
+
+    /// <exception cref="OperationCanceledException">The replica has stopped during a promise.</exception>
+    public void Confirm(long index, int ordinal)
+    {
+        long position = EntryPart.PositionOf(index, ordinal);
+        Volatile.Write(ref _confirmed, position);
+        if (index <= Volatile.Read(ref _watchedThrough))
+            WaitWhilePromised(index, position);
+    }
+
+    public bool IsSkipped(long index, int ordinal = 0) =>
+        index <= Volatile.Read(ref _watchedThrough) && IsListed(EntryPart.PositionOf(index, ordinal));
+
+    public void Skip(EntryPart part)
+    {
+        lock (_lock)
+        {
+            _skipped.Add(part);
+            Watch(part.Index);
+        }
+    }
+
+    /// <summary>Confirms no further command of an entry. The index 0 withdraws the promise.</summary>
+    public void Promise(long index)
+    {
+        lock (_lock)
+        {
+            if (index == _promised)
+                return;
+
+            Watch(index);
+            Interlocked.MemoryBarrierProcessWide();
+            (_promised, _confirmedBeforePromise) = (index, Volatile.Read(ref _confirmed));
+            Monitor.PulseAll(_lock);
+        }
+    }
+
+    /// <summary>Leaves the mark as it is for the next run: a stop that abandons a command counts as a death.</summary>
+    public void Close()
+    {
+        lock (_lock)
+        {
+            if (!_isClosed)
+                (Mark, _isClosed) = (ApplyMark.InMemory(), true);
+
+            Monitor.PulseAll(_lock);
+        }
+    }
+
+    private void Watch(long index) => Volatile.Write(ref _watchedThrough, Math.Max(_watchedThrough, index));
+
+    private bool IsListed(long position)
+    {
+        lock (_lock)
+        {
+            foreach (EntryPart part in _skipped)
+            {
+                if (part.Includes(position))
+                    return true;
+            }
+
+            return false;
+        }
+    }
+
+    /// <summary>The leader's decision ends this wait, as its verdict ends that of a long script.</summary>
+    private void WaitWhilePromised(long index, long position)
+    {
+        lock (_lock)
+        {
+            while (_promised == index && position > _confirmedBeforePromise)
+            {
+                if (_isClosed)
+                    throw new OperationCanceledException("The replica has stopped.");
+
+                WaitForDecision(index);
+            }
+        }
+    }
+
+    private void WaitForDecision(long index) => Platform.Wait(_lock, () => _promised != index || _isClosed);
+}

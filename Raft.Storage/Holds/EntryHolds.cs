@@ -1,0 +1,530 @@
+using System.ComponentModel;
+using System.Diagnostics.CodeAnalysis;
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+using Raft.Storage.Holds;
+using Raft.Storage.Links;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// The way past an entry that ends or hangs the process. A member that has died twice in the same entry starts
+/// <i>held</i>: it votes and replicates, but applies only the entries before that one. The operator then lets it try
+/// again, has it load the leader's snapshot, or skips the entry on all members.
+/// </summary>
+/// <remarks>
+/// <para>
+/// A skip is an entry too, and so it comes after the entry that it concerns. A held member therefore reads the
+/// committed log ahead of its state machine, and records each skip in a file, for the next replay. No snapshot is taken
+/// between a skipped entry and its skip. Afterwards one is taken and the entry is compacted, so new members never get
+/// it. A member that meets a skip for an entry that it has applied knows that its state is wrong, and reloads it.
+/// </para>
+/// <para>
+/// The members talk through frames of their own, which need neither a login nor the apply loop.
+/// </para>
+/// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
+[Experimental(LowLevelApi.Id)]
+public sealed class EntryHolds
+{
+    /// <summary>The file in a member's data directory that records skips.</summary>
+    public const string FileName = HoldFile.FileName;
+
+    private const int SlowMilliseconds = 2000;
+
+    // In election timeouts: how long a request to skip waits, and how long a hold lasts that may have no cause.
+    private const int TimeoutFactor = 10;
+
+    // Reading ahead holds the consensus lock, so each call reads only about this much.
+    private const long LookAheadBytes = 4 * 1024 * 1024;
+    private const int EntryOverhead = 64;
+
+    private readonly RaftReplica _replica;
+    private readonly IHoldHost _host;
+    private readonly IPeerLinks _links;
+    private readonly ReplicaOptions _options;
+    private readonly ApplyGate _gate;
+    private readonly HoldCoordinator _coordinator;
+    private readonly byte _skipKind;
+    private HoldFile _file = null!;
+    private Call? _call;
+    private volatile EntryPart? _held;
+    private volatile EntryPart? _slow;
+    private volatile LoggedSkip[] _skips = [];
+
+    // The committed entries up to here were examined for skips, since this many snapshots had been installed.
+    private long _seen;
+    private long _snapshotsReceived;
+
+    // The latest poll that this member has acted on, and the leader's applied index in it.
+    private (long Term, long Round) _polled;
+    private long _leaderApplied;
+
+    // The running command, and since when it runs while there is a leader.
+    private (long Position, long Since) _running;
+    private long _startedAt;
+    private long _nextHeartbeatAt;
+    private long _nextRequestAt;
+    private bool _wantsSnapshot;
+    private bool _mustReload;
+    private bool _awaitsRestart;
+
+    internal EntryHolds(RaftReplica replica, IHoldHost host, IPeerLinks links, ReplicaOptions options)
+    {
+        (_replica, _host, _links, _options) = (replica, host, links, options);
+        (_gate, _skipKind) = (replica.Loop.Gate, host.SkipEntryKind);
+        _coordinator = new HoldCoordinator(replica, this, host, links);
+        if (!host.IsOffline)
+            replica.Housekeeping += OnTick;
+
+        replica.StateChanged += _ => _coordinator.OnLeaderChanged();
+    }
+
+    /// <summary>The command before whose entry this member is held; null if it is not held.</summary>
+    public EntryPart? Held => _held;
+
+    /// <summary>The command that this member has been applying for two seconds or more; otherwise null.</summary>
+    public EntryPart? Slow => _slow;
+
+    /// <summary>The committed skips of which this member knows.</summary>
+    public IEnumerable<EntryPart> Skipped => _skips.Select(static skip => skip.Part);
+
+    private ApplyMark Mark => _gate.Mark;
+
+    private long Now => _replica.Time.Milliseconds();
+
+    private long Applied => _replica.Loop.AppliedIndex;
+
+    private long Reached => Math.Max(_gate.Reached, EntryPart.PositionOf(Applied, EntryPart.Whole));
+
+    private bool WantsPolls => _held is not null || _file.Promise.Index != 0 || _call is not null;
+
+    /// <summary>What an entry of the log skips; null for any other entry.</summary>
+    /// <param name="entry">The entry.</param>
+    /// <param name="kind">The host's <see cref="IHoldHost.SkipEntryKind"/>.</param>
+    public static EntryPart? SkipOf(in LogEntry entry, byte kind) => HoldCodec.SkipOf(entry, kind);
+
+    /// <summary>
+    /// Requests a skip in the files of a stopped member. It then starts held, and repeats the request to its leader
+    /// until the entry is skipped, or is found to be applied.
+    /// </summary>
+    /// <returns>
+    /// What is to be skipped: the command in which this member has died, or else the whole entry. Null if nothing was
+    /// recorded, because this member has applied the entry and the request is not forced.
+    /// </returns>
+    /// <exception cref="StorageException">The files are damaged.</exception>
+    /// <exception cref="IOException">The files cannot be written.</exception>
+    public static EntryPart? RequestSkip(ReplicaFiles files, long index, bool isForced)
+    {
+        ApplyMark mark = ApplyMark.Open(files);
+        EntryPart part = EntryPart.IndexOf(mark.Suspect) == index
+            ? EntryPart.At(mark.Suspect)! : new EntryPart(index, EntryPart.Whole);
+        if (mark.Passed >= part.Start && !isForced)
+            return null;
+
+        new HoldFile(files) { Requested = part, IsForced = isForced }.Save();
+        return part;
+    }
+
+    /// <summary>Asks the leader to skip an entry at which a member is held, or which a member is applying.</summary>
+    /// <param name="index">The entry. Of its commands, only the one at which the member is stuck is skipped.</param>
+    /// <param name="isForced">
+    /// Whether to disregard members that do not answer, and those that applied the entry only before a restart.
+    /// </param>
+    /// <returns>The outcome, and the member that has caused a refusal.</returns>
+    public Task<(SkipOutcome Outcome, int Member)> SkipAsync(long index, bool isForced)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegativeOrZero(index);
+        Call? call = null;
+        _replica.Step(server =>
+        {
+            call = BeginCall(server, index, isForced);
+            Report(server);
+        });
+        return call?.Result.Task ?? Task.FromResult((SkipOutcome.Unknown, 0));
+    }
+
+    /// <summary>Lets a held member try once more. False if it is not held, or a skip is being decided.</summary>
+    public bool Retry()
+    {
+        bool isRetried = false;
+        _replica.Step(server =>
+        {
+            if (_held is null || _file.Promise.Index != 0)
+                return;
+
+            isRetried = true;
+            EndCall(SkipOutcome.Unknown, 0);
+            WithdrawRequest();
+            Mark.AllowRetry();
+            Update(server);
+        });
+        return isRetried;
+    }
+
+    /// <summary>Has a held member load the leader's snapshot. False unless the leader has applied the entry.</summary>
+    public bool Reload() => _replica.Read(_ => _wantsSnapshot = _leaderApplied >= _held?.Index, false);
+
+    /// <summary>Offline: skips a command whose skip is not in this member's log. Call it before the entry.</summary>
+    public void Assume(EntryPart skipped) => _gate.Skip(skipped);
+
+    /// <exception cref="StorageException">The record of skips is damaged.</exception>
+    internal void Open() => _file = new HoldFile(_replica.Files!);
+
+    /// <summary>At the start, under the lock and before any entry is delivered.</summary>
+    internal void Start(RaftServer server)
+    {
+        Affinity.Require(ThreadRole.Consensus);
+        _file.Skips.ForEach(skip => _gate.Skip(skip.Part));
+        if (_host.IsOffline)
+        {
+            if (_file.Requested is { } requested)
+                _gate.Skip(requested);
+
+            ReadAhead(server.Cursors.Last, long.MaxValue);
+            return;
+        }
+
+        try
+        {
+            _gate.Mark = ApplyMark.Open(_replica.Files!);
+        }
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
+        {
+            _options.Logger.LogWarning("An entry that ends this node cannot be found: {Reason}", exception.Message);
+        }
+
+        if (Mark.ChangeEnvironment(_host.Environment) && Mark.IsHeld)
+            RetryBecause("its build or its memory has changed");
+
+        (_skips, _startedAt) = ([.. _file.Skips], Now);
+        _polled = (_file.Promise.Term, _file.Promise.Round);
+        _gate.Promise(_file.Promise.Index);
+        Update(server);
+    }
+
+    /// <summary>Called under the lock.</summary>
+    internal void Stop()
+    {
+        _gate.Close();
+        EndCall(SkipOutcome.Unknown, 0);
+    }
+
+    /// <summary>Whether a snapshot at this index would hide that an entry before it was skipped. Thread-safe.</summary>
+    internal bool IsBeforeItsSkip(long index) =>
+        Array.Exists(_skips, skip => index >= skip.Part.Index && index < skip.LoggedAt);
+
+    internal bool HasSkipIn(long index) => Array.Exists(_skips, skip => skip.Part.Index == index);
+
+    internal bool IsSkipped(EntryPart part) => _gate.IsSkipped(part.Index, part.Ordinal);
+
+    /// <summary>Called for every committed entry, before the host gets it.</summary>
+    internal void OnDelivering(in LogEntry entry)
+    {
+        if (entry.Index <= _seen)
+            return;
+
+        _seen = entry.Index;
+        if (HoldCodec.SkipOf(entry, _skipKind) is { } part)
+            OnSkip(part, entry.Index);
+    }
+
+    internal void Receive(RaftServer server, int from, PeerFrame kind, ref ByteReader reader)
+    {
+        if (kind == PeerFrame.HoldReport)
+            _coordinator.OnReport(server, from, HoldCodec.ReadReport(ref reader));
+        else if (kind == PeerFrame.HoldPoll)
+            OnPoll(server, HoldCodec.ReadPoll(ref reader));
+        else
+            OnAnswer(server, HoldCodec.ReadAnswer(ref reader));
+    }
+
+    /// <summary>Reads ahead in the committed log, and returns whether all skips up to an index are known.</summary>
+    internal bool HasSeen(RaftServer server, long index)
+    {
+        if (_seen < index)
+            ReadAhead(server.Cursors.Committed, LookAheadBytes);
+
+        return _seen >= index;
+    }
+
+    internal void OnPoll(RaftServer server, in HoldPoll poll)
+    {
+        Affinity.Require(ThreadRole.Consensus);
+        if (poll.Term != server.Term || (poll.Term, poll.Round).CompareTo(_polled) < 0
+            || !HasSeen(server, poll.DecidedThrough) || _awaitsRestart)
+        {
+            return;
+        }
+
+        (_polled, _leaderApplied) = ((poll.Term, poll.Round), poll.Applied);
+        Promise promise = poll.Promise > Applied ? new Promise(poll.Promise, poll.Term, poll.Round) : default;
+        if (promise != _file.Promise)
+        {
+            _file.Promise = promise;
+            _file.Save();
+            _gate.Promise(promise.Index);
+        }
+
+        Update(server);
+        if (poll.Applied >= _held?.Index && MayRetryDespite(Evidence.Slow))
+        {
+            RetryBecause("the leader has applied it");
+            Update(server);
+        }
+
+        // Answering the leader's own poll matters only for an attempt. Otherwise it would begin the next poll.
+        if (server.Role != RaftRole.Leader || poll.Promise != 0)
+            Report(server);
+    }
+
+    internal void OnAnswer(RaftServer server, in SkipAnswer answer)
+    {
+        if (_call is not { } call || call.Request.Id != answer.RequestId)
+            return;
+
+        if (answer.Outcome != SkipOutcome.Skipped && _file.Requested?.Index == call.Request.Index)
+        {
+            _options.Logger.LogWarning("Entry {Index} is not skipped: {Outcome} (node {Member})",
+                call.Request.Index, answer.Outcome, answer.Member);
+            if (answer.Outcome is not (SkipOutcome.MemberUnreachable or SkipOutcome.MemberTooOld))
+                WithdrawRequest();
+        }
+
+        Update(server);
+        EndCall(answer.Outcome, answer.Member);
+    }
+
+    private void OnTick(RaftServer server)
+    {
+        if (_snapshotsReceived != _replica.Snapshots.ReceivedCount && !_replica.Loop.IsInstallingSnapshot)
+            (_snapshotsReceived, _seen) = (_replica.Snapshots.ReceivedCount, 0); // the host has dropped what it saw
+
+        WatchRunningCommand(server);
+        if (WantsPolls || _slow is not null)
+            ReadAhead(server.Cursors.Committed, LookAheadBytes);
+
+        if (_held is not null && MayRetryDespite(Evidence.None) && Now - _startedAt >= TimeoutOf(server))
+            RetryBecause("nothing shows that the entry has ended the process");
+
+        Update(server);
+        if (Now < _nextHeartbeatAt)
+            return;
+
+        _nextHeartbeatAt = Now + (long)server.Options.HeartbeatInterval.TotalMilliseconds;
+        if (Now >= _call?.Deadline)
+            EndCall(SkipOutcome.Unknown, 0);
+
+        if (_call is null && _file.Requested is { } requested && server.Leader != 0 && Now >= _nextRequestAt)
+            _nextRequestAt = BeginCall(server, requested.Index, _file.IsForced).Deadline;
+
+        if (WantsPolls)
+            Report(server);
+
+        _coordinator.OnHeartbeat(server);
+        CompactSkippedEntries(server);
+    }
+
+    private void WatchRunningCommand(RaftServer server)
+    {
+        // Without a leader, a command may merely be waiting for one.
+        long position = Mark.Running;
+        if (position != _running.Position || (server.Leader == 0 && _slow is null))
+            _running = (position, Now);
+
+        long slow = position != 0 && Now - _running.Since >= SlowMilliseconds ? position : 0;
+        if (slow == (_slow?.Position ?? 0))
+            return;
+
+        Mark.NoteSlow(slow);
+        _slow = EntryPart.At(slow);
+        _host.OnChanged();
+    }
+
+    /// <summary>Makes the hold, in Raft and for the host, follow from the mark and the file.</summary>
+    private void Update(RaftServer server)
+    {
+        long applied = Applied;
+        if (EntryPart.At(Mark.Suspect) is { } suspect)
+        {
+            if (suspect.Index <= applied)
+                Mark.ClearSuspect();
+            else if (IsSkipped(suspect))
+                Mark.AllowRetry();
+        }
+
+        if (_file.Requested is { } requested && (requested.Index <= applied || IsSkipped(requested)))
+            WithdrawRequest();
+
+        EntryPart? held = Mark.IsHeld && !(_file.Requested?.Position < Mark.Suspect)
+            ? EntryPart.At(Mark.Suspect) : _file.Requested;
+        long holdAt = Earlier(held?.Index ?? 0, _file.Promise.Index > applied ? _file.Promise.Index : 0);
+        if (holdAt != server.HeldAt)
+            server.HoldAt(holdAt);
+
+        if (held?.Position != _held?.Position)
+        {
+            (_held, _wantsSnapshot) = (held, false);
+            _host.OnChanged();
+        }
+
+        if (_mustReload)
+        {
+            _mustReload = false;
+            _replica.Digests.Reload(server);
+        }
+
+        if (_call is { IsSkipped: true })
+            EndCall(SkipOutcome.Skipped, 0);
+
+        static long Earlier(long one, long other) => one == 0 || other == 0 ? one + other : Math.Min(one, other);
+    }
+
+    private void ReadAhead(long through, long budget)
+    {
+        RaftLog log = _replica.Files!.Log!;
+        _seen = Math.Max(_seen, Math.Max(Applied, log.Base.Index));
+        while (_seen < through && budget > 0)
+        {
+            foreach (ref readonly LogEntry entry in
+                log.Slice(_seen + 1, int.CreateSaturating(through - _seen), LookAheadBytes).Span)
+            {
+                budget -= entry.Payload.Length + EntryOverhead;
+                OnDelivering(entry);
+                if (!_host.IsOffline && !(Applied + 1 >= _held?.Index))
+                    _host.OnLookAhead(entry);
+            }
+        }
+    }
+
+    /// <summary>Handles a committed skip. This may be a callback of Raft, so the rest is left to Update.</summary>
+    private void OnSkip(EntryPart part, long loggedAt)
+    {
+        if (_host.IsOffline)
+        {
+            _gate.Skip(part);
+            return;
+        }
+
+        _coordinator.OnSkipCommitted(loggedAt);
+        if (IsSkipped(part) || _awaitsRestart)
+            return; // a skip that is read again does not answer a request for another command of its entry
+
+        if (_call?.Request.Index == part.Index)
+            _call.IsSkipped = true;
+
+        // A member that was not asked has made no promise, and its apply loop may be anywhere.
+        _gate.Promise(part.Index);
+        if (Reached >= part.Start)
+        {
+            _options.Logger.LogError(
+                "Entry {Index} was skipped, but this node has applied it. It serves nothing until it has reloaded its "
+                + "state", part.Index);
+            _replica.Loop.Enqueue(() => _replica.Loop.DiscardsEntries = true);
+            _mustReload = true;
+        }
+        else
+        {
+            _options.Logger.LogWarning("Entry {Index} is skipped at an operator's request", part.Index);
+            _file.Skips.Add(new LoggedSkip(part, loggedAt));
+            _file.Promise = default; // a promise is given only when all earlier skips are known, so this one ends it
+            _file.Save();
+            _skips = [.. _file.Skips];
+            _awaitsRestart = part.Includes(Mark.Running);
+            _gate.Skip(part);
+        }
+
+        if (_awaitsRestart)
+            _host.OnRunningCommandSkipped(part);
+        else
+            _gate.Promise(_file.Promise.Index);
+    }
+
+    /// <summary>Keeps skipped entries from members that join or lag: they get a snapshot instead.</summary>
+    private void CompactSkippedEntries(RaftServer server)
+    {
+        foreach ((EntryPart part, long loggedAt) in _skips)
+        {
+            if (_replica.Files!.Log!.Base.Index >= part.Index || Applied < loggedAt || _replica.Snapshots.IsInProgress)
+                continue;
+
+            if ((server.Status().Snapshot?.Last.Index ?? 0) < loggedAt)
+                _replica.Loop.Enqueue(_replica.Snapshots.TakeUnlessPaused);
+            else if (_replica.Snapshots.RetainedCount(part.Index) == 0)
+                server.CompactLog(part.Index);
+        }
+    }
+
+    private void Report(RaftServer server)
+    {
+        HoldReport report = new()
+        {
+            Term = server.Term,
+            Round = _polled.Term == server.Term ? _polled.Round : 0,
+            Reached = Reached,
+            Passed = Mark.Passed,
+            Current = _held?.Position ?? Mark.Running,
+            IsHeld = _held is not null,
+            WantsPolls = WantsPolls,
+            WantsSnapshot = _wantsSnapshot,
+            Request = _call is { IsSkipped: false } ? _call.Request : default,
+        };
+        if (server.Role == RaftRole.Leader)
+            _coordinator.OnReport(server, server.NodeId, report);
+        else if (server.Leader != 0 && _host.IsSupportedBy(server.Leader))
+            HoldCodec.Write(_links.LinkTo(server.Leader)?.Queue, report);
+        else if (_links.LinkTo(server.Leader)?.Queue is not null)
+            OnAnswer(server, new SkipAnswer(report.Request.Id, SkipOutcome.MemberTooOld, server.Leader));
+    }
+
+    /// <summary>
+    /// Whether this member may try again without the operator. A process that is killed for another reason dies in
+    /// some entry too, and a slow entry is likely to be hit twice.
+    /// </summary>
+    private bool MayRetryDespite(Evidence tolerated) => Mark.IsHeld && (Mark.Evidence & ~tolerated) == Evidence.None
+        && _call is null && _file is { Promise.Index: 0, Requested: null };
+
+    private void RetryBecause(string reason)
+    {
+        _options.Logger.LogWarning(
+            "This node tries entry {Index} once more, because {Reason}", EntryPart.IndexOf(Mark.Suspect), reason);
+        Mark.AllowRetry();
+    }
+
+    private void WithdrawRequest()
+    {
+        if (_file.Requested is null)
+            return;
+
+        _file.Requested = null;
+        _file.Save();
+    }
+
+    private Call BeginCall(RaftServer server, long index, bool isForced)
+    {
+        EndCall(SkipOutcome.Unknown, 0);
+        return _call = new Call(
+            new SkipRequest(_options.Random.NextInt64(1, long.MaxValue), index, isForced), Now + TimeoutOf(server));
+    }
+
+    private void EndCall(SkipOutcome outcome, int member)
+    {
+        _call?.Result.SetResult((outcome, member));
+        _call = null;
+    }
+
+    private static long TimeoutOf(RaftServer server) =>
+        TimeoutFactor * (long)server.Options.ElectionTimeout.TotalMilliseconds;
+
+    /// <summary>This member's request to skip an entry, until it is answered.</summary>
+    private sealed class Call(SkipRequest request, long deadline)
+    {
+        public Completion<(SkipOutcome Outcome, int Member)> Result { get; } = new();
+
+        public SkipRequest Request => request;
+
+        public long Deadline => deadline;
+
+        public bool IsSkipped { get; set; }
+    }
+}

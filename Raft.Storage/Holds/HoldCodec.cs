@@ -1,0 +1,111 @@
+using Raft.Core;
+using Raft.Storage.Links;
+
+namespace Raft.Storage.Holds;
+
+/// <summary>The leader's question to all members, which it repeats while any of them is held or has promised.</summary>
+/// <param name="Term">The leader's term.</param>
+/// <param name="Round">Grows within the term whenever <paramref name="Promise"/> is set anew.</param>
+/// <param name="DecidedThrough">Every skip that was proposed before this round is at or before this index, or will
+/// never be committed. A member acts on the poll only once it has seen the log that far.</param>
+/// <param name="Promise">The entry that members must not apply; 0 releases them.</param>
+/// <param name="Applied">The leader's applied index.</param>
+internal readonly record struct HoldPoll(long Term, long Round, long DecidedThrough, long Promise, long Applied);
+
+/// <summary>An operator's request to skip an entry. The default value stands for none.</summary>
+internal readonly record struct SkipRequest(long Id, long Index, bool IsForced);
+
+/// <summary>A member's state, for its leader. Positions are those of <see cref="EntryPart.Position"/>.</summary>
+internal readonly record struct HoldReport
+{
+    public required long Term { get; init; }
+
+    /// <summary>The round whose promise the member keeps; 0 if it has none in this term.</summary>
+    public required long Round { get; init; }
+
+    /// <summary>The last command that its state includes.</summary>
+    public required long Reached { get; init; }
+
+    /// <summary>The last command that it has ever applied, as far as it knows.</summary>
+    public required long Passed { get; init; }
+
+    /// <summary>The command at which it is held, or which it is applying; otherwise 0.</summary>
+    public required long Current { get; init; }
+
+    public required bool IsHeld { get; init; }
+
+    public required bool WantsPolls { get; init; }
+
+    public required bool WantsSnapshot { get; init; }
+
+    public required SkipRequest Request { get; init; }
+}
+
+/// <summary>The leader's answer to a <see cref="SkipRequest"/> that adds no entry to the log.</summary>
+internal readonly record struct SkipAnswer(long RequestId, SkipOutcome Outcome, int Member);
+
+/// <summary>
+/// Encodes the frames of <see cref="EntryHolds"/>, whose fields are 8 bytes each, little-endian, in the order of their
+/// declaration. An entry that records a skip is the host's kind (1 byte) and the skipped position (8).
+/// </summary>
+internal static class HoldCodec
+{
+    private const int SkipEntrySize = 1 + 8;
+
+    public static byte[] SkipEntry(byte kind, EntryPart part)
+    {
+        byte[] payload = new byte[SkipEntrySize];
+        new ByteWriter(payload).Put(kind).Put(part.Position).End();
+        return payload;
+    }
+
+    /// <summary>What the entry skips; null for any other entry.</summary>
+    public static EntryPart? SkipOf(in LogEntry entry, byte kind) =>
+        entry is { Payload.Length: SkipEntrySize, Type: EntryType.Application } && entry.Payload.Span[0] == kind
+            ? EntryPart.At(new ByteReader(entry.Payload.Span, 1).Long()) : null;
+
+    public static void Write(IFrameQueue? queue, in HoldPoll poll) => Write(queue, PeerFrame.HoldPoll,
+        [poll.Term, poll.Round, poll.DecidedThrough, poll.Promise, poll.Applied]);
+
+    public static HoldPoll ReadPoll(ref ByteReader reader) =>
+        new(reader.Long(), reader.Long(), reader.Long(), reader.Long(), reader.Long());
+
+    public static void Write(IFrameQueue? queue, in HoldReport report) => Write(queue, PeerFrame.HoldReport,
+    [
+        report.Term, report.Round, report.Reached, report.Passed, report.Current, Bit(report.IsHeld),
+        Bit(report.WantsPolls), Bit(report.WantsSnapshot), report.Request.Id, report.Request.Index,
+        Bit(report.Request.IsForced),
+    ]);
+
+    public static HoldReport ReadReport(ref ByteReader reader) => new()
+    {
+        Term = reader.Long(),
+        Round = reader.Long(),
+        Reached = reader.Long(),
+        Passed = reader.Long(),
+        Current = reader.Long(),
+        IsHeld = reader.Long() != 0,
+        WantsPolls = reader.Long() != 0,
+        WantsSnapshot = reader.Long() != 0,
+        Request = new SkipRequest(reader.Long(), reader.Long(), reader.Long() != 0),
+    };
+
+    public static void Write(IFrameQueue? queue, in SkipAnswer answer) =>
+        Write(queue, PeerFrame.SkipAnswer, [answer.RequestId, (long)answer.Outcome, answer.Member]);
+
+    public static SkipAnswer ReadAnswer(ref ByteReader reader) =>
+        new(reader.Long(), (SkipOutcome)reader.Long(), (int)reader.Long());
+
+    private static long Bit(bool value) => value ? 1 : 0;
+
+    /// <summary>Without a queue the frame is dropped. All of them are repeated.</summary>
+    private static void Write(IFrameQueue? queue, PeerFrame kind, long[] fields) =>
+        queue?.Append(PeerCodec.HeaderSize + (fields.Length * sizeof(long)), (kind, fields), static (span, in frame) =>
+        {
+            ByteWriter writer = new ByteWriter(span).Put(span.Length - sizeof(int)).Put((byte)frame.kind);
+            foreach (long field in frame.fields)
+                writer = writer.Put(field);
+
+            writer.End();
+        });
+}

@@ -1,0 +1,242 @@
+using Raft.Core;
+using Raft.Storage.Links;
+
+namespace Raft.Storage.Holds;
+
+/// <summary>
+/// The leader's side of <see cref="EntryHolds"/>. It decides requests to skip an entry, one at a time, and helps held
+/// members: it sends its snapshot to one that asks, and if it is held itself, hands over to a member that is not. Used
+/// under the consensus lock.
+/// </summary>
+/// <remarks>
+/// A skip is proposed only after every member has promised not to apply the entry, and has reported that it has not
+/// done so before. The polls keep asking for that promise until the skip is committed or refused. A new leader polls
+/// only after it has committed an entry of its own term, which settles every skip of its predecessors.
+/// </remarks>
+internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHoldHost host, IPeerLinks links)
+{
+    // How many election timeouts the leader waits for the members' promises.
+    private const int TimeoutFactor = 3;
+
+    // The last answer to each member, so that a request that is repeated because its answer is late is not tried again.
+    private readonly Dictionary<int, SkipAnswer> _answers = [];
+    private Attempt? _attempt;
+    private long _round = 1;
+    private long _decidedThrough;
+    private bool _isPollWanted;
+
+    private long Now => replica.Time.Milliseconds();
+
+    /// <summary>Called once for each heartbeat interval.</summary>
+    public void OnHeartbeat(RaftServer server)
+    {
+        if (server.Role != RaftRole.Leader || !(_isPollWanted || _attempt is not null) || !IsReady(server))
+            return;
+
+        Poll(server);
+        Decide(server);
+    }
+
+    public void OnReport(RaftServer server, int member, in HoldReport report)
+    {
+        Affinity.Require(ThreadRole.Consensus);
+        if (server.Role != RaftRole.Leader || report.Term != server.Term || !IsReady(server))
+            return;
+
+        _isPollWanted |= report.WantsPolls;
+        if (_attempt is { } attempt)
+        {
+            if (report.Round == _round)
+            {
+                attempt.Reports[member] = report;
+                Decide(server);
+            }
+        }
+        else if (report.Request.Index != 0)
+        {
+            Begin(server, member, report.Request);
+        }
+        else if (member != server.NodeId)
+        {
+            Help(server, member, report);
+        }
+    }
+
+    /// <summary>Called for every committed skip. It must not call into Raft.</summary>
+    public void OnSkipCommitted(long loggedAt)
+    {
+        if (_decidedThrough == 0)
+            return;
+
+        _decidedThrough = Math.Max(_decidedThrough, loggedAt);
+        if (_attempt?.ProposedAt == loggedAt)
+            EndAttempt();
+    }
+
+    public void OnLeaderChanged()
+    {
+        // The round keeps growing, so that it does not repeat within a term.
+        (_attempt, _decidedThrough, _isPollWanted) = (null, 0, false);
+        _round++;
+        _answers.Clear();
+    }
+
+    /// <summary>Whether this leader knows all skips of earlier terms.</summary>
+    private bool IsReady(RaftServer server)
+    {
+        long committed = server.Cursors.Committed;
+        if (_decidedThrough == 0 && replica.Files!.Log!.TermAt(committed) == server.Term)
+            _decidedThrough = committed;
+
+        return _decidedThrough != 0 && own.HasSeen(server, _decidedThrough);
+    }
+
+    private void Begin(RaftServer server, int member, SkipRequest request)
+    {
+        if (_answers.TryGetValue(member, out SkipAnswer earlier) && earlier.RequestId == request.Id)
+        {
+            Answer(server, member, earlier);
+        }
+        else if (request.Index > server.Cursors.Committed)
+        {
+            Answer(server, member, new SkipAnswer(request.Id, SkipOutcome.NotStuck, 0));
+        }
+        else
+        {
+            long timeout = TimeoutFactor * (long)server.Options.ElectionTimeout.TotalMilliseconds;
+            _attempt = new Attempt(member, request, Now + timeout);
+            _round++;
+            Poll(server);
+        }
+    }
+
+    private void EndAttempt()
+    {
+        (_attempt, _isPollWanted) = (null, true);
+        _round++;
+    }
+
+    private void Poll(RaftServer server)
+    {
+        _isPollWanted = false;
+        HoldPoll poll =
+            new(server.Term, _round, _decidedThrough, _attempt?.Request.Index ?? 0, replica.Loop.AppliedIndex);
+        foreach (int member in MembersWithState(server).Where(id => id != server.NodeId))
+        {
+            if (host.IsSupportedBy(member))
+                HoldCodec.Write(links.LinkTo(member)?.Queue, poll);
+            else if (own.Held is not null && _attempt is null && links.LinkTo(member)?.Queue is not null)
+                server.TransferLeadership(member); // a member of an earlier release is never held
+        }
+
+        own.OnPoll(server, poll);
+    }
+
+    private void Decide(RaftServer server)
+    {
+        if (_attempt is not { ProposedAt: 0 } attempt || Judge(server, attempt) is not var (outcome, member))
+            return;
+
+        if (outcome == SkipOutcome.Skipped && attempt.Part is { } part && !own.IsSkipped(part))
+        {
+            // The proposal fails during a transfer of leadership, and is then repeated.
+            if (server.Propose(HoldCodec.SkipEntry(host.SkipEntryKind, part), out EntryId id) == ProposeResult.Accepted)
+            {
+                attempt.ProposedAt = id.Index;
+                server.Replicate();
+            }
+
+            return;
+        }
+
+        EndAttempt();
+        Answer(server, attempt.Requester, new SkipAnswer(attempt.Request.Id, outcome, member));
+        Poll(server);
+    }
+
+    /// <summary>The outcome, and the member that causes a refusal; null while reports are awaited.</summary>
+    private (SkipOutcome Outcome, int Member)? Judge(RaftServer server, Attempt attempt)
+    {
+        bool isForced = attempt.Request.IsForced;
+        int unreachable = 0;
+        foreach (int member in MembersWithState(server).Where(id => !attempt.Reports.ContainsKey(id)))
+        {
+            bool isConnected = member == server.NodeId || links.LinkTo(member)?.Queue is not null;
+            if (isConnected && member != server.NodeId && !host.IsSupportedBy(member))
+                return (SkipOutcome.MemberTooOld, member);
+
+            if (Now < attempt.Deadline)
+                return null;
+
+            unreachable = member;
+        }
+
+        EntryPart? part = attempt.Part;
+        if (part is null ? own.HasSkipIn(attempt.Request.Index) : own.IsSkipped(part))
+            return (SkipOutcome.Skipped, 0);
+
+        long start = part?.Start ?? EntryPart.PositionOf(attempt.Request.Index, 0);
+        return FirstWith(report => report.Reached >= start) is > 0 and int applied ? (SkipOutcome.Applied, applied)
+            : part is null ? (SkipOutcome.NotStuck, 0)
+            : isForced ? (SkipOutcome.Skipped, 0)
+            : FirstWith(report => report.Passed >= start) is > 0 and int passed
+                ? (SkipOutcome.AppliedBeforeRestart, passed)
+            : unreachable != 0 ? (SkipOutcome.MemberUnreachable, unreachable)
+            : (SkipOutcome.Skipped, 0);
+
+        int FirstWith(Func<HoldReport, bool> condition) =>
+            attempt.Reports.FirstOrDefault(report => condition(report.Value)).Key;
+    }
+
+    private void Answer(RaftServer server, int member, in SkipAnswer answer)
+    {
+        _answers[member] = answer;
+        if (member == server.NodeId)
+            own.OnAnswer(server, answer);
+        else
+            HoldCodec.Write(links.LinkTo(member)?.Queue, answer);
+    }
+
+    private void Help(RaftServer server, int member, in HoldReport report)
+    {
+        long index = EntryPart.IndexOf(report.Current);
+        if (report.WantsSnapshot && replica.Loop.AppliedIndex >= index)
+        {
+            if ((server.Status().Snapshot?.Last.Index ?? 0) < index)
+                replica.Loop.Enqueue(replica.Snapshots.TakeUnlessPaused);
+            else if (!server.Status().Peers.Any(peer => peer.Id == member && peer.State == PeerState.Snapshot))
+                server.SendSnapshot(member);
+        }
+        else if (own.Held is { } held && (!report.IsHeld || index > held.Index))
+        {
+            server.TransferLeadership(member);
+        }
+    }
+
+    private static IEnumerable<int> MembersWithState(RaftServer server) => server.Configuration.Members
+        .Where(static member => member.Role != MemberRole.Witness).Select(static member => member.Id);
+
+    private sealed class Attempt(int requester, SkipRequest request, long deadline)
+    {
+        public int Requester => requester;
+
+        public SkipRequest Request => request;
+
+        public long Deadline => deadline;
+
+        /// <summary>The reports of the members that have promised.</summary>
+        public SortedDictionary<int, HoldReport> Reports { get; } = [];
+
+        public long ProposedAt { get; set; }
+
+        /// <summary>
+        /// The command to skip: the one at which the requester is stuck, or else the last one at which another member
+        /// is. It is the whole entry only if no member knows more. Null if none is at the entry.
+        /// </summary>
+        public EntryPart? Part => Reports
+            .Select(report => (Member: report.Key, Part: EntryPart.At(report.Value.Current)))
+            .Where(stuck => stuck.Part?.Index == request.Index)
+            .OrderBy(stuck => (stuck.Part!.Ordinal != EntryPart.Whole, stuck.Member == requester, stuck.Part.Ordinal))
+            .LastOrDefault().Part;
+    }
+}

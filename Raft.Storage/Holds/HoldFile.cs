@@ -1,0 +1,93 @@
+using System.Buffers.Binary;
+
+namespace Raft.Storage.Holds;
+
+/// <summary>A member's promise not to apply an entry until a leader has decided whether it is skipped.</summary>
+/// <param name="Index">The entry, or 0 if there is no promise.</param>
+/// <param name="Term">The term of the poll that asked for it.</param>
+/// <param name="Round">The round of that poll.</param>
+internal readonly record struct Promise(long Index, long Term, long Round);
+
+/// <summary>A committed skip.</summary>
+/// <param name="Part">What is skipped.</param>
+/// <param name="LoggedAt">The index of the entry that says so.</param>
+internal readonly record struct LoggedSkip(EntryPart Part, long LoggedAt);
+
+/// <summary>
+/// What a member must know about skips before it replays its log. The file exists only once it has had such a thing
+/// to record, and is replaced atomically.
+/// </summary>
+/// <remarks>
+/// Layout: the format (1 byte), the store id, the promise's index, term and round, the position of the requested skip
+/// (8 bytes each), whether that is forced (1), the number of skips (4), the position and <c>LoggedAt</c> of each (8
+/// each), and a CRC-32C of all that (4).
+/// </remarks>
+internal sealed class HoldFile
+{
+    public const string FileName = "raft.held";
+
+    private const byte Format = 1;
+    private const int FixedSize = 1 + (5 * 8) + 1 + 4 + 4;
+    private const int SkipSize = 2 * 8;
+
+    private readonly ReplicaFiles _files;
+
+    /// <exception cref="StorageException">The file is damaged.</exception>
+    public HoldFile(ReplicaFiles files)
+    {
+        _files = files;
+        if (!Disk.Exists(Path))
+            return;
+
+        using IDiskFile file = Disk.Open(Path, DiskOpen.Read);
+        byte[] bytes = new byte[file.Length];
+        if (file.Read(bytes, 0) < FixedSize || bytes[0] != Format
+            || BinaryPrimitives.ReadUInt32LittleEndian(bytes.AsSpan(^4)) != Crc32C.Of(bytes.AsSpan(..^4)))
+        {
+            throw new LogDamagedException(Path, 0, "the record of skipped entries cannot be read");
+        }
+
+        ByteReader reader = new(bytes.AsSpan(), 1);
+        if (reader.Long() != files.Identity.StoreId)
+            return; // left by an earlier member
+
+        Promise = new Promise(reader.Long(), reader.Long(), reader.Long());
+        (Requested, IsForced) = (EntryPart.At(reader.Long()), reader.Byte() != 0);
+        for (int count = reader.Count(SkipSize); count > 0; count--)
+            Skips.Add(new LoggedSkip(EntryPart.At(reader.Long())!, reader.Long()));
+    }
+
+    public Promise Promise { get; set; }
+
+    /// <summary>A skip that the operator has requested while the member was stopped, and that is not decided.</summary>
+    public EntryPart? Requested { get; set; }
+
+    public bool IsForced { get; set; }
+
+    public List<LoggedSkip> Skips { get; } = [];
+
+    private IDisk Disk => _files.Directory.Disk;
+
+    private string Path => _files.Directory.PathOf(FileName);
+
+    /// <summary>Makes the present values durable.</summary>
+    public void Save()
+    {
+        byte[] bytes = new byte[FixedSize + (Skips.Count * SkipSize)];
+        ByteWriter writer = new ByteWriter(bytes).Put(Format).Put(_files.Identity.StoreId)
+            .Put(Promise.Index).Put(Promise.Term).Put(Promise.Round)
+            .Put(Requested?.Position ?? 0).Put((byte)(IsForced ? 1 : 0)).Put(Skips.Count);
+        foreach (LoggedSkip skip in Skips)
+            writer = writer.Put(skip.Part.Position).Put(skip.LoggedAt);
+
+        writer.Put((int)Crc32C.Of(bytes.AsSpan(..^4))).End();
+        using (IDiskFile file = Disk.Open(Path + ".tmp", DiskOpen.Create))
+        {
+            file.Write(bytes, 0);
+            file.Sync();
+        }
+
+        Disk.Rename(Path + ".tmp", Path);
+        Disk.SyncDirectory(_files.Path);
+    }
+}
