@@ -38,6 +38,8 @@ internal sealed class IsolatedNode : IIsolatedNode
 
     public void Receive(int leader, AppendRequest request) => Replica.Step(server => server.Receive(leader, request));
 
+    public void Skip(EntryPart part) => _host.Holds.Assume(part);
+
     public async Task RecoverAloneAsync()
     {
         if (await _host.RecoverAloneAsync().ConfigureAwait(false) is { } failure)

@@ -133,7 +133,7 @@ internal sealed class Node : INode
         Scripts.Of(state.Context).NodeLocalHandlers = static command => command is LocalCommand { RunsInScripts: true }
             ? static (_, reply) => reply.Error("ERR the node is being recovered") : null;
         return (new RaftHost(options, state.Context, state.Users,
-            (_, _) => throw new IOException("this node is isolated"), loggers), state.Context);
+            (_, _) => throw new IOException("this node is isolated"), loggers, isOffline: true), state.Context);
     }
 
     private void RequestShutdown(bool isHurried)
@@ -166,6 +166,7 @@ internal sealed class Node : INode
                 created.State.SnapshotParts.Add(DataReplacement.Of(created));
                 created.State.SnapshotParts.Add(GroupOptionState.Of(created));
                 created.State.EntryKinds[EntryPayload.GroupOptions] = new EntryKind(GroupOptionState.Of(created).Apply);
+                created.State.EntryKinds[EntryPayload.Skip] = new EntryKind(static _ => { });
                 foreach (ServerModule module in ModuleList.All)
                     module.AddState(created);
 

@@ -17,6 +17,7 @@ internal static class Program
     private static List<Subcommand> Subcommands =>
     [
         LocalCluster.Subcommand, ClusterStatus.Subcommand, Recovery.Subcommand, LogCommand.Subcommand,
+        SkipCommand.Subcommand,
         .. ModuleList.All.OfType<ISubcommandSource>().SelectMany(module => module.Subcommands),
     ];
 
@@ -92,7 +93,7 @@ internal static class Program
             return Daemon.Launch(args, input.Text, Console.Error);
         }
 
-        NodeProcess process = new(options, CreateNode, stop);
+        NodeProcess process = new(options, CreateNode, stop) { MayReexecute = input.Text.Length == 0 };
         int exitCode = await process.RunAsync().ConfigureAwait(false);
         if (exitCode != ExitCode.Success || !process.MustRestart)
             return exitCode;

@@ -55,6 +55,7 @@ internal sealed class Refusal
     public static readonly Refusal NotRelayed = new("NOTLEADER ", Temporary | Unavailable, "Failed to proxy command");
     public static readonly Refusal NotLeader = new("ERR not leader\r", RefusalTraits.NotLeader);
     public static readonly Refusal Loading = new("LOADING ", Temporary | Unavailable, "Raft module is loading data");
+    public static readonly Refusal Held = new("HELD This node ", RefusalTraits.NotLeader | Unavailable, "is held");
     public static readonly Refusal NoCluster = new("NOCLUSTER ", Unavailable, "No Raft Cluster");
     public static readonly Refusal Joining = new("NOCLUSTER ", Unavailable, "No Raft Cluster (joining now)");
     public static readonly Refusal InDoubt = new("TIMEOUT ", RefusalTraits.Transient, "not committed yet");
@@ -64,7 +65,7 @@ internal sealed class Refusal
     private static readonly Refusal[] Table =
     [
         Moved, Ask, KeysMigrating, Transferring, Overloaded, NoLeader, NoCoordinator, SlotNotServed, NotRelayed,
-        NotLeader, Loading, NoCluster, InDoubt,
+        NotLeader, Loading, Held, NoCluster, InDoubt,
         .. new[]
         {
             "MOVED", "ASK", "CLUSTERDOWN", "CROSSSLOT", "OOM", "READONLY", "NOPERM", "NOAUTH", "BUSY", "LOADING",
@@ -115,6 +116,9 @@ internal sealed class Refusal
 
     /// <summary>Whether both are of one kind, whatever their slots and addresses.</summary>
     public bool Is(Refusal kind) => _prefix == kind._prefix;
+
+    /// <summary>A refusal of the same kind, with another text after its first words.</summary>
+    public Refusal With(string rest) => new(_prefix, _traits, rest);
 
     /// <summary>Makes a redirection from <see cref="Moved"/> or <see cref="Ask"/>.</summary>
     public Refusal To(int slot, string address) => new(_prefix, _traits, $"{slot} {address}");

@@ -88,7 +88,8 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
 
     public byte[]? RefusalFor(Need need)
     {
-        if (need == Need.Member ? IsStarted : need == Need.LeaderOrProxy && ForwardsRequests)
+        bool forwards = ForwardsRequests && nodeStatus.Held is null;
+        if (need == Need.Member ? IsStarted : need == Need.LeaderOrProxy && forwards)
             return null;
 
         bool willForward = need == Need.LeaderOrProxy && options.FollowerProxy;
@@ -107,6 +108,7 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
         NodeState.Uninitialized => Refusal.NoCluster,
         NodeState.Joining => Refusal.Joining,
         NodeState.Loading => Refusal.Loading,
+        NodeState.Held => nodeStatus.Held?.Refusal ?? Refusal.Held,
         _ when server?.Role == RaftRole.Leader => null,
         _ when willForward => Refusal.Loading,
         _ when server?.Configuration.Find(server.Leader) is { } leader =>

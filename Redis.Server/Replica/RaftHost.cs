@@ -26,7 +26,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
 
     public RaftHost(
         ServerOptions options, CommandContext context, UserDirectory users, TransportDialer dial,
-        ILoggerFactory loggers)
+        ILoggerFactory loggers, bool isOffline = false)
     {
         _options = options;
         _context = context;
@@ -52,8 +52,10 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
             _logger.LogWarning("The snapshot is abandoned: the values that it still needs leave no memory for writes");
             SnapshotFormat.ReleaseView();
         });
+        HoldHost holdHost = new(Consensus, Status, context.Table, RestartSoon, _logger) { IsOffline = isOffline };
         ReplicaOptions settings = new()
         {
+            HoldHost = holdHost,
             ProposalHeader = ProposalIdPayload.Header,
             PoolsPayloads = true,
             DigestSource = digests,
@@ -80,6 +82,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         ApplyLoop.ApplyDelay = options.Raft.Failures.LogDelayApply;
         options.Table.Changed += _ => ApplyOptions();
         Replica.Scrubber.Interval = options.Raft.ScrubInterval;
+        Replica.Housekeeping += holdHost.OnHousekeeping;
         Replica.LogSynced += logEvents.OnSynced;
         Consensus.LogFailed += logEvents.OnFailed;
         Consensus.Failed += Fail;
@@ -129,6 +132,8 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     public SnapshotManager Snapshots => Replica.Snapshots;
 
     public StateDigests Digests => Replica.Digests;
+
+    public EntryHolds Holds => Replica.Holds!;
 
     public bool HasPeers => Mesh.Links.Count > 0 || (Status.State == NodeState.Loading && !Replica.IsStarted);
 
@@ -288,6 +293,10 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     bool IPeerHost.HasLanes(int version) => true;
 
     IReadOnlyList<string> IPeerHost.SeedAddresses => Membership.SeedAddresses;
+
+    /// <summary>Leaves time for the replies, and for the other members to learn what is committed.</summary>
+    private void RestartSoon() => Platform.Delay(_options.Raft.ElectionTimeout / 2).ConfigureAwait(false).GetAwaiter()
+        .OnCompleted(() => _ended.TrySetException(new RestartException()));
 
     private void OnConfigurationApplied(ClusterConfiguration configuration)
     {

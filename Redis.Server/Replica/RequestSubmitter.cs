@@ -142,7 +142,8 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
     {
         // A request may have been admitted just before this node began to load a snapshot. It is still forwarded, like
         // the client's earlier requests, instead of being refused with LOADING.
-        bool isUp = nodeStatus.State == NodeState.Up || (nodeStatus.HasStarted && pause.IsActive);
+        bool isUp = nodeStatus.State == NodeState.Up
+            || (nodeStatus is { HasStarted: true, Held: null } && pause.IsActive);
         return isUp && (server.Leader != 0 || replica.ExpectsLeader)
             && (group.ForwardsRequests || (group.SupportsProposalIds && OnlyPublishes(queue)));
     }

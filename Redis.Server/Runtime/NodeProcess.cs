@@ -24,6 +24,9 @@ internal sealed class NodeProcess(
     /// </summary>
     public bool MustRestart { get; private set; }
 
+    /// <summary>Whether a new run would get the same options, which it does not from standard input.</summary>
+    public bool MayReexecute { get; init; }
+
     /// <summary>Runs the node until it is stopped or fails, and returns the exit code.</summary>
     public async Task<int> RunAsync()
     {
@@ -80,6 +83,15 @@ internal sealed class NodeProcess(
                 return ExitCode.Success;
             }
 
+            // Before the node is disposed: that would let the skipped script end, and its effects be seen.
+            if (node.Ended.Exception?.InnerException is RestartException && !_stopRequested.Task.IsCompleted
+                && MayReexecute && Reexecution.IsSupported)
+            {
+                sink.Dispose();
+                Reexecution.Run();
+                Environment.Exit(ExitCode.MustRestart);
+            }
+
             ServiceNotification.Stopping();
             if (node.Ended.IsCompleted)
             {
@@ -120,6 +132,7 @@ internal sealed class NodeProcess(
         SocketException => ExitCode.CannotListen,
         ConfigurationException => ExitCode.BadOptions,
         NodeFaultException { IsOutOfMemory: true } => ExitCode.OutOfMemory,
+        RestartException => ExitCode.MustRestart,
         _ => null,
     };
 

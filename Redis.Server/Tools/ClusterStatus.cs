@@ -176,7 +176,10 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         foreach (MemberStatus member in members)
         {
             foreach (string field in (string[])
-                ["raft_cluster_warning", "raft_access_warning", "raft_digest_warning", "raft_backup_warning"])
+            [
+                "raft_cluster_warning", "raft_access_warning", "raft_digest_warning", "raft_backup_warning",
+                "raft_held_warning",
+            ])
             {
                 if (member.Info?.Field(field) is { Length: > 0 } warning)
                     output.WriteLine($"WARNING of node {member.Id}: {warning}");

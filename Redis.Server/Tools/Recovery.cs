@@ -195,11 +195,11 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
         return aside;
     }
 
-    /// <summary>The node's snapshot, metadata and log files in a directory.</summary>
+    /// <summary>The node's snapshot, metadata, skips and log files in a directory.</summary>
     private string[] NodeFilesIn(string directory) =>
     [
         .. Directory.EnumerateFiles(directory).Where(file => Path.GetFileName(file) is var name
-            && (name == options.DbFileName || name == MetadataFile.FileName
+            && (name == options.DbFileName || name == MetadataFile.FileName || name == EntryHolds.FileName
                 || name == options.DbFileName + SnapshotStore.DisplacedSuffix)),
         .. LogTool.SegmentsIn(directory)
             .Where(name => Path.GetFileNameWithoutExtension(name) == options.Raft.LogFileName)

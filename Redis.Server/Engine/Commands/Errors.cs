@@ -44,6 +44,9 @@ internal static class Errors
 
     public static ReadOnlySpan<byte> Overflow => "ERR increment or decrement would overflow"u8;
 
+    public static ReadOnlySpan<byte> Skipped =>
+        "ERR the request could not be applied, and an operator has skipped it. It has changed no data"u8;
+
     public static ReadOnlySpan<byte> NotInTransaction => "ERR Command not allowed inside a transaction"u8;
 
     public static ReadOnlySpan<byte> TokenReused => "ERR the token belongs to another request"u8;

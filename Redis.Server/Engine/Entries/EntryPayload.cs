@@ -54,6 +54,12 @@ internal static class EntryPayload
     public const byte ScriptAnswer = 19;
 
     /// <summary>
+    /// An operator's decision to skip a request of an earlier entry. Raft.Storage writes and reads it, and the engine
+    /// ignores it. Requires <see cref="Formats.GroupVersion.Skips"/>.
+    /// </summary>
+    public const byte Skip = 68;
+
+    /// <summary>
     /// Raises the group version, the feature level that all members support (<see cref="Formats.GroupVersion"/>, one
     /// byte). A node of release 0.1.0 does not know this kind and stops, so it cannot misapply later entries.
     /// One more byte announces <see cref="Formats.GroupVersion.ScriptShortcuts"/>. From version 6, the leader's memory

@@ -124,18 +124,54 @@ internal sealed class CommandRunner
     }
 
     /// <summary>
+    /// Prepares a request that an operator has skipped. It only advances time, and replies with an error. A token
+    /// keeps that error, so that the client's retries, which may be in the log already, do not run either.
+    /// </summary>
+    public void PrepareSkipped(ReadOnlyMemory<byte> payload, out PreparedRequest request)
+    {
+        try
+        {
+            if (_commands.HasToken(payload.Span))
+            {
+                Prepare(payload, command: null, ranges: default, out request);
+                request.IsSkipped = true;
+                return;
+            }
+        }
+        catch (Exception exception)
+            when (exception is InvalidDataException || DeterministicFault.IsDeterministic(exception))
+        {
+            // It may have been skipped because it is malformed.
+        }
+
+        _context.Reply.Error(Errors.Skipped);
+        request = default;
+        (request.Payload, request.IsQuick) = (EntryPayload.TickBytes, true);
+    }
+
+    /// <summary>
     /// Applies the prepared entry. <paramref name="client"/> is given only on the node to which the client is
     /// connected. <paramref name="ordinal"/> is the request's place in a <see cref="PipelinePayload"/>.
     /// </summary>
     public void Apply(
         in PreparedRequest request, EntryPosition entry, long time, EngineClient? client = null, int ordinal = 0)
     {
+        BeginApply(request, entry, time, client, ordinal);
+        EndApply();
+    }
+
+    /// <summary>The first half of <see cref="Apply"/>, which runs the request.</summary>
+    public void BeginApply(
+        in PreparedRequest request, EntryPosition entry, long time, EngineClient? client, int ordinal)
+    {
         Enter(request);
         _context.Step.BeginEntry(entry, time, ordinal);
         CompareMaxMemory();
         Run(request, client);
-        _context.Step.EndEntry(ExpiresActively ? MaxExpiriesPerEntry : 0);
     }
+
+    /// <summary>The second half, which lets waiters and Redis replicas see the request's changes.</summary>
+    public void EndApply() => _context.Step.EndEntry(ExpiresActively ? MaxExpiriesPerEntry : 0);
 
     /// <summary>
     /// Applies an entry without a request, such as a leader's no-op or a membership change. Such an entry advances
@@ -482,7 +518,9 @@ internal sealed class CommandRunner
 
     private void RunRequest(in PreparedRequest request, EngineClient? client)
     {
-        if (request.Command is { } command)
+        if (request.IsSkipped)
+            _context.Reply.Error(Errors.Skipped);
+        else if (request.Command is { } command)
             RunMeasured(command, request.Args, client);
         else
             _transactions.Run(request.Payload.Span, client);

@@ -17,6 +17,7 @@ internal ref struct PreparedRequest
     public CurrentRequest? Circumstances; // null if the payload has no headers
     public UserToCheck? User; // null unless the users have changed since the request was received
     public bool HasToken; // the request runs at most once (RAFT.ONCE); retries get its stored reply
+    public bool IsSkipped; // the request only stores an error for its token
     public int StoredReplyVersion; // the RESP version of the stored reply; 0 if unspecified
     public ulong? ResumedFingerprint; // for a blocking command that is proposed again: the original request's hash
     public ReadOnlyMemory<byte> Token; // the idempotency token

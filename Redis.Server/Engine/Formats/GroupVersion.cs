@@ -135,6 +135,12 @@ internal static class GroupVersion
     public const int Pipelines = 5;
 
     /// <summary>
+    /// Entries can be skipped (<see cref="Entries.EntryPayload.Skip"/>). All members must have announced this version,
+    /// but the group need not have reached it.
+    /// </summary>
+    public const int Skips = 6;
+
+    /// <summary>
     /// Behavior that was corrected to match Redis 8.8 and Valkey 9.1: ACL rules for commands that this server lacks,
     /// options after FIELDS, HRANDFIELD, the lag of consumer groups, XADD IDMP and its replication, cjson's array
     /// metatable, GEOSEARCH BYPOLYGON, and RDB version 15.

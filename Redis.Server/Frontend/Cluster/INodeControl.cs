@@ -14,6 +14,8 @@ internal interface INodeControl
 
     StateDigests Digests { get; }
 
+    EntryHolds Holds { get; }
+
     /// <summary>
     /// Whether the cluster has other nodes. Also true while this node is still loading its log and does not yet know
     /// the membership, so that it does not refuse connections from peers.

@@ -14,6 +14,9 @@ internal enum NodeState
 
     /// <summary>A member of a cluster.</summary>
     Up,
+
+    /// <summary>A member that serves no data, because it cannot apply an entry (<see cref="EntryHolds"/>).</summary>
+    Held,
 }
 
 /// <summary>The node's stage, and the conditions under which its data cannot be served.</summary>
@@ -22,11 +25,13 @@ internal sealed class NodeStatus
     private volatile int _state;
     private volatile bool _isInstalling;
     private volatile bool _isDiverged;
+    private volatile StuckEntry? _held;
 
     /// <summary>The current stage. Thread-safe.</summary>
     public NodeState State
     {
-        get => _isInstalling || _isDiverged ? NodeState.Loading : (NodeState)_state;
+        get => _isInstalling || _isDiverged ? NodeState.Loading
+            : _held is not null ? NodeState.Held : (NodeState)_state;
         set => _state = (int)value;
     }
 
@@ -49,6 +54,16 @@ internal sealed class NodeStatus
         get => _isDiverged;
         set => _isDiverged = value;
     }
+
+    /// <summary>The entry at which this node is held; null if it is not. Thread-safe.</summary>
+    public StuckEntry? Held
+    {
+        get => _held;
+        set => _held = value;
+    }
+
+    /// <summary>The entry that this node has been applying for long; otherwise null.</summary>
+    public StuckEntry? Slow { get; set; }
 
     /// <summary>
     /// Whether startup or joining has finished. Unlike <see cref="State"/>, this stays true while the node reloads its

@@ -63,8 +63,8 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
     /// <summary>Handles a subscribe command.</summary>
     private LocalResult Begin(ClientConnection client, byte[][] names, RespWriter reply, SubscriptionKind kind)
     {
-        // A node outside a cluster refuses, except on a port that a module has added (the Sentinel port).
-        if (nodeStatus.State is (NodeState.Uninitialized or NodeState.Joining)
+        // A node that is held or outside a cluster refuses, except on a module's port (the Sentinel port).
+        if (nodeStatus.State is (NodeState.Uninitialized or NodeState.Joining or NodeState.Held)
             && client.Session.ModulePort is null)
         {
             return reply.Refuse(group.RefusalFor(Need.Leader)!);

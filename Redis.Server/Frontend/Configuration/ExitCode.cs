@@ -30,6 +30,9 @@ internal static class ExitCode
     /// <summary>The node ran out of memory while applying committed entries.</summary>
     public const int OutOfMemory = 7;
 
+    /// <summary>A running entry was skipped, and the node could not restart by itself.</summary>
+    public const int MustRestart = 8;
+
     /// <summary>A bug in the server.</summary>
     public const int Unexpected = 70;
 }

@@ -22,6 +22,12 @@ internal sealed class FaultInjectionSection(OptionTable table)
 
     public bool LogDisableApply => _logDisableApply.Value;
 
+    private readonly TextOption _failKeys = table.Add(new TextOption(
+        "raft.fail-keys", "", Hidden | OptionFlags.Immutable,
+        "A write of this key followed by throw, oom, hang or overflow makes the node fail in that way."));
+
+    public string FailKeys => _failKeys.Value;
+
     private readonly MemoryOption _logAutoMinSize = table.Add(new MemoryOption(
         "raft.log-auto-min-size", LogSizeOption.InitialBytes, 0, Hidden,
         "The lowest limit with raft.log-max-file-size auto."));

@@ -112,6 +112,7 @@ internal sealed class NodeFrontend : IDisposable
             new RaftCommands(options, group, control, nodeStatus, membership),
             new BootstrapCommand(membership),
             new CompareCommand(group, control),
+            new HeldCommand(group, nodeStatus, control.Holds, applyLoop),
             new MemberCommands(options, group, membership, nodeClient, hooks, Drain, clientCommands),
             new NodeShutdownCommand(group, membership, control),
             new AccessCommand(_access),
@@ -136,7 +137,7 @@ internal sealed class NodeFrontend : IDisposable
         .. SlowLogCommands.Rows, .. LatencyCommands.Rows, .. HotKeysCommands.Rows,
         .. MemoryCommands.Rows, .. AclCommands.Rows, .. CommandCommands.Rows, .. ClusterCommands.Rows,
         .. RaftCommands.Rows, .. BootstrapCommand.Rows, .. HealthCommand.Rows, .. CompareCommand.Rows,
-        .. MemberCommands.Rows, .. NodeShutdownCommand.Rows, .. AccessCommand.Rows,
+        .. MemberCommands.Rows, .. NodeShutdownCommand.Rows, .. AccessCommand.Rows, .. HeldCommand.Rows,
         .. RaftConfigCommand.Rows, .. RefusedCommands.Rows,
         .. TransactionControl.Rows, .. WaitCommands.Rows,
     ];

@@ -33,6 +33,14 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
         Field(text, "proxy_failed_reqs", proxied.FailedRequests);
         Field(text, "proxy_failed_responses", proxied.FailedResponses);
         Field(text, "proxy_outstanding_reqs", proxied.Outstanding);
+        if (nodeStatus.Held is { } held)
+        {
+            Field(text, "held_index", held.Index);
+            Field(text, "held_command", held.Command);
+            Field(text, "held_user", held.User);
+            Field(text, "held_warning", $"it is held at {held}, and serves no data: see RAFT.HELD HELP");
+        }
+
         if (nodeStatus.AccessWarning is { Length: > 0 } warning)
             Field(text, "access_warning", warning);
 
@@ -95,6 +103,7 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
         NodeState.Uninitialized => "uninitialized",
         NodeState.Joining => "joining",
         NodeState.Loading => "loading",
+        NodeState.Held => "held",
         _ => "up",
     };
 

@@ -1,3 +1,5 @@
+using System.Collections.Concurrent;
+using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 using Raft.Storage;
 using Redis.Server.Frontend.Cluster;
@@ -23,6 +25,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     private readonly CommandContext _context;
     private readonly CommandMeter _meter;
     private readonly Responder _responder;
+    private readonly ConcurrentQueue<(RequestQueue Queue, byte[] Reply)> _urgentReplies = new();
+    private volatile bool _isRunningRequestSkipped;
     private long _nextDue = long.MaxValue;
     private int _isDefragmentQueued;
     private int _requestsInBatch;
@@ -40,6 +44,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         _runner = runner;
         _context = runner.Context;
         _meter = meter;
+        Faults = options.Raft.Failures.FailKeys is { Length: > 0 } prefix ? new InjectedFaults(prefix) : null;
         _responder = new Responder(this, runner, meter, group, proposer, submitter);
         Blocked = new BlockedRequests(this, _context, _responder, users, group, proposer, readBarrier, submitter,
             options.Raft);
@@ -71,6 +76,9 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// </summary>
     public ScriptAnswers ScriptAnswers { get; }
 
+    /// <summary>Null unless raft.fail-keys is set.</summary>
+    public InjectedFaults? Faults { get; }
+
     /// <summary>raft.log-delay-apply: a sleep before each entry. Thread-safe.</summary>
     public TimeSpan ApplyDelay { get; set; }
 
@@ -87,7 +95,14 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     public bool IsWithinEntry => _next.Ordinal > 0;
 
     /// <summary>Whether a snapshot is replacing the state. Reads must not run meanwhile. Apply thread only.</summary>
-    public bool IsStateIncomplete => IsInstallingSnapshot || IsDiverged || ScriptAnswers.IsStale;
+    public bool IsStateIncomplete => IsInstallingSnapshot || IsDiverged || DiscardsEntries || ScriptAnswers.IsStale;
+
+    /// <summary>Whether an operator has skipped the request that is being applied. Thread-safe.</summary>
+    public bool IsRunningRequestSkipped
+    {
+        get => _isRunningRequestSkipped;
+        set => _isRunningRequestSkipped = value;
+    }
 
     /// <summary>
     /// The cluster time (the clock of log entry timestamps) at which the next key expires or blocked command times out;
@@ -124,6 +139,24 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
 
     /// <summary>Like <see cref="Complete"/>, but at once. Apply thread only, and never within a command.</summary>
     public void CompleteNow(RequestQueue queue, Action<RespWriter> write) => _responder.Complete(queue, write);
+
+    /// <summary>Like <see cref="Complete"/>, but a long script does not delay the reply.</summary>
+    public void CompleteEvenIfBusy(RequestQueue queue, byte[] reply)
+    {
+        _urgentReplies.Enqueue((queue, reply));
+        Post(() =>
+        {
+            while (TryTakeUrgentReply(out RequestQueue? waiting, out byte[]? bytes))
+                _responder.Complete(waiting, writer => writer.Raw(bytes));
+        });
+    }
+
+    public bool TryTakeUrgentReply([NotNullWhen(true)] out RequestQueue? queue, [NotNullWhen(true)] out byte[]? reply)
+    {
+        bool isTaken = _urgentReplies.TryDequeue(out (RequestQueue, byte[]) next);
+        (queue, reply) = next;
+        return isTaken;
+    }
 
     /// <summary>
     /// Runs an action once the replies of the current work item have been sent. The action is posted twice, so that it
@@ -291,9 +324,9 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     private bool TryApply(in Work work, bool isInline)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (ScriptAnswers.IsStale)
+        if (ScriptAnswers.IsStale || DiscardsEntries)
         {
-            Skip(work);
+            Discard(work);
             return true;
         }
 
@@ -337,17 +370,40 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             ClientRequest? request =
                 queue is null ? null : _responder.AdvanceTo(queue, work.Number + ordinal, entry.Time);
             _responder.BeginReply(queue);
-            _runner.Prepare(entry.Payload, request?.Command, request is null ? default : request.Arguments,
-                out PreparedRequest prepared);
-            if (!prepared.IsQuick && isInline)
-                return false;
+            bool runs = BeginCommand(entry.Index, ordinal);
+            PreparedRequest prepared;
+            if (runs)
+            {
+                _runner.Prepare(
+                    entry.Payload, request?.Command, request is null ? default : request.Arguments, out prepared);
+            }
+            else
+            {
+                ScriptAnswers.OnSkipped(entry.Index, ordinal);
+                _runner.PrepareSkipped(entry.Payload, out prepared);
+            }
 
-            _runner.Apply(prepared, entry, queue, ordinal);
+            bool isFaulty = runs && Faults is not null && Faults.Concerns(entry.Payload.Span);
+            if (isInline && (!prepared.IsQuick || isFaulty))
+            {
+                CancelCommand();
+                return false;
+            }
+
+            _runner.BeginApply(prepared, entry.Id.Position, entry.Time, queue, ordinal);
+            if (isFaulty)
+                Faults!.Raise(entry.Payload.Span);
+
+            ConfirmCommand(entry.Index, ordinal);
+            _runner.EndApply();
             if (!ScriptAnswers.OnApplied(entry))
             {
-                Skip(work); // the entry was a script that was abandoned halfway
+                CancelCommand();
+                Discard(work); // the entry was a script that was abandoned halfway
                 return true;
             }
+
+            EndCommand();
 
             // The index advances only with the last request, because WATCH relies on having seen all changes up to it.
             // A client may get an earlier reply before that, but its next read is queued after this entry.
@@ -379,7 +435,13 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// <summary>Applies an entry of Raft itself: a new leader's no-op, or a configuration change.</summary>
     private void ApplyRaftEntry(in LogEntry entry)
     {
-        _runner.Observe(entry);
+        // Raft has acted on the entry already, so a skip leaves out only the engine's step.
+        bool runs = BeginCommand(entry.Index, ordinal: 0);
+        ConfirmCommand(entry.Index, ordinal: 0);
+        if (runs)
+            _runner.Observe(entry);
+
+        EndCommand();
         if (entry.Type == EntryType.Configuration)
         {
             ClusterConfiguration members = ClusterConfiguration.Decode(entry.Payload.Span);
@@ -428,8 +490,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             _responder.EndReply(queue, write);
     }
 
-    /// <summary>Skips an entry, because a snapshot that includes the entry is about to replace the state.</summary>
-    private void Skip(in Work work)
+    /// <summary>Drops an entry, because a snapshot that includes the entry is about to replace the state.</summary>
+    private void Discard(in Work work)
     {
         for (int ordinal = _next.Ordinal; ordinal < RequestCountOf(work); ordinal++)
             work.Queue?.FailInDoubtWrite(work.Number + ordinal);

@@ -106,6 +106,12 @@ internal static class AlertRules
         "{{ $labels.instance }} has found that the nodes' data differs",
         "redis-raft-server status HOST:PORT says whether it was repaired. Check that node's memory."));
 
+    public static AlertRule NodeHeld { get; } = Add(new("RedisRaftNodeHeld", Critical, For: "30s",
+        "raft_held_index > 0",
+        "{{ $labels.instance }} serves no data: it is held at entry {{ $value | printf `%.0f` }} "
+            + "(command {{ $labels.command }}, user {{ $labels.user }})",
+        "Give it more memory, or use RAFT.HELD RETRY, RELOAD or SKIP as in docs/operations.md."));
+
     public static AlertRule AccessDiffers { get; } = Add(new("RedisRaftAccessDiffers", Warning, For: "1m",
         "raft_access_differs > 0",
         "{{ $labels.instance }} and another node have different users or passwords for clients",

@@ -72,9 +72,13 @@ internal sealed class PrometheusText : IDisposable
         }
 
         _text.Append(name);
-        if (tags.Length > 0)
-            _text.Append(CultureInfo.InvariantCulture, $"{{{tags[0].Key}=\"{tags[0].Value}\"}}");
+        for (int i = 0; i < tags.Length; i++)
+        {
+            string text = string.Create(CultureInfo.InvariantCulture, $"{tags[i].Value}")
+                .Replace(@"\", @"\\", StringComparison.Ordinal).Replace("\"", "\\\"", StringComparison.Ordinal);
+            _text.Append(i == 0 ? '{' : ',').Append(tags[i].Key).Append("=\"").Append(text).Append('"');
+        }
 
-        _text.Append(CultureInfo.InvariantCulture, $" {value}\n");
+        _text.Append(CultureInfo.InvariantCulture, $"{(tags.IsEmpty ? "" : "}")} {value}\n");
     }
 }

@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text;
+using Raft.Core;
 
 namespace Redis.Server.Tools.Log;
 
@@ -63,6 +64,14 @@ internal sealed class EntryText(string command, byte[] text)
         _ => "(unknown)",
     };
 
+    private static string SkipOf(ReadOnlySpan<byte> payload) =>
+        EntryHolds.SkipOf(new LogEntry(default, EntryType.Application, 0, payload.ToArray()), EntryPayload.Skip) switch
+        {
+            null => "(unknown)",
+            { Ordinal: EntryPart.Whole } part => $"(skip entry {part.Index})",
+            var part => $"(skip request {part.Ordinal + 1} of entry {part.Index})",
+        };
+
     /// <summary>
     /// Quotes an argument as redis-cli does, so that a client's control characters never reach the terminal.
     /// </summary>
@@ -117,6 +126,7 @@ internal sealed class EntryText(string command, byte[] text)
                 DescribeFrames(database + "MULTI; ", request[TransactionPayload.Read(request).FramesAt..]),
             EntryPayload.Source when SourcePayload.StepOf(request) == SourceStep.Commands =>
                 DescribeFrames("(from a Redis) ", request[SourcePayload.HeaderSize..]),
+            EntryPayload.Skip when !IsSearch => SkipOf(request),
             _ => IsSearch ? null : KindOf(request[0]),
         };
     }

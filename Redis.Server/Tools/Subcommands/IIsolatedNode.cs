@@ -26,6 +26,9 @@ internal interface IIsolatedNode : IDisposable
     /// <summary>Hands Raft entries, as if a leader had sent them.</summary>
     void Receive(int leader, AppendRequest request);
 
+    /// <summary>Skips a request of an entry that this node has not received yet.</summary>
+    void Skip(EntryPart part);
+
     /// <summary>Makes this node the only member by force, applies the whole log, and writes a snapshot.</summary>
     /// <exception cref="Raft.Storage.StorageException">
     /// The log cannot be applied, or the snapshot cannot be written.

@@ -21,12 +21,18 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
     private const int WaitInterval = 10;
     private const int ProposeInterval = 500;
 
+    // After a skipped request, question numbers continue at a multiple of this.
+    private const int NumbersPerRequest = 1 << 25;
+
     private readonly object _lock = new();
     private readonly Dictionary<(long Entry, int Number), Answer> _answers = [];
     private bool _isAbandoned;
 
     // Holds until the script ends, because its later answers lie beyond the limit too. Apply thread only.
     private bool _isLimitLifted;
+
+    // The entry of the last skipped request, and what is added to the numbers of its later questions.
+    private (long Entry, int Offset) _skipped;
 
     /// <summary>
     /// Raised on the apply thread each time a script has waited for raft.proxy-response-timeout. The script cannot end
@@ -68,8 +74,15 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
     /// <param name="own">This node's reply, which it proposes if it leads.</param>
     public byte[]? AwaitReply(long entry, int number, byte[] own) => Await(entry, number, own).Reply;
 
+    /// <summary>
+    /// Keeps the later scripts of a shared entry from taking the answers that a skipped request has left in the log.
+    /// Apply thread only.
+    /// </summary>
+    public void OnSkipped(long entry, int ordinal) => _skipped = (entry, (ordinal + 1) * NumbersPerRequest);
+
     private Answer Await(long entry, int number, byte[] reply)
     {
+        number += entry == _skipped.Entry ? _skipped.Offset : 0;
         long proposedAt = long.MinValue / 2; // long ago, so that the first proposal is made at once
         long proposedInTerm = 0;
         bool wasRefused = false;

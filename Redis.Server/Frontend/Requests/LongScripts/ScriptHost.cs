@@ -9,7 +9,7 @@ namespace Redis.Server.Frontend.Requests;
 /// periodically calls this class to answer other clients' requests. Most requests get BUSY, and a few, such as SCRIPT
 /// KILL, are run. Writes that are already proposed wait for the script to end. Apply thread only.
 /// </summary>
-internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Responder responder, ScriptAnswers answers,
+internal sealed class ScriptHost(ServerApplyLoop loop, CommandRunner runner, Responder responder, ScriptAnswers answers,
     CommandMeter meter, IGroupView group, DataSection options) : IScriptHost
 {
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
@@ -46,6 +46,16 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
         }
 
         loop.VisitQueued(ref _visitedCount, Visit);
+        while (loop.TryTakeUrgentReply(out RequestQueue? waiting, out byte[]? reply))
+        {
+            if (waiting.Head is { State: RequestState.Deferred } deferred)
+            {
+                BeginReply(waiting).Raw(reply);
+                responder.Finish(waiting, deferred, _reply);
+                _queues.Add(waiting);
+            }
+        }
+
         foreach (RequestQueue queue in _queues)
         {
             while (queue.Head is { } request && TryWriteReply(queue, request))
@@ -53,6 +63,14 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
         }
 
         _queues.Clear();
+
+        // The node is about to restart, and the script's result will never be seen.
+        if (loop.IsRunningRequestSkipped && responder.Running is { Head: { } skipped } sender)
+        {
+            BeginReply(sender).Error(Errors.Skipped);
+            responder.Finish(sender, skipped, _reply);
+        }
+
         responder.Flush();
     }
 
@@ -63,15 +81,21 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
             _queues.Add(queue);
     }
 
+    private RespWriter BeginReply(RequestQueue queue)
+    {
+        _reply.Clear();
+        _reply.Version = queue.ProtocolVersion;
+        _reply.IsMuted = queue.WantsNoReply;
+        return _reply;
+    }
+
     /// <summary>
     /// Writes the reply to a request into <see cref="_reply"/>. Returns false if the request has to wait for the end of
     /// the script.
     /// </summary>
     private bool TryWriteReply(RequestQueue queue, ClientRequest request)
     {
-        _reply.Clear();
-        _reply.Version = queue.ProtocolVersion;
-        _reply.IsMuted = queue.WantsNoReply;
+        BeginReply(queue);
 
         // These reads wait for a read index (Confirming) or for a log entry (Repeating). During a script they need not
         // wait: most reads get BUSY, and the few commands that are allowed do not read the dataset.

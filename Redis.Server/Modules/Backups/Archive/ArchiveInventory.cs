@@ -31,10 +31,13 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
     /// <summary>The group's archive files as of the last listing, the oldest first.</summary>
     public List<ArchiveName> Files { get; private set; } = [];
 
+    /// <summary>All names of the last listing.</summary>
+    public IReadOnlySet<string> Names { get; private set; } = new HashSet<string>();
+
     /// <exception cref="IOException">The store cannot be listed.</exception>
     public void Refresh()
     {
-        HashSet<string> names = [.. store.List()];
+        IReadOnlySet<string> names = Names = store.List().ToHashSet();
         Files = [.. ArchiveName.ParseAll(names).Where(file => file.Group == group)
             .OrderBy(file => (file.Last, file.First, file.Term))];
         foreach (ArchiveName gone in _sizes.Keys.Union(_isIntact.Keys).Except(Files).ToList())

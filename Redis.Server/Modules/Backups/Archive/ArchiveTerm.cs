@@ -34,6 +34,7 @@ internal sealed class ArchiveTerm : IDisposable
     private readonly Func<bool> _isCurrent;
     private readonly ArchiveWriter _writer;
     private readonly ArchiveInventory _inventory;
+    private readonly ArchivedSkips _skips;
     private long _retainAfter;
     private long? _uploadedAt;
     private long? _baseAt;
@@ -63,6 +64,7 @@ internal sealed class ArchiveTerm : IDisposable
         (_node, _logger, _store, _isCurrent) = (node, logger, store, isCurrent);
         string groupId = node.Group.Self.ClusterId;
         _inventory = new ArchiveInventory(store, BackupName.ShortId(groupId), stop);
+        _skips = new ArchivedSkips(store, BackupName.ShortId(groupId), term);
         _writer = new ArchiveWriter(store, groupId, term, Checkpoint.Last, stop);
         _writer.Stored += (file, size) =>
         {
@@ -111,6 +113,7 @@ internal sealed class ArchiveTerm : IDisposable
         {
             try
             {
+                _skips.Store(_node.Control.Holds.Skipped);
                 bool isInLog = Fill(through);
                 if (_writer.Flush())
                     CommitCheckpoint("ARCHIVED");
@@ -220,6 +223,7 @@ internal sealed class ArchiveTerm : IDisposable
         try
         {
             _inventory.Refresh();
+            _skips.OnListed(_inventory.Names);
             (index, time) = _inventory.Reach(Position.Index);
         }
         catch (IOException)

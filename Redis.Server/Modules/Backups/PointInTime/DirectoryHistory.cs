@@ -78,6 +78,9 @@ internal sealed class DirectoryHistory : IHistorySource
         }
     }
 
+    public IEnumerable<EntryPart> FindSkips(string group) => group != BackupName.ShortId(_groupId) ? []
+        : ReadEntries().Select(entry => EntryHolds.SkipOf(entry, EntryPayload.Skip)).OfType<EntryPart>();
+
     public void Dispose()
     {
         _log?.Dispose();

@@ -56,7 +56,7 @@ internal sealed class GroupReplay(
                 + "as the target. If it began with an RDB or append-only file, the result lacks the keys of that file");
         }
 
-        using ReplayNode node = new(context, directory, groupId, start.Id, stop);
+        using ReplayNode node = new(context, directory, groupId, start.Id, history.FindSkips(group), stop);
         List<string> problems = [];
         using IEnumerator<LogEntry> entries = history.Read(group, start.Index, start, problems, target).GetEnumerator();
         List<LogRange> files = history.Plan(group, start.Index, target);

@@ -60,6 +60,9 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
         .Concat(_ranges.Where(range => range.Group == group && range.First == 1 && target.Includes(1, range.From))
             .Take(1).Select(_ => new ReplayBase("the empty state", 0, 0, null)));
 
+    /// <inheritdoc cref="IHistorySource.FindSkips"/>
+    public List<EntryPart> FindSkips(string group) => [.. sources.SelectMany(source => source.FindSkips(group))];
+
     /// <summary>
     /// The last range that can be reached from an index without a gap. Uses only the listing, and reads no file.
     /// </summary>

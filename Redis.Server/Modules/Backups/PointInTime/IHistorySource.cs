@@ -40,6 +40,9 @@ internal interface IHistorySource : IDisposable
     /// <exception cref="IOException">The source cannot be read.</exception>
     IEnumerable<LogRange> ListRanges();
 
+    /// <summary>What operators have skipped in a Raft group's log.</summary>
+    IEnumerable<EntryPart> FindSkips(string group);
+
     /// <summary>The clusters that have backups here.</summary>
     IEnumerable<ClusterFacts> ListBackedUpClusters() => [];
 

@@ -29,6 +29,7 @@ internal sealed class ReplayNode : IDisposable
 
     private readonly IIsolatedNode _node;
     private readonly IReadOnlyList<ServerModule> _modules;
+    private readonly List<EntryPart> _skips;
     private readonly CancellationToken _stop;
     private readonly List<LogEntry> _batch = [];
 
@@ -41,20 +42,23 @@ internal sealed class ReplayNode : IDisposable
     /// <param name="directory">Holds the base snapshot, unless the replay begins with the first entry.</param>
     /// <param name="groupId">The id of the Raft group whose log is replayed.</param>
     /// <param name="start">The snapshot's last entry.</param>
+    /// <param name="skips">What operators have skipped.</param>
     /// <param name="stop">Cancels the replay.</param>
-    public ReplayNode(ToolContext context, string directory, string groupId, EntryId start, CancellationToken stop)
+    public ReplayNode(ToolContext context, string directory, string groupId, EntryId start, List<EntryPart> skips,
+        CancellationToken stop)
     {
         using (DataDirectory opened = DataDirectory.Open(directory, new PosixDisk()))
         using (MetadataFile metadata = MetadataFile.Open(opened))
             metadata.Save(metadata.Current with { ClusterId = groupId, NodeId = NodeId, Term = start.Term });
 
-        (_modules, _sent, _stop) = (context.Modules, start, stop);
+        (_modules, _sent, _skips, _stop) = (context.Modules, start, skips, stop);
         _node = context.CreateIsolatedNode(CommandLine.Parse(_modules,
             ["--dir", directory, "--dbfilename", SnapshotName, "--raft.addr", "127.0.0.1:1", "--raft.log-fsync", "no",
                 "--raft.log-max-file-size", "1gb"], TextReader.Null));
         try
         {
             _node.OpenAsync().WaitAsync(stop).GetAwaiter().GetResult();
+            skips.ForEach(_node.Skip);
         }
         catch
         {
@@ -66,6 +70,12 @@ internal sealed class ReplayNode : IDisposable
     /// <summary>Appends the next entry as committed. Its payload must stay valid.</summary>
     public void Append(in LogEntry entry)
     {
+        if (EntryHolds.SkipOf(entry, EntryPayload.Skip) is { } skipped
+            && !_skips.Exists(known => (known.Index, known.Ordinal) == (skipped.Index, skipped.Ordinal)))
+        {
+            throw new IOException($"entry {skipped.Index} was skipped, but the archive lacks the file that says so");
+        }
+
         _batch.Add(entry);
         _batchBytes += entry.Payload.Length + EntryOverhead;
         if (_batchBytes >= BatchBytes)

@@ -39,6 +39,8 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
                 output => store.Read($"{file}", stream => SnapshotFile.Copy(stream, Emptied(output), stop))))
             .Concat(FindBackups(group, target).Take(BackupsToOffer));
 
+    public IEnumerable<EntryPart> FindSkips(string group) => ArchivedSkips.Parse(_names, group);
+
     public IEnumerable<ClusterFacts> ListBackedUpClusters() => new BackupCatalog(store).Clusters;
 
     public void Dispose()

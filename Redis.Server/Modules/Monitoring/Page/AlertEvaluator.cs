@@ -74,6 +74,12 @@ internal static class AlertEvaluator
         if (node.StateDiffers)
             yield return AlertRules.StateDiffers.Fire(instance);
 
+        if (node.Held is { } held)
+        {
+            yield return AlertRules.NodeHeld.Fire(
+                instance, ("value", Number(held.Index)), ("command", held.Command), ("user", held.User));
+        }
+
         if (node.AccessDiffers)
             yield return AlertRules.AccessDiffers.Fire(instance);
 

@@ -14,6 +14,9 @@ internal sealed record FollowerReport(int Id, long LagEntries, double? LagSecond
 /// <summary>A TLS certificate: the option that configures its file, and the seconds until it expires.</summary>
 internal sealed record CertificateReport(string Option, double SecondsLeft);
 
+/// <summary>The entry at which a node is held.</summary>
+internal sealed record HeldReport(long Index, string Command, string User);
+
 /// <summary>
 /// One node's figures for the monitoring web page, which combines those of all nodes in a <see cref="ClusterReport"/>.
 /// Nodes of different releases exchange this record as JSON, so properties must not be renamed or removed, and new
@@ -115,6 +118,9 @@ internal sealed record NodeReport
     /// </summary>
     public bool StateDiffers { get; init; }
 
+    /// <summary>Null unless the node is held.</summary>
+    public HeldReport? Held { get; init; }
+
     /// <summary>Whether a restore is in progress or was interrupted.</summary>
     public bool IsRestoring { get; init; }
 
@@ -186,6 +192,7 @@ internal sealed record NodeReport
             DamagedFiles = (int)(metrics.Read("raft.disk.damaged.files") ?? 0),
             DamageFound = (long)(metrics.Read("raft.disk.damage.found") ?? 0),
             StateDiffers = node.Control.Digests.NeedsAttention,
+            Held = node.Status.Held is { } held ? new HeldReport(held.Index, held.Command, held.User) : null,
             ArchiveOverdue = metrics.Read("raft.archive.overdue.seconds") ?? 0,
             HasArchiveGap = metrics.Read("raft.archive.recent.gap") > 0,
             IsRestoring = metrics.Read("raft.restore.unfinished") > 0,

@@ -53,7 +53,9 @@ function pageOf(member) {
 function stateOf(member, leader) {
   if (member.trouble)
     return [member.trouble + (member.latest ? `; last seen ${duration(member.age)} ago` : ""), "bad"];
-  const { health } = member.latest;
+  const { health, held } = member.latest;
+  if (held)
+    return [`held at entry ${held.index}`, "bad"];
   if (health.endsWith(" ready")) {
     const lag = member.lag;
     if (member.id === leader || !lag || (lag.lagSeconds !== null && lag.lagSeconds < 1))

@@ -1,0 +1,64 @@
+using System.Globalization;
+using Raft.Core;
+
+namespace Redis.Server.Frontend.Cluster;
+
+/// <summary>
+/// The request at which a node is held, or which it has been applying for long. Its arguments are left out, because
+/// monitoring shows it to people who may not read the data.
+/// </summary>
+/// <param name="Index">The index of its entry.</param>
+/// <param name="Command">The name of its command, or the names of those in its transaction.</param>
+/// <param name="User">The user who sent it. Entries do not name the users of an aclfile.</param>
+internal sealed record StuckEntry(long Index, string Command, string User)
+{
+    public const string Unknown = "unknown";
+
+    private const int MaxCommands = 8;
+    private const int MaxUserLength = 64;
+
+    /// <summary>The error for clients of a held node.</summary>
+    public Refusal Refusal { get; } = Refusal.Held.With(string.Create(CultureInfo.InvariantCulture,
+        $"cannot apply entry {Index} of its log, and waits for an operator: see INFO raft"));
+
+    /// <summary>Describes a part of an entry. The entry may be stuck because it is malformed.</summary>
+    public static StuckEntry Of(in LogEntry entry, EntryPart part, CommandTable table)
+    {
+        SortedSet<string> commands = new(StringComparer.Ordinal);
+        string user = Unknown;
+        try
+        {
+            ReadOnlySpan<byte> payload = entry.Type == EntryType.Application
+                ? ProposalIdPayload.Header.Unwrap(entry.Payload.Span) : default;
+            for (int ordinal = 0, offset = 0; offset < payload.Length; ordinal++)
+            {
+                ReadOnlySpan<byte> request = payload[PipelinePayload.Next(payload, ref offset)];
+                if (part.Ordinal != ordinal && part.Ordinal != EntryPart.Whole)
+                    continue;
+
+                user = UserOf(new Envelope(request));
+                new PayloadCommands(table).ForEach(request, (command, _) => commands.Add(command.FullName));
+            }
+        }
+        catch (Exception exception) when (exception is InvalidDataException or FormatException or ArgumentException
+            or IndexOutOfRangeException)
+        {
+            commands.Add("malformed");
+        }
+
+        return new StuckEntry(
+            entry.Index, commands.Count == 0 ? "internal" : string.Join('+', commands.Take(MaxCommands)), user);
+    }
+
+    public override string ToString() =>
+        string.Create(CultureInfo.InvariantCulture, $"entry {Index} (command {Command}, user {User})");
+
+    private static string UserOf(Envelope envelope)
+    {
+        ReadOnlySpan<byte> name = envelope.HasUser ? envelope.User.Name
+            : envelope.Caller.StartsWith("user "u8) ? envelope.Caller["user ".Length..] : default;
+        name = name.IndexOf((byte)' ') is >= 0 and int end ? name[..end] : name; // a caller's rules follow
+        return name.IsEmpty ? Unknown : string.Concat(name[..Math.Min(name.Length, MaxUserLength)].ToArray()
+            .Select(one => one is > 32 and < 127 ? (char)one : '?'));
+    }
+}

@@ -1,0 +1,46 @@
+using System.Globalization;
+
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>
+/// Publishes a group's skipped entries as the names of empty files, <c>archive-GROUP-skip-INDEX-ORDINAL-TERM</c>. A
+/// replay must know of a skip before it reaches the entry, but the log has it later, perhaps long after the replay's
+/// target. The files are never deleted. The leader uses one instance for its term.
+/// </summary>
+internal sealed class ArchivedSkips(IBackupStore store, string group, long term)
+{
+    private readonly HashSet<(long Index, int Ordinal)> _stored = [];
+
+    /// <summary>The skips of a group among a store's names.</summary>
+    public static IEnumerable<EntryPart> Parse(IEnumerable<string> names, string group)
+    {
+        foreach (string name in names)
+        {
+            if (name.Split('-') is ["archive", var owner, "skip", var index, var ordinal, _] && owner == group
+                && long.TryParse(index, NumberStyles.None, CultureInfo.InvariantCulture, out long entry)
+                && byte.TryParse(ordinal, NumberStyles.None, CultureInfo.InvariantCulture, out byte request))
+            {
+                yield return new EntryPart(entry, request);
+            }
+        }
+    }
+
+    /// <summary>Takes note of a listing, so that only missing files are stored.</summary>
+    public void OnListed(IEnumerable<string> names)
+    {
+        _stored.Clear();
+        _stored.UnionWith(Parse(names, group).Select(part => (part.Index, part.Ordinal)));
+    }
+
+    /// <exception cref="IOException">The store has failed.</exception>
+    public void Store(IEnumerable<EntryPart> skipped)
+    {
+        foreach (EntryPart part in skipped.Where(part => !_stored.Contains((part.Index, part.Ordinal))))
+        {
+            string name = string.Create(
+                CultureInfo.InvariantCulture, $"archive-{group}-skip-{part.Index:D12}-{part.Ordinal}-{term}");
+            store.Put(name, static _ => { }, static _ => { });
+            _stored.Add((part.Index, part.Ordinal));
+        }
+    }
+}

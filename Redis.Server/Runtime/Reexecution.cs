@@ -1,0 +1,31 @@
+using System.Runtime.InteropServices;
+
+namespace Redis.Server.Runtime;
+
+/// <summary>
+/// Replaces the program in this process by a new run of itself. That is the only way to get rid of a thread that hangs,
+/// and it keeps the process id, so it works with any supervisor or none.
+/// </summary>
+internal static partial class Reexecution
+{
+    private const string RawArguments = "/proc/self/cmdline";
+
+    public static bool IsSupported => File.Exists(RawArguments);
+
+    /// <summary>Returns only if it has failed. To the node's files, it is the same as being killed.</summary>
+    public static unsafe void Run()
+    {
+        byte[] texts = File.ReadAllBytes(RawArguments);
+        fixed (byte* first = texts)
+        {
+            List<nint> arguments = [];
+            for (int start = 0; start < texts.Length; start = Array.IndexOf(texts, (byte)0, start) + 1)
+                arguments.Add((nint)(first + start));
+
+            _ = Execute(Environment.ProcessPath!, [.. arguments, 0]);
+        }
+    }
+
+    [LibraryImport("libc", EntryPoint = "execv", StringMarshalling = StringMarshalling.Utf8)]
+    private static partial int Execute(string path, nint[] arguments);
+}

@@ -1,0 +1,84 @@
+using System.Globalization;
+using Raft.Core;
+using Raft.Storage;
+using Redis.Server.Tools.Log;
+using Redis.Server.Tools.Subcommands;
+
+namespace Redis.Server.Tools;
+
+/// <summary>
+/// The subcommand <c>skip</c>: RAFT.HELD SKIP for a stopped node. It only records the request, because one directory
+/// does not show whether another member has applied the entry. The leader decides once the nodes run.
+/// </summary>
+internal static class SkipCommand
+{
+    public static Subcommand Subcommand =>
+        new("skip", "Has a stopped node ask its cluster to skip an entry that cannot be applied.", Define);
+
+    private static void Define(SubcommandSyntax syntax)
+    {
+        syntax.Describe("The node then starts without applying the entry, and recover leaves it out.");
+        Lazy<IReadOnlyList<long>> index = syntax.Positional("index", "The entry's index.", ParseIndex, max: 1);
+        Lazy<string?> directory = syntax.Text("--dir", "directory", "The node's data directory.", isRequired: true);
+        Lazy<bool> force = syntax.Flag("--force", "Even if a node may have applied the entry.");
+        syntax.Handle(context =>
+        {
+            try
+            {
+                return Run(directory.Value!, index.Value[0], force.Value, context.Output);
+            }
+            catch (Exception exception)
+                when (exception is StorageException or IOException or UnauthorizedAccessException)
+            {
+                context.Output.WriteLine(exception.Message);
+                return exception is DataDirectoryLockedException ? ExitCode.DirectoryLocked
+                    : (exception.InnerException ?? exception) is StorageException ? ExitCode.DataDamaged
+                    : ExitCode.DirectoryUnusable;
+            }
+        });
+    }
+
+    private static long ParseIndex(string text) =>
+        long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long index) && index > 0
+            ? index : throw new FormatException("expected the index of an entry");
+
+    private static int Run(string directory, long index, bool isForced, TextWriter output)
+    {
+        if (!Directory.Exists(directory) || LogTool.LogsIn(directory) is not [string logName])
+        {
+            output.WriteLine($"There is not exactly one log in '{directory}'.");
+            return ExitCode.CommandFailed;
+        }
+
+        if (Describe(directory, logName, index) is not { } entry)
+        {
+            output.WriteLine($"The log in '{directory}' has no entry {index}.");
+            return ExitCode.CommandFailed;
+        }
+
+        output.WriteLine($"entry {index}: {entry}");
+        using ReplicaFiles files = new(directory, logName, DirectoryCheck.FindSnapshot(directory));
+        if (EntryHolds.RequestSkip(files, index, isForced) is not { } part)
+        {
+            output.WriteLine("This node has applied it, so its client may have got a reply. Nothing was changed.");
+            return ExitCode.CommandFailed;
+        }
+
+        string subject = part.Ordinal == EntryPart.Whole ? "the whole entry" : $"its request {part.Ordinal + 1}";
+        output.WriteLine($"Recorded. Start all nodes: they skip {subject}, unless one of them has applied it.");
+        return ExitCode.Success;
+    }
+
+    /// <summary>The entry's commands; null if the log does not have it.</summary>
+    private static string? Describe(string path, string logName, long index)
+    {
+        using DataDirectory directory = DataDirectory.Open(path, new PosixDisk());
+        using MetadataFile metadata = MetadataFile.Open(directory);
+        (string clusterId, int nodeId) = (metadata.Current.ClusterId, metadata.Current.NodeId);
+        using RaftLog log =
+            RaftLog.Open(directory, new RaftLogOptions { ClusterId = clusterId, NodeId = nodeId, FileName = logName });
+        return log.Slice(index, 1, long.MaxValue).Span is not [var entry] ? null
+            : entry.Type == EntryType.Application ? new EntryText("", []).Describe(entry.Payload.Span)
+            : $"({entry.Type})";
+    }
+}
