@@ -9,7 +9,7 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
     private readonly HashSet<SimulatedNode> _stalled = [];
 
     /// <summary>Whether a fault has been injected since the last <c>heal</c>.</summary>
-    public bool IsAnyActive { get => field || IsChangingMembers; private set; }
+    public bool IsAnyActive { get => field || IsChangingMembers || IsStuck; private set; }
 
     /// <summary>Whether a procedure changes the members. That counts as a fault which no <c>heal</c> ends.</summary>
     public bool IsChangingMembers
@@ -22,10 +22,22 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
         }
     }
 
+    /// <summary>Whether <see cref="FatalEntries"/> is at work. That too is a fault which no <c>heal</c> ends.</summary>
+    public bool IsStuck
+    {
+        get;
+        set
+        {
+            field = value;
+            OnFault(isFailure: true);
+            history.EverStalled.UnionWith(cluster.Nodes);
+        }
+    }
+
     private bool IsFailing => history.Failures is [.., var last] && last.To == TimeSpan.MaxValue;
 
     /// <summary>Whether the node itself is held up, so that no deadline applies to its clients.</summary>
-    public bool IsStalled(SimulatedNode node) => _stalled.Contains(node) || node.IsStopping;
+    public bool IsStalled(SimulatedNode node) => _stalled.Contains(node) || node.IsStopping || IsStuck;
 
     /// <summary>A node by its id, or <c>leader</c>, or <c>f1</c>, <c>f2</c> and so on for the others.</summary>
     public SimulatedNode NodeOf(string word)
@@ -87,7 +99,7 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
     public void Heal()
     {
         IsAnyActive = false;
-        if (IsFailing && !IsChangingMembers)
+        if (IsFailing && !IsChangingMembers && !IsStuck)
             history.Failures[^1] = (history.Failures[^1].From, cluster.Now + cluster.NameServers.Latency);
 
         cluster.Network.Heal();

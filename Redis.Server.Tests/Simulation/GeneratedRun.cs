@@ -36,6 +36,7 @@ internal sealed class GeneratedRun : IDisposable
     private readonly Faults _faults;
     private readonly DataFeatures _data;
     private readonly Procedures _procedures;
+    private readonly FatalEntries _fatalEntries;
     private readonly Dictionary<ClientHistory, TimeSpan> _inContactAt = [];
     private readonly Dictionary<int, (Node? Server, long Snapshots, long Index)> _sampled = [];
     private TimeSpan _disturbedAt;
@@ -50,6 +51,7 @@ internal sealed class GeneratedRun : IDisposable
         _faults = new Faults(_cluster, _history, _operators);
         _data = new DataFeatures(_cluster, _history, _operators, _faults);
         _procedures = new Procedures(_cluster, _history, _operators, _faults);
+        _fatalEntries = new FatalEntries(_cluster, _history, _operators, _faults);
         _cluster.Stepped += Observe;
     }
 
@@ -116,6 +118,7 @@ internal sealed class GeneratedRun : IDisposable
         _procedures.Form();
         _data.Begin(steps);
         _cluster.Scheduler.After(TimeSpan.Zero, null, Monitor);
+        _cluster.Scheduler.After(TimeSpan.Zero, null, _fatalEntries.Watch);
         TimeSpan at = TimeSpan.Zero;
         foreach (ServerStep step in steps)
         {
@@ -300,7 +303,7 @@ internal sealed class GeneratedRun : IDisposable
             _cluster.RunFor(3 * ElectionTimeout);
         }
         while (_history.Log.Count > committed || _cluster.Now - _disturbedAt < 3 * ElectionTimeout
-            || _procedures.Current is not null
+            || _procedures.Current is not null || _fatalEntries.IsActive
             || _cluster.Members.Any(node => node.AppliedIndex < committed || node.Damage.IsPresent)
             || _clients.Open.Any(client => client.Pending is { MayBlockForever: false }));
 
@@ -353,6 +356,7 @@ internal sealed class GeneratedRun : IDisposable
             && committed > _history.Log.Count)
         {
             CopyEntries(host, committed);
+            _fatalEntries.OnCommitted();
         }
 
         if (node.ClockSkew != TimeSpan.Zero && (node.IsLeader || node.ClockSkew.Duration().TotalSeconds >= 4))
@@ -366,7 +370,7 @@ internal sealed class GeneratedRun : IDisposable
         (Node?, long, long) sample = (node.Server, host.Snapshots.ReceivedCount, node.AppliedIndex / DigestInterval);
         if (sample != _sampled.GetValueOrDefault(node.Id) && node.AppliedIndex > 0
             && host.Status.State == NodeState.Up && !host.ApplyLoop.IsWithinEntry
-            && !host.ApplyLoop.ScriptAnswers.IsStale
+            && !host.ApplyLoop.ScriptAnswers.IsStale && !host.Ended.IsCompleted
             && !node.HasBlockedThread && node.Server.Context.Databases.Now == host.ApplyLoop.ClusterTime)
         {
             _sampled[node.Id] = sample;

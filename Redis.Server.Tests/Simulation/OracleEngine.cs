@@ -30,11 +30,13 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
     private readonly Dictionary<EntryPosition, (Operation Operation, Outcome Outcome)> _blocked = [];
     private readonly Dictionary<EntryPosition, byte[]> _reserved = [];
     private readonly Dictionary<string, Operation> _interrupted = [];
+    private readonly List<EntryPart> _skipped;
 
     /// <param name="log">Where scripts find the leader's answers.</param>
     /// <param name="file">An imported file or a snapshot to begin with.</param>
     public OracleEngine(List<LogEntry> log, byte[]? file)
     {
+        _skipped = [.. log.Select(entry => EntryHolds.SkipOf(entry, EntryPayload.Skip)).OfType<EntryPart>()];
         Scripts.Of(Context).Monitor.Host = new LoggedScriptAnswers(log);
         Scripts.Of(Context).NodeLocalHandlers = static command => command is LocalCommand { RunsInScripts: true }
             ? static (_, reply) => reply.Error("ERR the leader's reply replaces this one") : null;
@@ -105,7 +107,16 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
         }
 
         Begin(_reply, operation);
-        _runner.Apply(_runner.Prepare(entry.Payload), entry, client: null, ordinal);
+        if (_skipped.Exists(part => part.Includes(EntryPart.PositionOf(entry.Index, ordinal))))
+        {
+            _runner.PrepareSkipped(entry.Payload, out PreparedRequest skipped);
+            _runner.Apply(skipped, entry, client: null, ordinal);
+        }
+        else
+        {
+            _runner.Apply(_runner.Prepare(entry.Payload), entry, client: null, ordinal);
+        }
+
         if (_reply.Written.IndexOf("ERR internal error"u8) >= 0)
             throw new SimulationException("exception", $"entry {entry.Id} throws: {operation}");
 

@@ -93,6 +93,9 @@ internal sealed class ServerScheduleGenerator
         if (_random.Next(3) == 0)
             DamageDisks(Pick(chosen));
 
+        for (int count = Has(Features.FatalEntries) ? _random.Next(1, 3) : 0; count > 0; count--)
+            InsertFatalRequest(count);
+
         if (Has(Features.Upgrade))
         {
             // Two steps at one place skip a version.
@@ -117,6 +120,16 @@ internal sealed class ServerScheduleGenerator
     private void Add(string line) => _steps.Add(ServerStep.Parse(line));
 
     private void InsertAnywhere(string line) => _steps.Insert(_random.Next(_steps.Count), ServerStep.Parse(line));
+
+    /// <summary>A write that no node survives, alone or between others with which it shares an entry.</summary>
+    private void InsertFatalRequest(int number)
+    {
+        string name = $"{Workload.General}-fatal{number}";
+        Request fatal = new("SET", FatalEntries.Prefix + Pick("throw", "oom", "hang"), name);
+        Request[] requests = Pick<Request[]>([fatal], [new("SET", name, "before"), fatal, new("SET", name, "after")]);
+        _steps.InsertRange(_random.Next(2, _steps.Count),
+            [ServerStep.Parse($"connect {name} {AnyNode()}"), new ServerStep("send", name) { Requests = requests }]);
+    }
 
     private string AnyNode() => $"{_random.Next(_nodes) + 1}";
 

@@ -2,11 +2,14 @@ using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Core.Tests.Harness;
 using Raft.Storage;
+using Raft.Storage.Holds;
 using Redis.Server.Engine.Scripting;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
 using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Replica;
 using Timeout = System.Threading.Timeout;
 
 namespace Redis.Server.Tests.Simulation;
@@ -42,6 +45,17 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     public string Address => $"{(cluster.Settings.UsesNames ? Name : Host)}:{Port}";
 
     public FaultyDisk Disk { get; private set; } = new();
+
+    /// <summary>The content of raft.applying. It is never synced, so only a killed process leaves it.</summary>
+    public long[] MappedFile { get; private set; } = NewMappedFile();
+
+    /// <summary>Whether the process has ended in a request of raft.fail-keys, and was not started since.</summary>
+    public bool HasDiedInEntry { get; private set; }
+
+    /// <summary>Whether its apply loop hangs in a request of raft.fail-keys.</summary>
+    public bool HangsInEntry => IsUp && Server.Host.ApplyLoop.Faults is { IsHanging: true };
+
+    public StuckEntry? Held => IsUp ? Server.Host.Status.Held : null;
 
     /// <summary>A start that is refused because of this damage is no failure. The damage is then undone.</summary>
     public DiskDamage Damage => field ??= new DiskDamage(this);
@@ -130,7 +144,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
         cluster.Trace($"n{id} starts");
         SimulatedProcess process = _process = new SimulatedProcess(cluster, this);
         (_isSyncing, _isApplyStalled) = (false, false);
-        IsStopping = false;
+        IsStopping = HasDiedInEntry = false;
         process.Run(() =>
         {
             _stopRequested = new Completion();
@@ -157,6 +171,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
         _process = null;
         process.Kill();
         Disk.Crash(kind, cluster.Random);
+        MappedFile = kind == CrashKind.Killed ? MappedFile : NewMappedFile();
         cluster.Network.OnProcessEnded(process, hasPower: kind == CrashKind.Killed);
         process.CleanUp(() => server.DisposeAsync().AsTask().Wait());
         // Once its threads have unwound.
@@ -291,6 +306,11 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
         cluster.OnStepped(this);
     }
 
+    private static long[] NewMappedFile() => GC.AllocateArray<long>(ApplyMark.Length, pinned: true);
+
+    private static bool IsInjected(Exception exception) =>
+        exception.GetBaseException().TargetSite?.DeclaringType == typeof(InjectedFaults);
+
     private void WaitForSnapshot(Func<Task<string?>> take)
     {
         Task<string?>? taken = null;
@@ -339,6 +359,19 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
             if (process.IsAlive)
                 Damage.Undo();
         }
+        catch (RestartException)
+        {
+            cluster.Scheduler.After(TimeSpan.Zero, null, () =>
+            {
+                if (_process == process)
+                    Restart();
+            });
+            return;
+        }
+        catch (Exception exception) when (IsInjected(exception))
+        {
+            HasDiedInEntry |= process.IsAlive;
+        }
         catch (Exception exception)
         {
             if (process.IsAlive && !(MayFailOnDisk && exception is (StorageException or IOException)))
@@ -377,7 +410,8 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
             if (logLevel >= LogLevel.Warning)
                 process.Node.Warnings.Add(line);
 
-            if (logLevel >= LogLevel.Error && exception is not (null or IOException or StorageException))
+            if (logLevel >= LogLevel.Error && exception is not (null or IOException or StorageException)
+                && !IsInjected(exception))
             {
                 cluster.Scheduler.Fail(new SimulationException(
                     "exception", $"n{process.Node.Id}: {line}: {exception.Message}", exception));

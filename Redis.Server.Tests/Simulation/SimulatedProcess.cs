@@ -52,6 +52,8 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
 
     public NameCache Names { get; }
 
+    public long[] MappedFile => Node.MappedFile;
+
     public int? LongAppendBytes => _cluster.Settings.LongAppendBytes;
 
     /// <summary>Whether it is stopped as by SIGSTOP. Its events run when that ends.</summary>

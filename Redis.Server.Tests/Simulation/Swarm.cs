@@ -85,7 +85,10 @@ internal enum Features
     /// <summary>Nodes have little memory, some less than others, and wasteful requests cross the limits.</summary>
     LittleMemory = 1 << 24,
 
-    All = (2 * LittleMemory) - 1,
+    /// <summary>Some writes end or hang every node, until an operator skips them.</summary>
+    FatalEntries = 1 << 25,
+
+    All = (2 * FatalEntries) - 1,
 }
 
 /// <summary>Draws the features of a seed, and configures a cluster for them.</summary>
@@ -136,13 +139,13 @@ internal static class Swarm
 
         // Several groups are rarer, because they rule out databases, most transactions and REPLICAOF.
         return Each.Where(one => random.Next(one == Features.Groups ? 250 : 100) < percent)
-            .Aggregate(Features.None, (all, one) => all | one);
+            .Aggregate(Features.None, (all, one) => all | one) & ~Features.FatalEntries;
     }
 
     /// <summary>Leaves out what the simulated operators can do only with a single group.</summary>
     public static Features Supported(Features features) => !features.HasFlag(Features.Groups) ? features : features
         & ~(Features.Names | Features.Recovery | Features.NodeUser | Features.Rotation | Features.Replacements
-            | Features.LittleMemory);
+            | Features.LittleMemory | Features.FatalEntries);
 
     /// <summary>The name of one of <see cref="Options"/>, a blank and a value.</summary>
     public static string DrawOption(Random random)
@@ -214,6 +217,7 @@ internal static class Swarm
         Features.TokenExpiry => $"--once-retention {ShortRetention / 1000}",
         Features.FullQueues => "--client-output-buffer-limit pubsub 1000 0 0",
         Features.BusyScripts => "--busy-reply-threshold 1 --script-max-memory 1mb",
+        Features.FatalEntries => FatalEntries.Options,
         Features.Administration when seed % 4 == 0 => "--raft.preferred-leader "
             + $"{(all.HasFlag(Features.Names) ? SimulatedNameServers.NameOf(2) : "10.0.0.2")}:{SimulatedNode.Port}",
         _ => "",

@@ -94,6 +94,8 @@ internal sealed class ClusterReportTests
     [TestCase("RedisRaftForeignClusters", "raft_foreign_clusters", 0, 1,
         "node1:6379 has found nodes of another cluster: clients may reach either cluster")]
     [TestCase("RedisRaftStateDiffers", "raft_state_differs", 0, 1, "node1:6379 has found that the nodes' data differs")]
+    [TestCase("RedisRaftNodeHeld", "raft_held_index", 0, 123456789,
+        "node1:6379 serves no data: it is held at entry 123456789 (command set, user app)")]
     [TestCase("RedisRaftAccessDiffers", "raft_access_differs", 0, 1,
         "node1:6379 and another node have different users or passwords for clients")]
     [TestCase("RedisRaftFileDamaged", "raft_disk_damaged_files", 0, 1,
@@ -199,6 +201,7 @@ internal sealed class ClusterReportTests
             "RedisRaftMemoryFull" => Healthy with { Memory = (long)value, MemoryLimit = 1000 },
             "RedisRaftForeignClusters" => Healthy with { ForeignClusters = (int)value },
             "RedisRaftStateDiffers" => Healthy with { StateDiffers = value > 0 },
+            "RedisRaftNodeHeld" => Healthy with { Held = value > 0 ? new((long)value, "set", "app") : null },
             "RedisRaftAccessDiffers" => Healthy with { AccessDiffers = value > 0 },
             "RedisRaftFileDamaged" => Healthy with { DamagedFiles = (int)value },
             "RedisRaftDiskUnreliable" => Healthy with { DamageFound = (long)value },
