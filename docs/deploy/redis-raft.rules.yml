@@ -94,6 +94,15 @@ groups:
           summary: "{{ $labels.instance }} has found that the nodes' data differs"
           action: "redis-raft-server status HOST:PORT says whether it was repaired. Check that node's memory."
 
+      - alert: RedisRaftNodeHeld
+        expr: raft_held_index > 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} serves no data: it is held at entry {{ $value | printf `%.0f` }} (command {{ $labels.command }}, user {{ $labels.user }})"
+          action: "Give it more memory, or use RAFT.HELD RETRY, RELOAD or SKIP as in docs/operations.md."
+
       - alert: RedisRaftAccessDiffers
         expr: raft_access_differs > 0
         for: 1m
