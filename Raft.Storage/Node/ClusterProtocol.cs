@@ -21,9 +21,16 @@ namespace Raft.Storage.Node;
 /// <param name="logger">Reports the upgrade.</param>
 internal sealed class ClusterProtocol(int offered, INodeNetwork network, ILogger logger)
 {
+    // How long a leader may take to hear from all members, and to announce the upgrade.
+    private static readonly TimeSpan UpgradeDelay = TimeSpan.FromSeconds(1);
+
+    // For each member, the version that it spoke when it was last connected.
+    private readonly Dictionary<int, int> _spoken = [];
+
     // For each member, the connection on which the required version was last sent.
     private readonly Dictionary<int, IFrameQueue> _notified = [];
     private ReplicaFiles? _files;
+    private long? _expectedSince;
     private volatile int _required; // 0 until the cluster's first upgrade
 
     /// <summary>The version that this node speaks, and the oldest that it accepts from a peer.</summary>
@@ -56,6 +63,32 @@ internal sealed class ClusterProtocol(int offered, INodeNetwork network, ILogger
         // ProtocolOf is 0 for a member that is not connected.
         || members.Members.Any(member => network.ProtocolOf(member.Id) is > 0 and int spoken && spoken < version);
 
+    /// <summary>
+    /// Whether the cluster may be about to adopt the newest version, so that a proposal should wait for it. Once the
+    /// cluster accepts proposals, that is so for at most a second in the life of a node.
+    /// </summary>
+    /// <param name="server">This node's server.</param>
+    /// <param name="isBootstrapping">Whether this node waits for the cluster's initial members.</param>
+    /// <param name="initialVoters">How many there are, if this node has just joined; otherwise 0.</param>
+    public bool IsUpgradeImminent(RaftServer server, bool isBootstrapping, int initialVoters)
+    {
+        Member[] others = [.. server.Configuration.Members.Where(member => member.Id != server.NodeId)];
+        if (offered < NodeCodec.Version || others.Any(member => LastSpoken(member.Id) is > 0 and < NodeCodec.Version))
+            return false;
+
+        if (server.Leader == 0 || isBootstrapping
+            || (_required == 0 && server.Configuration.Members.Count(member => member.IsVoter) < initialVoters))
+        {
+            return true;
+        }
+
+        // A member that is down during a rolling upgrade prevents it, whatever it spoke.
+        if (_required > 0 && others.Any(member => network.ProtocolOf(member.Id) == 0))
+            return false;
+
+        return Platform.Time.GetElapsedTime(_expectedSince ??= Platform.Time.GetTimestamp()) < UpgradeDelay;
+    }
+
     /// <summary>Upgrades the cluster if that has become possible, and notifies members on new connections.</summary>
     /// <param name="server">This node's server.</param>
     /// <param name="isBootstrapping">
@@ -64,6 +97,9 @@ internal sealed class ClusterProtocol(int offered, INodeNetwork network, ILogger
     public void Update(RaftServer server, bool isBootstrapping)
     {
         Affinity.Require(ThreadRole.Consensus);
+        foreach (Member member in _required < offered ? server.Configuration.Members : [])
+            LastSpoken(member.Id);
+
         if (_required < offered && server.Role == RaftRole.Leader && !isBootstrapping
             && CommonVersion(server) is >= NodeCodec.EscapesVersion and int common)
         {
@@ -99,6 +135,9 @@ internal sealed class ClusterProtocol(int offered, INodeNetwork network, ILogger
         _notified.Clear();
         logger.LogInformation("All members speak protocol {Version}; older releases are refused from now on", version);
     }
+
+    private int LastSpoken(int member) =>
+        network.ProtocolOf(member) is > 0 and int spoken ? _spoken[member] = spoken : _spoken.GetValueOrDefault(member);
 
     private int CommonVersion(RaftServer server) => server.Configuration.Members
         .Where(member => member.Id != server.NodeId).Select(member => network.ProtocolOf(member.Id))

@@ -6,7 +6,7 @@ namespace Raft.Storage.Node;
 /// A state machine that has its own methods for proposing and reading. It therefore needs a reference to the node that
 /// runs it.
 /// </summary>
-internal interface INodeBound<TResult>
+internal interface INodeBound<TResult> : IVersionedEntries
 {
     /// <summary>What a snapshot would lose, as last seen; null if nothing. Read by any thread.</summary>
     string? SnapshotLoss => null;
@@ -26,8 +26,11 @@ internal interface INodeBound<TResult>
     /// <summary>Throws if bytes that were proposed directly to the node would stop it.</summary>
     void CheckPayload(ReadOnlyMemory<byte> payload);
 
-    /// <summary>Whether an entry has to wait until all members speak <see cref="NodeCodec.TypedVersion"/>.</summary>
-    bool NeedsUpgrade(ReadOnlySpan<byte> payload) => false;
+    /// <summary>
+    /// Returns a function that writes a backup, if that differs from a snapshot. It may run on another thread if the
+    /// state machine has <see cref="IStateMachine{TResult}.Capture"/>.
+    /// </summary>
+    Action<Stream>? CaptureBackup() => null;
 
     /// <summary>Called in place of Apply for one of the <see cref="RaftNodeOptions.SkippedEntries"/>.</summary>
     void OnSkipped(in LogEntry entry)

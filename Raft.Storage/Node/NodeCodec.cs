@@ -67,7 +67,7 @@ internal static class NodeCodec
     /// The protocol version of this release. Release 0.1.0 announces none, which reads as 0.
     /// <see cref="ClusterProtocol"/> decides which versions are accepted.
     /// </summary>
-    public const int Version = TypedVersion;
+    public const int Version = ImagesVersion;
 
     /// <summary>
     /// Release 0.2.0: entry headers (proposal ids and tokens), extra connections for long frames, and
@@ -94,6 +94,9 @@ internal static class NodeCodec
 
     /// <summary>Release 0.4.0: <see cref="AppendRequest.Announced"/>.</summary>
     public const int FollowerCommitVersion = 4;
+
+    /// <summary>Release 0.5.0: typed entries, values and snapshots in the <see cref="Typed.ImageFormat"/>.</summary>
+    public const int ImagesVersion = 5;
 
     // The magic number "RFNODE01", which tells this protocol from others.
     private const long Magic = 0x3130_4544_4F4E_4652;

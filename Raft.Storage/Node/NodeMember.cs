@@ -1,3 +1,4 @@
+using System.Runtime.Serialization;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Storage.Driver;
@@ -31,6 +32,7 @@ internal sealed class NodeMember
     private volatile bool _isStopped;
     private volatile bool _hasRecovered;
     private long _recoveryIndex;
+    private bool _isNew;
 
     /// <param name="options">The node's settings.</param>
     /// <param name="connect">Creates its network.</param>
@@ -93,8 +95,12 @@ internal sealed class NodeMember
     /// </summary>
     public bool ForbidsEscapes => IsUpgradeBlocked(NodeCodec.EscapesVersion);
 
-    /// <inheritdoc cref="INodeBound{TResult}.NeedsUpgrade"/>
-    public Func<ReadOnlySpan<byte>, bool>? NeedsTypedVersion { get; set; }
+    /// <summary>The state machine, if the form of its entries depends on the protocol.</summary>
+    public IVersionedEntries? Entries { get; set; }
+
+    /// <summary>Whether the cluster speaks <see cref="NodeCodec.ImagesVersion"/>, or may be about to.</summary>
+    public bool ExpectsImages => Protocol.Required >= NodeCodec.ImagesVersion
+        || Inspect(IsUpgradeImminent, otherwise: Protocol.Announced >= NodeCodec.ImagesVersion);
 
     /// <summary>
     /// Whether the state is as recent as before the restart or, on a new member, as the cluster's when it joined. A
@@ -164,6 +170,7 @@ internal sealed class NodeMember
     {
         _protocol.Start(Replica.Files!);
         _recoveryIndex = Replica.OpenLog().Last.Index;
+        _isNew = _recoveryIndex == 0;
         RaftSnapshot? snapshot = Replica.Snapshots.LoadLatest();
         RaftOptions options = _options.Raft with
         {
@@ -196,12 +203,19 @@ internal sealed class NodeMember
     public ProposeResult Propose(RaftServer server, byte[] payload, Request request) =>
         TokenEntry.PayloadLength(payload) > _options.Raft.MaxEntryBytes ? ProposeResult.TooLarge
         : server.NeedsSnapshot ? ProposeResult.NotLeader // if the snapshot covered the entry, its result would be lost
-        : IsUnderstoodByAll(payload) ? AppendOrForward(server, payload, request)
-        : ProposeResult.NotLeader;
+        : Protocol.Required >= NodeCodec.Version ? AppendOrForward(server, payload, request)
+        : ProposeDuringUpgrade(server, payload, request);
 
     /// <summary>Whether a member is known to keep the cluster below a protocol version.</summary>
     public bool IsUpgradeBlocked(int version) => Protocol.Required < version && Inspect(
         server => _protocol.IsUpgradeBlocked(server.Configuration, version), otherwise: Protocol.Announced < version);
+
+    /// <summary>Accepts proposals from now on, in the newest protocol of all members. Called within a step.</summary>
+    public void CompleteBootstrap(RaftServer server)
+    {
+        _protocol.Update(server, isBootstrapping: false);
+        IsBootstrapping = false;
+    }
 
     /// <summary>Upgrades the cluster's protocol now, if possible, instead of at the next tick.</summary>
     public void UpdateProtocol() => Step(server => _protocol.Update(server, IsBootstrapping));
@@ -376,9 +390,41 @@ internal sealed class NodeMember
 
     private bool IsConnectedTo(int peer) => _network.LinkTo(peer)?.Queue is not null;
 
-    private bool IsUnderstoodByAll(byte[] entry) => Protocol.Required >= NodeCodec.TypedVersion
-        || ((_protocol.AllowsEscapes || !TokenEntry.IsEscaped(entry))
-            && NeedsTypedVersion?.Invoke(entry.AsSpan(^TokenEntry.PayloadLength(entry)..)) != true);
+    private bool IsUpgradeImminent(RaftServer server) =>
+        _protocol.IsUpgradeImminent(server, IsBootstrapping, _isNew ? _options.Members.Count : 0);
+
+    /// <summary>
+    /// Proposes an entry that may be too new for the cluster. It waits only for an upgrade that is imminent, because
+    /// later proposals wait with it. Otherwise it is converted, or refused.
+    /// </summary>
+    private ProposeResult ProposeDuringUpgrade(RaftServer server, byte[] entry, Request request)
+    {
+        int header = entry.Length - TokenEntry.PayloadLength(entry);
+        if (!_protocol.AllowsEscapes && TokenEntry.IsEscaped(entry))
+            return ProposeResult.NotLeader;
+
+        if (Entries?.ProtocolOf(entry.AsSpan(header)) > Protocol.Required)
+            _protocol.Update(server, IsBootstrapping);
+
+        if (Entries is null || Entries.ProtocolOf(entry.AsSpan(header)) <= Protocol.Required)
+            return AppendOrForward(server, entry, request);
+
+        if (IsUpgradeImminent(server))
+            return ProposeResult.NotLeader;
+
+        try
+        {
+            request.Entry =
+                [.. entry.AsSpan(0, header), .. Entries.Downgrade(entry.AsMemory(header), Protocol.Required)];
+        }
+        catch (SerializationException exception)
+        {
+            request.Fail(exception);
+            return ProposeResult.Accepted; // answered
+        }
+
+        return Propose(server, request.Entry, request);
+    }
 
     private ProposeResult AppendOrForward(RaftServer server, byte[] payload, Request request)
     {

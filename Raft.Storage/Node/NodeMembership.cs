@@ -200,10 +200,10 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
                 server.Bootstrap(Address);
         });
         await Cluster.WaitForSeedsAsync().ConfigureAwait(false);
-        _member.Step(_ =>
+        _member.Step(server =>
         {
             Files.MarkBootstrapComplete();
-            _member.IsBootstrapping = false;
+            _member.CompleteBootstrap(server);
         });
     }
 

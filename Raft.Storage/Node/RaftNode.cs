@@ -118,7 +118,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _member = new NodeMember(
             options, (host, tracing) => _network = new NodeNetwork(options, host, tracing, _logger), _loop,
             _loop.Snapshots, _logger, digests);
-        _member.NeedsTypedVersion = _typed is null ? null : _typed.NeedsUpgrade;
+        _member.Entries = _typed;
         _member.Replica.Housekeeping += _loop.Watchdog.Check;
         _member.Replica.Driver.Forwarding.OnCovered = _loop.OnCovered;
         _requests = new RequestQueue(_member, options, TryReadLocally, request => _failures!.Describe(request));

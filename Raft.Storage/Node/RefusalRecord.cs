@@ -4,49 +4,80 @@ using Microsoft.Extensions.Logging;
 namespace Raft.Storage.Node;
 
 /// <summary>
-/// Remembers which entries the state machine has refused. A new build that refuses others during its replay, such as by
-/// a stricter parser, would drop acknowledged commands. Used by the apply loop, and after it has stopped.
+/// Remembers which entries the state machine has refused, and stops a new build that decides otherwise during its
+/// replay. A stricter parser would drop acknowledged commands, and a higher limit would apply refused ones. Passing
+/// over a refused entry instead would miss what Apply had changed before it threw. Used by the apply loop, and after it
+/// has stopped.
 /// </summary>
 /// <remarks>
-/// The file is written when the node stops, so proposals pay nothing for it. After a crash the earlier file is still
-/// true, but covers fewer entries. It has a CRC-32C, the store id, the last applied index and the refused indexes.
+/// The file is written when the node stops, so accepted proposals pay nothing for it. It has a CRC-32C, the store id,
+/// the last applied index and the refused indexes; a skipped index is negative. Each later refusal is appended without
+/// a sync, as its index and a check value. After a crash the file is still true, but may cover fewer entries.
 /// </remarks>
 internal sealed class RefusalRecord
 {
     private const string FileName = ReplicaFiles.RefusalsName;
 
     private const int HeaderSize = sizeof(uint) + (2 * sizeof(long));
+    private const int AppendedSize = 2 * sizeof(long);
     private const int MinPruneCount = 1024;
 
     private readonly HashSet<long> _refused = [];
     private readonly ReplicaFiles _files;
+    private readonly ILogger _logger;
     private long _through;
+    private long _length; // of the file; 0 if it must be written anew
     private int _pruneAt = MinPruneCount;
+    private bool _hasWarned;
 
     /// <summary>Reads the record. One that is damaged or belongs to other files is ignored.</summary>
-    public RefusalRecord(ReplicaFiles files)
+    public RefusalRecord(ReplicaFiles files, ILogger logger)
     {
-        _files = files;
+        (_files, _logger) = (files, logger);
         if (!files.IsMember || !files.Directory.Disk.Exists(Path))
             return;
 
         using IDiskFile file = files.Directory.Disk.Open(Path, DiskOpen.Read);
         Span<byte> bytes = new byte[file.Length];
-        if (file.Read(bytes, 0) < HeaderSize || BinaryPrimitives.ReadUInt32LittleEndian(bytes) != Crc32C.Of(bytes[4..])
-            || BinaryPrimitives.ReadInt64LittleEndian(bytes[4..]) != files.Identity.StoreId)
+        bytes = bytes[..file.Read(bytes, 0)];
+        List<long> appended = [];
+        for (; bytes.Length >= HeaderSize + AppendedSize && LongAt(bytes[^8..]) == CheckOf(LongAt(bytes[^16..]));
+            bytes = bytes[..^AppendedSize])
+        {
+            appended.Add(LongAt(bytes[^16..]));
+        }
+
+        if (bytes.Length < HeaderSize || BinaryPrimitives.ReadUInt32LittleEndian(bytes) != Crc32C.Of(bytes[4..])
+            || LongAt(bytes[4..]) != files.Identity.StoreId)
         {
             return;
         }
 
-        _through = BinaryPrimitives.ReadInt64LittleEndian(bytes[12..]);
+        (_through, _length) = (LongAt(bytes[12..]), file.Length);
+        _refused.UnionWith(appended);
         for (bytes = bytes[HeaderSize..]; bytes.Length >= sizeof(long); bytes = bytes[sizeof(long)..])
-            _refused.Add(BinaryPrimitives.ReadInt64LittleEndian(bytes));
+            _refused.Add(LongAt(bytes));
     }
 
     private string Path => _files.Directory.PathOf(FileName);
 
+    /// <exception cref="InvalidOperationException">An earlier run has refused the entry.</exception>
+    public void OnAccepted(long index)
+    {
+        Affinity.Require(ThreadRole.Apply);
+        if (_refused.Contains(index))
+        {
+            throw new InvalidOperationException(
+                "The entry was refused before the restart, but is now applied. Keep refusing it, list it in "
+                + $"{nameof(RaftNodeOptions.SkippedEntries)}, or take a snapshot with the earlier build first.");
+        }
+    }
+
+    /// <param name="index">The entry.</param>
+    /// <param name="refusal">The state machine's exception.</param>
+    /// <param name="mayWrite">False if the node has stopped, or its state has diverged.</param>
     /// <exception cref="InvalidOperationException">An earlier run has applied the entry.</exception>
-    public void OnRefused(long index, Exception refusal)
+    public void OnRefused(long index, Exception refusal, bool mayWrite)
     {
         Affinity.Require(ThreadRole.Apply);
         if (WasApplied(index))
@@ -55,9 +86,18 @@ internal sealed class RefusalRecord
                 $"The entry was applied before the restart, but is now refused: {refusal.Message}", refusal);
         }
 
-        _refused.Add(index);
-        if (_refused.Count >= _pruneAt)
-            Prune();
+        if (!_refused.Add(index) || !mayWrite)
+            return;
+
+        if (_length == 0 || _refused.Count >= _pruneAt)
+        {
+            WriteAll();
+            return;
+        }
+
+        Span<byte> bytes = stackalloc byte[AppendedSize];
+        new ByteWriter(bytes).Put(index).Put(CheckOf(index)).End();
+        Write(bytes, _length);
     }
 
     /// <summary>Skipping an applied entry changes the state, so later entries may rightly end otherwise.</summary>
@@ -65,40 +105,60 @@ internal sealed class RefusalRecord
     {
         Affinity.Require(ThreadRole.Apply);
         if (WasApplied(index))
-            _through = index;
+        {
+            (_through, _length) = (index, 0);
+            _refused.RemoveWhere(later => later > index);
+        }
 
-        _refused.Add(index);
+        _refused.Add(-index);
     }
 
-    public void Save(long appliedIndex, ILogger logger)
+    public void Save(long appliedIndex)
     {
         if (appliedIndex <= _through)
             return;
 
-        Prune();
+        _through = appliedIndex;
+        WriteAll();
+    }
+
+    private static long LongAt(ReadOnlySpan<byte> bytes) => BinaryPrimitives.ReadInt64LittleEndian(bytes);
+
+    private long CheckOf(long index) => ~(index ^ _files.Identity.StoreId) ^ 0x5246_5452_4546_5553;
+
+    private bool WasApplied(long index) => index <= _through && !_refused.Contains(index) && !_refused.Contains(-index);
+
+    private void WriteAll()
+    {
+        long compacted = _files.Snapshots.Id.Last.Index;
+        _refused.RemoveWhere(index => Math.Abs(index) <= compacted);
+        _pruneAt = Math.Max(MinPruneCount, 2 * _refused.Count);
+
         Span<byte> bytes = new byte[HeaderSize + (_refused.Count * sizeof(long))];
-        new ByteWriter(bytes[4..HeaderSize]).Put(_files.Identity.StoreId).Put(appliedIndex).End();
+        new ByteWriter(bytes[4..HeaderSize]).Put(_files.Identity.StoreId).Put(_through).End();
         foreach ((int position, long index) in _refused.Index())
             BinaryPrimitives.WriteInt64LittleEndian(bytes[(HeaderSize + (position * sizeof(long)))..], index);
 
         BinaryPrimitives.WriteUInt32LittleEndian(bytes, Crc32C.Of(bytes[4..]));
+        Write(bytes, 0);
+    }
+
+    private void Write(ReadOnlySpan<byte> bytes, long position)
+    {
         try
         {
-            using IDiskFile file = _files.Directory.Disk.Open(Path, DiskOpen.Create);
-            file.Write(bytes, 0);
+            DiskOpen mode = position == 0 ? DiskOpen.Create : DiskOpen.ReadWrite;
+            using IDiskFile file = _files.Directory.Disk.Open(Path, mode);
+            file.Write(bytes, position);
+            _length = position + bytes.Length;
         }
         catch (Exception exception)
         {
-            logger.LogWarning("Cannot write '{File}': {Reason}", Path, exception.Message); // the node must still stop
+            // The record is only a safeguard, so the node goes on, or stops as it was told to.
+            if (!_hasWarned)
+                _logger.LogWarning("Cannot write '{File}': {Reason}", Path, exception.Message);
+
+            _hasWarned = true;
         }
-    }
-
-    private bool WasApplied(long index) => index <= _through && !_refused.Contains(index);
-
-    private void Prune()
-    {
-        long compacted = _files.Snapshots.Id.Last.Index;
-        _refused.RemoveWhere(index => index <= compacted);
-        _pruneAt = Math.Max(MinPruneCount, 2 * _refused.Count);
     }
 }

@@ -125,6 +125,9 @@ internal abstract class Request : IThreadPoolWorkItem
             Schedule();
     }
 
+    /// <summary>Answers with an exception for the caller.</summary>
+    public abstract void Fail(Exception exception);
+
     /// <summary>Prepares an answered request for another attempt, or for another call.</summary>
     public void Reset()
     {
@@ -173,7 +176,7 @@ internal class Request<T> : Request
         }
     }
 
-    public void Fail(Exception exception)
+    public override void Fail(Exception exception)
     {
         if (TryAnswer(Verdict.Failed))
         {

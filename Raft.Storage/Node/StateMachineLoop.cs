@@ -78,7 +78,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
     /// <summary>Called before the first entry. A state machine with a database of its own replays nothing.</summary>
     public void PrepareReplay(ReplicaFiles files)
     {
-        _refusals = _durable is null ? new RefusalRecord(files) : null;
+        _refusals = _durable is null ? new RefusalRecord(files, _logger) : null;
 
         // This is only a warning, because the program may have reset the instance, or its entries may be idempotent.
         if (Used.TryGetValue(_machine, out _) && !files.Snapshots.Exists)
@@ -169,7 +169,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
             Used.AddOrUpdate(_machine, null);
 
         if (!_isAbandoned && !IsDiverged)
-            _refusals?.Save(AppliedIndex, _logger);
+            _refusals?.Save(AppliedIndex);
     }
 
     /// <summary>Stops the loop, and completes all unfinished requests as lost (outcome unknown).</summary>
@@ -274,7 +274,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         }
         catch (Exception exception) when (_machine.IsRefusal(exception))
         {
-            _refusals?.OnRefused(entry.Index, exception);
+            _refusals?.OnRefused(entry.Index, exception, mayWrite: !_isStopped && !IsDiverged);
             if (hasToken)
                 _durable?.AddResult(entry.Index, result: null);
 
@@ -283,6 +283,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
             return;
         }
 
+        _refusals?.OnAccepted(entry.Index);
         if (hasToken)
         {
             byte[] encoded = _results.Add(token, entry.Time, result);

@@ -27,7 +27,10 @@ internal sealed class StateMachineSnapshots<TResult>(
 
     private ReplicaFiles Files => replica().Files!;
 
-    public SnapshotCapture Capture(EntryId last, long time, ClusterConfiguration members)
+    public SnapshotCapture Capture(EntryId last, long time, ClusterConfiguration members) =>
+        Capture(last, time, members, isBackup: false);
+
+    private SnapshotCapture Capture(EntryId last, long time, ClusterConfiguration members, bool isBackup)
     {
         watchdog.Enter(StateMachineActivity.Saving);
         byte[] proposals = Proposals.Encode();
@@ -35,7 +38,8 @@ internal sealed class StateMachineSnapshots<TResult>(
         // The view writes a frozen copy of the state, on any thread. It is null if the state machine cannot make one.
         (Action<Stream>? view, StagingDirectory? files) =
             durable is null ? (machine.Capture(), null) : durable.Capture();
-        Action<Stream> writeState = view ?? machine.Save;
+        Action<Stream> writeState =
+            (isBackup ? (machine as INodeBound<TResult>)?.CaptureBackup() : null) ?? view ?? machine.Save;
         NodeSnapshotContent content = proposals.Length > 0 ? NodeSnapshotContent.ProposalsResultsAndState
             : results.HasResults ? NodeSnapshotContent.ResultsAndState : NodeSnapshotContent.State;
         StateCopy copy = new(last, time, members, content, stream =>
@@ -62,7 +66,7 @@ internal sealed class StateMachineSnapshots<TResult>(
         Affinity.Require(ThreadRole.Apply);
         ApplyLoop loop = replica().Loop;
         SnapshotCapture capture =
-            Capture(loop.LastApplied, loop.ClusterTime, replica().ConfigurationAt(loop.AppliedIndex));
+            Capture(loop.LastApplied, loop.ClusterTime, replica().ConfigurationAt(loop.AppliedIndex), isBackup: true);
         if (capture.IsConcurrent)
             return Write;
 

@@ -2,7 +2,7 @@ namespace Raft.Storage.Typed;
 
 /// <summary>An in-memory stream that grows without copying, and beyond 2 GiB.</summary>
 /// <param name="limit">A write beyond this length throws <see cref="IOException"/>.</param>
-internal sealed class ChunkStream(long limit) : StreamBase
+internal sealed class ChunkStream(long limit = long.MaxValue) : StreamBase
 {
     private const int ChunkSize = 16 * 1024;
 
@@ -46,6 +46,18 @@ internal sealed class ChunkStream(long limit) : StreamBase
             buffer[..part.Length].CopyTo(part);
             buffer = buffer[part.Length..];
         }
+    }
+
+    /// <summary>The first position at which the contents differ; null if they are equal.</summary>
+    public long? FindMismatch(ChunkStream other)
+    {
+        foreach ((int index, (byte[] own, byte[] others)) in _chunks.Zip(other._chunks).Index())
+        {
+            if (own.AsSpan().CommonPrefixLength(others) is < ChunkSize and int common)
+                return ((long)index * ChunkSize) + common;
+        }
+
+        return _length == other._length ? null : Math.Min(_length, other._length);
     }
 
     /// <summary>Returns the next bytes, up to the end of their chunk.</summary>

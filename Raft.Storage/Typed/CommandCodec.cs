@@ -13,62 +13,96 @@ internal static class TypedEntry
     /// <summary>Fires the earliest due timer. Skipping the entry leaves the timer set, as in release 0.3.0.</summary>
     public const byte PlainTick = 2;
 
-    /// <summary>A command follows, which is read with the <see cref="JsonContract"/>. Since protocol 4.</summary>
+    /// <summary>A command follows, in the <see cref="LegacyFormat"/> or a custom one. Since protocol 4.</summary>
     public const byte Command = 3;
 
     /// <summary>Fires the earliest due timer. Skipping the entry removes the timer. Since protocol 4.</summary>
     public const byte Tick = 4;
 
-    public static bool IsTick(ReadOnlySpan<byte> payload) => payload is [PlainTick or Tick];
+    /// <summary>A command follows, in the <see cref="ImageFormat"/>, as are its timers. Since protocol 5.</summary>
+    public const byte ImageCommand = 5;
 
-    public static bool NeedsUpgrade(ReadOnlySpan<byte> payload) => payload is [Command or Tick, ..];
+    /// <summary>Like <see cref="Tick"/>, but the timers that it sets are images. Since protocol 5.</summary>
+    public const byte ImageTick = 6;
+
+    public static bool IsTick(ReadOnlySpan<byte> payload) => payload is [PlainTick or Tick or ImageTick];
+
+    /// <summary>The protocol that all members must speak before such an entry is proposed.</summary>
+    public static int ProtocolOf(ReadOnlySpan<byte> payload) => payload switch
+    {
+        [ImageCommand or ImageTick, ..] => NodeCodec.ImagesVersion,
+        [Command or Tick, ..] => NodeCodec.TypedVersion,
+        _ => 0,
+    };
+
+    public static byte TickFor(int protocol) =>
+        protocol >= NodeCodec.ImagesVersion ? ImageTick : protocol >= NodeCodec.TypedVersion ? Tick : PlainTick;
 }
 
 /// <summary>Turns commands into entries that every member reads alike, and back.</summary>
-/// <param name="plain">The program's serializer.</param>
+/// <param name="serializer">The program's serializer.</param>
+/// <param name="owner">The class of the state machine.</param>
 /// <param name="logger">Gets the warnings about members that arrive in another form.</param>
-internal sealed class CommandCodec<TCommand>(IRaftSerializer plain, Func<ILogger> logger)
+internal sealed class CommandCodec<TCommand>(IRaftSerializer serializer, Type owner, Func<ILogger> logger)
 {
-    private readonly ValueCodec<TCommand> _codec = new(plain);
+    private readonly ValueCodec<TCommand> _codec = new(serializer, owner, logger);
 
     /// <exception cref="SerializationException">The command would not arrive as it is.</exception>
     public byte[] Encode(TCommand command, NodeMember member)
     {
         ArgumentNullException.ThrowIfNull(command);
-        byte[] entry = _codec.Encode(command, [TypedEntry.Command], ValueAspects.Proposal, logger());
-        if (member.Protocol.Required >= NodeCodec.TypedVersion)
-            return entry;
-
-        // A new cluster is about to agree on the protocol, and holds the entry back until then.
-        bool isBlocked = member.IsUpgradeBlocked(NodeCodec.TypedVersion);
-        ValueAspects aspects = isBlocked ? ValueAspects.Comparers | ValueAspects.ContentOnly : ValueAspects.Value;
-        return TryEncodePlain(command, aspects, logger(), out string? loss) ?? (isBlocked
-            ? throw new SerializationException(
-                $"Release 0.3.0 would lose a part of the command: {loss} It is accepted as it is once all members are "
-                + $"upgraded and {nameof(RaftNodeOptions.AllowDowngrade)} is off.")
-            : entry);
+        return _codec.Image is not null && member.ExpectsImages
+            ? _codec.Encode(command) : EncodeForUpgrade(command, member.Protocol.Required);
     }
 
-    /// <summary>Serializes a timer's command; if possible as release 0.3.0 does, since digests include it.</summary>
-    public byte[] EncodeTimer(TCommand command, out string? loss)
+    /// <exception cref="SerializationException">A member with this protocol would not read all of it.</exception>
+    public byte[] EncodeForUpgrade(TCommand command, int protocol)
     {
-        byte[] bytes = TryEncodePlain(command, ValueAspects.Proposal, warnings: null, out _)?[1..]
-            ?? _codec.Serializer.ToBytes(command);
-        loss = _codec.FindLoss(command, _codec.Serializer, new MemoryStream(bytes), ValueAspects.Proposal, logger());
-        return bytes;
+        bool isPlain = protocol < NodeCodec.TypedVersion;
+        return _codec.EncodeForUpgrade(
+            command, [isPlain ? TypedEntry.PlainCommand : TypedEntry.Command], protocol, isPlain);
+    }
+
+    /// <summary>
+    /// Serializes a timer's command. All members must come to the same bytes and the same refusals, so the entry that
+    /// sets the timer decides the format.
+    /// </summary>
+    /// <param name="name">The timer, for messages.</param>
+    /// <param name="command">Its command.</param>
+    /// <param name="entry">The entry that is being applied.</param>
+    /// <param name="protocol">The cluster's protocol, which decides how the timer will be read.</param>
+    /// <exception cref="SerializationException">The command would not be read back as it is.</exception>
+    public byte[] EncodeTimer(string name, TCommand command, ReadOnlySpan<byte> entry, int protocol)
+    {
+        try
+        {
+            return _codec.Image is not null && TypedEntry.ProtocolOf(entry) < NodeCodec.ImagesVersion
+                ? EncodeLegacyTimer(name, command, TypedEntry.ProtocolOf(entry), protocol) : _codec.Encode(command);
+        }
+        catch (SerializationException exception) when (_codec.Image is null && TypedEntry.ProtocolOf(entry) == 0)
+        {
+            ReportLoss(name, exception.Message);
+            return serializer.ToBytes(command);
+        }
+        catch (SerializationException exception)
+        {
+            throw new SerializationException($"The command of the timer '{name}' is refused. {exception.Message}");
+        }
     }
 
     /// <exception cref="SerializationException">The entry holds no command that this build can read.</exception>
-    public TCommand Decode(ReadOnlyMemory<byte> entry) =>
-        entry.Span is [TypedEntry.PlainCommand or TypedEntry.Command, ..] ? Decode(entry.Span, entry[1..])
-        : throw new SerializationException("The entry was not proposed by a RaftStateMachine.");
+    public TCommand Decode(ReadOnlyMemory<byte> entry) => _codec.IsImage(entry.Span) ? Decode(entry.Span, entry)
+        : entry.Span is [TypedEntry.PlainCommand or TypedEntry.Command, ..] && !_codec.IsImage(entry.Span[1..])
+            ? Decode(entry.Span, entry[1..])
+            : throw new SerializationException("The entry was not proposed by a RaftStateMachine.");
 
-    /// <summary>Reads a command in the way that its entry, or the tick of its timer, prescribes.</summary>
+    /// <summary>Reads a command in the way that it, its entry, or the tick of its timer prescribes.</summary>
     public TCommand Decode(ReadOnlySpan<byte> entry, ReadOnlyMemory<byte> command)
     {
         try
         {
-            return (TypedEntry.NeedsUpgrade(entry) ? _codec.Serializer : plain).FromBytes<TCommand>(command)
+            return (TypedEntry.ProtocolOf(entry) > 0 || _codec.IsImage(command.Span)
+                ? _codec.Decode(command) : serializer.FromBytes<TCommand>(command))
                 ?? throw new InvalidDataException("It is null.");
         }
         catch (Exception exception) when (exception is not OutOfMemoryException)
@@ -79,19 +113,26 @@ internal sealed class CommandCodec<TCommand>(IRaftSerializer plain, Func<ILogger
         }
     }
 
-    private byte[]? TryEncodePlain(TCommand command, ValueAspects aspects, ILogger? warnings, out string? loss)
+    /// <summary>Decides as the entry's release did. A timer that it has accepted can only be reported.</summary>
+    private byte[] EncodeLegacyTimer(string name, TCommand command, int entryProtocol, int protocol)
     {
+        LegacyFormat legacy = _codec.Legacy!;
+        byte[] bytes = legacy.WriteTimer(command, serializer, out string? loss);
+        if (loss is not null && entryProtocol >= NodeCodec.TypedVersion)
+            throw new SerializationException(loss);
+
         try
         {
-            byte[] entry = plain.ToBytes(command, [TypedEntry.PlainCommand]);
-            loss = _codec.FindLoss(command, plain, new MemoryStream(entry, 1, entry.Length - 1), aspects, warnings);
-            return loss is null ? entry : null;
+            _codec.EnsureRead(command, bytes, protocol >= NodeCodec.TypedVersion ? legacy : serializer);
         }
-        catch (Exception exception) when (
-            exception is ArgumentException or InvalidOperationException or NotSupportedException)
+        catch (Exception exception) when (exception is not OutOfMemoryException)
         {
-            loss = exception.Message;
-            return null;
+            ReportLoss(name, loss ?? exception.Message);
         }
+
+        return bytes;
     }
+
+    private void ReportLoss(string name, string loss) => logger().LogError(
+        "The command of the timer '{Timer}' loses data, because it was set before the upgrade: {Loss}", name, loss);
 }

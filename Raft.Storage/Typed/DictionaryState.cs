@@ -78,6 +78,10 @@ internal sealed record DictionaryState(
             : StrictUtf8.Encoding.GetString(command.Slice(HeaderSize, length));
     }
 
+    /// <summary>Where the value of a valid command begins.</summary>
+    public static int ValueOffset(ReadOnlySpan<byte> command) =>
+        HeaderSize + BinaryPrimitives.ReadInt32LittleEndian(command[9..]);
+
     public DictionaryChange? Find(string key) =>
         Items.TryGetValue(new DictionaryChange(key, null, 0), out DictionaryChange? item) ? item : null;
 

@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.Serialization;
 using System.Text.Json;
+using Microsoft.Extensions.Logging.Abstractions;
 using Raft.Core;
 using Raft.Storage.Node;
 using Raft.Storage.Typed;
@@ -45,7 +46,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     public RaftDictionary(IRaftSerializer serializer)
     {
         ArgumentNullException.ThrowIfNull(serializer);
-        _values = new ValueCodec<TValue>(serializer);
+        _values = new ValueCodec<TValue>(serializer, GetType(), () => _node?.Logger ?? NullLogger.Instance);
     }
 
     private RaftNode<long> Node => _node ?? throw NodeBinding.Unbound(this);
@@ -159,6 +160,15 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
 
     void INodeBound<long>.CheckPayload(ReadOnlyMemory<byte> payload) => DictionaryState.KeyOf(payload.Span, out _);
 
+    int IVersionedEntries.ProtocolOf(ReadOnlySpan<byte> payload) =>
+        _values.IsImage(payload[DictionaryState.ValueOffset(payload)..]) ? NodeCodec.ImagesVersion : 0;
+
+    byte[] IVersionedEntries.Downgrade(ReadOnlyMemory<byte> payload, int protocol)
+    {
+        int offset = DictionaryState.ValueOffset(payload.Span);
+        return _values.EncodeForUpgrade(_values.Decode(payload[offset..]), payload.Span[..offset], protocol);
+    }
+
     // Proposals are checked, so an unreadable entry was acknowledged by another state machine, and must not be skipped.
     bool IStateMachine<long>.IsRefusal(Exception exception) => false;
 
@@ -195,7 +205,9 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
         byte[] header = DictionaryState.Command(key, expectedVersion, removes: false);
         try
         {
-            byte[] entry = _values.Encode(value, header, ValueAspects.Proposal, Node.Logger);
+            byte[] entry = Node.Member.ExpectsImages
+                ? _values.Encode(value, header)
+                    : _values.EncodeForUpgrade(value, header, Node.Member.Protocol.Required);
             return Node.ProposeEntryAsync(entry, token: null, cancellation);
         }
         catch (SerializationException exception)

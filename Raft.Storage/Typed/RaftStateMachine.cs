@@ -19,17 +19,13 @@ namespace Raft.Storage;
 public abstract class RaftStateMachine<TState, TCommand, TResult>
     : IStateMachine<TResult>, IResultFormat<TResult>, INodeBound<TResult>
 {
-    // A snapshot is this byte, then the timers, then the state. TypedEntry describes the entries.
-    private const byte SnapshotFormat = 1;
-
     // A digest is a hash of the state, which nodes compare to detect divergence. Serializing a mutable state for a
     // digest blocks all requests, so a mutable state that exceeds this size gets no digest. Serializing this many bytes
     // takes a few milliseconds.
     private const int MaxMutableDigestBytes = 1024 * 1024;
 
     private readonly IRaftSerializer _serializer;
-    private readonly ValueCodec<TState> _states;
-    private readonly StateVerifier<TState> _verifier;
+    private readonly StateCodec<TState> _states;
     private readonly CommandCodec<TCommand> _commands;
     private readonly ResultCodec<TResult> _results;
     private readonly ReplicatedTimers _timers = new();
@@ -37,9 +33,10 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     private bool _areTimersRunning;
     private LogEntry? _entry;
     private FiredTimer? _fired;
-    private byte[]? _initialState;
-    private string? _initialLoss;
     private bool _isUsed;
+
+    // The protocol of the newest form of entry or snapshot in the state. The node may learn of an upgrade later.
+    private int _newestForm;
 
     // The latest failure to read a committed command. It is never a refusal, since another build has read the command.
     private Exception? _unreadable;
@@ -49,7 +46,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     // even if an override of IsRefusal returns false for it.
     private Exception? _ownRefusal;
 
-    /// <summary>Creates a state machine that is serialized by System.Text.Json.</summary>
+    /// <summary>Creates a state machine whose values are stored field by field, as JSON.</summary>
     /// <param name="initial">The state before the first command; the same on all nodes.</param>
     /// <param name="json">The options of a <see cref="System.Text.Json.Serialization.JsonSerializerContext"/> with all
     /// three types, or <see cref="JsonSerializerOptions.Default"/> for reflection.</param>
@@ -67,10 +64,9 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         ArgumentNullException.ThrowIfNull(serializer);
         State = initial;
         _serializer = serializer;
-        _states = new ValueCodec<TState>(serializer, initial);
-        _verifier = new StateVerifier<TState>(_states, () => IsStateImmutable, () => Logger);
-        _commands = new CommandCodec<TCommand>(serializer, () => Logger);
-        _results = new ResultCodec<TResult>(serializer, () => Logger);
+        _states = new StateCodec<TState>(serializer, GetType(), () => State, () => Logger);
+        _commands = new CommandCodec<TCommand>(serializer, GetType(), () => Logger);
+        _results = new ResultCodec<TResult>(serializer, GetType(), () => Logger);
     }
 
     /// <summary>The replicated state. Change it only in <see cref="Apply"/>.</summary>
@@ -96,11 +92,14 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     long IStateMachine<TResult>.DigestVersion => DigestVersion;
 
-    string? INodeBound<TResult>.SnapshotLoss => _verifier.Loss;
+    string? INodeBound<TResult>.SnapshotLoss => _states.Loss;
 
     FiredTimer? INodeBound<TResult>.Fired => _fired;
 
     private ILogger Logger => _node?.Logger ?? NullLogger.Instance;
+
+    /// <summary>What every member can read.</summary>
+    private int Protocol => Math.Max(_newestForm, _node?.Member.Protocol.Required ?? NodeCodec.Version);
 
     private RaftNode<TResult> Node => _node ?? throw NodeBinding.Unbound(this);
 
@@ -159,7 +158,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     /// <see cref="Entry"/>. It never runs concurrently with itself or with a read.
     /// </summary>
     /// <param name="command">A proposed command, or the command of a timer that fires; never null.</param>
-    /// <returns>The result. The proposer gets a copy, so it may be an object of the state.</returns>
+    /// <returns>The result. It may be an object of the state: the proposer gets a copy of what can change.</returns>
     protected abstract TResult Apply(TCommand command);
 
     /// <inheritdoc cref="IStateMachine{TResult}.IsRefusal"/>
@@ -195,9 +194,9 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         {
             _serializer.Serialize(bounded, state);
         }
-        catch (NotSupportedException)
+        catch (Exception exception) when (exception is NotSupportedException or JsonException)
         {
-            return null; // the stream cannot grow
+            return null; // the stream cannot grow, or the state has a cycle
         }
 
         int length = (int)bounded.Position;
@@ -219,16 +218,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         ArgumentOutOfRangeException.ThrowIfLessThan(delay, TimeSpan.Zero);
         ArgumentNullException.ThrowIfNull(command);
         _ = StrictUtf8.Encoding.GetByteCount(name); // throws if a snapshot could not restore the name
-        byte[] bytes = _commands.EncodeTimer(command, out string? loss);
-        if (loss is not null)
-        {
-            // Release 0.3.0 has set such timers, and its entries must keep their effect.
-            if (TypedEntry.NeedsUpgrade(Entry.Payload.Span))
-                throw new SerializationException($"The command of the timer '{name}' cannot be stored: {loss}");
-
-            Logger.LogError("The command of the timer '{Timer}' loses data: {Loss}", name, loss);
-        }
-
+        byte[] bytes = _commands.EncodeTimer(name, command, Entry.Payload.Span, Protocol);
         _timers.Set(name, now, (long)Math.Ceiling(delay.TotalMilliseconds), bytes);
         RunTimers();
     }
@@ -249,20 +239,19 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         NodeBinding.EnsureReleased(this, _node);
         if (_node is null)
         {
-            _initialState = _verifier.SaveInitial(State, out _initialLoss);
+            _states.SaveInitial();
         }
         else if (_isUsed)
         {
-            State = _states.Decode(_initialState ?? throw new InvalidOperationException(
-                $"This {GetType().DisplayName()} has the state of an earlier node. Give each node a new instance."));
+            (State, _newestForm) = (_states.ReadInitial(), 0);
             _timers.Clear();
         }
     }
 
     void INodeBound<TResult>.CheckInitialState()
     {
-        if (_initialLoss is not null && _states.Json is not null)
-            throw new SerializationException($"The state cannot be stored: {_initialLoss}");
+        if (_states.InitialLoss is { } loss)
+            throw new SerializationException($"The state cannot be stored: {loss}");
     }
 
     void INodeBound<TResult>.CheckPayload(ReadOnlyMemory<byte> payload)
@@ -271,26 +260,30 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
             _commands.Decode(payload);
     }
 
-    bool INodeBound<TResult>.NeedsUpgrade(ReadOnlySpan<byte> payload) => TypedEntry.NeedsUpgrade(payload);
+    int IVersionedEntries.ProtocolOf(ReadOnlySpan<byte> payload) => TypedEntry.ProtocolOf(payload);
+
+    byte[] IVersionedEntries.Downgrade(ReadOnlyMemory<byte> payload, int protocol) =>
+        _commands.EncodeForUpgrade(_commands.Decode(payload), protocol);
 
     void INodeBound<TResult>.OnSkipped(in LogEntry entry)
     {
-        if (entry.Payload.Span is [TypedEntry.Tick] && _timers.Fire(entry.Time) is { } timer)
+        if (entry.Payload.Span is [TypedEntry.Tick or TypedEntry.ImageTick] && _timers.Fire(entry.Time) is { } timer)
             Logger.LogWarning("The timer '{Timer}' is dropped with entry {Entry}", timer.Name, entry.Id);
     }
 
     TResult INodeBound<TResult>.Detach(TResult result) => IsStateImmutable ? result : _results.Detach(result);
 
-    string? INodeBound<TResult>.FindSnapshotLoss() => _isUsed ? _verifier.FindLoss(State) : null;
+    string? INodeBound<TResult>.FindSnapshotLoss() => _isUsed ? _states.FindLoss(State) : null;
 
     TResult IStateMachine<TResult>.Apply(in LogEntry entry)
     {
         TCommand command = Decode(entry, out string? timer);
         (_entry, _isUsed) = (entry, true);
+        _newestForm = Math.Max(_newestForm, TypedEntry.ProtocolOf(entry.Payload.Span));
         try
         {
             TResult result = Apply(command);
-            _verifier.OnApplied(State);
+            _states.OnApplied(State);
             return result;
         }
         catch (Exception exception) when (timer is not null)
@@ -314,25 +307,22 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         CaptureDigest() is { } writeState ? _timers.Capture() + writeState : null;
 
     Action<Stream>? INodeBound<TResult>.CaptureTestDigest() =>
-        _serializer is JsonRaftSerializer { HasNoReferences: true } && _states.Json!.TryWritePublic(State) is { } json
+        _serializer is JsonRaftSerializer { HasNoReferences: true } && _states.TryWritePublic(State) is { } json
             ? _timers.Capture() + (digest => JsonDigest.Write(json, digest)) : null;
+
+    Action<Stream> INodeBound<TResult>.CaptureBackup() => CaptureSnapshot(isBackup: true);
 
     void IStateMachine<TResult>.Save(Stream snapshot) => CaptureSnapshot()(snapshot);
 
     void IStateMachine<TResult>.Restore(Stream snapshot)
     {
-        if (snapshot.ReadByte() != SnapshotFormat)
-            throw new InvalidDataException("The snapshot was written by another state machine, or by a later release.");
-
         _isUsed = true;
-        _timers.Restore(snapshot);
-        State = _states.Serializer.Deserialize<TState>(new StreamSlice(
-            snapshot, snapshot.Position, snapshot.Length - snapshot.Position));
+        State = _states.Read(snapshot, _timers, out bool isImage);
+        _newestForm = Math.Max(_newestForm, isImage ? NodeCodec.ImagesVersion : 0);
         RunTimers();
     }
 
-    byte[] IResultFormat<TResult>.Write(TResult result) =>
-        _results.Write(result, mayMarkAsLost: _node?.Member.Protocol.Required >= NodeCodec.TypedVersion);
+    byte[] IResultFormat<TResult>.Write(TResult result) => _results.Write(result, Protocol);
 
     TResult IResultFormat<TResult>.Read(ReadOnlySpan<byte> bytes) => _results.Read(bytes);
 
@@ -386,16 +376,11 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     private Exception Refuse(Exception exception) => _ownRefusal = exception;
 
-    private Action<Stream> CaptureSnapshot()
+    private Action<Stream> CaptureSnapshot(bool isBackup = false)
     {
-        TState state = State;
+        (TState state, bool hasOlderReaders) = (State, Protocol < NodeCodec.ImagesVersion);
         Action<Stream> writeTimers = _timers.Capture();
-        return snapshot =>
-        {
-            snapshot.WriteByte(SnapshotFormat);
-            writeTimers(snapshot);
-            _verifier.Write(state, snapshot);
-        };
+        return snapshot => _states.Write(state, writeTimers, snapshot, hasOlderReaders, isBackup);
     }
 
     /// <summary>

@@ -153,10 +153,10 @@ internal sealed class ReplicatedTimers
     private static byte TickKind(NodeMember member)
     {
         // A timer that stops the nodes fires right after each election, before the periodic check of the protocol.
-        if (member.Protocol.Required < NodeCodec.TypedVersion)
+        if (member.Protocol.Required < NodeCodec.Version)
             member.UpdateProtocol();
 
-        return member.Protocol.Required < NodeCodec.TypedVersion ? TypedEntry.PlainTick : TypedEntry.Tick;
+        return TypedEntry.TickFor(member.Protocol.Required);
     }
 
     /// <summary>Returns the number of timers that are due, and how long to sleep if there are none.</summary>

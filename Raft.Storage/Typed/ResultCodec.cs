@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
 using System.Text;
 using Microsoft.Extensions.Logging;
+using Raft.Storage.Node;
 
 namespace Raft.Storage.Typed;
 
@@ -9,16 +10,18 @@ namespace Raft.Storage.Typed;
 /// Copies results for their callers, and stores them for retries. The command has been applied by then, so a result
 /// that cannot be serialized neither fails its first caller nor stops the node.
 /// </summary>
-internal sealed class ResultCodec<TResult>(IRaftSerializer serializer, Func<ILogger> logger)
+internal sealed class ResultCodec<TResult>(IRaftSerializer serializer, Type owner, Func<ILogger> logger)
 {
-    private readonly ValueCodec<TResult> _codec = new(serializer);
+    private readonly ValueCodec<TResult> _codec = new(serializer, owner, logger);
     private readonly ConcurrentDictionary<(Type?, string), bool> _reported = new();
 
     // Stored in place of a result, followed by the reason. Since protocol 4.
     private static ReadOnlySpan<byte> LostMarker => "\0RFTLOST\u0001"u8;
 
-    // A custom serializer need not support results, and its copies cannot be verified.
-    private JsonFormat Copier => field ??= _codec.Json ?? new JsonFormat(BuiltInJson.Fallback, typeof(TResult));
+    // A custom serializer need not support results, so it makes no copies.
+    private ImageFormat Copier => field ??= new ImageFormat(
+        (serializer as JsonRaftSerializer ?? new JsonRaftSerializer(BuiltInJson.Fallback))
+            .Describe(typeof(TResult), owner, ImagePurpose.Copy), typeof(TResult), logger);
 
     /// <summary>Returns a result that later commands do not change, and through which the state cannot be.</summary>
     public TResult Detach(TResult result)
@@ -28,7 +31,7 @@ internal sealed class ResultCodec<TResult>(IRaftSerializer serializer, Func<ILog
 
         try
         {
-            return (TResult)Copier.Copy(result);
+            return (TResult)Copier.Copy(result)!;
         }
         catch (Exception exception)
         {
@@ -37,16 +40,18 @@ internal sealed class ResultCodec<TResult>(IRaftSerializer serializer, Func<ILog
         }
     }
 
-    public byte[] Write(TResult result, bool mayMarkAsLost)
+    /// <summary>Serializes a result for snapshots that members with a protocol read.</summary>
+    public byte[] Write(TResult result, int protocol)
     {
         try
         {
-            return _codec.Encode(result);
+            return protocol >= NodeCodec.ImagesVersion
+                ? _codec.Encode(result) : _codec.EncodeForUpgrade(result, [], NodeCodec.TypedVersion);
         }
         catch (Exception exception) when (exception is not OutOfMemoryException)
         {
             Report(result, "stored, so a retry with the same token does not get it", exception);
-            return mayMarkAsLost
+            return protocol >= NodeCodec.TypedVersion
                 ? [.. LostMarker, .. Encoding.UTF8.GetBytes(exception.Message)] : serializer.ToBytes(result);
         }
     }

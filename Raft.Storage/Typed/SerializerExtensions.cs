@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using System.Runtime.Serialization;
 
 namespace Raft.Storage.Typed;
 
@@ -12,6 +13,21 @@ internal static class SerializerExtensions
         stream.Write(header);
         serializer.Serialize(stream, value);
         return stream.ToArray();
+    }
+
+    /// <exception cref="SerializationException">The serializer cannot read what it has written.</exception>
+    public static void ReadBack<T>(this IRaftSerializer serializer, Stream written, T value)
+    {
+        try
+        {
+            if (serializer.Deserialize<T>(written) is null && value is not null)
+                throw new InvalidDataException("It becomes null.");
+        }
+        catch (Exception exception)
+        {
+            throw new SerializationException(
+                $"{typeof(T).DisplayName()} cannot be read back: {exception.GetBaseException().Message}", exception);
+        }
     }
 
     public static T FromBytes<T>(this IRaftSerializer serializer, ReadOnlyMemory<byte> bytes)

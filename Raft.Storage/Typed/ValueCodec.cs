@@ -1,55 +1,121 @@
+using System.Diagnostics.CodeAnalysis;
+using System.Reflection;
+using System.Runtime.CompilerServices;
 using System.Runtime.Serialization;
 using Microsoft.Extensions.Logging;
+using Raft.Storage.Node;
 
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// Serializes values of one type, and reads each back before it is used. With JSON the copy must equal the value. With
-/// a custom serializer it must only be readable, because it is unknown what that serializer omits on purpose.
+/// Serializes commands, stored results or dictionary values. With JSON options a value is an exact image, or during an
+/// upgrade the JSON of an earlier release. With a custom serializer it need only be readable, because it is unknown
+/// what that serializer omits on purpose.
 /// </summary>
-internal sealed class ValueCodec<T>
+/// <param name="serializer">The program's serializer.</param>
+/// <param name="owner">The class of the state machine.</param>
+/// <param name="logger">Gets warnings.</param>
+internal sealed class ValueCodec<T>(IRaftSerializer serializer, Type owner, Func<ILogger> logger)
 {
-    /// <param name="serializer">The program's serializer.</param>
-    /// <param name="initial">The initial state, if <typeparamref name="T"/> is the type of a state.</param>
-    public ValueCodec(IRaftSerializer serializer, object? initial = null)
-    {
-        Json = (serializer as JsonRaftSerializer)?.Extend(typeof(T), initial);
-        Serializer = Json ?? serializer;
-    }
+    /// <summary>Precedes an image. JSON cannot begin with this byte.</summary>
+    public const byte ImageMarker = TypedEntry.ImageCommand;
+
+    private readonly JsonRaftSerializer? _json = serializer as JsonRaftSerializer;
 
     /// <summary>Null for a custom serializer.</summary>
-    public JsonFormat? Json { get; }
+    public ImageFormat? Image => field ??= _json is null ? null
+        : new ImageFormat(_json.Describe(typeof(T), owner, ImagePurpose.Value), typeof(T), logger)
+        {
+            HasUntypedObjects = IsCompiledForJsonElements(),
+        };
 
-    public IRaftSerializer Serializer { get; }
+    /// <summary>The serializer as release 0.4.0 used it; null for a custom one.</summary>
+    public LegacyFormat? Legacy => field ??= _json?.Extend(typeof(T), initial: null);
 
-    /// <summary>Returns the header, followed by the serialized value.</summary>
-    /// <exception cref="SerializationException">The value would not be read back as it is.</exception>
-    public byte[] Encode(
-        T value, ReadOnlySpan<byte> header = default, ValueAspects aspects = ValueAspects.Value, ILogger? logger = null)
-    {
-        byte[] bytes = Serializer.ToBytes(value, header);
-        using MemoryStream written = new(bytes, header.Length, bytes.Length - header.Length, writable: false);
-        return FindLoss(value, Serializer, written, aspects, logger) is { } loss
-            ? throw new SerializationException($"The value cannot be stored: {loss}") : bytes;
-    }
+    /// <summary>The serializer as release 0.3.0 used it.</summary>
+    public IRaftSerializer Plain => serializer;
 
-    public T Decode(ReadOnlyMemory<byte> bytes) => Serializer.FromBytes<T>(bytes);
+    public bool IsImage(ReadOnlySpan<byte> bytes) => _json is not null && bytes is [ImageMarker, ..];
 
-    /// <summary>Reads a value back, and describes what it has lost; null if nothing.</summary>
-    public string? FindLoss(
-        T value, IRaftSerializer reader, Stream written, ValueAspects aspects, ILogger? logger = null)
+    /// <summary>Returns the header, followed by the value in the newest form.</summary>
+    /// <exception cref="SerializationException">The value cannot be stored exactly.</exception>
+    public byte[] Encode(T value, ReadOnlySpan<byte> header = default)
     {
         try
         {
-            T copy = reader.Deserialize<T>(written);
-            return copy is null && value is not null
-                ? $"{typeof(T).DisplayName()} is read back as null."
-                : Json?.FindDifference(value, copy, aspects, logger);
+            if (Image is { } image)
+                return image.ToBytes(value, header.IsEmpty ? [ImageMarker] : [.. header, ImageMarker]);
+
+            byte[] bytes = serializer.ToBytes(value, header);
+            serializer.ReadBack(new MemoryStream(bytes, header.Length, bytes.Length - header.Length), value);
+            return bytes;
         }
-        catch (Exception exception)
+        catch (SerializationException exception)
         {
-            return Json?.Shapes.FindFault()
-                ?? $"{typeof(T).DisplayName()} cannot be read back: {exception.GetBaseException().Message}";
+            throw new SerializationException($"The value cannot be stored: {exception.Message}", exception);
         }
+    }
+
+    /// <summary>Returns the header, followed by the value in a form that an older member reads completely.</summary>
+    /// <param name="value">The value.</param>
+    /// <param name="header">Precedes it.</param>
+    /// <param name="protocol">What the oldest member speaks.</param>
+    /// <param name="isPlain">Whether every member reads the value as release 0.3.0 does.</param>
+    /// <exception cref="SerializationException">There is no such form.</exception>
+    public byte[] EncodeForUpgrade(T value, ReadOnlySpan<byte> header, int protocol, bool isPlain = false)
+    {
+        if (Image is null)
+            return Encode(value, header);
+
+        try
+        {
+            IRaftSerializer writer = isPlain ? Plain : Legacy!;
+            byte[] bytes = writer.ToBytes(value, header);
+            EnsureRead(value, bytes.AsMemory(header.Length), writer);
+            if (!isPlain && protocol < NodeCodec.TypedVersion)
+                EnsureRead(value, bytes.AsMemory(header.Length), Plain);
+
+            return bytes;
+        }
+        catch (Exception exception) when (exception is not OutOfMemoryException)
+        {
+            Encode(value); // throws if the upgrade would not help
+            throw new SerializationException(
+                $"An earlier release would lose a part of the value: {exception.Message} It is accepted as it is once "
+                + $"all members are upgraded and {nameof(RaftNodeOptions.AllowDowngrade)} is off.", exception);
+        }
+    }
+
+    /// <summary>
+    /// Checks what an earlier release's reader makes of a value. Those releases have documented that comparers and the
+    /// types in object members do not arrive, and programs rely on such values being accepted.
+    /// </summary>
+    /// <exception cref="SerializationException">The reader loses data.</exception>
+    public void EnsureRead(T value, ReadOnlyMemory<byte> bytes, IRaftSerializer reader)
+    {
+        T copy = reader.FromBytes<T>(bytes);
+        if (Image!.FindDifference(value, copy, ImageDetail.State) is not { } changed)
+            return;
+
+        if (Image.FindDifference(value, copy, ImageDetail.Content) is { } lost)
+            throw new SerializationException($"{lost} is not restored.");
+
+        Image.Warn($"Until the upgrade is complete, {changed} arrives without its own type, comparer or identity.");
+    }
+
+    public T Decode(ReadOnlyMemory<byte> bytes) =>
+        IsImage(bytes.Span) ? (T)Image!.Read(bytes.Span[1..])! : (Legacy ?? serializer).FromBytes<T>(bytes);
+
+    /// <summary>
+    /// Up to release 0.4.0 a member of type object arrived as a JsonElement. A program that was compiled for such a
+    /// release may cast to that, and would stop all nodes if it got the original type.
+    /// </summary>
+    [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "A trimmed program was compiled for this one.")]
+    private bool IsCompiledForJsonElements()
+    {
+        Assembly library = typeof(ImageFormat).Assembly;
+        return RuntimeFeature.IsDynamicCodeSupported
+            && (owner.Assembly == library ? Assembly.GetEntryAssembly() : owner.Assembly)?.GetReferencedAssemblies()
+                .Any(used => used.Name == library.GetName().Name && used.Version < new Version(0, 5)) == true;
     }
 }

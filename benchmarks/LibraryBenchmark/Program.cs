@@ -5,6 +5,9 @@ using Benchmarks.Measuring;
 if (args is ["node", .. string[] node])
     return await (node[0] == Baseline.Name ? Baseline.RunAsync(node) : NodeProcess.RunAsync(node));
 
+if (args is ["typed-snapshot"])
+    return Scratch.Use("typed-snapshot", directory => TypedSnapshot.Run(directory, megabytes: 100));
+
 try
 {
     Plan plan = Plan.Parse(args);

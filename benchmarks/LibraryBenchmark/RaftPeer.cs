@@ -46,7 +46,7 @@ internal sealed class RaftPeer(bool usesLeases, TypedCounter? typed = null) : IP
     public void Restore(Stream snapshot) => _bytes = new BinaryReader(snapshot).ReadInt64();
 }
 
-/// <summary>Counts bytes by key. Its commands are records in JSON, which the proposer verifies.</summary>
+/// <summary>Counts bytes by key. Its commands are records.</summary>
 internal sealed class TypedCounter()
     : RaftStateMachine<Dictionary<string, long>, TypedCounter.Add, long>([], JsonSerializerOptions.Default)
 {

@@ -119,7 +119,7 @@ internal sealed class SimulatedProcess : IDisposable
         Watchers<long> watchers = new();
         _loop = new StateMachineLoop<long>(Machine, watchers, options, _logger);
         _member = new NodeMember(options, (_, _) => Links, _loop, _loop.Snapshots, _logger);
-        _member.NeedsTypedVersion = Machine is INodeBound<long> typed ? typed.NeedsUpgrade : null;
+        _member.Entries = Machine as IVersionedEntries;
         _watches = new SimulatedWatches(this, _world.Ledger, _member.Events, watchers);
         Guard(() =>
         {

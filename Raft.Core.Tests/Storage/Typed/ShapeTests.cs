@@ -9,10 +9,9 @@ using static Raft.Core.Tests.Storage.Typed.Shapes;
 namespace Raft.Core.Tests.Storage.Typed;
 
 /// <summary>Each of the <see cref="Shapes"/> is either restored or refused, with each source of metadata.</summary>
-[TestFixture(false, false)]
-[TestFixture(true, false)]
-[TestFixture(true, true)]
-public sealed class ShapeTests(bool isGenerated, bool isNative)
+[TestFixture(false)]
+[TestFixture(true)]
+public sealed class ShapeTests(bool isGenerated)
 {
     private JsonSerializerOptions Json => isGenerated ? Generated.Default.Options : JsonSerializerOptions.Default;
 
@@ -41,28 +40,35 @@ public sealed class ShapeTests(bool isGenerated, bool isNative)
     [TestCase(TypeArgs = [typeof(LockAndEvent)])]
     [TestCase(TypeArgs = [typeof(LazyCache)])]
     [TestCase(TypeArgs = [typeof(LazyIndex)])]
-    [TestCase(TypeArgs = [typeof(RebuiltIndex)])]
     [TestCase(TypeArgs = [typeof(IgnoredCache)])]
-    public void ACommonShape_IsRestored<T>()
-        where T : IShape, new()
-    {
-        TypedMachine<T, int, int> saved = Filled<T>();
-        AssertRestores(saved, saved.Save());
-    }
-
     [TestCase(TypeArgs = [typeof(PrivateCounter)])]
     [TestCase(TypeArgs = [typeof(DataBesideIgnored)])]
     [TestCase(TypeArgs = [typeof(Encapsulated)])]
     [TestCase(TypeArgs = [typeof(WrappedList)])]
     [TestCase(TypeArgs = [typeof(RenamedParameter)])]
     [TestCase(TypeArgs = [typeof(ReadOnlyStructs)])]
-    public void APrivateField_IsRestoredOrElseReportedForNativeAot<T>()
+    [TestCase(TypeArgs = [typeof(Interfaces)])]
+    [TestCase(TypeArgs = [typeof(Priorities)])]
+    [TestCase(TypeArgs = [typeof(TupleKeys)])]
+    [TestCase(TypeArgs = [typeof(Grid)])]
+    [TestCase(TypeArgs = [typeof(BigNumbers)])]
+    [TestCase(TypeArgs = [typeof(Derived)])]
+    [TestCase(TypeArgs = [typeof(Boxed)])]
+    [TestCase(TypeArgs = [typeof(Aliased)])]
+    [TestCase(TypeArgs = [typeof(InnerComparer)])]
+    [TestCase(TypeArgs = [typeof(PrivateObjects)])]
+    [TestCase(TypeArgs = [typeof(ChosenObjects)])]
+    [TestCase(TypeArgs = [typeof(ChosenObject)])]
+    [TestCase(TypeArgs = [typeof(LatePolicy)])]
+    [TestCase(TypeArgs = [typeof(LateQueue)])]
+    [TestCase(TypeArgs = [typeof(ListWithProperty)])]
+    [TestCase(TypeArgs = [typeof(SplitSurrogate)])]
+    public void ACommonShape_IsRestored<T>()
         where T : IShape, new()
     {
-        if (isNative)
-            Assert.That(Filled<T>().Save, Throws.InstanceOf<IOException>().With.Message.Contains(typeof(T).Name + "."));
-        else
-            ACommonShape_IsRestored<T>();
+        TypedMachine<T, int, int> saved = Filled<T>();
+        Assert.That(RawGraph.FindDifference(saved.Current, Images.Restore(saved.Current)), Is.Null);
+        AssertRestores(saved, saved.Save());
     }
 
     [TestCase(TypeArgs = [typeof(GetOnlyDictionary)])]
@@ -82,34 +88,26 @@ public sealed class ShapeTests(bool isGenerated, bool isNative)
         AssertRestores(saved, [1, 0, 0, 0, 0, .. JsonSerializer.SerializeToUtf8Bytes(saved.Current, Json)]);
     }
 
-    [TestCase("JsonDerivedType", TypeArgs = [typeof(Interfaces)])]
-    [TestCase("JsonConverter", TypeArgs = [typeof(Priorities)])]
-    [TestCase("as keys", TypeArgs = [typeof(TupleKeys)])]
-    [TestCase("JsonConverter", TypeArgs = [typeof(Grid)])]
-    [TestCase("JsonConverter", TypeArgs = [typeof(BigNumbers)])]
-    public void ATypeThatCannotBeRead_IsRefusedAtTheStart<T>(string cure)
-        where T : IShape, new() => Assert.That(() => RaftTestCluster.StartAsync(1, _ => Create<T>()),
-            Throws.InstanceOf<SerializationException>().With.Message.Match($"{typeof(T).Name}.Items.*{cure}"));
+    [Test]
+    public void ATypeThatCannotBeStored_IsRefusedAtTheStart() => Assert.That(
+        () => RaftTestCluster.StartAsync(1, _ => Create<Unstorable>()),
+        Throws.InstanceOf<SerializationException>().With.Message.Match("Unstorable._failures.*JsonConverter"));
 
-    [TestCase("Items.*JsonDerivedType", TypeArgs = [typeof(Derived)])]
-    [TestCase("Items.*its own type", TypeArgs = [typeof(Boxed)])]
-    [TestCase("Items.*by a key", TypeArgs = [typeof(Aliased)])]
-    [TestCase("Items.*initializer", TypeArgs = [typeof(InnerComparer)])]
-    [TestCase("_waiting.*public property", TypeArgs = [typeof(PrivateObjects)])]
-    [TestCase("_waiting.*by a key", TypeArgs = [typeof(ChosenObjects)])]
-    [TestCase("_current.*by a key", TypeArgs = [typeof(ChosenObject)])]
-    [TestCase("_policy.*JsonIgnore", TypeArgs = [typeof(LatePolicy)])]
-    [TestCase("_due.*JsonIgnore", TypeArgs = [typeof(LateQueue)])]
-    [TestCase("Items.Owner.*in a class", TypeArgs = [typeof(ListWithProperty)])]
-    [TestCase("Items.*surrogate", TypeArgs = [typeof(SplitSurrogate)])]
-    public async Task AValueThatWouldChange_FailsTheSnapshotAndTheTestCluster<T>(string memberAndCure)
-        where T : IShape, new()
+    [Test]
+    public void ANativeProgramThatHidesItsFields_IsRefusedAtTheStart() => Assert.That(
+        () => RaftTestCluster.StartAsync(1, _ => new TypedMachine<Fields, int, int>(
+            new(), (_, _) => 0, new JsonRaftSerializer(Json) { HidesFields = true })),
+        Throws.InstanceOf<SerializationException>().With.Message.Match("Fields.*IlcTrimMetadata"));
+
+    [Test]
+    public async Task AValueThatWouldChange_FailsTheSnapshotAndTheTestCluster()
     {
-        string message = $"{typeof(T).Name}.{memberAndCure}";
-        Assert.That(Filled<T>().Save, Throws.InstanceOf<IOException>().With.Message.Match(message));
+        const string message = "LateLambda.Items.*Comparer.*lambda";
+        Assert.That(Filled<LateLambda>().Save, Throws.InstanceOf<IOException>().With.Message.Match(message));
 
-        TypedMachine<T, int, int> machine = null!;
-        await using RaftTestCluster<int> cluster = await RaftTestCluster.StartAsync(1, _ => machine = Create<T>());
+        TypedMachine<LateLambda, int, int> machine = null!;
+        await using RaftTestCluster<int> cluster =
+            await RaftTestCluster.StartAsync(1, _ => machine = Create<LateLambda>());
         await machine.ProposeAsync(1);
         Assert.That(async () => await cluster.DisposeAsync(),
             Throws.InvalidOperationException.With.Message.Match(message));
@@ -133,6 +131,7 @@ public sealed class ShapeTests(bool isGenerated, bool isNative)
         where T : IShape, new()
     {
         TypedMachine<T, int, int> machine = Create<T>();
+        ((INodeBound<int>)machine).Reset();
         for (int number = 1; number <= 3; number++)
             machine.Current.Add(number);
 
@@ -143,7 +142,7 @@ public sealed class ShapeTests(bool isGenerated, bool isNative)
     private TypedMachine<T, int, int> Create<T>()
         where T : IShape, new()
     {
-        return new(new T(), Apply, new JsonRaftSerializer(Json) { IsNative = isNative });
+        return new(new T(), Apply, new JsonRaftSerializer(Json));
 
         static int Apply(TypedMachine<T, int, int> machine, int number)
         {

@@ -372,14 +372,18 @@ internal static partial class Shapes
         public string Show() => $"{_due?.Count}";
     }
 
-    internal sealed class DataBesideFlag : IShape
+    internal sealed class Unstorable : IShape
     {
-        private Account? _best;
-        private bool _isDirty;
-        private int? _last;
-        public List<Account> Items { get; set; } = [new()];
-        public void Add(int number) => (_best, _isDirty, _last) = (Items[0], true, number);
-        public string Show() => $"{_best} {_isDirty} {_last}";
+        private readonly List<Exception> _failures = [];
+        public void Add(int number) => _failures.Add(new FormatException());
+        public string Show() => Join(_failures);
+    }
+
+    internal sealed class LateLambda : IShape
+    {
+        public List<SortedSet<int>> Items { get; } = [];
+        public void Add(int number) => Items.Add(new SortedSet<int>(Comparer<int>.Create((a, b) => b - a)));
+        public string Show() => Join(Items);
     }
 
     internal sealed class Tree
@@ -481,5 +485,7 @@ internal static partial class Shapes
     [JsonSerializable(typeof(ChosenObject))]
     [JsonSerializable(typeof(LatePolicy))]
     [JsonSerializable(typeof(LateQueue))]
+    [JsonSerializable(typeof(Unstorable))]
+    [JsonSerializable(typeof(LateLambda))]
     internal sealed partial class Generated : JsonSerializerContext;
 }

@@ -9,6 +9,7 @@ using NUnit.Framework.Constraints;
 using Raft.Storage;
 using Raft.Storage.Node;
 using Raft.Storage.Testing;
+using Raft.Storage.Typed;
 using static Raft.Core.Tests.Storage.Typed.Shapes;
 using Counter = Raft.Core.Tests.Harness.TypedMachine<int, int, int>;
 
@@ -44,31 +45,116 @@ public sealed class TypedSafetyTests
     [Test]
     public async Task ADictionaryValue_ArrivesOrIsRefused()
     {
-        RaftDictionary<(int, Figure)> map = new();
+        RaftDictionary<(Figure, object)> map = new();
         await using RaftNode<long> node = await StartAsync(map);
-        await map.SetAsync("k", (1, new Figure()));
-        Assert.That(() => map.SetAsync("k", (2, new Circle(5))), Refused("JsonDerivedType(typeof(Circle)"));
-        Assert.That((await map.GetAsync("k"))!.Value, Is.EqualTo((1, new Figure())));
+        await map.SetAsync("k", (new Circle(5), 1));
+        Assert.That(() => map.SetAsync("k", (new Figure(), new FormatException())), Refused("Item2: FormatException"));
+        Assert.That((await map.GetAsync("k"))!.Value, Is.EqualTo((new Circle(5), 1)));
     }
 
     [Test]
-    public async Task AValueWithPrivateChildren_IsRefused()
+    public async Task AValueWithPrivateChildren_WaitsForTheUpgrade([Values(3, 4, 5)] int protocol)
     {
+        _options = _options with { Version = protocol };
         RaftDictionary<Tree> map = new();
         await using RaftNode<long> node = await StartUpgradedAsync(map);
         Tree tree = new();
         await map.SetAsync("k", tree);
         tree.Grow();
-        Assert.That(() => map.SetAsync("k", tree), Refused("Tree._children"));
+        if (protocol < NodeCodec.ImagesVersion)
+        {
+            Assert.That(() => map.SetAsync("k", tree), Refused("Tree._children"));
+            return;
+        }
+
+        await map.SetAsync("k", tree);
+        Assert.That(RawGraph.FindDifference(tree, (await map.GetAsync("k"))!.Value), Is.Null);
     }
 
     [Test]
     public async Task ACommandThatWouldChange_IsRefusedAlsoForATimer()
     {
-        TypedMachine<int, Figure, int> machine = new(0, (self, _) => self.Schedule(new Circle(1)));
+        TypedMachine<int, object, int> machine = new(0, (self, _) => self.Schedule(new FormatException()));
+        await using RaftNode<int> node = await StartAsync(machine);
+        Assert.That(() => machine.ProposeAsync(new FormatException()), Refused("The value cannot be stored"));
+        Assert.That(() => machine.ProposeAsync(1), Refused("timer 'soon'"));
+    }
+
+    [Test]
+    public async Task ATimer_FiresExactlyOrReportsItsLoss([Values] bool allowsDowngrade)
+    {
+        _options = _options with { AllowDowngrade = allowsDowngrade };
+        PrivateSetter reminder = new();
+        reminder.Add(100);
+        TypedMachine<List<long>, PrivateSetter, int> machine = new([], (self, command) =>
+        {
+            self.Current.Add(command.Sum);
+            return self.Current.Count < 3 ? self.Schedule(reminder) : 0;
+        });
+        await using RaftNode<int> node = await StartAsync(machine);
+        await machine.ProposeAsync(new());
+        await TestCluster.UntilAsync(() => machine.Current.Count == 3);
+        Assert.That(machine.Current.Skip(1), Is.All.EqualTo(allowsDowngrade ? 0 : 100), "as older members fire it");
+        Assert.That(Log.Lines.Any(line => line.Contains("PrivateSetter.Sum")), Is.EqualTo(allowsDowngrade));
+    }
+
+    [Test]
+    public async Task DuringAnUpgrade_ASnapshotIsExactOrWaitsButABackupIsWritten()
+    {
+        _options = _options with { Version = NodeCodec.TypedVersion };
+        TypedMachine<Aliased, int, int> machine = new(new(), (self, number) =>
+        {
+            self.Current.Add(number);
+            return number;
+        });
         await using RaftNode<int> node = await StartUpgradedAsync(machine);
-        Assert.That(() => machine.ProposeAsync(new Circle(1)), Refused("The value cannot be stored"));
-        Assert.That(() => machine.ProposeAsync(new Figure()), Refused("timer 'soon'"));
+        Assert.That(machine.Save(), Is.EqualTo("\u0001\0\0\0\0{\"Items\":[{\"Balance\":0}]}"u8.ToArray()));
+        await machine.ProposeAsync(1);
+        Assert.That(await node.Member.Replica.Snapshots.TakeAsync(keepsTail: false), Does.Contain("Aliased.Items"));
+        using MemoryStream backup = new();
+        await node.BackupAsync(backup);
+
+        _options = _options with { Disk = new MemoryDisk(), Version = NodeCodec.Version };
+        await RaftNode.RestoreAsync(_options, backup);
+        TypedMachine<Aliased, int, int> restored = new(new(), (_, _) => 0);
+        await using RaftNode<int> other = await StartAsync(restored);
+        Assert.That(await restored.ReadAsync(state => state.Items[0] == state.Items[1]));
+    }
+
+    [Test]
+    public async Task WithAnOlderMemberDown_ACommandIsWrittenOrRefusedAtOnce([Values(2, 4)] int protocol)
+    {
+        TypedMachine<int, Tree, int>[] machines = new TypedMachine<int, Tree, int>[3];
+        await using RaftTestCluster<int> cluster = await RaftTestCluster.StartAsync(
+            3, node => machines[node] = new(0, (self, _) => ++self.Current),
+            options => options.Address == options.Members[2] ? options with { Version = protocol } : options);
+        await TestCluster.UntilAsync(() => !cluster[0].Member.ExpectsImages);
+        await cluster.StopAsync(2);
+        Tree grown = new();
+        grown.Grow();
+        Assert.That(machines[0].ProposeAsync(grown).Exception?.InnerException, Is.InstanceOf<SerializationException>());
+        Assert.That(await machines[0].ProposeAsync(new Tree(), Guid.NewGuid()), Is.EqualTo(1));
+    }
+
+    [Test]
+    public async Task AnImageThatWasQueuedBeforeAnOlderMemberAppeared_IsConvertedOrRefused()
+    {
+        _options = _options with { Version = NodeCodec.TypedVersion };
+        TypedMachine<int, Figure, int> machine = new(0, (self, _) => ++self.Current);
+        await using RaftNode<int> node = await StartUpgradedAsync(machine);
+        byte[] circle = Images.Of(typeof(Figure)).ToBytes(new Circle(1), [TypedEntry.ImageCommand]);
+        Assert.That(() => node.ProposeAsync(circle), Refused("all members are upgraded"));
+        IAsyncEnumerable<AppliedEntry<int>> watch = node.Watch();
+        Assert.That(await node.ProposeAsync("\u0005[{}]"u8.ToArray(), Guid.NewGuid(), default), Is.EqualTo(1));
+        Assert.That((await watch.FirstAsync()).Entry.Payload.ToArray(), Is.EqualTo("\u0003{}"u8.ToArray()));
+    }
+
+    [Test]
+    public void AnEarlierReleasesData_IsNotReadIntoASharedDefault()
+    {
+        TypedMachine<User, int, int> machine = new(new(), (_, _) => 0);
+        ((IStateMachine<int>)machine).Restore(new MemoryStream([.. "\u0001\0\0\0\0{\"Roles\":[\"admin\"]}"u8]));
+        Assert.That((machine.Current.Roles[0], new User().Roles[0]), Is.EqualTo(("admin", "reader")));
     }
 
     [Test]
@@ -85,27 +171,30 @@ public sealed class TypedSafetyTests
     [Test]
     public async Task AStateThatWouldBeLost_KeepsItsLogAndIsReported()
     {
-        TypedMachine<Figure, int, Figure> machine = new(
-            new Figure(), (self, radius) => self.Current = radius > 0 ? new Circle(radius) : new Figure());
-        await using (RaftNode<Figure> first = await StartAsync(machine))
+        TypedMachine<object, int, int> machine = new(0, (self, number) =>
+        {
+            self.Current = number > 0 ? new FormatException($"{number}") : 0;
+            return number;
+        });
+        await using (RaftNode<int> first = await StartAsync(machine))
         {
             await machine.ProposeAsync(5);
             await Log.SeenAsync("would not restore the state");
-            Assert.That(await first.Member.Replica.Snapshots.TakeAsync(keepsTail: false), Does.Contain("Circle"));
+            Assert.That(await first.Member.Replica.Snapshots.TakeAsync(keepsTail: false), Does.Contain("Format"));
             Assert.That(() => first.BackupAsync(Stream.Null), Throws.InstanceOf<IOException>());
             Assert.That(await HealthAsync(first), Is.EqualTo(HealthStatus.Degraded));
         }
 
-        await using RaftNode<Figure> node = await StartAsync(machine);
-        Assert.That(await machine.ReadAsync(state => state), Is.EqualTo(new Circle(5)));
+        await using RaftNode<int> node = await StartAsync(machine);
+        Assert.That(await machine.ReadAsync(state => state), Has.Message.EqualTo("5"));
         await machine.ProposeAsync(0);
         Assert.That(await node.Member.Replica.Snapshots.TakeAsync(keepsTail: false), Is.Null);
         Assert.That(await HealthAsync(node), Is.EqualTo(HealthStatus.Healthy));
 
         // A busy machine may fail the check's read, which says nothing about the state.
-        static async Task<HealthStatus> HealthAsync(RaftNode<Figure> node)
+        static async Task<HealthStatus> HealthAsync(RaftNode<int> node)
         {
-            RaftHealthCheck<Figure> check = new(node);
+            RaftHealthCheck<int> check = new(node);
             HealthCheckContext context = new() { Registration = new("raft", check, null, null) };
             return await TestCluster.OnceAvailableAsync(async () =>
                 (await check.CheckHealthAsync(context)).Status is not HealthStatus.Unhealthy and var status
@@ -131,12 +220,12 @@ public sealed class TypedSafetyTests
     [Test]
     public async Task AResultThatCannotBeStored_FailsOnlyTheRetry()
     {
-        TypedMachine<int, int, Figure> machine = new(0, (self, _) => new Circle(++self.Current));
-        await using RaftNode<Figure> node = await StartUpgradedAsync(machine);
+        TypedMachine<int, int, object> machine = new(0, (self, _) => new FormatException($"{++self.Current}"));
+        await using RaftNode<object> node = await StartUpgradedAsync(machine);
         Guid token = Guid.NewGuid();
-        Assert.That(await machine.ProposeAsync(0, token), Is.EqualTo(new Circle(1)));
+        Assert.That(await machine.ProposeAsync(0, token), Has.Message.EqualTo("1"));
         Assert.That(() => machine.ProposeAsync(0, token), Refused("was applied earlier"));
-        Assert.That(await machine.ProposeAsync(0), Is.EqualTo(new Circle(2)));
+        Assert.That(await machine.ProposeAsync(0), Has.Message.EqualTo("2"));
     }
 
     [Test]
@@ -166,6 +255,34 @@ public sealed class TypedSafetyTests
         Assert.That((await FailureAsync(new RaftDictionary<int>())).Message, Does.Contain("not proposed by"));
         Assert.That((await FailureAsync(Limited(1))).Message, Does.Contain("applied before the restart"));
         await using RaftNode<int> node = await StartAsync(counter = Limited(10));
+        Assert.That(await counter.ReadAsync(sum => sum), Is.EqualTo(5));
+    }
+
+    [Test]
+    public async Task ANewBuild_StopsAtACommandThatWasRefused([Values] bool hasCrashed)
+    {
+        Counter counter = Limited(10);
+        string path = Path.Combine(_options.Directory, ReplicaFiles.RefusalsName);
+        byte[] beforeTheStop = new byte[1000];
+        await using (await StartAsync(counter))
+        {
+            await counter.ProposeAsync(5);
+            Assert.That(() => counter.ProposeAsync(1000), Throws.ArgumentException);
+            Assert.That(() => counter.ProposeAsync(11), Throws.ArgumentException);
+            using IDiskFile file = _options.Disk!.Open(path, DiskOpen.Read);
+            beforeTheStop = beforeTheStop[..file.Read(beforeTheStop, 0)];
+        }
+
+        if (hasCrashed)
+        {
+            using IDiskFile file = _options.Disk.Open(path, DiskOpen.Create);
+            file.Write(beforeTheStop, 0);
+        }
+
+        RaftEntryFailedException failure = await FailureAsync(Limited(100));
+        Assert.That(failure.Message, Does.Contain("refused before the restart"));
+        _options = _options with { SkippedEntries = [failure.Index] };
+        await using RaftNode<int> node = await StartAsync(counter = Limited(100));
         Assert.That(await counter.ReadAsync(sum => sum), Is.EqualTo(5));
     }
 
@@ -202,21 +319,20 @@ public sealed class TypedSafetyTests
     }
 
     [Test]
-    public async Task UntypedValuesAndComparers_ArriveWithOneWarning([Values] bool allowsDowngrade)
+    public async Task UntypedValuesAndComparers_ArriveExactlyOrDuringAnUpgradeAsBefore([Values] bool allowsDowngrade)
     {
         _options = _options with { AllowDowngrade = allowsDowngrade };
-        TypedMachine<int, Boxed, string> machine = new(0, (_, command) => Shapes.Join(command.Items.Values));
+        TypedMachine<int, Boxed, string> machine = new(
+            0, (_, command) => $"{Shapes.Join(command.Items.Values)} {command.Items.ContainsKey("A")}");
         await using RaftNode<string> node = await StartAsync(machine);
         Boxed boxed = new() { Items = new(StringComparer.OrdinalIgnoreCase) { ["a"] = 1, ["b"] = new { X = 2 } } };
-        boxed.Items["c"] = Enumerable.Range(3, 2);
-        boxed.Items["d"] = new SortedSet<string>(StringComparer.Ordinal) { "a", "B" };
         for (int i = 0; i < 2; i++)
-            Assert.That(await machine.ProposeAsync(boxed), Is.EqualTo("""1,{"X":2},[3,4],["B","a"]"""));
+        {
+            Assert.That(await machine.ProposeAsync(boxed),
+                Is.EqualTo(allowsDowngrade ? """1,{"X":2} False""" : "1,{ X = 2 } True"));
+        }
 
-        Assert.That(Log.Lines, Has.One.Match("Boxed.Items.*own type"));
-        Assert.That(Log.Lines, Has.One.Match("Boxed.Items.*comparer"));
-        boxed.Items["a"] = new List<Figure> { new Circle(1) };
-        Assert.That(() => machine.ProposeAsync(boxed), Throws.InstanceOf<SerializationException>());
+        Assert.That(Log.Lines, Has.Exactly(allowsDowngrade ? 1 : 0).Match("Boxed.Items.*arrives without"));
     }
 
     [Test]
@@ -226,23 +342,6 @@ public sealed class TypedSafetyTests
         TypedMachine<int, (string, int), int> machine = new(0, (_, _) => 0);
         await using RaftNode<int> node = await StartAsync(machine);
         Assert.That(() => machine.ProposeAsync(("a", 1)), Refused("AllowDowngrade"));
-    }
-
-    [TestCase("_byPosition", TypeArgs = [typeof(LazyIndex)])]
-    [TestCase("_best", TypeArgs = [typeof(DataBesideFlag)])]
-    [TestCase("_last", TypeArgs = [typeof(DataBesideFlag)])]
-    public async Task APresumedCache_IsNamedInOneWarning<T>(string member)
-        where T : IShape, new()
-    {
-        TypedMachine<T, int, int> machine = new(new T(), (self, number) =>
-        {
-            self.Current.Add(number);
-            return number;
-        });
-        await using RaftNode<int> node = await StartAsync(machine);
-        await machine.ProposeAsync(1);
-        Assert.That(machine.Save, Throws.Nothing);
-        Assert.That(Log.Lines, Has.One.Contains($"{typeof(T).Name}.{member} is not stored"));
     }
 
     [Test]
@@ -362,6 +461,14 @@ public sealed class TypedSafetyTests
         ((IStateMachine<int>)root).Restore(new MemoryStream(root.Save()));
         Assert.That(nested.Current.Item1.Comparer, Is.SameAs(StringComparer.OrdinalIgnoreCase));
         Assert.That(root.Current.Comparer, Is.SameAs(StringComparer.Ordinal));
+
+        TypedMachine<SortedSet<int>, int, int> saved = Descending(), restored = Descending();
+        saved.Current.UnionWith([1, 2]);
+        ((IStateMachine<int>)restored).Restore(new MemoryStream(saved.Save()));
+        Assert.That(restored.Current.Min, Is.EqualTo(2));
+
+        static TypedMachine<SortedSet<int>, int, int> Descending() =>
+            new(new(Comparer<int>.Create((a, b) => b - a)), (_, _) => 0);
     }
 
     [Test]
@@ -428,7 +535,7 @@ public sealed class TypedSafetyTests
     private async Task<RaftNode<T>> StartUpgradedAsync<T>(IStateMachine<T> machine)
     {
         RaftNode<T> node = await StartAsync(machine);
-        await TestCluster.UntilAsync(() => node.Member.Protocol.Required == NodeCodec.Version);
+        await TestCluster.UntilAsync(() => node.Member.Protocol.Required == _options.Version);
         return node;
     }
 
@@ -437,5 +544,12 @@ public sealed class TypedSafetyTests
         await using RaftNode<T> node = await StartAsync(machine);
         await TestCluster.UntilAsync(() => node.Completion.IsFaulted);
         return (RaftEntryFailedException)node.Completion.Exception!.InnerException!;
+    }
+
+    private sealed class User
+    {
+        private static readonly string[] DefaultRoles = ["reader"];
+
+        public string[] Roles { get; } = DefaultRoles;
     }
 }

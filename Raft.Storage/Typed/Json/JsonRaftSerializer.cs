@@ -30,7 +30,7 @@ internal sealed class JsonRaftSerializer : IRaftSerializer
         json.MakeReadOnly();
         foreach (Type type in types)
         {
-            if (!json.TryGetTypeInfo(type, out _))
+            if (!Knows(json, type))
                 throw new ArgumentException($"The context needs [JsonSerializable] for {type}.", nameof(json));
         }
 
@@ -43,16 +43,32 @@ internal sealed class JsonRaftSerializer : IRaftSerializer
     /// </summary>
     public bool HasNoReferences => _options.ReferenceHandler is null;
 
-    /// <summary>Whether to do only what Native AOT allows; set by tests.</summary>
-    public bool IsNative { get; init; }
+    /// <summary>Whether to act as a native program that hides its fields; set by tests.</summary>
+    public bool HidesFields { get; init; }
 
-    /// <summary>Creates the serializer that also carries what these options drop from a type.</summary>
-    public JsonFormat Extend(Type type, object? initial) => new(_options, type, initial, IsNative);
+    /// <summary>Creates the shapes for images of a type. They use only the converters of these options.</summary>
+    public ShapeCatalog Describe(Type type, Type owner, ImagePurpose purpose) =>
+        new(_options, type, owner, purpose, !HidesFields && ShapeCatalog.ShowsAllFields);
+
+    /// <summary>Creates the serializer that release 0.4.0 made of these options.</summary>
+    public LegacyFormat Extend(Type type, object? initial) => new(_options, type, initial);
 
     public void Serialize<T>(Stream destination, T value) =>
         JsonSerializer.Serialize(destination, value, TypeInfo<T>());
 
     public T Deserialize<T>(Stream source) => JsonSerializer.Deserialize(source, TypeInfo<T>())!;
+
+    private static bool Knows(JsonSerializerOptions json, Type type)
+    {
+        try
+        {
+            return json.TryGetTypeInfo(type, out _);
+        }
+        catch (Exception exception) when (exception is InvalidOperationException or NotSupportedException)
+        {
+            return true; // the properties have no valid contract, which an image of the fields does not need
+        }
+    }
 
     private JsonTypeInfo<T> TypeInfo<T>() => (JsonTypeInfo<T>)_options.GetTypeInfo(typeof(T));
 }

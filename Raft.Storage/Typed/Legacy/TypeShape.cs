@@ -41,9 +41,6 @@ internal sealed record MemberShape(string Name, string JsonName, Type Type, Memb
 
     public bool IsPrivate { get; init; }
 
-    /// <summary>Whether it counts as data of a mutable state even if it starts as null, as a lazy cache does.</summary>
-    public bool IsData { get; init; }
-
     /// <summary>Whether the program can assign the member after construction.</summary>
     public bool IsAssignable { get; init; }
 }
@@ -66,9 +63,6 @@ internal sealed record TypeShape(Type Type, JsonTypeInfo? Json)
 
     /// <summary>The fields that the JSON does not hold, including caches and callbacks.</summary>
     public FieldInfo[] OmittedFields { get; init; } = [];
-
-    /// <summary>The unmarked fields that are omitted because they look like a cache or its flag.</summary>
-    public MemberShape[] PresumedCaches { get; init; } = [];
 
     public bool HasAssignableMember { get; init; }
 

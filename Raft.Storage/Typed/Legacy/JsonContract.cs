@@ -1,4 +1,5 @@
 using System.Collections;
+using System.Collections.Concurrent;
 using System.Collections.Immutable;
 using System.Reflection;
 using System.Text.Json;
@@ -26,6 +27,7 @@ internal sealed class JsonContract
     // The sets and dictionaries of the initial state, by the member that holds them.
     private readonly Dictionary<(Type Owner, string Member), CollectionKind?> _initialKinds = [];
     private readonly CollectionKind? _rootKind;
+    private readonly ConcurrentDictionary<Type, object?> _prototypes = new();
 
     public JsonContract(TypeShapes shapes, object? initial)
     {
@@ -245,6 +247,7 @@ internal sealed class JsonContract
         // Fill a read-only collection in place, because wrappers and event handlers may refer to it.
         current = member.Field is { } holder ? holder.GetValue(owner) : current;
         if (keepsComparer && !member.IsAssignable && value is IEnumerable items and not string
+            && !IsSharedDefault(owner.GetType(), member, current)
             && CollectionAccess.TryFill(current, items))
         {
             return true;
@@ -260,6 +263,11 @@ internal sealed class JsonContract
         return true;
     }
 
+    /// <summary>Whether every new instance refers to this collection, which therefore belongs to the program.</summary>
+    private bool IsSharedDefault(Type type, MemberShape member, object? collection) => collection is not null
+        && _prototypes.GetOrAdd(type, static (key, self) => self.Options.GetTypeInfo(key).CreateObject?.Invoke(), this)
+            is { } prototype && Peek(member, prototype) == collection;
+
     private bool IsRebuilt(MemberShape member, object? current, object? value)
     {
         // Skip the comparison for the most common cases. A default ImmutableArray could not even be enumerated.
@@ -267,7 +275,7 @@ internal sealed class JsonContract
             return Equals(current, value);
 
         return !(member.Type.Is(typeof(ImmutableArray<>)) && current.GetHashCode() == 0)
-            && new ValueComparison(_shapes, ValueAspects.MutablePrivateFields, this)
+            && new ValueComparison(_shapes, toleratesForms: false, this)
                 .FindDifference(value, current, member.Type) is null;
     }
 

@@ -27,17 +27,6 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
     public TypeShape Of(Type type) =>
         _shapes.GetOrAdd(type, static (key, self) => self.Refine(self.Outline(key)), this);
 
-    /// <summary>Describes a public part of the root type that can never be read back; null if there is none.</summary>
-    public string? FindFault()
-    {
-        return FindFault(root, static member => member.Kind == MemberKind.Stored
-            || (IsPublicData(member) && !MayBeConstant(member)));
-
-        // The constructor may give such a member the same value every time.
-        static bool MayBeConstant(MemberShape member) => !member.IsAssignable
-            && (member.Type.IsAbstract || member.Type.Name.StartsWith("ReadOnly", StringComparison.Ordinal));
-    }
-
     /// <summary>Whether nothing that a value of this exact type refers to can change.</summary>
     public bool IsImmutable(Type type) => _isImmutable.GetOrAdd(
         type, static (key, self) => self.Reach(key, static _ => true).All(part => IsFrozen(part.Shape)), this);
@@ -72,12 +61,6 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
 
     private static bool IsQueue(MemberShape member) =>
         member.Type.Name.Split('`')[0] is "Queue" or "Stack" or "ConcurrentQueue" or "ConcurrentStack";
-
-    // A lookup table can be derived from other members. A chosen object or an order of arrival usually cannot.
-    private static bool RecordsAChoice(MemberShape member) => !IsNamed(member, "cache", "memo", "scratch", "lazy")
-        && (IsQueue(member) || member.Type.Is(typeof(PriorityQueue<,>))
-            || (!member.Type.IsAssignableTo(typeof(System.Collections.IEnumerable))
-                && (member.Kind == MemberKind.Index || member.Type.IsAbstract)));
 
     private static bool HasConstructor(JsonTypeInfo json) => json.CreateObject is not null
         || (json.ConstructorAttributeProvider is ConstructorInfo constructor
@@ -247,7 +230,7 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
         Func<object>? create = hasConstructor || type.IsAbstract || !usesPrivateFields ? null
             : type.DefaultConstructor() is { } constructor ? () => constructor.Invoke(null)
             : omitted.Length > 0 || fields.Exists(field => field.FieldType == typeof(object)) ? null
-            : type.CreateUninitialized;
+            : type.Zero;
         return shape with
         {
             Members = [.. members],
@@ -304,8 +287,6 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
     private TypeShape Refine(TypeShape outline)
     {
         List<MemberShape> members = [.. outline.Members.Select(member => member with { Kind = KindOf(member) })];
-        if (!members.Exists(IsValidityFlag))
-            members = members.ConvertAll(member => member with { IsData = RecordsAChoice(member) });
 
         // Beside a cache that is not stored, other private fields may say whether that cache is valid. They must start
         // afresh with it. So none is stored, and all but the obvious flags have to come out the same.
@@ -329,10 +310,6 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
         return outline with
         {
             Members = [.. members.OrderBy(member => (member.Kind != MemberKind.Added, member.IsComputed))],
-            PresumedCaches = [.. outline.Members.ExceptBy(members.Select(kept => kept.JsonName), one => one.JsonName)],
-            OmittedFields = [.. outline.OmittedFields.Concat(
-                members.Where(member => member.Kind is MemberKind.Index or MemberKind.Unstored)
-                    .Select(member => member.Field).OfType<FieldInfo>())],
         };
 
         MemberKind KindOf(MemberShape member) => member.Kind switch

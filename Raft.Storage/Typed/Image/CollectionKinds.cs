@@ -1,0 +1,229 @@
+using System.Collections;
+using System.Collections.Concurrent;
+using System.Collections.Frozen;
+using System.Diagnostics.CodeAnalysis;
+using System.Reflection;
+using System.Runtime.CompilerServices;
+using System.Runtime.Serialization;
+
+namespace Raft.Storage.Typed;
+
+/// <summary>An array. Its layout is the length of each dimension, followed by the lower bounds.</summary>
+[UnconditionalSuppressMessage("Trimming", "IL2060", Justification = Kept)]
+[UnconditionalSuppressMessage("AOT", "IL3050", Justification = "Without the instantiation, there is a slower way.")]
+internal sealed class ArrayShape : CollectionShape
+{
+    private readonly Type _buffer;
+
+    public ArrayShape(ShapeCatalog catalog, Type type)
+        : base(catalog, type)
+    {
+        Type element = type.GetElementType()!;
+        _buffer = RuntimeFeature.IsDynamicCodeSupported ? typeof(List<>).MakeGenericType(element) : typeof(ArrayList);
+        try
+        {
+            Empty = type.IsSZArray
+                ? typeof(Array).GetMethod(nameof(Array.Empty))!.MakeGenericMethod(element).Invoke(null, null) : null;
+        }
+        catch (NotSupportedException)
+        {
+            // A native program that lacks this code never uses the shared instance.
+        }
+    }
+
+    public override bool IsMutable => true;
+
+    public static int[] BoundsOf(Array array) =>
+        [.. Enumerable.Range(0, array.Rank).Select(array.GetLength),
+            .. Enumerable.Range(0, array.Rank).Select(array.GetLowerBound)];
+
+    public override int[]? LayoutOf(object collection) =>
+        Type.IsSZArray && (((Array)collection).Length > 0 || collection == Empty) ? null : BoundsOf((Array)collection);
+
+    [UnconditionalSuppressMessage("Trimming", "IL2077", Justification = Kept)]
+    public override IList CreateBuffer() => (IList)Activator.CreateInstance(_buffer)!;
+
+    public override object? CreateShell(int[]? layout) => layout is null ? null
+        : Array.CreateInstanceFromArrayType(Type, layout[..(layout.Length / 2)], layout[(layout.Length / 2)..]);
+
+    public override void Move(object built, object shell) =>
+        Array.Copy((Array)built, (Array)shell, ((Array)built).Length);
+
+    public override object Build(CollectionContent content)
+    {
+        IList items = content.Items;
+        Array array = (Array)(CreateShell(content.Layout)
+            ?? (items.Count == 0 ? Empty : null) ?? Array.CreateInstanceFromArrayType(Type, items.Count));
+        if (array.Length != items.Count)
+            throw new SerializationException("The array has another length than its elements.");
+
+        if (Type.IsSZArray && items is not ArrayList)
+        {
+            items.CopyTo(array, 0);
+            return array;
+        }
+
+        int[] position = new int[array.Rank];
+        for (int i = 0; i < items.Count; i++)
+        {
+            for (int dimension = array.Rank - 1, rest = i; dimension >= 0; rest /= array.GetLength(dimension--))
+                position[dimension] = array.GetLowerBound(dimension) + (rest % array.GetLength(dimension));
+
+            array.SetValue(items[i], position);
+        }
+
+        return array;
+    }
+}
+
+/// <summary>A collection that is created empty and then filled.</summary>
+[UnconditionalSuppressMessage("Trimming", "IL2070", Justification = Kept)]
+[UnconditionalSuppressMessage("Trimming", "IL2075", Justification = Kept)]
+internal sealed class MutableCollectionShape : CollectionShape
+{
+    private readonly ConstructorInvoker _create;
+    private readonly MethodInvoker _add;
+    private readonly PropertyInfo? _heap;
+    private readonly HashLayout? _layout;
+    private readonly bool _isList;
+    private readonly bool _addsInFront;
+
+    public MutableCollectionShape(ShapeCatalog catalog, Type type)
+        : base(catalog, type)
+    {
+        MethodInfo add = AdderOf(type, Value is null ? 1 : 2);
+        _add = MethodInvoker.Create(add);
+        _create = ConstructorInvoker.Create(type.GetConstructor(Comparer is null ? [] : [Comparer.Type])!);
+        _heap = type.GetProperty(nameof(PriorityQueue<,>.UnorderedItems));
+        _layout = HashLayout.For(type);
+        _isList = type.Is(typeof(List<>));
+        _addsInFront =
+            add.Name == "Push" || type.Is(typeof(ConcurrentBag<>)) || type.Is(typeof(ConcurrentDictionary<,>));
+    }
+
+    public override bool IsMutable => true;
+
+    public override int[]? LayoutOf(object collection) => _layout?.Read(collection);
+
+    // A priority queue lists its heap in order. Enqueued in that order, no element moves, so ties end alike.
+    public override IEnumerable<(object? Key, object? Value)> Entries(object collection) => _heap is null
+        ? base.Entries(collection)
+        : ((IEnumerable)_heap.GetValue(collection)!).Cast<ITuple>().Select(pair => (pair[0], pair[1]));
+
+    public override IList CreateBuffer() => _isList ? (IList)_create.Invoke() : base.CreateBuffer();
+
+    public override object Build(CollectionContent content)
+    {
+        if (_isList)
+            return content.Items;
+
+        (IList items, int width) = (content.Items, Value is null ? 1 : 2);
+        int count = items.Count / width;
+        object built = content.Layout is not null && _layout is not null ? _layout.Build(content, count, Add)
+            : Fill(Comparer is null ? _create.Invoke() : _create.Invoke(content.Comparer));
+        EnsureCount(built, items);
+        return built;
+
+        object Fill(object collection)
+        {
+            for (int i = 0; i < count; i++)
+                Add(collection, i);
+
+            return collection;
+        }
+
+        void Add(object collection, int number)
+        {
+            int index = width * (_addsInFront ? count - 1 - number : number);
+            _ = width == 1 ? _add.Invoke(collection, items[index])
+                : _add.Invoke(collection, items[index], items[index + 1]);
+        }
+    }
+}
+
+/// <summary>A collection of System.Collections.Immutable.</summary>
+[UnconditionalSuppressMessage("Trimming", "IL2070", Justification = Kept)]
+[UnconditionalSuppressMessage("Trimming", "IL2072", Justification = Kept)]
+[UnconditionalSuppressMessage("Trimming", "IL2075", Justification = Kept)]
+internal sealed class ImmutableCollectionShape : CollectionShape
+{
+    private readonly MethodInfo? _withComparer;
+    private readonly MethodInfo? _toBuilder;
+    private readonly MethodInfo? _toImmutable;
+    private readonly PropertyInfo? _valueComparer;
+    private readonly MethodInfo _add;
+
+    public ImmutableCollectionShape(ShapeCatalog catalog, Type type)
+        : base(catalog, type)
+    {
+        Empty = type.GetField("Empty")?.GetValue(null) ?? type.GetProperty("Empty")!.GetValue(null);
+        _withComparer = Comparer is null ? null
+            : type.GetMethod(Value is null ? "WithComparer" : "WithComparers", [Comparer.Type]);
+        _toBuilder = type.GetMethod("ToBuilder");
+        _toImmutable = _toBuilder?.ReturnType.GetMethod("ToImmutable");
+        _valueComparer = type.GetProperty("ValueComparer");
+        _add = AdderOf(_toBuilder?.ReturnType ?? type, Value is null ? 1 : 2);
+    }
+
+    public override object? ComparerOf(object collection) =>
+        _valueComparer?.GetValue(collection) == _valueComparer?.GetValue(Empty) ? base.ComparerOf(collection)
+        : throw new SerializationException("A comparer for the values of a dictionary cannot be stored.");
+
+    public override object Build(CollectionContent content)
+    {
+        IList items = content.Items;
+        object built = content.Comparer is null ? Empty! : _withComparer!.Invoke(Empty, [content.Comparer])!;
+        if (items.Count == 0)
+            return built;
+
+        built = _toBuilder?.Invoke(built, null) ?? built;
+        for (int i = 0; i < items.Count; i += Value is null ? 1 : 2)
+        {
+            object? added = _add.Invoke(built, Value is not null ? [items[i], items[i + 1]]
+                : [items[_add.Name == "Push" ? items.Count - 1 - i : i]]);
+            built = _toBuilder is null ? added! : built;
+        }
+
+        built = _toImmutable?.Invoke(built, null) ?? built;
+        EnsureCount(built, items);
+        return built;
+    }
+}
+
+/// <summary>A frozen set or dictionary, whose class depends on its keys.</summary>
+[UnconditionalSuppressMessage("Trimming", "IL2055", Justification = Kept)]
+[UnconditionalSuppressMessage("Trimming", "IL2060", Justification = Kept)]
+[UnconditionalSuppressMessage("Trimming", "IL2070", Justification = Kept)]
+[UnconditionalSuppressMessage("AOT", "IL3050", Justification = "The program has frozen a collection of this type.")]
+internal sealed class FrozenShape : CollectionShape
+{
+    private readonly CollectionShape _source;
+    private readonly MethodInfo _freeze;
+
+    public FrozenShape(ShapeCatalog catalog, Type type)
+        : base(catalog, type)
+    {
+        Type[] arguments = type.GenericTypeArguments;
+        Empty = type.GetProperty("Empty")!.GetValue(null);
+        _source = For(catalog, (Value is null ? typeof(HashSet<>) : typeof(Dictionary<,>)).MakeGenericType(arguments))!;
+        _freeze = (Value is null ? typeof(FrozenSet).GetMethods() : typeof(FrozenDictionary).GetMethods())
+            .Single(method => method.Name
+                is nameof(FrozenSet.ToFrozenSet) or nameof(FrozenDictionary.ToFrozenDictionary)
+                && method.GetParameters().Length == 2)
+            .MakeGenericMethod(arguments);
+    }
+
+    public override object? CreateShell(int[]? layout) => null;
+
+    /// <summary>Some of the classes keep the order of keys that share a bucket, and the others reverse it.</summary>
+    public override object Build(CollectionContent content)
+    {
+        object?[][] entries = [.. content.Items.Cast<object?>().Chunk(Value is null ? 1 : 2)];
+        object frozen = Freeze(entries);
+        return Entries(frozen).Select(entry => entry.Key).SequenceEqual(entries.Select(entry => entry[0]))
+            ? frozen : Freeze(Enumerable.Reverse(entries));
+
+        object Freeze(IEnumerable<object?[]> order) => _freeze.Invoke(null,
+            [_source.Build(content with { Items = order.SelectMany(entry => entry).ToList() }), content.Comparer])!;
+    }
+}

@@ -1,0 +1,191 @@
+using System.Collections;
+using System.Collections.Concurrent;
+using System.Collections.Frozen;
+using System.Collections.Immutable;
+using System.Diagnostics.CodeAnalysis;
+using System.Reflection;
+using System.Runtime.CompilerServices;
+using System.Runtime.Serialization;
+
+namespace Raft.Storage.Typed;
+
+/// <summary>What a collection is built from.</summary>
+/// <param name="Items">The elements in the order of iteration. Keys and values alternate.</param>
+/// <param name="Comparer">Null for the default.</param>
+/// <param name="Layout">See <see cref="CollectionShape.LayoutOf"/>.</param>
+internal readonly record struct CollectionContent(IList Items, object? Comparer, int[]? Layout);
+
+/// <summary>
+/// A framework collection. It is stored as its elements and built again, because its fields hold hash codes that are
+/// valid only in one process. All access is by reflection, since Native AOT cannot instantiate generic code for it.
+/// </summary>
+[UnconditionalSuppressMessage("Trimming", "IL2070", Justification = Kept)]
+[UnconditionalSuppressMessage("Trimming", "IL2072", Justification = Kept)]
+[UnconditionalSuppressMessage("Trimming", "IL2075", Justification = Kept)]
+internal abstract class CollectionShape : Shape
+{
+    protected const string Kept = "The DynamicDependency attributes of For keep these members.";
+
+    private const DynamicallyAccessedMemberTypes Used = DynamicallyAccessedMemberTypes.PublicConstructors
+        | DynamicallyAccessedMemberTypes.PublicMethods | DynamicallyAccessedMemberTypes.PublicProperties
+        | DynamicallyAccessedMemberTypes.PublicFields | DynamicallyAccessedMemberTypes.NonPublicFields;
+
+    private static readonly HashSet<Type> Mutable =
+    [
+        typeof(List<>), typeof(Queue<>), typeof(Stack<>), typeof(HashSet<>), typeof(SortedSet<>),
+        typeof(Dictionary<,>), typeof(SortedDictionary<,>), typeof(SortedList<,>), typeof(OrderedDictionary<,>),
+        typeof(PriorityQueue<,>), typeof(ConcurrentDictionary<,>), typeof(ConcurrentQueue<>), typeof(ConcurrentStack<>),
+        typeof(ConcurrentBag<>), typeof(ArrayList), typeof(Queue), typeof(Stack),
+    ];
+
+    private static readonly HashSet<Type> Immutable =
+    [
+        typeof(ImmutableList<>), typeof(ImmutableQueue<>), typeof(ImmutableStack<>), typeof(ImmutableHashSet<>),
+        typeof(ImmutableSortedSet<>), typeof(ImmutableDictionary<,>), typeof(ImmutableSortedDictionary<,>),
+    ];
+
+    private readonly PropertyInfo? _comparer;
+    private readonly PropertyInfo? _count;
+    private readonly MethodInfo? _contains;
+
+    protected CollectionShape(ShapeCatalog catalog, Type type)
+        : base(type)
+    {
+        Type[] arguments = type.IsArray ? [type.GetElementType()!]
+            : type.IsGenericType ? type.GenericTypeArguments : [typeof(object)];
+        Key = new Place(catalog, arguments[0], "[]");
+        Value = arguments.Length == 2 ? new Place(catalog, arguments[1], "[]") : null;
+        _comparer = type.GetProperty("Comparer") ?? type.GetProperty("KeyComparer");
+        Comparer = _comparer is null ? null : new Place(catalog, _comparer.PropertyType, ".Comparer");
+        _count = type.GetProperty("Count");
+        _contains = _comparer is null ? null
+            : type.GetMethod(Value is null ? "Contains" : "ContainsKey", [arguments[0]]);
+    }
+
+    /// <summary>The elements, or the keys.</summary>
+    public Place Key { get; }
+
+    /// <summary>The values or priorities; null unless the elements are pairs.</summary>
+    public Place? Value { get; }
+
+    /// <summary>Null unless building the collection compares its elements.</summary>
+    public Place? Comparer { get; }
+
+    /// <summary>The instance that the framework shares for all empty collections of the type, if any.</summary>
+    public object? Empty { get; protected init; }
+
+    public override IEnumerable<Place> Places => Value is null ? [Key] : [Key, Value];
+
+    private FieldInfo[] Fields => field ??= [.. Type.AllFields()];
+
+    private object? DefaultComparer => field ??= _comparer?.GetValue(Build(new(CreateBuffer(), null, null)));
+
+    /// <summary>Null if the type is not one of the known collections.</summary>
+    [DynamicDependency(Used, typeof(List<>))]
+    [DynamicDependency(Used, typeof(Queue<>))]
+    [DynamicDependency(Used, typeof(Stack<>))]
+    [DynamicDependency(Used, typeof(HashSet<>))]
+    [DynamicDependency(Used, typeof(SortedSet<>))]
+    [DynamicDependency(Used, typeof(Dictionary<,>))]
+    [DynamicDependency(Used, typeof(SortedDictionary<,>))]
+    [DynamicDependency(Used, typeof(SortedList<,>))]
+    [DynamicDependency(Used, typeof(OrderedDictionary<,>))]
+    [DynamicDependency(Used, typeof(PriorityQueue<,>))]
+    [DynamicDependency(Used, typeof(ConcurrentDictionary<,>))]
+    [DynamicDependency(Used, typeof(ConcurrentQueue<>))]
+    [DynamicDependency(Used, typeof(ConcurrentStack<>))]
+    [DynamicDependency(Used, typeof(ConcurrentBag<>))]
+    [DynamicDependency("#ctor", typeof(ArrayList))]
+    [DynamicDependency(nameof(ArrayList.Add), typeof(ArrayList))]
+    [DynamicDependency(Used, typeof(Queue))]
+    [DynamicDependency(Used, typeof(Stack))]
+    [DynamicDependency(Used, typeof(ImmutableList<>))]
+    [DynamicDependency(Used, typeof(ImmutableQueue<>))]
+    [DynamicDependency(Used, typeof(ImmutableStack<>))]
+    [DynamicDependency(Used, typeof(ImmutableHashSet<>))]
+    [DynamicDependency(Used, typeof(ImmutableSortedSet<>))]
+    [DynamicDependency(Used, typeof(ImmutableDictionary<,>))]
+    [DynamicDependency(Used, typeof(ImmutableSortedDictionary<,>))]
+    [DynamicDependency(Used, typeof(ImmutableList<>.Builder))]
+    [DynamicDependency(Used, typeof(ImmutableHashSet<>.Builder))]
+    [DynamicDependency(Used, typeof(ImmutableSortedSet<>.Builder))]
+    [DynamicDependency(Used, typeof(ImmutableDictionary<,>.Builder))]
+    [DynamicDependency(Used, typeof(ImmutableSortedDictionary<,>.Builder))]
+    [DynamicDependency(Used, typeof(FrozenSet<>))]
+    [DynamicDependency(Used, typeof(FrozenDictionary<,>))]
+    public static CollectionShape? For(ShapeCatalog catalog, Type type) =>
+        type.IsArray ? new ArrayShape(catalog, type)
+        : Mutable.Contains(type.Definition()) ? new MutableCollectionShape(catalog, type)
+        : Immutable.Contains(type.Definition()) ? new ImmutableCollectionShape(catalog, type)
+        : type.Is(typeof(FrozenSet<>)) || type.Is(typeof(FrozenDictionary<,>)) ? new FrozenShape(catalog, type) : null;
+
+    /// <summary>Null for the default comparer.</summary>
+    public virtual object? ComparerOf(object collection) =>
+        _comparer?.GetValue(collection) is { } comparer && comparer != DefaultComparer ? comparer : null;
+
+    /// <summary>What decides, besides the elements, how the collection behaves; null if nothing.</summary>
+    public virtual int[]? LayoutOf(object collection) => null;
+
+    /// <summary>The elements in the order of iteration, each with its value if they are pairs.</summary>
+    public virtual IEnumerable<(object? Key, object? Value)> Entries(object collection)
+    {
+        if (Value is null)
+        {
+            foreach (object? item in (IEnumerable)collection)
+                yield return (item, null);
+        }
+        else
+        {
+            for (IDictionaryEnumerator pairs = ((IDictionary)collection).GetEnumerator(); pairs.MoveNext();)
+                yield return (pairs.Key, pairs.Value);
+        }
+    }
+
+    public virtual IList CreateBuffer() => new List<object?>();
+
+    public abstract object Build(CollectionContent content);
+
+    /// <summary>
+    /// Creates an object that others can refer to before its content is known, as they must in a cycle. Null if the
+    /// content decides the class.
+    /// </summary>
+    public virtual object? CreateShell(int[]? layout) => RuntimeHelpers.GetUninitializedObject(Type);
+
+    /// <summary>Hands the content of a new collection over to a shell, or to an object of a derived class.</summary>
+    public virtual void Move(object built, object shell)
+    {
+        foreach (FieldInfo field in Fields)
+            field.SetValue(shell, field.GetValue(built));
+    }
+
+    /// <summary>A key that has changed since it was added is misplaced, and building cannot reproduce that.</summary>
+    public void EnsureKeysAreInPlace(object collection)
+    {
+        if (_contains is null)
+            return;
+
+        IList items = CreateBuffer();
+        foreach ((object? key, object? value) in Entries(collection))
+        {
+            if (_contains.Invoke(collection, [key]) is false)
+                throw new SerializationException("A key has changed since it was added. Remove it before changing it.");
+
+            items.Add(key);
+            if (Value is not null)
+                items.Add(value);
+        }
+
+        Build(new CollectionContent(items, ComparerOf(collection), null));
+    }
+
+    /// <summary>Finds the method that adds an element. It returns a new collection if the type is immutable.</summary>
+    protected static MethodInfo AdderOf(Type type, int parameters) => type.GetMethods().First(method =>
+        method.Name is "Add" or "TryAdd" or "Enqueue" or "Push" && method.GetParameters().Length == parameters);
+
+    protected void EnsureCount(object built, IList items)
+    {
+        int count = Value is null ? items.Count : items.Count / 2;
+        if (_contains is not null && (int)_count!.GetValue(built)! != count)
+            throw new SerializationException($"Two keys of a {Type.DisplayName()} are equal.");
+    }
+}

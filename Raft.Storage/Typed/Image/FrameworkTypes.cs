@@ -1,0 +1,246 @@
+using System.Collections;
+using System.Collections.Frozen;
+using System.Collections.Immutable;
+using System.Collections.ObjectModel;
+using System.Diagnostics.CodeAnalysis;
+using System.Globalization;
+using System.Net;
+using System.Numerics;
+using System.Reflection;
+using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
+using System.Text;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using System.Text.RegularExpressions;
+
+namespace Raft.Storage.Typed;
+
+/// <summary>
+/// The closed lists of the framework's classes that can be stored, besides collections. The fields of any other may
+/// hold hash codes, handles or caches that mean nothing in another process, so it is refused.
+/// </summary>
+[UnconditionalSuppressMessage("Trimming", "IL2067", Justification = Kept)]
+[UnconditionalSuppressMessage("Trimming", "IL2070", Justification = Kept)]
+[UnconditionalSuppressMessage("AOT", "IL3050", Justification = "The type has a member of this array type.")]
+internal static class FrameworkTypes
+{
+    private const string Kept = "The DynamicDependency attributes keep these members.";
+
+    private const DynamicallyAccessedMemberTypes Used = DynamicallyAccessedMemberTypes.PublicConstructors
+        | DynamicallyAccessedMemberTypes.PublicMethods | DynamicallyAccessedMemberTypes.PublicProperties
+        | DynamicallyAccessedMemberTypes.PublicFields | DynamicallyAccessedMemberTypes.NonPublicFields;
+
+    // Their fields are plain data.
+    private static readonly HashSet<Type> ByFields =
+    [
+        typeof(object), typeof(LinkedList<>), typeof(LinkedListNode<>), typeof(Collection<>),
+        typeof(KeyedCollection<,>), typeof(ObservableCollection<>), typeof(ReadOnlyCollection<>),
+        typeof(ReadOnlyDictionary<,>), typeof(ReadOnlySet<>), typeof(ReadOnlyObservableCollection<>),
+        typeof(Dictionary<,>.KeyCollection), typeof(Dictionary<,>.ValueCollection), typeof(StrongBox<>),
+        typeof(Random),
+    ];
+
+    // Their instances have internal classes, whose names must not be stored.
+    private static readonly HashSet<Type> Families =
+    [
+        typeof(FrozenSet<>), typeof(FrozenDictionary<,>), typeof(StringComparer), typeof(Comparer<>),
+        typeof(EqualityComparer<>), typeof(Type), typeof(JsonValue), typeof(IPAddress), typeof(Encoding),
+        typeof(TimeProvider),
+    ];
+
+    private static readonly HashSet<Type> ValidInOneProcess =
+        [typeof(HashCode), typeof(GCHandle), typeof(Vector<>), typeof(RuntimeTypeHandle)];
+
+    private static JsonDocumentOptions AnyDepth => ImageFormat.AnyDepth;
+
+    /// <summary>The assemblies that have the listed types.</summary>
+    public static IEnumerable<Assembly> Assemblies => new[]
+    {
+        typeof(object), typeof(LinkedList<>), typeof(Stack), typeof(ObservableCollection<>), typeof(FrozenSet),
+        typeof(System.Collections.Concurrent.ConcurrentBag<>), typeof(BigInteger), typeof(Uri), typeof(IPAddress),
+        typeof(Regex), typeof(JsonNode),
+    }.Select(type => type.Assembly);
+
+    /// <summary>The public type that stands for a runtime type.</summary>
+    public static Type Nominal(Type type) => type.IsFramework()
+        ? type.SelfAndBases().FirstOrDefault(level => Families.Contains(level.Definition())) ?? type : type;
+
+    /// <summary>Whether the fields that a framework type declares can be stored.</summary>
+    public static bool HasPlainFields(Type type) => type.IsValueType ? !ValidInOneProcess.Contains(type.Definition())
+        : ByFields.Contains(type.Definition()) || type.IsAssignableTo(typeof(ITuple))
+            || type.DeclaringType == typeof(ObservableCollection<>)
+            || (type.DeclaringType == typeof(Random) && !type.Name.StartsWith("ThreadSafe", StringComparison.Ordinal));
+
+    /// <summary>The instances that the framework shares, by the names of their public members.</summary>
+    [DynamicDependency(Used, typeof(Comparer<>))]
+    [DynamicDependency(Used, typeof(EqualityComparer<>))]
+    public static IEnumerable<(string Name, object Instance)> Singletons(Type type) =>
+        type.Is(typeof(Comparer<>)) || type.Is(typeof(EqualityComparer<>))
+            ? [("Default", type.GetProperty("Default")!.GetValue(null)!)]
+            : new (string Name, object Instance)[]
+            {
+                ("Ordinal", StringComparer.Ordinal), ("OrdinalIgnoreCase", StringComparer.OrdinalIgnoreCase),
+                ("InvariantCulture", StringComparer.InvariantCulture),
+                ("InvariantCultureIgnoreCase", StringComparer.InvariantCultureIgnoreCase),
+                ("Instance", ReferenceEqualityComparer.Instance), ("InvariantCulture", CultureInfo.InvariantCulture),
+                ("Utc", TimeZoneInfo.Utc), ("System", TimeProvider.System), ("Value", DBNull.Value),
+                ("UTF8", Encoding.UTF8), ("ASCII", Encoding.ASCII), ("Unicode", Encoding.Unicode),
+                ("Any", IPAddress.Any), ("Loopback", IPAddress.Loopback), ("Broadcast", IPAddress.Broadcast),
+                ("IPv6Any", IPAddress.IPv6Any), ("IPv6Loopback", IPAddress.IPv6Loopback),
+            }.Where(known => Nominal(known.Instance.GetType()) == type);
+
+    /// <summary>Null unless the type is stored as the arguments that create it.</summary>
+    public static PartsShape? PartsOf(ShapeCatalog catalog, Type type)
+    {
+        if (type.IsGenericType)
+            return GenericPartsOf(catalog, type);
+
+        if (type.IsAssignableTo(typeof(JsonNode)) && !(type.IsAbstract && type != typeof(JsonValue)))
+        {
+            // A node in a state keeps its place in its tree, which may be stored through other members too.
+            bool hasParents = catalog.Purpose == ImagePurpose.State;
+            return Of<JsonNode>(
+                [typeof(JsonNode), typeof(int), typeof(string), typeof(bool)],
+                node => hasParents && node.Parent is { } parent
+                    ? [parent, parent is JsonObject map ? map.IndexOf(node.GetPropertyName()) : node.GetElementIndex(),
+                        null, false]
+                    : [null, 0, node.ToJsonString(), node.Options?.PropertyNameCaseInsensitive == true],
+                parts => parts[0] is JsonNode parent ? parent[(int)parts[1]!]! : JsonNode.Parse(
+                    (string)parts[2]!, parts[3] is true ? new() { PropertyNameCaseInsensitive = true } : null,
+                    AnyDepth)!,
+                canChange: true);
+        }
+
+        return Text<StringBuilder>(text => text.ToString(), text => new StringBuilder(text), canChange: true)
+            ?? Text<Version>(version => version.ToString(), Version.Parse)
+            ?? Text<IPAddress>(address => address.ToString(), IPAddress.Parse)
+            ?? Text<IPEndPoint>(endPoint => endPoint.ToString(), IPEndPoint.Parse, canChange: true)
+            ?? Text<CultureInfo>(
+                culture => culture.IsReadOnly ? culture.Name : throw new NotSupportedException(
+                    "This culture can be changed. Use CultureInfo.GetCultureInfo."),
+                CultureInfo.GetCultureInfo)
+            ?? Text<TimeZoneInfo>(zone => zone.ToSerializedString(), TimeZoneInfo.FromSerializedString)
+            ?? Text<Type>(named => catalog.Names.NameOf(named, typeof(object)),
+                name => catalog.Names.Resolve(name, typeof(object)))
+            ?? Text<JsonElement>(json => json.ValueKind == JsonValueKind.Undefined ? "" : json.GetRawText(),
+                text => text.Length == 0 ? default : JsonElement.Parse(text, AnyDepth))
+            ?? Text<JsonDocument>(json => json.RootElement.GetRawText(), text => JsonDocument.Parse(text, AnyDepth))
+            ?? Exactly<Uri>([typeof(string), typeof(bool)], uri => [uri.OriginalString, uri.IsAbsoluteUri],
+                parts => new Uri((string)parts[0]!, parts[1] is true ? UriKind.Absolute : UriKind.Relative))
+            ?? Exactly<Regex>([typeof(string), typeof(RegexOptions), typeof(TimeSpan)],
+                regex => [regex.ToString(), regex.Options, regex.MatchTimeout],
+                parts => new Regex((string)parts[0]!, (RegexOptions)parts[1]!, (TimeSpan)parts[2]!))
+            ?? Exactly<BitArray>([typeof(int), typeof(byte[])], bits => [bits.Length, BytesOf(bits)],
+                parts => new BitArray((byte[])parts[1]!) { Length = (int)parts[0]! }, canChange: true)
+            ?? Exactly<MemoryStream>([typeof(byte[]), typeof(long)], stream => [stream.ToArray(), stream.Position],
+                parts => StreamOf((byte[])parts[0]!, (long)parts[1]!), canChange: true)
+            ?? Exactly<StringComparer>([typeof(string), typeof(CompareOptions)],
+                comparer => StringComparer.IsWellKnownCultureAwareComparer(
+                    comparer, out CompareInfo? culture, out CompareOptions options)
+                    ? [culture.Name, options] : throw new NotSupportedException("The comparer is unknown."),
+                parts => CompareInfo.GetCompareInfo((string)parts[0]!).GetStringComparer((CompareOptions)parts[1]!));
+
+        PartsShape? Text<T>(Func<T, string> format, Func<string, T> parse, bool canChange = false)
+            where T : notnull =>
+            Exactly<T>([typeof(string)], value => [format(value)], parts => parse((string)parts[0]!), canChange);
+
+        PartsShape? Exactly<T>(
+            Type[] parts, Func<T, object?[]> split, Func<object?[], object> join, bool canChange = false) =>
+            type == typeof(T) ? Of(parts, split, join, canChange) : null;
+
+        PartsShape Of<T>(Type[] parts, Func<T, object?[]> split, Func<object?[], object> join, bool canChange) =>
+            new(type, Places(catalog, parts), value => split((T)value), join) { CanChange = canChange };
+    }
+
+    /// <summary>An inline array or a fixed buffer has one field for all elements, so its bytes are stored.</summary>
+    public static PartsShape BytesOf(ShapeCatalog catalog, Type type) => new(
+        type, Places(catalog, typeof(byte[])),
+        value => [Pin(value, (address, bytes) => Marshal.Copy(address, bytes, 0, bytes.Length))],
+        parts =>
+        {
+            object value = type.Zero();
+            Pin(value, (address, bytes) => Marshal.Copy(
+                parts[0] is byte[] stored && stored.Length == bytes.Length
+                    ? stored : throw new FormatException("The buffer has another size."), 0, address, bytes.Length));
+            return value;
+        });
+
+    [DynamicDependency(Used, typeof(ImmutableArray<>))]
+    [DynamicDependency(Used, typeof(Lazy<>))]
+    [DynamicDependency(Used, typeof(Memory<>))]
+    [DynamicDependency(Used, typeof(ReadOnlyMemory<>))]
+    private static PartsShape? GenericPartsOf(ShapeCatalog catalog, Type type)
+    {
+        if (type.Is(typeof(ImmutableArray<>)))
+        {
+            // Equality is that of the arrays, so the shared empty one matters.
+            FieldInfo array = type.AllFields().Single();
+            object empty = type.GetField("Empty")!.GetValue(null)!;
+            return new PartsShape(type, Places(catalog, array.FieldType),
+                value => [value.Equals(empty) && catalog.Of(array.FieldType) is ArrayShape { Empty: { } shared }
+                    ? shared : array.GetValue(value)],
+                parts =>
+                {
+                    object value = type.Zero();
+                    array.SetValue(value, parts[0] is Array { Length: 0 } ? array.GetValue(empty) : parts[0]);
+                    return value;
+                });
+        }
+
+        if (type.Is(typeof(Lazy<>)))
+        {
+            ConstructorInfo create = type.GetConstructor(type.GenericTypeArguments)!;
+            return new PartsShape(type, Places(catalog, type.GenericTypeArguments),
+                value => [type.GetProperty("Value")!.GetValue(value)], create.Invoke)
+            {
+                CanChange = true,
+                IsCode = value => type.GetProperty("IsValueCreated")!.GetValue(value) is false,
+            };
+        }
+
+        // In a state, memory keeps sharing its array. Elsewhere that array may be a large buffer from a pool.
+        if ((type.Is(typeof(Memory<>)) || type.Is(typeof(ReadOnlyMemory<>))) && catalog.Purpose != ImagePurpose.State)
+        {
+            MethodInfo toArray = type.GetMethod("ToArray")!;
+            return new PartsShape(type, Places(catalog, toArray.ReturnType), value => [toArray.Invoke(value, null)],
+                type.GetConstructor([toArray.ReturnType])!.Invoke) { CanChange = true };
+        }
+
+        return null;
+    }
+
+    private static Place[] Places(ShapeCatalog catalog, params Type[] types) =>
+        Array.ConvertAll(types, type => new Place(catalog, type, ""));
+
+    private static MemoryStream StreamOf(byte[] bytes, long position)
+    {
+        MemoryStream stream = new();
+        stream.Write(bytes);
+        stream.Position = position;
+        return stream;
+    }
+
+    private static byte[] BytesOf(BitArray bits)
+    {
+        byte[] bytes = new byte[(bits.Length + 7L) / 8];
+        bits.CopyTo(bytes, 0);
+        return bytes;
+    }
+
+    /// <exception cref="ArgumentException">The struct holds references.</exception>
+    private static byte[] Pin(object boxed, Action<nint, byte[]> use)
+    {
+        byte[] bytes = new byte[RuntimeHelpers.SizeOf(boxed.GetType().TypeHandle)];
+        GCHandle pinned = GCHandle.Alloc(boxed, GCHandleType.Pinned);
+        try
+        {
+            use(pinned.AddrOfPinnedObject(), bytes);
+            return bytes;
+        }
+        finally
+        {
+            pinned.Free();
+        }
+    }
+}

@@ -1,0 +1,127 @@
+using System.Collections.Concurrent;
+using System.Diagnostics.CodeAnalysis;
+using System.Reflection;
+using System.Runtime.Serialization;
+
+namespace Raft.Storage.Typed;
+
+/// <summary>
+/// The part of a hash table that decides where later elements appear in its order of iteration. No public member shows
+/// it, so this class alone uses the collections' private fields. If a runtime lacks one, the collection is refused.
+/// </summary>
+[UnconditionalSuppressMessage("Trimming", "IL2070", Justification = Kept)]
+[UnconditionalSuppressMessage("Trimming", "IL2075", Justification = Kept)]
+[UnconditionalSuppressMessage("Trimming", "IL2080", Justification = Kept)]
+internal abstract class HashLayout
+{
+    private const string Kept = "The collections use these fields themselves, and CollectionShape keeps the rest.";
+
+    public static HashLayout? For(Type type) =>
+        type.Is(typeof(Dictionary<,>)) || type.Is(typeof(HashSet<>)) ? new FreeSlots(type)
+        : type.Is(typeof(ConcurrentDictionary<,>)) ? new Buckets(type) : null;
+
+    /// <summary>Null if adding the elements to a new collection gives the same layout.</summary>
+    public abstract int[]? Read(object collection);
+
+    /// <summary>Creates a collection with a layout. The function adds the element with a number to it.</summary>
+    public abstract object Build(CollectionContent content, int count, Action<object, int> add);
+
+    private static FieldInfo Field(Type type, string name) =>
+        type.GetField(name, TypeFacts.Declared | BindingFlags.IgnoreCase)
+        ?? throw new NotSupportedException($"This version of .NET has no field {name} in {type.DisplayName()}.");
+
+    /// <summary>The slots that removals have freed, in the order in which additions reuse them.</summary>
+    private sealed class FreeSlots(Type type) : HashLayout
+    {
+        // A free entry holds this number minus the next free slot, which is -1 at the end.
+        private const int StartOfFreeList = -3;
+
+        private readonly FieldInfo _entries = Field(type, "_entries");
+        private readonly FieldInfo _count = Field(type, "_count");
+        private readonly FieldInfo _freeCount = Field(type, "_freeCount");
+        private readonly FieldInfo _freeList = Field(type, "_freeList");
+        private readonly FieldInfo _next = Field(Field(type, "_entries").FieldType.GetElementType()!, "next");
+
+        public override int[]? Read(object collection)
+        {
+            if ((int)_freeCount.GetValue(collection)! is not (> 0 and int count))
+                return null;
+
+            Array entries = (Array)_entries.GetValue(collection)!;
+            int[] free = new int[count];
+            free[0] = (int)_freeList.GetValue(collection)!;
+            for (int i = 1; i < count; i++)
+                free[i] = StartOfFreeList - (int)_next.GetValue(entries.GetValue(free[i - 1]))!;
+
+            return free;
+        }
+
+        public override object Build(CollectionContent content, int count, Action<object, int> add)
+        {
+            int[] free = content.Layout!;
+            Dictionary<int, int> next = free.Zip([.. free.Skip(1), -1]).ToDictionary();
+            object collection = type.GetConstructor([typeof(int), type.GetProperty("Comparer")!.PropertyType])!
+                .Invoke([count + free.Length, content.Comparer]);
+            int added = 0;
+            for (int slot = 0; slot < count + free.Length; slot++)
+            {
+                if (!next.TryGetValue(slot, out int successor))
+                {
+                    add(collection, added++);
+                    continue;
+                }
+
+                // The list of free slots is still empty, so the next addition goes after this slot.
+                Array entries = (Array)_entries.GetValue(collection)!;
+                object entry = entries.GetValue(slot)!;
+                _next.SetValue(entry, StartOfFreeList - successor);
+                entries.SetValue(entry, slot);
+                if ((int)_count.GetValue(collection)! != slot)
+                    throw new SerializationException($"Two keys of a {type.DisplayName()} are equal.");
+
+                _count.SetValue(collection, slot + 1);
+            }
+
+            _freeList.SetValue(collection, free[0]);
+            _freeCount.SetValue(collection, free.Length);
+            return collection;
+        }
+    }
+
+    /// <summary>The numbers of buckets and locks of a concurrent dictionary, and when it adds more.</summary>
+    private sealed class Buckets(Type type) : HashLayout
+    {
+        private readonly FieldInfo _tables = Field(type, "_tables");
+        private readonly FieldInfo _budget = Field(type, "_budget");
+        private readonly FieldInfo _addsLocks = Field(type, "_growLockArray");
+        private readonly FieldInfo _buckets = Field(Field(type, "_tables").FieldType, "_buckets");
+        private readonly FieldInfo _locks = Field(Field(type, "_tables").FieldType, "_locks");
+
+        public override int[] Read(object collection)
+        {
+            object tables = _tables.GetValue(collection)!;
+            return
+            [
+                ((Array)_locks.GetValue(tables)!).Length, ((Array)_buckets.GetValue(tables)!).Length,
+                (int)_budget.GetValue(collection)!, (bool)_addsLocks.GetValue(collection)! ? 1 : 0,
+            ];
+        }
+
+        public override object Build(CollectionContent content, int count, Action<object, int> add)
+        {
+            if (content.Layout is not [int locks, int buckets, int budget, int addsLocks])
+                throw new SerializationException($"The data is not that of a {type.DisplayName()}.");
+
+            object collection = type
+                .GetConstructor([typeof(int), typeof(int), type.GetProperty("Comparer")!.PropertyType])!
+                .Invoke([locks, buckets, content.Comparer]);
+            _budget.SetValue(collection, int.MaxValue);
+            for (int i = 0; i < count; i++)
+                add(collection, i);
+
+            _budget.SetValue(collection, budget);
+            _addsLocks.SetValue(collection, addsLocks == 1);
+            return collection;
+        }
+    }
+}

@@ -1,0 +1,306 @@
+using System.Buffers;
+using System.Collections.Concurrent;
+using System.Runtime.Serialization;
+using System.Text.Json;
+using System.Text.Json.Serialization.Metadata;
+using Microsoft.Extensions.Logging;
+
+namespace Raft.Storage.Typed;
+
+/// <summary>Writes and reads exact images of the values of one type. Thread-safe.</summary>
+/// <remarks>
+/// <para>
+/// An image is a JSON array of the root and of the objects that were too deep to be written in place. It is its own
+/// schema: an object lists its fields by name, and a reader refuses a name, a type or a value that it has no place for.
+/// A collection is an array of its elements or pairs. Where more must be said, the value is in a JSON object:
+/// </para>
+/// <list type="table">
+/// <item><term>$type</term><description>The runtime type, unless the declared one implies it.</description></item>
+/// <item><term>$id, $ref</term><description>An object that is shared, and a reference to it.</description></item>
+/// <item><term>$static</term><description>The field that holds the instance.</description></item>
+/// <item><term>$code</term><description>See <see cref="CodeValues"/>.</description></item>
+/// <item><term>$comparer, $layout</term><description>See <see cref="CollectionContent"/>.</description></item>
+/// <item><term>$value</term><description>The value itself, unless it consists of fields.</description></item>
+/// </list>
+/// </remarks>
+internal sealed class ImageFormat
+{
+    public static readonly JsonEncodedText Type = JsonEncodedText.Encode("$type");
+    public static readonly JsonEncodedText Id = JsonEncodedText.Encode("$id");
+    public static readonly JsonEncodedText Reference = JsonEncodedText.Encode("$ref");
+    public static readonly JsonEncodedText Static = JsonEncodedText.Encode("$static");
+    public static readonly JsonEncodedText Code = JsonEncodedText.Encode("$code");
+    public static readonly JsonEncodedText Comparer = JsonEncodedText.Encode("$comparer");
+    public static readonly JsonEncodedText Layout = JsonEncodedText.Encode("$layout");
+    public static readonly JsonEncodedText Value = JsonEncodedText.Encode("$value");
+    public static readonly JsonEncodedText Passed = JsonEncodedText.Encode("$passed");
+    public static readonly JsonDocumentOptions AnyDepth = new() { MaxDepth = JsonCursor.MaxDepth };
+
+    private const int MaxReusedBytes = 64 * 1024;
+    private const int MaxCheckedShapes = 4096;
+
+    private readonly Func<ILogger> _logger;
+    private readonly ConcurrentDictionary<string, bool> _warned = new();
+    private readonly Dictionary<string, object> _initialCode = [];
+    private readonly ConcurrentBag<Scratch> _idle = [];
+
+    /// <param name="catalog">The shapes.</param>
+    /// <param name="root">The declared type of the values.</param>
+    /// <param name="logger">Gets each warning once.</param>
+    public ImageFormat(ShapeCatalog catalog, Type root, Func<ILogger> logger)
+    {
+        (Catalog, _logger) = (catalog, logger);
+        Root = new Place(catalog, root, "");
+    }
+
+    public ShapeCatalog Catalog { get; }
+
+    public Place Root { get; }
+
+    /// <summary>Whether members of type object are stored as their JSON, and arrive as that.</summary>
+    public bool HasUntypedObjects { get; init; }
+
+    /// <summary>Notes the comparers of the initial state, which images can then refer to. Call it first.</summary>
+    public void LearnInitialState(object? initial)
+    {
+        try
+        {
+            using Utf8JsonWriter discarded = new(Stream.Null, ImageWriter.Options);
+            new ImageWriter(this) { InitialCode = _initialCode }
+                .WriteFirst(discarded, initial, Root, skipsScalars: true);
+        }
+        catch (Exception exception) when (exception is not OutOfMemoryException)
+        {
+            // Writing the state reports this.
+        }
+    }
+
+    /// <summary>Describes a member whose declared type can never be stored; null if there is none.</summary>
+    public string? FindFault()
+    {
+        HashSet<Shape> seen = [];
+        Queue<(Place Place, string Path)> open = new([(Root, Root.Type.DisplayName())]);
+        while (open.TryDequeue(out (Place Place, string Path) next) && seen.Count < MaxCheckedShapes)
+        {
+            if (next.Place.Shape is RefusedShape { Type.IsAbstract: false, Statics: null } refused)
+                return $"{next.Path}: {refused.Refusal.Message}";
+
+            foreach (Place part in seen.Add(next.Place.Shape) ? next.Place.Shape.Places : [])
+                open.Enqueue((part, next.Path + part.Name));
+        }
+
+        return null;
+    }
+
+    /// <summary>Returns the header, followed by the image.</summary>
+    /// <exception cref="SerializationException">The value cannot be stored exactly.</exception>
+    public byte[] ToBytes(object? value, ReadOnlySpan<byte> header = default)
+    {
+        Scratch scratch = _idle.TryTake(out Scratch? idle) ? idle : new Scratch(new ImageWriter(this));
+        byte[] bytes = [.. header, .. scratch.Write(value, Root)];
+        bool needsReadBack = scratch.Writer.NeedsReadBack;
+        if (bytes.Length < MaxReusedBytes && !scratch.Writer.HasSharedObjects)
+            _idle.Add(scratch);
+
+        if (needsReadBack)
+            Read(bytes.AsSpan(header.Length));
+
+        return bytes;
+    }
+
+    /// <summary>Streams the image. A value that is refused writes nothing.</summary>
+    /// <exception cref="SerializationException">The value cannot be stored exactly.</exception>
+    public void Write(Stream destination, object? value) => Write(destination, value, new ImageWriter(this));
+
+    /// <summary>Checks that a value can be stored, and read if that depends on the program's code.</summary>
+    /// <returns>False if the image would exceed the limit, which ends the check.</returns>
+    /// <exception cref="SerializationException">The value cannot be stored exactly.</exception>
+    public bool TryOut(object? value, long limit)
+    {
+        Scratch scratch = new(new ImageWriter(this) { Limit = limit });
+        try
+        {
+            ReadOnlySpan<byte> image = scratch.Write(value, Root);
+            if (scratch.Writer.NeedsReadBack)
+                Read(image);
+
+            return true;
+        }
+        catch (SerializationException) when (scratch.Writer.HasExceededLimit)
+        {
+            return false;
+        }
+    }
+
+    /// <exception cref="SerializationException">This build has no place for a part of the data.</exception>
+    public object? Read(ReadOnlySpan<byte> image)
+    {
+        JsonCursor json = new(image);
+        return Read(ref json, new ImageReader(this), Root);
+    }
+
+    /// <inheritdoc cref="Read(ReadOnlySpan{byte})"/>
+    public object? Read(Stream image)
+    {
+        JsonCursor json = new(image);
+        return Read(ref json, new ImageReader(this), Root);
+    }
+
+    /// <summary>Returns an equal value that shares nothing mutable with the given one.</summary>
+    public object? Copy(object value)
+    {
+        if (Catalog.Of(value.GetType()).IsDeeplyImmutable)
+            return value;
+
+        Scratch scratch = new(new ImageWriter(this) { Passed = [] });
+        JsonCursor json = new(scratch.Write(value, Root));
+        return scratch.Writer.HasMutableObjects
+            ? Read(ref json, new ImageReader(this, scratch.Writer.Passed), Root) : value;
+    }
+
+    /// <summary>The path to the first member in which two values differ; null if there is none.</summary>
+    /// <exception cref="SerializationException">The first value cannot be stored exactly.</exception>
+    public string? FindDifference(object? value, object? copy, ImageDetail detail)
+    {
+        using ChunkStream expected = new(), actual = new();
+        Write(expected, value, new ImageWriter(this) { Detail = detail });
+        Write(actual, copy, new ImageWriter(this) { Detail = detail });
+        if (expected.FindMismatch(actual) is not { } position)
+            return null;
+
+        // Writing up to that position collects the path.
+        ImageWriter writer = new(this) { Detail = detail, Limit = position };
+        try
+        {
+            Write(Stream.Null, value, writer);
+        }
+        catch (SerializationException) when (writer.HasExceededLimit)
+        {
+            // As intended.
+        }
+
+        return writer.Path.From(Root.Type);
+    }
+
+    public void Warn(string text)
+    {
+        if (_warned.TryAdd(text, true))
+            _logger().LogWarning("{Warning}", text);
+    }
+
+    /// <summary>What System.Text.Json makes of a value in a member of type object.</summary>
+    public object Untyped(object value)
+    {
+        JsonTypeInfo any = Catalog.Json.TryGetTypeInfo(typeof(object), out JsonTypeInfo? own)
+            ? own : BuiltInJson.Fallback.GetTypeInfo(typeof(object));
+        return JsonSerializer.Deserialize(JsonSerializer.SerializeToUtf8Bytes(value, any), any) ?? value;
+    }
+
+    public string? FindInitialCode(object code) => CodeValues.KeyOf(code, Catalog) is { } key
+        ? _initialCode.FirstOrDefault(known => CodeValues.KeyOf(known.Value, Catalog)?.SequenceEqual(key) == true).Key
+        : null;
+
+    public object InitialCode(string member) => _initialCode.GetValueOrDefault(member)
+        ?? throw new SerializationException($"The initial state no longer has a comparer at {member}.");
+
+    /// <summary>The image of a static instance's content; null if it cannot be stored.</summary>
+    public byte[]? TryDescribe(object instance, Shape shape)
+    {
+        try
+        {
+            return new Scratch(new ImageWriter(this) { Described = instance })
+                .Write(instance, new Place(Catalog, shape.Type, "")).ToArray();
+        }
+        catch (SerializationException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>Returns this process's instance if it has the stored content, and otherwise that content.</summary>
+    public object Reconcile(string name, object? instance, Shape shape, ReadOnlySpan<byte> stored)
+    {
+        if (instance is not null && TryDescribe(instance, shape) is { } own && (stored.SequenceEqual(own)
+            || Includes(JsonElement.Parse(own, AnyDepth), JsonElement.Parse(stored, AnyDepth))))
+        {
+            return instance;
+        }
+
+        Warn($"The static field {name} does not hold what was stored from it, so the stored value is used as a copy.");
+        JsonCursor json = new(stored);
+        return Read(ref json, new ImageReader(this), new Place(Catalog, shape.Type, ""))!;
+
+        // This build may have added fields.
+        static bool Includes(JsonElement own, JsonElement stored) => own.ValueKind switch
+        {
+            _ when own.ValueKind != stored.ValueKind => false,
+            JsonValueKind.Object => stored.EnumerateObject().All(
+                member => own.TryGetProperty(member.Name, out JsonElement value) && Includes(value, member.Value)),
+            JsonValueKind.Array => own.GetArrayLength() == stored.GetArrayLength()
+                && own.EnumerateArray().Zip(stored.EnumerateArray(), Includes).All(isIncluded => isIncluded),
+            _ => own.GetRawText() == stored.GetRawText(),
+        };
+    }
+
+    private static object? Read(ref JsonCursor json, ImageReader reader, Place root)
+    {
+        try
+        {
+            return reader.ReadAll(ref json, root);
+        }
+        catch (Exception exception) when (exception is not (OutOfMemoryException or IOException or StorageException))
+        {
+            throw reader.Path.Describe(root.Type, exception);
+        }
+    }
+
+    private void Write(Stream destination, object? value, ImageWriter writer)
+    {
+        try
+        {
+            using Utf8JsonWriter json = new(Stream.Null, ImageWriter.Options);
+            writer.WriteFirst(json, value, Root, skipsScalars: true);
+            json.Reset(destination);
+            writer.WriteSecond(json, value, Root);
+        }
+        catch (Exception exception) when (
+            exception is not (OutOfMemoryException or IOException or StorageException or OperationCanceledException))
+        {
+            throw writer.Path.Describe(Root.Type, exception);
+        }
+    }
+
+    /// <summary>Writes images to memory. It is not used again after a failure.</summary>
+    private sealed class Scratch(ImageWriter writer)
+    {
+        private readonly ArrayBufferWriter<byte> _bytes = new();
+
+        public ImageWriter Writer => writer;
+
+        private Utf8JsonWriter Json => field ??= new Utf8JsonWriter(_bytes, ImageWriter.Options);
+
+        /// <summary>The bytes are valid until the next call.</summary>
+        public ReadOnlySpan<byte> Write(object? value, Place root)
+        {
+            try
+            {
+                writer.WriteFirst(Restart(), value, root);
+                if (writer.HasSharedObjects)
+                    writer.WriteSecond(Restart(), value, root);
+
+                return _bytes.WrittenSpan;
+            }
+            catch (Exception exception) when (exception is not OutOfMemoryException)
+            {
+                throw writer.Path.Describe(root.Type, exception);
+            }
+        }
+
+        private Utf8JsonWriter Restart()
+        {
+            _bytes.ResetWrittenCount();
+            Json.Reset();
+            return Json;
+        }
+    }
+}

@@ -1,0 +1,545 @@
+using System.Collections;
+using System.Globalization;
+using System.Runtime.InteropServices;
+using System.Runtime.Serialization;
+using System.Text;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+
+namespace Raft.Storage.Typed;
+
+/// <summary>Reads one image into new objects. <see cref="ImageFormat"/> describes the JSON.</summary>
+/// <param name="format">The shapes of this build, which may differ from the writer's.</param>
+/// <param name="passed">For a copy, <see cref="ImageWriter.Passed"/>.</param>
+internal sealed class ImageReader(ImageFormat format, List<object>? passed = null)
+{
+    // Stands for code that the holder's constructor will create.
+    private static readonly object FromConstructor = new();
+
+    // Most images need none of these collections.
+    private Dictionary<int, object>? _objects;
+    private HashSet<int>? _awaited; // referred to, but written after the root
+    private Dictionary<int, byte[]>? _dropped; // first written in a field that this build has removed
+    private HashSet<object>? _entangled; // shared, or incomplete until the end
+    private HashSet<object>? _keys; // those with a callback
+    private List<PendingCollection>? _pending;
+    private List<IJsonOnDeserialized>? _callbacks;
+    private PendingCollection? _needsComparer;
+
+    // Counts references to objects that may be incomplete. A key with one cannot be hashed or compared yet.
+    private int _openReferences;
+
+    public MemberPath Path { get; } = new();
+
+    public object? ReadAll(ref JsonCursor json, Place place)
+    {
+        json.Expect(JsonTokenType.StartArray);
+        json.Next();
+        object? root = Read(ref json, place);
+        while (json.Next() != JsonTokenType.EndArray)
+            ReadDeferred(ref json);
+
+        // A removed field may have led to an object that a later one refers to.
+        while (_awaited?.Count > 0)
+        {
+            JsonCursor dropped = new(_dropped?.GetValueOrDefault(_awaited.First())
+                ?? throw new FormatException("The data refers to an object that it lacks."));
+            dropped.Next();
+            ReadDeferred(ref dropped);
+        }
+
+        Path.Start = null;
+        CompleteGraph();
+        return root;
+    }
+
+    private static SerializationException Mismatch(Shape shape) =>
+        new($"The data is not a {shape.Type.DisplayName()}.");
+
+    private static int[] ReadNumbers(ref JsonCursor json)
+    {
+        List<int> numbers = [];
+        while (json.Next() != JsonTokenType.EndArray)
+            numbers.Add(json.Reader.GetInt32());
+
+        return [.. numbers];
+    }
+
+    private static int ReadId(ref JsonCursor json, JsonEncodedText name)
+    {
+        if (!json.TryEnter(name.EncodedUtf8Bytes))
+            return 0;
+
+        int id = json.Reader.GetInt32();
+        json.Next();
+        return id;
+    }
+
+    private void ReadDeferred(ref JsonCursor json)
+    {
+        json.Next();
+        if (json.TryEnter(ImageFormat.Type.EncodedUtf8Bytes))
+            json.Next(); // the reference has named the type
+
+        int id = ReadId(ref json, ImageFormat.Id);
+        if (_awaited?.Remove(id) == true)
+        {
+            Path.Start = _objects![id].GetType();
+            ReadFields(ref json, (ObjectShape)format.Catalog.Of(Path.Start), _objects[id], isReference: true);
+            return;
+        }
+
+        // Only a removed field has referred to it so far.
+        List<byte> body = [.. "{\"$id\":"u8, .. Encoding.UTF8.GetBytes($"{id}")];
+        for (; json.Token != JsonTokenType.EndObject; json.Next())
+        {
+            body.AddRange([.. ",\""u8, .. json.Reader.ValueSpan, .. "\":"u8]);
+            json.Next();
+            body.AddRange(json.Capture());
+        }
+
+        Drop([.. body, (byte)'}']);
+    }
+
+    private object? Read(ref JsonCursor json, Place place, bool mayBeCode = false)
+    {
+        try
+        {
+            if (json.Token == JsonTokenType.Null && place.AllowsNull)
+                return null;
+
+            object? value = json.Token == JsonTokenType.StartObject && place.Shape is not ConvertedShape
+                ? ReadWrapped(ref json, place) : ReadBare(ref json, place.Shape);
+            return value != FromConstructor || mayBeCode ? value : throw new FormatException("No constructor sets it.");
+        }
+        catch (Exception) when (Path.Prepend(place.Name))
+        {
+            throw; // not reached: the filter only records the path
+        }
+    }
+
+    private object? ReadBare(ref JsonCursor json, Shape shape) => shape switch
+    {
+        ScalarShape scalar => scalar.Read(ref json),
+        CollectionShape collection => ReadItems(ref json, collection, default, id: 0),
+        ConvertedShape converted => converted.Read(json.Capture()),
+        PartsShape parts => ReadParts(ref json, parts),
+        RefusedShape refused => throw refused.Refusal,
+        _ => throw new FormatException($"The data has a {json.Token}, which is not a {shape.Type.DisplayName()}."),
+    };
+
+    private object? ReadWrapped(ref JsonCursor json, Place place)
+    {
+        Shape shape = place.Shape;
+        json.Next();
+        if (shape is ObjectShape plain && json.Reader.ValueSpan is not [(byte)'$', ..])
+            return ReadFields(ref json, plain, plain.CreateUninitialized(), place.IsReference);
+
+        if (json.TryEnter(ImageFormat.Type.EncodedUtf8Bytes))
+        {
+            shape = format.Catalog.Of(passed is null ? format.Catalog.Names.Resolve(json.GetString(), place.Type)
+                : (Type)passed[int.Parse(json.GetString(), CultureInfo.InvariantCulture)]);
+            if (!shape.Type.IsAssignableTo(place.Type))
+                throw new FormatException($"The data is a {shape.Type.DisplayName()}.");
+
+            json.Next();
+        }
+
+        int id = ReadId(ref json, ImageFormat.Id);
+        if (id != 0 && _dropped is not null && _objects?.GetValueOrDefault(id) is { } known)
+        {
+            // A part of a removed field that has been read for another reference.
+            for (; json.Token != JsonTokenType.EndObject; json.Next())
+            {
+                json.Next();
+                json.Capture();
+            }
+
+            _openReferences++;
+            return known;
+        }
+
+        if (ReadId(ref json, ImageFormat.Reference) is not 0 and int reference)
+            return Resolve(reference, shape, place);
+
+        object? value;
+        if (json.TryEnter(ImageFormat.Static.EncodedUtf8Bytes))
+            return Register(id, ReadStatic(ref json, shape));
+        else if (json.TryEnter(ImageFormat.Code.EncodedUtf8Bytes))
+            value = FindCode(json.GetString());
+        else if (passed is not null && json.TryEnter(ImageFormat.Passed.EncodedUtf8Bytes))
+            value = passed[json.Reader.GetInt32()];
+        else if (shape is ObjectShape fields)
+            return ReadFields(ref json, fields, Register(id, fields.CreateUninitialized()), place.IsReference);
+        else if (shape is CollectionShape collection)
+            value = ReadItems(ref json, collection, ReadHeader(ref json, collection), id);
+        else if (json.TryEnter(ImageFormat.Value.EncodedUtf8Bytes))
+            value = ReadBare(ref json, shape) is { } bare ? Register(id, bare) : null;
+        else
+            throw (shape as RefusedShape)?.Refusal ?? Mismatch(shape);
+
+        json.Expect(JsonTokenType.EndObject);
+        return value;
+    }
+
+    private object FindCode(string origin) =>
+        origin == CodeValues.FromConstructor ? FromConstructor : format.InitialCode(origin);
+
+    private object Register(int id, object value)
+    {
+        if (id != 0)
+        {
+            (_objects ??= [])[id] = value;
+            Entangle(value);
+        }
+
+        return value;
+    }
+
+    private void Entangle(object value) => (_entangled ??= new(ReferenceEqualityComparer.Instance)).Add(value);
+
+    private object Resolve(int id, Shape shape, Place place)
+    {
+        if (_objects?.GetValueOrDefault(id) is not { } value)
+        {
+            if (_dropped?.GetValueOrDefault(id) is { } bytes && (shape is not ObjectShape || IsStatic(bytes)
+                || shape.IsDeeplyImmutable))
+            {
+                JsonCursor dropped = new(bytes);
+                dropped.Next();
+                value = ReadWrapped(ref dropped, new Place(format.Catalog, shape.Type, ""))!;
+            }
+            else
+            {
+                value = Register(id, (shape as ObjectShape)?.CreateUninitialized()
+                    ?? throw Mismatch(shape));
+                (_awaited ??= []).Add(id);
+            }
+        }
+
+        _openReferences += shape.IsDeeplyImmutable && _awaited?.Contains(id) != true ? 0 : 1;
+        return place.IsReference && place.Type.IsInstanceOfType(value) ? value
+            : throw new FormatException($"The data is shared with a member of type {value.GetType().DisplayName()}.");
+
+        static bool IsStatic(byte[] value) =>
+            JsonElement.Parse(value, ImageFormat.AnyDepth).TryGetProperty(ImageFormat.Static.EncodedUtf8Bytes, out _);
+    }
+
+    /// <summary>Keeps the shared objects in a removed field, since other fields may refer to them.</summary>
+    private void Drop(ReadOnlySpan<byte> value)
+    {
+        if (value.IndexOf("\"$id\""u8) >= 0)
+            Keep(JsonElement.Parse(value, ImageFormat.AnyDepth));
+
+        void Keep(JsonElement json)
+        {
+            if (json.ValueKind == JsonValueKind.Array)
+            {
+                foreach (JsonElement item in json.EnumerateArray())
+                    Keep(item);
+            }
+            else if (json.ValueKind == JsonValueKind.Object)
+            {
+                if (json.TryGetProperty(ImageFormat.Id.EncodedUtf8Bytes, out JsonElement id)
+                    && id.ValueKind == JsonValueKind.Number)
+                {
+                    (_dropped ??= [])[id.GetInt32()] = JsonMarshal.GetRawUtf8Value(json).ToArray();
+                }
+
+                // The content of a static instance has ids of its own.
+                if (!json.TryGetProperty(ImageFormat.Static.EncodedUtf8Bytes, out _))
+                {
+                    foreach (JsonProperty member in json.EnumerateObject())
+                        Keep(member.Value);
+                }
+            }
+        }
+    }
+
+    private object ReadStatic(ref JsonCursor json, Shape shape)
+    {
+        string name = json.GetString();
+        object? instance = shape.Statics?.InstanceOf(name);
+        json.Next();
+        if (json.TryEnter(ImageFormat.Value.EncodedUtf8Bytes))
+        {
+            instance = format.Reconcile(name, instance, shape, json.Capture());
+            json.Next();
+        }
+
+        json.Require(JsonTokenType.EndObject);
+        Entangle(instance ?? throw new SerializationException(
+            $"The data is the static instance {name} of {shape.Type.DisplayName()}, which this build lacks. If it was "
+            + "renamed, keep a field with the old name that refers to the new one."));
+        return instance;
+    }
+
+    private object ReadFields(ref JsonCursor json, ObjectShape shape, object target, bool isReference)
+    {
+        Slot[] slots = shape.Slots;
+        bool[]? isStored = null; // null while the fields arrive in order
+        List<(int Slot, PendingCollection Collection)>? needComparers = null;
+        PendingCollection? items = null;
+        int next = 0;
+        for (; json.Token != JsonTokenType.EndObject; json.Next())
+        {
+            int index = next;
+            if (isStored is null && next < slots.Length && json.TryEnter(slots[next].Utf8Name))
+            {
+                next++;
+            }
+            else if (shape.Collection is { } collection && json.Reader.ValueSpan is [(byte)'$', ..])
+            {
+                CollectionContent content = ReadHeader(ref json, collection);
+                content = content with { Items = ReadEntries(ref json, collection, out bool isOpen) };
+                items = new(collection, target, content) { IsOpen = isOpen || IsOpen(content.Comparer) };
+                continue;
+            }
+            else
+            {
+                index = FindSlot(ref json, shape, isStored ??= Stored(slots.Length, next));
+            }
+
+            if (index == ObjectShape.Dropped)
+            {
+                Drop(json.Capture());
+                continue;
+            }
+
+            object? value = Read(ref json, slots[index], mayBeCode: true);
+            if (value == FromConstructor)
+                (isStored ??= Stored(slots.Length, next))[index] = false;
+            else
+                slots[index].Field.SetValue(target, value);
+
+            if (_needsComparer is not null)
+                (needComparers ??= []).Add((index, _needsComparer));
+
+            _needsComparer = null;
+        }
+
+        if (shape.NeedsConstructor || needComparers is not null || (isStored?.Contains(false) ?? next < slots.Length)
+            || (shape.HasCallbacks && target is IJsonOnDeserializing))
+        {
+            Initialize(shape, target, isStored ?? Stored(slots.Length, next), needComparers ?? []);
+        }
+
+        if (shape.Collection is not null)
+            Complete(items ?? throw Mismatch(shape.Collection));
+
+        // A struct is copied into its holder, so its callback cannot wait.
+        if (shape.HasCallbacks && target is IJsonOnDeserialized callback)
+        {
+            if (isReference)
+                (_callbacks ??= []).Add(callback);
+            else
+                callback.OnDeserialized();
+        }
+
+        return target;
+
+        static bool[] Stored(int length, int count)
+        {
+            bool[] flags = new bool[length];
+            flags.AsSpan(0, count).Fill(true);
+            return flags;
+        }
+    }
+
+    private static int FindSlot(ref JsonCursor json, ObjectShape shape, bool[] isStored)
+    {
+        string name = json.GetString();
+        json.Next();
+        if (!shape.TryFind(name, out int index) || (index != ObjectShape.Dropped && isStored[index]))
+        {
+            throw new SerializationException(
+                $"The data has a field '{name}', which {shape.Type.DisplayName()} lacks. If it was renamed, add "
+                + $"[JsonPropertyName(\"{name}\")] to the new one. To drop it, keep a [JsonIgnore] field so named.");
+        }
+
+        if (index != ObjectShape.Dropped)
+            isStored[index] = true;
+
+        return index;
+    }
+
+    private void Initialize(
+        ObjectShape shape, object target, bool[] isStored, List<(int Slot, PendingCollection Collection)> needComparers)
+    {
+        object?[] made = shape.Initializers.Run(target, isStored,
+            value => _entangled?.Contains(value) != true || format.Catalog.Of(value.GetType()).IsDeeplyImmutable);
+        foreach ((int slot, PendingCollection collection) in needComparers)
+        {
+            collection.Content = collection.Content with
+            {
+                Comparer = CodeValues.ComparerOf(made[slot], format.Catalog) ?? throw new SerializationException(
+                    $"The constructor no longer gives {shape.Type.DisplayName()}{shape.Slots[slot].Name} a comparer."),
+            };
+        }
+    }
+
+    private object ReadParts(ref JsonCursor json, PartsShape shape)
+    {
+        if (shape.IsText)
+            return shape.Join([Read(ref json, shape.Parts[0])]);
+
+        json.Require(JsonTokenType.StartArray);
+        object?[] parts = new object?[shape.Parts.Length];
+        for (int i = 0; i < parts.Length; i++)
+        {
+            json.Next();
+            parts[i] = Read(ref json, shape.Parts[i]);
+        }
+
+        json.Expect(JsonTokenType.EndArray);
+        return shape.Join(parts);
+    }
+
+    /// <summary>Reads what precedes the elements of a collection, and moves to them.</summary>
+    private CollectionContent ReadHeader(ref JsonCursor json, CollectionShape shape)
+    {
+        CollectionContent header = default;
+        if (json.TryEnter(ImageFormat.Comparer.EncodedUtf8Bytes))
+        {
+            header = header with
+            {
+                Comparer = Read(ref json, shape.Comparer
+                    ?? throw new FormatException($"A {shape.Type.DisplayName()} has no comparer."), mayBeCode: true),
+            };
+            json.Next();
+        }
+
+        if (json.TryEnter(ImageFormat.Layout.EncodedUtf8Bytes))
+        {
+            header = header with { Layout = ReadNumbers(ref json) };
+            json.Next();
+        }
+
+        return json.TryEnter(ImageFormat.Value.EncodedUtf8Bytes) ? header
+            : throw Mismatch(shape);
+    }
+
+    private object ReadItems(ref JsonCursor json, CollectionShape shape, CollectionContent header, int id)
+    {
+        if (json.Token == JsonTokenType.String && shape.Type == typeof(byte[]))
+        {
+            byte[] bytes = json.GetBytes();
+            return Register(id, bytes.Length > 0 ? bytes : shape.Build(header with { Items = bytes }));
+        }
+
+        object? shell = id != 0 && shape.CreateShell(header.Layout) is { } early ? Register(id, early) : null;
+        CollectionContent content = header with { Items = ReadEntries(ref json, shape, out bool isOpen) };
+        isOpen |= IsOpen(content.Comparer);
+        shell ??= isOpen ? shape.CreateShell(header.Layout) : null;
+        if (shell is null)
+            return Register(id, shape.Build(content));
+
+        Complete(new PendingCollection(shape, shell, content) { IsOpen = isOpen });
+        return shell;
+    }
+
+    private IList ReadEntries(ref JsonCursor json, CollectionShape shape, out bool isOpen)
+    {
+        json.Require(JsonTokenType.StartArray);
+        IList items = shape.CreateBuffer();
+
+        // A priority queue compares the second part of each pair.
+        bool comparesValues = shape.Type.Is(typeof(PriorityQueue<,>));
+        isOpen = false;
+        while (json.Next() != JsonTokenType.EndArray)
+        {
+            if (shape.Value is not null)
+            {
+                json.Require(JsonTokenType.StartArray);
+                json.Next();
+            }
+
+            int references = _openReferences;
+            object? key = Read(ref json, shape.Key);
+            items.Add(key);
+            if (shape.Comparer is not null && key is IJsonOnDeserialized && passed is null)
+            {
+                (_keys ??= new(ReferenceEqualityComparer.Instance)).Add(key);
+                isOpen = true;
+            }
+
+            isOpen |= !comparesValues && references != _openReferences;
+            if (shape.Value is not null)
+            {
+                json.Next();
+                references = _openReferences;
+                items.Add(Read(ref json, shape.Value));
+                isOpen |= comparesValues && references != _openReferences;
+                json.Expect(JsonTokenType.EndArray);
+            }
+        }
+
+        isOpen &= shape.Comparer is not null;
+        return items;
+    }
+
+    private bool IsOpen(object? comparer) => comparer == FromConstructor
+        || (comparer is not null && format.Catalog.Of(comparer.GetType()) is ObjectShape { IsDeeplyImmutable: false });
+
+    private void Complete(PendingCollection collection)
+    {
+        _needsComparer = collection.Content.Comparer == FromConstructor ? collection : null;
+        if (!collection.IsOpen)
+        {
+            collection.Build();
+            return;
+        }
+
+        _openReferences++;
+        Entangle(collection.Shell);
+        (_pending ??= []).Add(collection);
+    }
+
+    /// <summary>
+    /// Builds the open collections, and runs the callbacks. A key's hash may depend on another of these collections, or
+    /// on the key's own callback, so each is built once more after those.
+    /// </summary>
+    private void CompleteGraph()
+    {
+        if (_pending is null && _callbacks is null)
+            return;
+
+        foreach (PendingCollection collection in _pending?.Count > 1 || _keys is not null ? _pending ?? [] : [])
+        {
+            try
+            {
+                collection.Build();
+            }
+            catch (Exception exception) when (exception is not OutOfMemoryException)
+            {
+                // If the cause is not the order, the second round fails too.
+            }
+        }
+
+        RunCallbacks(ofKeys: true);
+        _pending?.ForEach(static collection => collection.Build());
+        RunCallbacks(ofKeys: false);
+    }
+
+    private void RunCallbacks(bool ofKeys)
+    {
+        foreach (IJsonOnDeserialized target in _callbacks ?? [])
+        {
+            if (ofKeys == (_keys?.Contains(target) == true))
+                target.OnDeserialized();
+        }
+    }
+
+    /// <summary>A collection that others already refer to, and whose elements have been read.</summary>
+    private sealed class PendingCollection(CollectionShape shape, object shell, CollectionContent content)
+    {
+        public object Shell => shell;
+
+        public CollectionContent Content { get; set; } = content;
+
+        /// <summary>Whether its keys or its comparer may be incomplete until the whole image is read.</summary>
+        public bool IsOpen { get; init; }
+
+        public void Build() => shape.Move(shape.Build(Content), shell);
+    }
+}

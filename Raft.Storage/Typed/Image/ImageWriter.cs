@@ -1,0 +1,490 @@
+using System.Collections;
+using System.Runtime.Serialization;
+using System.Text.Encodings.Web;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+
+namespace Raft.Storage.Typed;
+
+/// <summary>How much an image says. Only exact images are stored; the others are compared.</summary>
+internal enum ImageDetail
+{
+    Exact,
+
+    /// <summary>Without the layouts of hash tables, and without the identity of immutable objects.</summary>
+    State,
+
+    /// <summary>Also without any identity, comparers, and the runtime types in members of type object.</summary>
+    Content,
+}
+
+/// <summary>Writes one object graph. <see cref="ImageFormat"/> describes the JSON.</summary>
+/// <remarks>
+/// Only shared objects get an id, and which those are is known after a first pass. If there are none, the output of
+/// that pass is the image.
+/// </remarks>
+internal sealed class ImageWriter(ImageFormat format)
+{
+    public static readonly JavaScriptEncoder Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping;
+
+    public static readonly JsonWriterOptions Options =
+        new() { Encoder = Encoder, SkipValidation = true, MaxDepth = JsonCursor.MaxDepth };
+
+    // An object below this depth is written after the root, so that a long chain does not overflow the stack.
+    private const int InlineDepth = 48;
+    private const int MaxDepth = 400;
+    private const int FlushBytes = 64 * 1024;
+    private const int MaxReusedObjects = 256;
+
+    private readonly ShapeCatalog _catalog = format.Catalog;
+    private readonly HashSet<object> _shared = new(ReferenceEqualityComparer.Instance);
+    private readonly Dictionary<object, int> _ids = new(ReferenceEqualityComparer.Instance);
+    private readonly Queue<(object Value, ObjectShape Shape)> _deferred = new();
+
+    // The objects being written that a reader can create only from their complete content.
+    private readonly List<object> _open = [];
+    private HashSet<object> _seen = new(ReferenceEqualityComparer.Instance);
+    private Utf8JsonWriter _json = null!;
+    private (object? Holder, Slot? Slot) _member;
+    private object? _root;
+    private bool _isFirstPass;
+    private bool _skipsScalars;
+    private int _depth;
+
+    // Counts references to objects that a reader may not have completed when it meets them.
+    private int _openReferences;
+
+    public ImageDetail Detail { get; init; }
+
+    /// <summary>Writing beyond this many bytes fails, with the path to that place.</summary>
+    public long Limit { get; init; } = long.MaxValue;
+
+    /// <summary>The static instance whose content this writer describes, if any.</summary>
+    public object? Described { get; init; }
+
+    /// <summary>If set, gets the code in the initial state, by the member that holds it.</summary>
+    public Dictionary<string, object>? InitialCode { get; init; }
+
+    /// <summary>For a copy: the types and objects that the image refers to by their position here.</summary>
+    public List<object>? Passed { get; init; }
+
+    public MemberPath Path { get; } = new();
+
+    public bool HasExceededLimit { get; private set; }
+
+    public bool HasSharedObjects => _shared.Count > 0;
+
+    public bool HasMutableObjects { get; private set; }
+
+    /// <summary>Whether reading runs code of the program, which may fail.</summary>
+    public bool NeedsReadBack { get; private set; }
+
+    /// <summary>Writes the image, which is valid unless <see cref="HasSharedObjects"/>.</summary>
+    /// <param name="json">The output.</param>
+    /// <param name="root">The value.</param>
+    /// <param name="place">Its declared type.</param>
+    /// <param name="skipsScalars">Whether the output is discarded, so that only the objects matter.</param>
+    public void WriteFirst(Utf8JsonWriter json, object? root, Place place, bool skipsScalars = false)
+    {
+        (_isFirstPass, _skipsScalars, NeedsReadBack, HasMutableObjects) = (true, skipsScalars, false, false);
+        _shared.Clear();
+        WriteAll(json, root, place);
+        if (_seen.Count > MaxReusedObjects)
+            _seen = new HashSet<object>(ReferenceEqualityComparer.Instance);
+
+        _seen.Clear();
+    }
+
+    public void WriteSecond(Utf8JsonWriter json, object? root, Place place)
+    {
+        (_isFirstPass, _skipsScalars) = (false, false);
+        WriteAll(json, root, place);
+    }
+
+    private void WriteAll(Utf8JsonWriter json, object? root, Place place)
+    {
+        (_json, _root, Path.Start) = (json, root, null);
+        json.WriteStartArray();
+        Write(root, place);
+        while (_deferred.TryDequeue(out (object Value, ObjectShape Shape) next))
+        {
+            Path.Start = next.Shape.Type;
+            WriteObject(next.Value, next.Shape, typeName: null, _ids[next.Value]);
+        }
+
+        json.WriteEndArray();
+        json.Flush();
+        _ids.Clear();
+        _root = null;
+    }
+
+    private void Write(object? value, Place place)
+    {
+        try
+        {
+            if (value is null)
+                _json.WriteNullValue();
+            else if (place.Shape is ScalarShape scalar)
+                scalar.Write(_json, value);
+            else
+                WriteComposite(value, place);
+
+            if (_json.BytesPending > FlushBytes)
+                _json.Flush();
+
+            if (_json.BytesCommitted + _json.BytesPending > Limit && !_skipsScalars)
+            {
+                HasExceededLimit = true;
+                throw new SerializationException("It differs.");
+            }
+        }
+        catch (Exception) when (Path.Prepend(place.Name))
+        {
+            throw; // not reached: the filter only records the path
+        }
+    }
+
+    private void WriteComposite(object value, Place place)
+    {
+        if (place.Shape is ConvertedShape converted)
+        {
+            (NeedsReadBack, HasMutableObjects) = (true, true);
+            converted.Write(_json, value);
+            return;
+        }
+
+        if ((Detail == ImageDetail.Content || format.HasUntypedObjects) && place.Type == typeof(object)
+            && value.GetType() != typeof(object))
+        {
+            value = format.Untyped(value);
+        }
+
+        Shape shape = value.GetType() == place.Shape.Type ? place.Shape : _catalog.Of(value.GetType());
+        if (TryWriteAsItems(value, shape, place) || (Passed is not null && TryPass(value, shape)))
+            return;
+
+        string? typeName = shape == place.Shape ? null
+            : Passed is null ? _catalog.Names.NameOf(shape.Type, place.Type) : $"{Pass(shape.Type)}";
+        int id = 0;
+        if (place.IsReference && HasIdentity(value, shape) && TryWriteReference(value, shape, typeName, out id))
+            return;
+
+        if (++_depth > MaxDepth)
+            throw new SerializationException($"Collections are nested over {MaxDepth} deep. Link them by a class.");
+
+        HasMutableObjects |= shape.IsMutable || (place.IsReference && shape.Type.IsValueType);
+        if (StaticNameOf(value, shape) is { } name)
+            WriteStatic(value, shape, typeName, id, name);
+        else
+            WriteContent(value, shape, typeName, id);
+
+        _depth--;
+    }
+
+    private void WriteContent(object value, Shape shape, string? typeName, int id)
+    {
+        switch (shape)
+        {
+            case ObjectShape fields:
+                WriteObject(value, fields, typeName, id);
+                return;
+            case CollectionShape collection:
+                WriteCollection(value, collection, typeName, id);
+                return;
+            case RefusedShape refused:
+                throw refused.Refusal;
+            case CodeShape:
+            case PartsShape { IsCode: { } isCode } when isCode(value):
+                Begin(null, 0);
+                _json.WriteString(ImageFormat.Code, OriginOf(value));
+                _json.WriteEndObject();
+                return;
+        }
+
+        bool isWrapped = typeName is not null || id != 0;
+        if (isWrapped)
+        {
+            Begin(typeName, id);
+            _json.WritePropertyName(ImageFormat.Value);
+        }
+
+        NeedsReadBack |= shape is ConvertedShape;
+        (shape as ScalarShape)?.Write(_json, value);
+        (shape as ConvertedShape)?.Write(_json, value);
+        if (shape is PartsShape parts)
+            WriteParts(value, parts);
+
+        if (isWrapped)
+            _json.WriteEndObject();
+    }
+
+    private bool HasIdentity(object value, Shape shape) =>
+        shape is ObjectShape or PartsShape or CollectionShape && value != (shape as CollectionShape)?.Empty
+        && (shape as PartsShape)?.IsCode?.Invoke(value) != true
+        && (Detail == ImageDetail.Exact || (Detail == ImageDetail.State && shape.IsMutable));
+
+    /// <summary>Refers to an object that is written elsewhere, or else gives it an id if it needs one.</summary>
+    private bool TryWriteReference(object value, Shape shape, string? typeName, out int id)
+    {
+        id = 0;
+        if (_isFirstPass ? !_seen.Add(value) : _ids.TryGetValue(value, out id))
+        {
+            if (_open.Contains(value, ReferenceEqualityComparer.Instance))
+                throw new SerializationException($"A {shape.Type.DisplayName()} cannot be a part of itself.");
+
+            _shared.Add(value);
+        }
+        else if (_depth >= InlineDepth && shape is ObjectShape { IsDeeplyImmutable: false } fields
+            && StaticNameOf(value, shape) is null)
+        {
+            _ids.Add(value, id = _ids.Count + 1);
+            _deferred.Enqueue((value, fields));
+        }
+        else
+        {
+            if (!_isFirstPass && _shared.Contains(value))
+                _ids.Add(value, id = _ids.Count + 1);
+
+            return false;
+        }
+
+        _openReferences += shape.IsDeeplyImmutable ? 0 : 1;
+        Begin(typeName, 0);
+        _json.WriteNumber(ImageFormat.Reference, id);
+        _json.WriteEndObject();
+        return true;
+    }
+
+    private void Begin(string? typeName, int id)
+    {
+        _json.WriteStartObject();
+        if (typeName is not null)
+            _json.WriteString(ImageFormat.Type, typeName);
+
+        if (id != 0)
+            _json.WriteNumber(ImageFormat.Id, id);
+    }
+
+    private void WriteObject(object value, ObjectShape shape, string? typeName, int id)
+    {
+        NeedsReadBack |= shape.NeedsConstructor || shape.HasCallbacks;
+        HasMutableObjects |= shape.IsMutable;
+        if (shape.HasCallbacks)
+            (value as IJsonOnSerializing)?.OnSerializing();
+
+        (object?, Slot?) outer = _member;
+        Begin(typeName, id);
+        foreach (Slot slot in shape.Slots)
+        {
+            if (_skipsScalars && slot.Shape is ScalarShape)
+                continue;
+
+            _member = (value, slot);
+            _json.WritePropertyName(slot.JsonName);
+            Write(slot.Field.GetValue(value), slot);
+        }
+
+        _member = outer;
+        if (shape.Collection is { } collection)
+            WriteItems(value, collection, ComparerOf(value, collection), LayoutOf(value, collection), isWrapped: true);
+
+        _json.WriteEndObject();
+        if (shape.HasCallbacks)
+            (value as IJsonOnSerialized)?.OnSerialized();
+    }
+
+    private void WriteParts(object value, PartsShape shape)
+    {
+        object?[] parts = shape.Split(value);
+        if (shape.IsText)
+        {
+            Write(parts[0], shape.Parts[0]);
+            return;
+        }
+
+        _member.Holder = null;
+        _open.Add(value);
+        _json.WriteStartArray();
+        for (int i = 0; i < parts.Length; i++)
+            Write(parts[i], shape.Parts[i]);
+
+        _json.WriteEndArray();
+        _open.RemoveAt(_open.Count - 1);
+    }
+
+    private void WriteCollection(object value, CollectionShape shape, string? typeName, int id)
+    {
+        object? comparer = ComparerOf(value, shape);
+        int[]? layout = id != 0 && value is Array array ? ArrayShape.BoundsOf(array) : LayoutOf(value, shape);
+        bool isWrapped = typeName is not null || id != 0 || comparer is not null || layout is not null;
+        if (isWrapped)
+            Begin(typeName, id);
+
+        WriteItems(value, shape, comparer, layout, isWrapped);
+        if (isWrapped)
+            _json.WriteEndObject();
+    }
+
+    private object? ComparerOf(object value, CollectionShape shape) =>
+        Detail == ImageDetail.Content ? null : shape.ComparerOf(value);
+
+    private int[]? LayoutOf(object value, CollectionShape shape) =>
+        Detail == ImageDetail.Exact ? shape.LayoutOf(value) : null;
+
+    private void WriteItems(object value, CollectionShape shape, object? comparer, int[]? layout, bool isWrapped)
+    {
+        int references = _openReferences;
+        if (comparer is not null)
+        {
+            _json.WritePropertyName(ImageFormat.Comparer);
+            Write(comparer, shape.Comparer!);
+        }
+
+        if (layout is not null)
+        {
+            _json.WriteStartArray(ImageFormat.Layout);
+            foreach (int number in layout)
+                _json.WriteNumberValue(number);
+
+            _json.WriteEndArray();
+        }
+
+        if (isWrapped)
+            _json.WritePropertyName(ImageFormat.Value);
+
+        if (value.GetType() == typeof(byte[]))
+            _json.WriteBase64StringValue(_skipsScalars ? [] : (byte[])value);
+        else
+            WriteEntries(value, shape, hasOpenKeys: references != _openReferences);
+    }
+
+    private void WriteEntries(object value, CollectionShape shape, bool hasOpenKeys)
+    {
+        IEnumerable<(object? Key, object? Value)> entries =
+            _skipsScalars && shape.Places.All(place => place.Shape is ScalarShape) ? [] : shape.Entries(value);
+        if (Detail != ImageDetail.Exact && shape.Type.Is(typeof(System.Collections.Concurrent.ConcurrentDictionary<,>)))
+            entries = entries.OrderBy(entry => entry.Key!.ToString(), StringComparer.Ordinal);
+
+        if (shape is FrozenShape)
+            _open.Add(value);
+
+        // A constructor can only supply code that its object holds directly.
+        _member.Holder = null;
+        bool keysCanChange = false;
+        _json.WriteStartArray();
+        foreach ((object? key, object? item) in entries)
+        {
+            if (shape.Value is not null)
+                _json.WriteStartArray();
+
+            int references = _openReferences;
+            Write(key, shape.Key);
+            hasOpenKeys |= references != _openReferences;
+            keysCanChange = keysCanChange || (_isFirstPass && shape.Comparer is not null && key is not null
+                && shape.Key.Shape is not ScalarShape && !_catalog.Of(key.GetType()).IsDeeplyImmutable);
+            if (shape.Value is not null)
+            {
+                Write(item, shape.Value);
+                _json.WriteEndArray();
+            }
+        }
+
+        _json.WriteEndArray();
+        if (keysCanChange)
+            shape.EnsureKeysAreInPlace(value);
+
+        if (shape is FrozenShape)
+        {
+            _open.RemoveAt(_open.Count - 1);
+            if (hasOpenKeys)
+                throw new SerializationException("A frozen collection needs keys that share no mutable object.");
+        }
+    }
+
+    /// <summary>Writes a query as its result, and a collection whose class does not matter as the usual one.</summary>
+    private bool TryWriteAsItems(object value, Shape shape, Place place)
+    {
+        if (shape == place.Shape || !place.Type.IsInterface || place.Shape is not CollectionShape usual)
+            return false;
+
+        bool isQuery = shape is RefusedShape && _catalog.Purpose != ImagePurpose.State && usual.Value is null
+            && usual.Comparer is null;
+        bool isView = Detail == ImageDetail.Content || (Detail == ImageDetail.State
+            && (place.Type.Is(typeof(IEnumerable<>)) || place.Type.Is(typeof(IReadOnlyList<>))
+                || place.Type.Is(typeof(IReadOnlyCollection<>))));
+        if (!isQuery && !(isView && (shape.Type.IsFramework() || shape.Type.IsArray || shape.Type.Name[0] == '<')
+            && (usual.Value is null || value is IDictionary)))
+        {
+            return false;
+        }
+
+        HasMutableObjects = true;
+        WriteEntries(usual.Value is null ? ((IEnumerable)value).Cast<object?>().ToList() : value, usual, false);
+        return true;
+    }
+
+    // A state that is itself held by a static field is simply the live one.
+    private string? StaticNameOf(object value, Shape shape) =>
+        shape.Statics is null || value == Described || Detail == ImageDetail.Content
+            || (value == _root && _catalog.Purpose == ImagePurpose.State && !shape.IsDeeplyImmutable)
+            ? null : shape.Statics.NameOf(value);
+
+    /// <summary>
+    /// A field may hold other data in another process, or have been changed. So the content is written too, and a
+    /// reader takes its own instance only if that has the same. The name alone identifies a constant of a closed set.
+    /// </summary>
+    private void WriteStatic(object value, Shape shape, string? typeName, int id, string name)
+    {
+        Begin(typeName, id);
+        _json.WriteString(ImageFormat.Static, name);
+        if (Described is null && !_skipsScalars && !shape.Statics!.IsSingleton(name)
+            && !(shape.IsDeeplyImmutable && shape.Type.HasNoPublicConstructor())
+            && format.TryDescribe(value, shape) is { } content)
+        {
+            _json.WritePropertyName(ImageFormat.Value);
+            _json.WriteRawValue(content, skipInputValidation: true);
+        }
+
+        _json.WriteEndObject();
+    }
+
+    private string OriginOf(object code)
+    {
+        NeedsReadBack = true;
+        if (_member is ({ } holder, { } slot) && CodeValues.IsMadeByConstructor(code, _catalog, holder, slot))
+        {
+            _openReferences++;
+            return CodeValues.FromConstructor;
+        }
+
+        InitialCode?.TryAdd(_member.Slot is { } at ? $"{at.Field.DeclaringType!.Name}.{at.StoredName}" : "root", code);
+        return format.FindInitialCode(code) ?? throw new SerializationException(
+            "A lambda cannot be stored. Create this value in the member's initializer, or use a comparer that is a "
+            + "class of your own or in a static readonly field.");
+    }
+
+    /// <summary>Lets a copy share an object with its original.</summary>
+    private bool TryPass(object value, Shape shape)
+    {
+        bool isOpaque = shape is RefusedShape or CodeShape || (shape as PartsShape)?.IsCode?.Invoke(value) == true;
+        if (!isOpaque && !shape.IsDeeplyImmutable && shape.Statics?.NameOf(value) is null
+            && value != (shape as CollectionShape)?.Empty)
+        {
+            return false;
+        }
+
+        if (shape is RefusedShape && !ObjectShape.IsLeftOut(shape.Type) && shape.Statics?.NameOf(value) is null)
+            format.Warn($"A {shape.Type.DisplayName()} in a result cannot be copied, so the state must not hold it.");
+
+        Begin(null, 0);
+        _json.WriteNumber(ImageFormat.Passed, Pass(value));
+        _json.WriteEndObject();
+        return true;
+    }
+
+    private int Pass(object value)
+    {
+        Passed!.Add(value);
+        return Passed.Count - 1;
+    }
+}

@@ -1,0 +1,180 @@
+using System.Diagnostics.CodeAnalysis;
+using System.Reflection;
+using System.Runtime.Serialization;
+using System.Text.Json.Serialization;
+
+namespace Raft.Storage.Typed;
+
+/// <summary>
+/// Gives the fields that an image lacks what their initializers give. The compiler puts initializers into the
+/// constructors, so one of those runs on the restored object, and the stored fields are set again afterwards.
+/// </summary>
+[UnconditionalSuppressMessage("Trimming", "IL2070", Justification = TypeFacts.Trimmed)]
+[UnconditionalSuppressMessage("Trimming", "IL2075", Justification = TypeFacts.Trimmed)]
+internal sealed class Initializers
+{
+    private readonly ObjectShape _shape;
+    private readonly (ConstructorInfo Constructor, ParameterInfo[] Parameters, int[] Sources)[] _constructors;
+
+    public Initializers(ObjectShape shape)
+    {
+        _shape = shape;
+        _constructors = [.. shape.Type.GetConstructors(TypeFacts.Declared)
+            .Select(constructor => (Constructor: constructor, Parameters: constructor.GetParameters()))
+            .Where(one => one.Parameters is not [{ } original] || original.ParameterType != shape.Type)
+            .OrderBy(one => (!one.Constructor.IsDefined(typeof(JsonConstructorAttribute)), one.Parameters.Length))
+            .Select(one => (one.Constructor, one.Parameters, SourcesOf(one.Parameters)))];
+    }
+
+    /// <summary>Whether a member that is left out could refer to a stored object.</summary>
+    private bool IsWiring => Array.Exists(
+        _shape.Omitted, omitted => !omitted.FieldType.IsValueType && !ObjectShape.IsLock(omitted.FieldType));
+
+    /// <summary>Runs the initializers of an object whose stored fields have been read.</summary>
+    /// <param name="target">The object.</param>
+    /// <param name="isStored">For each slot, whether the image had it.</param>
+    /// <param name="isExclusive">Whether a value is complete, and only this object refers to it.</param>
+    /// <returns>What the constructor has put into each slot.</returns>
+    public object?[] Run(object target, bool[] isStored, Func<object, bool> isExclusive)
+    {
+        Slot[] slots = _shape.Slots;
+        if (_shape.Type.IsFramework() && isStored.Contains(false))
+            throw new SerializationException($"This version of .NET has other fields in {_shape.Type.DisplayName()}.");
+
+        object?[] stored = ValuesOf(target);
+        object?[] arguments = [.. stored.Select(
+            (value, i) => value is not null && isStored[i] && isExclusive(value) ? value : null)];
+        if (Construct(target, arguments) is { } failure)
+            EnsureInitialized(target, isStored, failure);
+
+        (target as IJsonOnDeserializing)?.OnDeserializing();
+        object?[] made = ValuesOf(target);
+        object?[]? again = null;
+        for (int i = 0; i < slots.Length; i++)
+        {
+            // The constructor may have wired an object to events or wrappers that are left out. That object then gets
+            // the stored content, provided that it is new: a second run must not give the same one.
+            if (arguments[i] is { } value && made[i] is { } wired && MayBeWired(slots[i], value, wired)
+                && made.Count(other => other == wired) == 1 && (again ??= ValuesOf(Prototype(arguments)))[i] != wired)
+            {
+                MoveContent(slots[i].Shape, value, wired);
+            }
+            else if (isStored[i])
+            {
+                slots[i].Field.SetValue(target, stored[i]);
+            }
+        }
+
+        return made;
+    }
+
+    /// <summary>Creates another object in the way that <see cref="Run"/> initializes one.</summary>
+    /// <param name="arguments">For each slot, the value that a constructor may get.</param>
+    public object Prototype(object?[] arguments)
+    {
+        object prototype = _shape.CreateUninitialized();
+        Construct(prototype, arguments);
+        return prototype;
+    }
+
+    public object?[] ValuesOf(object target) => Array.ConvertAll(_shape.Slots, slot => slot.Field.GetValue(target));
+
+    private static void MoveContent(Shape shape, object from, object to)
+    {
+        foreach (Slot slot in (shape as ObjectShape)?.Slots ?? [])
+            slot.Field.SetValue(to, slot.Field.GetValue(from));
+
+        ((shape as ObjectShape)?.Collection ?? shape as CollectionShape)?.Move(from, to);
+    }
+
+    private static bool IsNamedLike(FieldInfo field, ParameterInfo parameter) =>
+        field.SourceName().TrimStart('_').Equals(parameter.Name, StringComparison.OrdinalIgnoreCase);
+
+    private static object? Placeholder(ParameterInfo parameter, bool avoidsNull) =>
+        parameter.HasDefaultValue ? parameter.DefaultValue
+        : !avoidsNull ? null
+        : parameter.ParameterType == typeof(string) ? ""
+        : parameter.ParameterType.IsSZArray ? Array.CreateInstanceFromArrayType(parameter.ParameterType, 0) : null;
+
+    private static bool IsUnset(FieldInfo field, object target) => field.GetValue(target) is not { } value
+        || (field.FieldType == value.GetType() && field.FieldType.IsValueType && value.Equals(field.FieldType.Zero()));
+
+    private bool MayBeWired(Slot slot, object stored, object made) =>
+        slot is { Field.IsInitOnly: true, IsReference: true } && made != stored
+        && stored.GetType() == slot.Shape.Type && made.GetType() == slot.Shape.Type && slot.Shape switch
+        {
+            // An object that its own constructor has wired must stay the one that was restored.
+            ObjectShape child => (child.HasEvents || (IsWiring && child.IsMutable)) && !child.HasCallbacks
+                && Array.TrueForAll(child.Omitted, IsEventOrLock)
+                && !Array.Exists(child.Slots, part => part.Shape is ObjectShape { HasEvents: true }),
+            MutableCollectionShape => IsWiring,
+            _ => false,
+        };
+
+    private static bool IsEventOrLock(FieldInfo field) =>
+        field.FieldType.IsAssignableTo(typeof(Delegate)) || ObjectShape.IsLock(field.FieldType);
+
+    /// <summary>
+    /// The slot whose value each parameter gets: the one with its name, or else the only one with its type if that
+    /// leaves no doubt. Negative if there is none.
+    /// </summary>
+    private int[] SourcesOf(ParameterInfo[] parameters) => Array.ConvertAll(parameters, parameter =>
+    {
+        Type type = parameter.ParameterType;
+        int named = Array.FindIndex(
+            _shape.Slots, slot => IsNamedLike(slot.Field, parameter) && slot.Field.FieldType.IsAssignableTo(type));
+        return named < 0 && parameters.Count(other => other.ParameterType == type) == 1
+            && _shape.Slots.Count(slot => slot.Field.FieldType == type) == 1
+            && !Array.Exists(_shape.Omitted, field => IsNamedLike(field, parameter))
+                ? Array.FindIndex(_shape.Slots, slot => slot.Field.FieldType == type) : named;
+    });
+
+    /// <summary>Tries each constructor, and then each again with empty strings and arrays in place of null.</summary>
+    /// <returns>The exception of the last constructor, if all have thrown.</returns>
+    private Exception? Construct(object target, object?[] arguments)
+    {
+        Exception? failure = null;
+        for (int attempt = 0; attempt < 2 * _constructors.Length; attempt++)
+        {
+            (ConstructorInfo constructor, ParameterInfo[] parameters, int[] sources) =
+                _constructors[attempt % _constructors.Length];
+            bool avoidsNull = attempt >= _constructors.Length;
+
+            // The constructor must not reach stored objects through the fields.
+            foreach (Slot slot in _shape.Slots)
+                slot.Field.SetValue(target, null);
+
+            try
+            {
+                constructor.Invoke(target, [.. parameters.Select((parameter, i) =>
+                    (sources[i] < 0 ? null : arguments[sources[i]]) ?? Placeholder(parameter, avoidsNull))]);
+                return null;
+            }
+            catch (Exception exception) when (exception is not OutOfMemoryException)
+            {
+                failure = exception.InnerException ?? exception;
+            }
+        }
+
+        return failure;
+    }
+
+    /// <summary>
+    /// Initializers run before the body of a constructor, so one that rejects its arguments has usually set all that is
+    /// needed.
+    /// </summary>
+    private void EnsureInitialized(object target, bool[] isStored, Exception failure)
+    {
+        HashSet<FieldInfo>? assigned = MethodBodies.FieldsUsedBy(_constructors[^1].Constructor);
+        foreach (FieldInfo field in _shape.Slots.Where((_, i) => !isStored[i]).Select(slot => slot.Field)
+            .Concat(_shape.Omitted))
+        {
+            if (IsUnset(field, target) && assigned?.Any(field.HasSameMetadataDefinitionAs) != false)
+            {
+                throw new SerializationException(
+                    $"{_shape.Type.DisplayName()}.{field.SourceName()} needs its initializer, but the constructor "
+                    + $"throws '{failure.Message}'. Add a private constructor without parameters.", failure);
+            }
+        }
+    }
+}

@@ -1,0 +1,29 @@
+using System.Reflection;
+using System.Runtime.Serialization;
+
+namespace Raft.Storage.Typed;
+
+/// <summary>Collects the members through which an exception passes, so that its message can name them.</summary>
+internal sealed class MemberPath
+{
+    private const int MaxParts = 12;
+
+    private string _path = "";
+    private int _parts;
+
+    /// <summary>The type at which the path begins, if that is not the root.</summary>
+    public Type? Start { get; set; }
+
+    /// <summary>An exception filter that never catches.</summary>
+    public bool Prepend(string part)
+    {
+        _path = ++_parts <= MaxParts ? part + _path : _parts == MaxParts + 1 ? $"…{_path}" : _path;
+        return false;
+    }
+
+    public string From(Type root) => (Start ?? root).DisplayName() + _path;
+
+    public SerializationException Describe(Type root, Exception cause) => new(
+        $"{From(root)}: {(cause is TargetInvocationException ? cause.InnerException! : cause).Message}",
+        cause);
+}

@@ -1,0 +1,168 @@
+using System.Diagnostics.CodeAnalysis;
+using System.Reflection;
+using System.Runtime.CompilerServices;
+using System.Text;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using Microsoft.Extensions.Logging;
+
+namespace Raft.Storage.Typed;
+
+/// <summary>A field that is stored.</summary>
+internal sealed class Slot(ShapeCatalog catalog, FieldInfo info, string storedName)
+    : Place(catalog, info.FieldType, $".{info.SourceName()}", catalog.ConverterOf(info))
+{
+    public FieldInfo Field { get; } = info;
+
+    public string StoredName { get; } = storedName;
+
+    public byte[] Utf8Name { get; } = Encoding.UTF8.GetBytes(storedName);
+
+    public JsonEncodedText JsonName { get; } = JsonEncodedText.Encode(storedName, ImageWriter.Encoder);
+}
+
+/// <summary>A class or struct that is stored as its fields, those of its base classes first.</summary>
+[UnconditionalSuppressMessage("Trimming", "IL2070", Justification = TypeFacts.Trimmed)]
+[UnconditionalSuppressMessage("Trimming", "IL2072", Justification = TypeFacts.Trimmed)]
+[UnconditionalSuppressMessage("Trimming", "IL2075", Justification = TypeFacts.Trimmed)]
+internal sealed class ObjectShape : Shape
+{
+    /// <summary>The index of a name that the program has marked with [JsonIgnore].</summary>
+    public const int Dropped = -1;
+
+    private static readonly Type[] Locks =
+    [
+        typeof(Lock), typeof(SpinLock), typeof(SemaphoreSlim), typeof(ReaderWriterLockSlim), typeof(ReaderWriterLock),
+        typeof(ManualResetEventSlim), typeof(WaitHandle),
+    ];
+
+    private readonly Dictionary<string, int> _indexes = [];
+    private bool? _needsConstructor;
+
+    /// <param name="catalog">The shapes of the fields.</param>
+    /// <param name="type">The type.</param>
+    /// <param name="collection">The collection that the type derives from, which stores its own part.</param>
+    public ObjectShape(ShapeCatalog catalog, Type type, CollectionShape? collection)
+        : base(type)
+    {
+        Collection = collection;
+        Type[] levels = [.. type.SelfAndBases().TakeWhile(level => level != collection?.Type).Reverse()];
+        FieldInfo[] all = [.. levels.SelectMany(TypeFacts.OwnFields).Where(IsData)];
+
+        // A copy stays in the process, and can share with the original what an image leaves out.
+        bool isCopy = catalog.Purpose == ImagePurpose.Copy;
+        FieldInfo[] ignored = [.. all.Where(IsIgnored)];
+        FieldInfo[] omitted = isCopy ? []
+            : [.. all.Where(one => IsLeftOut(one.FieldType)).Union(ignored.Except(ExposedBySetters(all, ignored)))];
+        FieldInfo[] stored = [.. all.Except(omitted)];
+        Slots = Array.ConvertAll(stored, one => new Slot(catalog, one, UniqueName(one, stored)));
+        IndexNames(levels);
+
+        // The framework's classes have no initializers for what is left out of them.
+        Omitted = Array.FindAll(omitted, one => !one.DeclaringType!.IsFramework());
+        HasEvents = Array.Exists(omitted, one => one.FieldType.IsAssignableTo(typeof(Delegate)));
+        HasCallbacks = !isCopy && Array.Exists(
+            [typeof(IJsonOnSerializing), typeof(IJsonOnSerialized), typeof(IJsonOnDeserializing),
+                typeof(IJsonOnDeserialized)], type.IsAssignableTo);
+        IsMutable = !type.IsValueType && (collection is not null || Array.Exists(stored, one => !one.IsInitOnly));
+    }
+
+    public Slot[] Slots { get; }
+
+    public CollectionShape? Collection { get; }
+
+    /// <summary>The program's fields that are left out.</summary>
+    public FieldInfo[] Omitted { get; }
+
+    public bool HasEvents { get; }
+
+    public bool HasCallbacks { get; }
+
+    public override bool IsMutable { get; }
+
+    /// <summary>Whether a constructor must run on each restored value, even if all its fields are stored.</summary>
+    public bool NeedsConstructor => _needsConstructor ??= Omitted.Length > 0 || (!Type.IsFramework()
+        && Array.Exists(Slots, slot => slot is { Field.IsInitOnly: true, Shape: ObjectShape { HasEvents: true } }));
+
+    public override IEnumerable<Place> Places => Slots.Concat(Collection?.Places ?? []);
+
+    public Initializers Initializers => field ??= new Initializers(this);
+
+    /// <summary>The closed list of types without data: locks, delegates, loggers, and collections of them.</summary>
+    public static bool IsLeftOut(Type type) => IsLock(type) || type.IsAssignableTo(typeof(Delegate))
+        || type.IsAssignableTo(typeof(ILogger)) || type.IsAssignableTo(typeof(ILoggerFactory))
+        || (type.IsArray ? IsLeftOut(type.GetElementType()!)
+            : type.IsFramework() && type.IsAssignableTo(typeof(System.Collections.IEnumerable))
+                && type.GenericTypeArguments is [.., { } element] && IsLeftOut(element));
+
+    public static bool IsLock(Type type) => Array.Exists(Locks, type.IsAssignableTo);
+
+    public static bool IsIgnored(FieldInfo field) =>
+        (!field.IsPublic && field.IsDefined(typeof(NonSerializedAttribute)))
+        || field.Attribute<JsonIgnoreAttribute>()?.Condition == JsonIgnoreCondition.Always;
+
+    public object CreateUninitialized() => RuntimeHelpers.GetUninitializedObject(Type);
+
+    /// <summary>Finds the slot of a stored name, or <see cref="Dropped"/>.</summary>
+    public bool TryFind(string name, out int index) => _indexes.TryGetValue(name, out index);
+
+    // These fields of a linked list serve only its enumerators and the BinaryFormatter.
+    private static bool IsData(FieldInfo field) =>
+        !(field.Name is "version" or "_siInfo" && field.DeclaringType!.Is(typeof(LinkedList<>)));
+
+    // Release 0.4.0 stored a private field as "#name", which programs have declared in order to rename one.
+    private static string NameOf(FieldInfo field) =>
+        field.Attribute<JsonPropertyNameAttribute>()?.Name.TrimStart('#') ?? field.SourceName();
+
+    private static string QualifiedName(FieldInfo field) => $"{field.DeclaringType!.Name}.{NameOf(field)}";
+
+    private static string UniqueName(FieldInfo field, FieldInfo[] fields) =>
+        NameOf(field) is var name && !name.StartsWith('$') && fields.Count(other => NameOf(other) == name) == 1 ? name
+        : fields.Count(other => QualifiedName(other) == QualifiedName(field)) == 1 ? QualifiedName(field)
+        : $"{field.DeclaringType}.{field.Name}";
+
+    /// <summary>
+    /// System.Text.Json lets a program ignore a member, and store it in another form through a property with a setter.
+    /// No setter is called here, so a member that is the only source of such a property is stored after all.
+    /// </summary>
+    private IEnumerable<FieldInfo> ExposedBySetters(FieldInfo[] all, FieldInfo[] ignored)
+    {
+        foreach (PropertyInfo property in ignored.Length == 0 ? [] : Type.GetProperties(TypeFacts.Instance))
+        {
+            if (property is not { GetMethod: { } getter, SetMethod: { } setter } || getter.GetParameters().Length > 0
+                || !(setter.IsPublic || property.IsDefined(typeof(JsonIncludeAttribute)))
+                || property.GetCustomAttribute<JsonIgnoreAttribute>()?.Condition == JsonIgnoreCondition.Always
+                || Array.Exists(all, one => one.SourceName() == property.Name))
+            {
+                continue;
+            }
+
+            // A native program has no IL. There, a stored field of the property's type counts as its source.
+            FieldInfo[] sources = MethodBodies.FieldsUsedBy(getter) is { } used
+                ? [.. all.Where(one => used.Any(one.HasSameMetadataDefinitionAs))]
+                : [.. ignored.Union(all.Where(one => one.FieldType == property.PropertyType && one.Name[0] != '<'))];
+            foreach (FieldInfo source in sources.All(ignored.Contains) ? sources : [])
+                yield return source;
+        }
+    }
+
+    private void IndexNames(Type[] levels)
+    {
+        foreach ((int index, Slot slot) in Slots.Index())
+            _indexes[slot.StoredName] = index;
+
+        foreach ((int index, Slot slot) in Slots.Index())
+        {
+            _indexes.TryAdd(QualifiedName(slot.Field), index);
+            if (Slots.Count(other => other.Field.SourceName() == slot.Field.SourceName()) == 1)
+                _indexes.TryAdd(slot.Field.SourceName(), index);
+        }
+
+        foreach (FieldInfo removed in levels
+            .SelectMany(level => level.GetFields(TypeFacts.Declared | BindingFlags.Static)).Where(IsIgnored))
+        {
+            _indexes.TryAdd(NameOf(removed), Dropped);
+            _indexes.TryAdd(QualifiedName(removed), Dropped);
+        }
+    }
+}

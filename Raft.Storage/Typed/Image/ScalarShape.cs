@@ -1,0 +1,186 @@
+using System.Buffers;
+using System.Diagnostics.CodeAnalysis;
+using System.Globalization;
+using System.Numerics;
+using System.Reflection;
+using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
+using System.Text;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+
+namespace Raft.Storage.Typed;
+
+/// <summary>
+/// A value that is one JSON token, and is restored bit for bit. A token that the type cannot hold exactly is an error,
+/// so a field may change its type between builds only if its values fit.
+/// </summary>
+internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> write, ScalarShape.Reading read)
+    : Shape(type)
+{
+    private const string LocalPrefix = "local:";
+    private const string BitsPrefix = "bits:";
+
+    private static readonly CultureInfo Invariant = CultureInfo.InvariantCulture;
+
+    private static readonly Dictionary<Type, (Action<Utf8JsonWriter, object>, Reading)> BuiltIn = new()
+    {
+        [typeof(string)] = ((json, value) => WriteText(json, (string)value), ReadText),
+        [typeof(char)] = ((json, value) => WriteText(json, [(char)value]), (ref json) => ReadText(ref json).Single()),
+        [typeof(bool)] = ((json, value) => json.WriteBooleanValue((bool)value), (ref json) => json.Reader.GetBoolean()),
+        [typeof(byte)] = ((json, value) => json.WriteNumberValue((byte)value), (ref json) => json.Reader.GetByte()),
+        [typeof(sbyte)] = ((json, value) => json.WriteNumberValue((sbyte)value), (ref json) => json.Reader.GetSByte()),
+        [typeof(short)] = ((json, value) => json.WriteNumberValue((short)value), (ref json) => json.Reader.GetInt16()),
+        [typeof(ushort)] =
+            ((json, value) => json.WriteNumberValue((ushort)value), (ref json) => json.Reader.GetUInt16()),
+        [typeof(int)] = ((json, value) => json.WriteNumberValue((int)value), (ref json) => json.Reader.GetInt32()),
+        [typeof(uint)] = ((json, value) => json.WriteNumberValue((uint)value), (ref json) => json.Reader.GetUInt32()),
+        [typeof(long)] = ((json, value) => json.WriteNumberValue((long)value), (ref json) => json.Reader.GetInt64()),
+        [typeof(ulong)] = ((json, value) => json.WriteNumberValue((ulong)value), (ref json) => json.Reader.GetUInt64()),
+        [typeof(nint)] = Number<nint>(),
+        [typeof(nuint)] = Number<nuint>(),
+        [typeof(Int128)] = Number<Int128>(),
+        [typeof(UInt128)] = Number<UInt128>(),
+        [typeof(BigInteger)] = Number<BigInteger>(),
+        [typeof(Half)] = Fraction<Half>(Half.IsFinite),
+        [typeof(float)] = Fraction<float>(float.IsFinite),
+        [typeof(double)] = Fraction<double>(double.IsFinite),
+        [typeof(decimal)] = Fraction<decimal>(static value => value != 0 || !decimal.IsNegative(value)),
+        [typeof(Guid)] = ((json, value) => json.WriteStringValue((Guid)value), (ref json) => json.Reader.GetGuid()),
+        [typeof(DateTime)] = (WriteTime, (ref json) => ReadTime(ref json)),
+        [typeof(DateTimeOffset)] =
+            ((json, value) => json.WriteStringValue((DateTimeOffset)value), (ref json) => ReadOffsetTime(ref json)),
+        [typeof(TimeSpan)] = Text("c", text => TimeSpan.ParseExact(text, "c", Invariant)),
+        [typeof(DateOnly)] = Text("O", text => DateOnly.ParseExact(text, "O", Invariant)),
+        [typeof(TimeOnly)] = Text("O", text => TimeOnly.ParseExact(text, "O", Invariant)),
+    };
+
+    public delegate object Reading(ref JsonCursor cursor);
+
+    /// <summary>Null if the type is not a scalar.</summary>
+    public static ScalarShape? For(Type type) => type.IsEnum ? ForEnum(type)
+        : BuiltIn.TryGetValue(type, out (Action<Utf8JsonWriter, object> Write, Reading Read) known)
+            ? new ScalarShape(type, known.Write, known.Read) : null;
+
+    public void Write(Utf8JsonWriter json, object value) => write(json, value);
+
+    public object Read(ref JsonCursor cursor) => read(ref cursor);
+
+    /// <summary>Members are stored by name, so that a new member may shift the numbers of the others.</summary>
+    [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = "The members of an enum are never trimmed.")]
+    private static ScalarShape ForEnum(Type type)
+    {
+        Dictionary<string, string> stored = [];
+        Dictionary<string, string> declared = [];
+        foreach (FieldInfo member in type.GetFields(BindingFlags.Public | BindingFlags.Static))
+        {
+            string? name = member.GetCustomAttribute<JsonStringEnumMemberNameAttribute>()?.Name;
+            if (name is not null && !name.Contains(',') && declared.TryAdd(name, member.Name))
+                stored[member.Name] = name;
+        }
+
+        return new ScalarShape(
+            type, (json, value) => json.WriteStringValue(Rename(value.ToString()!, stored)),
+            (ref json) => Enum.Parse(type, Rename(json.GetString(), declared)));
+
+        static string Rename(string flags, Dictionary<string, string> names) => names.Count == 0 ? flags
+            : string.Join(", ", flags.Split(", ").Select(flag => names.GetValueOrDefault(flag, flag)));
+    }
+
+    /// <summary>JSON has no strings with half a surrogate pair. Those are written as arrays of code units.</summary>
+    private static void WriteText(Utf8JsonWriter json, ReadOnlySpan<char> text)
+    {
+        ReadOnlySpan<char> rest = text.ContainsAnyInRange('\uD800', '\uDFFF') ? text : [];
+        while (Rune.DecodeFromUtf16(rest, out _, out int length) == OperationStatus.Done)
+            rest = rest[length..];
+
+        if (rest.IsEmpty)
+        {
+            json.WriteStringValue(text);
+            return;
+        }
+
+        json.WriteStartArray();
+        json.WriteStringValue("utf-16"u8);
+        json.WriteBase64StringValue(MemoryMarshal.AsBytes(text));
+        json.WriteEndArray();
+    }
+
+    private static string ReadText(ref JsonCursor json)
+    {
+        if (json.Token != JsonTokenType.StartArray)
+            return json.GetString();
+
+        if (json.Next() != JsonTokenType.String || json.GetString() != "utf-16")
+            throw new FormatException("An array is not a string.");
+
+        json.Next();
+        string text = new(MemoryMarshal.Cast<byte, char>(json.GetBytes()));
+        json.Expect(JsonTokenType.EndArray);
+        return text;
+    }
+
+    /// <summary>The usual text of a local time has an offset, which another time zone would convert.</summary>
+    private static void WriteTime(Utf8JsonWriter json, object value)
+    {
+        DateTime time = (DateTime)value;
+        if (time.Kind == DateTimeKind.Local)
+            json.WriteStringValue(LocalPrefix + Unsafe.BitCast<DateTime, ulong>(time).ToString(Invariant));
+        else
+            json.WriteStringValue(time);
+    }
+
+    private static DateTime ReadTime(ref JsonCursor json) =>
+        json.Reader.TryGetDateTime(out DateTime time) && time.Kind != DateTimeKind.Local ? time
+        : json.GetString() is var text && text.StartsWith(LocalPrefix, StringComparison.Ordinal)
+            ? Unsafe.BitCast<ulong, DateTime>(ulong.Parse(text.AsSpan(LocalPrefix.Length), Invariant))
+            : throw new FormatException($"'{text}' is not a DateTime.");
+
+    private static DateTimeOffset ReadOffsetTime(ref JsonCursor json) =>
+        json.Reader.ValueSpan is [.., (byte)'Z'] or [.., (byte)'+' or (byte)'-', _, _, (byte)':', _, _]
+            ? json.Reader.GetDateTimeOffset() : throw new FormatException("The stored time has no offset.");
+
+    private static (Action<Utf8JsonWriter, object>, Reading) Text<T>(string format, Func<string, T> parse)
+        where T : IFormattable => (
+            (json, value) => json.WriteStringValue(((T)value).ToString(format, Invariant)),
+            (ref json) => parse(json.GetString()));
+
+    private static (Action<Utf8JsonWriter, object>, Reading) Number<T>()
+        where T : INumber<T> => (
+            (json, value) => json.WriteRawValue(((T)value).ToString(null, Invariant), skipInputValidation: true),
+            (ref json) => T.Parse(json.GetNumber(), NumberStyles.Integer, Invariant));
+
+    /// <param name="hasDigits">Whether digits describe a value. Other values are written as their bits.</param>
+    private static (Action<Utf8JsonWriter, object>, Reading) Fraction<T>(Func<T, bool> hasDigits)
+        where T : unmanaged, INumber<T>
+    {
+        const int maxLength = 40;
+        return (WriteFraction, ReadFraction);
+
+        void WriteFraction(Utf8JsonWriter json, object boxed)
+        {
+            T value = (T)boxed;
+            Span<byte> digits = stackalloc byte[maxLength];
+            if (hasDigits(value) && value.TryFormat(digits, out int length, default, Invariant))
+                json.WriteRawValue(digits[..length], skipInputValidation: true);
+            else
+                json.WriteStringValue(BitsPrefix + Convert.ToHexString(MemoryMarshal.AsBytes(new Span<T>(ref value))));
+        }
+
+        static object ReadFraction(ref JsonCursor json)
+        {
+            if (json.Token == JsonTokenType.String && json.GetString() is var text
+                && text.StartsWith(BitsPrefix, StringComparison.Ordinal)
+                && text.Length == BitsPrefix.Length + (2 * Unsafe.SizeOf<T>()))
+            {
+                return MemoryMarshal.Read<T>(Convert.FromHexString(text.AsSpan(BitsPrefix.Length)));
+            }
+
+            ReadOnlySpan<byte> stored = json.GetNumber();
+            T value = T.Parse(stored, NumberStyles.Float, Invariant);
+            Span<byte> digits = stackalloc byte[maxLength];
+            return value.TryFormat(digits, out int length, default, Invariant) && stored.SequenceEqual(digits[..length])
+                ? value : throw new FormatException($"{typeof(T).Name} cannot hold {Encoding.UTF8.GetString(stored)}.");
+        }
+    }
+}

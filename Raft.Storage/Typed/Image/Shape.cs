@@ -1,0 +1,112 @@
+using System.Runtime.Serialization;
+using System.Text.Json;
+using System.Text.Json.Serialization.Metadata;
+
+namespace Raft.Storage.Typed;
+
+/// <summary>How the values of one runtime type appear in an image.</summary>
+internal abstract class Shape(Type type)
+{
+    private bool? _isDeeplyImmutable;
+
+    public Type Type { get; } = type;
+
+    /// <summary>The instances that static fields hold; null if there are none.</summary>
+    public StaticInstances? Statics { get; set; }
+
+    /// <summary>Whether a value can change, apart from the objects that it refers to.</summary>
+    public virtual bool IsMutable => false;
+
+    /// <summary>Whether the type alone shows that nothing in a value can change. Such values have no cycles.</summary>
+    public bool IsDeeplyImmutable => _isDeeplyImmutable ??= IsImmutableWithin([]);
+
+    /// <summary>Where a value holds other values.</summary>
+    public virtual IEnumerable<Place> Places => [];
+
+    /// <summary>The places whose values decide whether this one can change.</summary>
+    protected virtual IEnumerable<Place> Contents => Places;
+
+    private bool IsImmutableWithin(HashSet<Shape> enclosing)
+    {
+        // The bound ends generic types that expand forever.
+        if (IsMutable || enclosing.Count > 16 || !enclosing.Add(this))
+            return false;
+
+        bool isImmutable = Contents.All(place => place.Type.IsSealed
+            && (place.Shape._isDeeplyImmutable ??= place.Shape.IsImmutableWithin(enclosing)));
+        enclosing.Remove(this);
+        return isImmutable;
+    }
+}
+
+/// <summary>A field, an element or the root: where a value of a declared type is held.</summary>
+/// <param name="catalog">Resolves the shape on first use, because types can be recursive.</param>
+/// <param name="declared">The declared type.</param>
+/// <param name="name">Its part of a path in a message.</param>
+/// <param name="converted">The shape, if the member has a converter of its own.</param>
+internal class Place(ShapeCatalog catalog, Type declared, string name, Shape? converted = null)
+{
+    public Type Type { get; } = Nullable.GetUnderlyingType(declared) ?? declared;
+
+    public string Name { get; } = name;
+
+    public bool IsReference { get; } = !declared.IsValueType;
+
+    public bool AllowsNull { get; } = !declared.IsValueType || declared.Is(typeof(Nullable<>));
+
+    /// <summary>The shape of a value that does not name its type.</summary>
+    public Shape Shape => field ??= converted ?? catalog.ImpliedBy(Type);
+}
+
+/// <summary>A type whose values cannot be stored exactly, or that has no values of its own.</summary>
+internal sealed class RefusedShape(Type type, string reason) : Shape(type)
+{
+    public override bool IsMutable => true;
+
+    public SerializationException Refusal => new($"{Type.DisplayName()} {reason}");
+}
+
+/// <summary>
+/// A type that consists of code: a comparer made from a lambda. It is restored from where the program creates it.
+/// </summary>
+internal sealed class CodeShape(Type type) : Shape(type)
+{
+    public override bool IsMutable => true;
+}
+
+/// <summary>A type or member with a converter of the program's, which is trusted.</summary>
+internal sealed class ConvertedShape(Type type, JsonTypeInfo json) : Shape(type)
+{
+    public override bool IsMutable => true;
+
+    public void Write(Utf8JsonWriter writer, object value) => JsonSerializer.Serialize(writer, value, json);
+
+    public object? Read(ReadOnlySpan<byte> value) => JsonSerializer.Deserialize(value, json);
+}
+
+/// <summary>A framework type that is stored as the arguments from which it can be created again.</summary>
+internal sealed class PartsShape(Type type, Place[] parts, Func<object, object?[]> split, Func<object?[], object> join)
+    : Shape(type)
+{
+    public Place[] Parts => parts;
+
+    public bool CanChange { get; init; }
+
+    /// <summary>Whether a value has no parts yet, but only the code that computes them.</summary>
+    public Func<object, bool>? IsCode { get; init; }
+
+    /// <summary>Whether a value is written as one string, without an array around it.</summary>
+    public bool IsText => parts is [{ } only] && only.Type == typeof(string);
+
+    public override bool IsMutable => CanChange;
+
+    public override IEnumerable<Place> Places => parts;
+
+    // Nobody can change the array inside an ImmutableArray.
+    protected override IEnumerable<Place> Contents =>
+        parts.SelectMany(part => part.Shape is ArrayShape array ? array.Places : [part]);
+
+    public object?[] Split(object value) => split(value);
+
+    public object Join(object?[] values) => join(values);
+}

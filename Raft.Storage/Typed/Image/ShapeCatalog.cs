@@ -1,0 +1,182 @@
+using System.Collections;
+using System.Collections.Concurrent;
+using System.Diagnostics.CodeAnalysis;
+using System.Reflection;
+using System.Runtime.CompilerServices;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using System.Text.Json.Serialization.Metadata;
+
+namespace Raft.Storage.Typed;
+
+/// <summary>What an image is for.</summary>
+internal enum ImagePurpose
+{
+    /// <summary>A snapshot.</summary>
+    State,
+
+    /// <summary>A command, a stored result or a dictionary value. A query in it is stored as its elements.</summary>
+    Value,
+
+    /// <summary>A copy of a result within the process. It shares what is immutable or cannot be stored.</summary>
+    Copy,
+}
+
+/// <summary>Decides the <see cref="Shape"/> of each type, from the type alone. Thread-safe.</summary>
+[UnconditionalSuppressMessage("Trimming", "IL2055", Justification = TypeFacts.Trimmed)]
+[UnconditionalSuppressMessage("Trimming", "IL2060", Justification = TypeFacts.Trimmed)]
+[UnconditionalSuppressMessage("Trimming", "IL2070", Justification = TypeFacts.Trimmed)]
+[UnconditionalSuppressMessage("Trimming", "IL2075", Justification = TypeFacts.Trimmed)]
+[UnconditionalSuppressMessage("AOT", "IL3050", Justification = "A type whose code is missing is refused.")]
+internal sealed class ShapeCatalog(
+    JsonSerializerOptions json, Type root, Type owner, ImagePurpose purpose, bool seesAllFields)
+{
+    private const string Cure = "Use another type, give it a JsonConverter, or mark the member [JsonIgnore].";
+
+    private readonly ConcurrentDictionary<Type, Shape> _shapes = new();
+
+    public ImagePurpose Purpose => purpose;
+
+    public JsonSerializerOptions Json => json;
+
+    public TypeNames Names { get; } = new(json, root, owner);
+
+    /// <summary>
+    /// Whether reflection shows every field. Native AOT hides fields unless the project has the properties that the
+    /// package sets. Nothing keeps the metadata of the probe, which therefore fares like the program's types.
+    /// </summary>
+    public static bool ShowsAllFields { get; } = Probe.IsVisible(new Probe());
+
+    public Shape Of(Type type) => _shapes.TryGetValue(type, out Shape? shape) ? shape
+        : _shapes.GetOrAdd(type,
+            FrameworkTypes.Nominal(type) is var nominal && nominal != type ? Of(nominal) : Create(type));
+
+    /// <summary>The shape of a declared type. For a collection interface it is that of the usual class.</summary>
+    public Shape ImpliedBy(Type declared)
+    {
+        if (Of(declared) is not RefusedShape || !declared.IsInterface || !declared.IsFramework())
+            return Of(declared);
+
+        Type definition = declared.Definition();
+        Type? usual = definition == typeof(IEnumerable<>) || definition == typeof(ICollection<>)
+            || definition == typeof(IList<>) || definition == typeof(IReadOnlyCollection<>)
+            || definition == typeof(IReadOnlyList<>) ? typeof(List<>)
+            : definition == typeof(ISet<>) || definition == typeof(IReadOnlySet<>) ? typeof(HashSet<>)
+            : definition == typeof(IDictionary<,>) || definition == typeof(IReadOnlyDictionary<,>)
+                ? typeof(Dictionary<,>) : null;
+        try
+        {
+            return usual is not null
+                && Of(usual.MakeGenericType(declared.GenericTypeArguments)) is CollectionShape known
+                ? known : Of(declared);
+        }
+        catch (NotSupportedException)
+        {
+            return Of(declared); // a native program that never creates this class
+        }
+    }
+
+    /// <summary>The shape that a [JsonConverter] on a field or its property gives; null if there is none.</summary>
+    public Shape? ConverterOf(FieldInfo field)
+    {
+        if (field.Attribute<JsonConverterAttribute>() is not { } attribute)
+            return null;
+
+        Type type = field.FieldType;
+        JsonConverter converter = attribute.ConverterType is { } named
+            ? (JsonConverter)Activator.CreateInstance(named)! : attribute.CreateConverter(type)!;
+        if (!IsProgramsOwn(converter.GetType()))
+            return null;
+
+        type = converter.CanConvert(type) ? type : Nullable.GetUnderlyingType(type) ?? type;
+        converter = (converter as JsonConverterFactory)?.CreateConverter(type, json) ?? converter;
+        return new ConvertedShape(type, (JsonTypeInfo)typeof(JsonMetadataServices)
+            .GetMethod(nameof(JsonMetadataServices.CreateValueInfo))!.MakeGenericMethod(type)
+            .Invoke(null, [json, converter])!);
+    }
+
+    private static bool IsProgramsOwn(Type? converter) => converter?.Assembly != typeof(JsonConverter).Assembly;
+
+    private Shape Create(Type type)
+    {
+        Shape shape;
+        try
+        {
+            shape = Classify(type);
+        }
+        catch (Exception exception) when (exception is not OutOfMemoryException)
+        {
+            shape = new RefusedShape(type, $"cannot be stored: {exception.GetBaseException().Message} {Cure}");
+        }
+
+        if (!type.IsValueType && shape is not (ScalarShape or ConvertedShape))
+            shape.Statics = StaticInstances.Find(type, this);
+
+        return shape;
+    }
+
+    private Shape Classify(Type type)
+    {
+        if (type.IsPointer || type.IsFunctionPointer || type == typeof(Pointer))
+            return new RefusedShape(type, $"is a pointer. {Cure}");
+
+        if (HasConverter(type))
+        {
+            return new ConvertedShape(type, json.TryGetTypeInfo(type, out JsonTypeInfo? info) ? info
+                : throw new NotSupportedException("The context needs [JsonSerializable] for it."));
+        }
+
+        if (ScalarShape.For(type) is { } scalar)
+            return scalar;
+
+        if (type.Is(typeof(Comparer<>)) || type.Is(typeof(EqualityComparer<>)))
+            return new CodeShape(type);
+
+        if (!seesAllFields && type != typeof(byte[]))
+        {
+            return new RefusedShape(type,
+                "has fields that Native AOT hides. Reference the package Raft.Storage, or set "
+                + "IlcTrimMetadata to false and IlcGenerateCompleteTypeMetadata to true in the project.");
+        }
+
+        if (((Shape?)CollectionShape.For(this, type) ?? FrameworkTypes.PartsOf(this, type)) is { } known)
+            return known;
+
+        if (type.IsAbstract)
+            return new RefusedShape(type, "is abstract, and the data names no other type.");
+
+        if (ObjectShape.IsLeftOut(type) || (type.Name[0] == '<' && type.IsAssignableTo(typeof(IEnumerator))))
+            return new RefusedShape(type, $"is not data. {Cure}");
+
+        if (type.IsDefined(typeof(InlineArrayAttribute)) || type.IsDefined(typeof(UnsafeValueTypeAttribute)))
+            return FrameworkTypes.BytesOf(this, type);
+
+        foreach (Type level in type.SelfAndBases().Where(level => level.IsFramework()))
+        {
+            if (CollectionShape.For(this, level) is MutableCollectionShape collection && !type.IsFramework())
+                return new ObjectShape(this, type, collection);
+
+            bool hasData = level == type || level.GetFields(TypeFacts.Declared).Length > 0;
+            if (hasData && !FrameworkTypes.HasPlainFields(level))
+                return new RefusedShape(type, $"cannot be stored exactly. {Cure}");
+        }
+
+        return new ObjectShape(this, type, collection: null);
+    }
+
+    private bool HasConverter(Type type) =>
+        json.Converters.FirstOrDefault(converter => converter.CanConvert(type)) is { } registered
+            ? IsProgramsOwn(registered.GetType())
+            : !type.IsFramework() && type.GetCustomAttribute<JsonConverterAttribute>(inherit: false) is { } attribute
+                && IsProgramsOwn(attribute.ConverterType);
+
+    private sealed class Probe
+    {
+        [JsonIgnore]
+        private long Value { get; set; }
+
+        [MethodImpl(MethodImplOptions.NoInlining)]
+        public static bool IsVisible(object probe) => ++((Probe)probe).Value > 0
+            && probe.GetType().AllFields().ToArray() is [{ } field] && ObjectShape.IsIgnored(field);
+    }
+}

@@ -1,0 +1,113 @@
+using System.Collections;
+using System.Diagnostics.CodeAnalysis;
+using System.Reflection;
+using System.Runtime.CompilerServices;
+
+namespace Raft.Storage.Typed;
+
+/// <summary>The instances of one type that static readonly fields hold, such as <c>Status.Open</c>.</summary>
+/// <remarks>
+/// Reading a field runs the static constructor of its class. So a field of an unrelated class counts only if it is
+/// declared with a type of the program's own, or as a comparer.
+/// </remarks>
+[UnconditionalSuppressMessage("Trimming", "IL2026", Justification = TypeFacts.Trimmed)]
+[UnconditionalSuppressMessage("Trimming", "IL2070", Justification = TypeFacts.Trimmed)]
+internal sealed class StaticInstances
+{
+    private static readonly ConditionalWeakTable<Assembly, FieldInfo[]> FieldsByAssembly = [];
+
+    private readonly Dictionary<object, string> _names = new(ReferenceEqualityComparer.Instance);
+    private readonly Dictionary<string, object> _instances = [];
+    private readonly HashSet<string> _singletons = [];
+
+    /// <summary>Null if no field holds an instance of the type.</summary>
+    public static StaticInstances? Find(Type type, ShapeCatalog catalog)
+    {
+        StaticInstances found = new();
+        foreach ((string name, object instance) in type.IsFramework() ? FrameworkTypes.Singletons(type) : [])
+        {
+            found.Add(name, instance);
+            found._singletons.Add(name);
+        }
+
+        // A caller may reuse a static buffer or list for its commands, and the state must not share that.
+        bool isBuffer = catalog.Purpose == ImagePurpose.Value && (type.IsArray || type.IsFramework())
+            && type.IsAssignableTo(typeof(IEnumerable));
+        IEnumerable<FieldInfo> near = type.SelfAndBases().Union(catalog.Names.Reached)
+            .Where(holder => !holder.IsFramework() && holder.Assembly != typeof(StaticInstances).Assembly)
+            .SelectMany(FieldsOf);
+        IEnumerable<FieldInfo> far = catalog.Names.Assemblies.Append(type.Assembly).Distinct()
+            .Where(assembly => !assembly.IsFramework()).SelectMany(
+                assembly => FieldsByAssembly.GetValue(assembly, static key => [.. DistinctiveFields(key)]));
+        foreach (FieldInfo field in isBuffer ? [] : near.Union(far).Where(one => type.IsAssignableTo(one.FieldType)))
+        {
+            if (TryRead(field) is { } instance && FrameworkTypes.Nominal(instance.GetType()) == type
+                && instance is not Array { Length: 0 })
+            {
+                found.Add(
+                    (field.DeclaringType == type ? "" : $"{field.DeclaringType}.") + field.SourceName(), instance);
+            }
+        }
+
+        return found._names.Count > 0 ? found : null;
+    }
+
+    public string? NameOf(object instance) => _names.GetValueOrDefault(instance);
+
+    public object? InstanceOf(string name) => _instances.GetValueOrDefault(name);
+
+    /// <summary>Whether the instance is the framework's, and so the same in every process.</summary>
+    public bool IsSingleton(string name) => _singletons.Contains(name);
+
+    private static IEnumerable<FieldInfo> FieldsOf(Type holder) => holder.ContainsGenericParameters ? []
+        : holder.GetFields((TypeFacts.Declared & ~BindingFlags.Instance) | BindingFlags.Static)
+            .Where(field => field.IsInitOnly && !field.FieldType.IsValueType);
+
+    private static IEnumerable<FieldInfo> DistinctiveFields(Assembly assembly)
+    {
+        Type?[] types;
+        try
+        {
+            types = assembly.GetTypes();
+        }
+        catch (ReflectionTypeLoadException partly)
+        {
+            types = partly.Types;
+        }
+
+        return types.OfType<Type>().Where(holder => holder.Name[0] != '<').SelectMany(holder =>
+        {
+            try
+            {
+                return FieldsOf(holder).Where(field => IsDistinctive(field.FieldType)).ToArray();
+            }
+            catch (Exception exception) when (exception is TypeLoadException or IOException)
+            {
+                return []; // the class refers to an assembly that is not deployed
+            }
+        });
+
+        static bool IsDistinctive(Type type) => (!type.IsFramework() && !type.IsArray) || type.Is(typeof(IComparer<>))
+            || type.Is(typeof(Comparer<>)) || type.Is(typeof(IEqualityComparer<>))
+                || type.Is(typeof(EqualityComparer<>));
+    }
+
+    private static object? TryRead(FieldInfo field)
+    {
+        try
+        {
+            return field.GetValue(null);
+        }
+        catch (Exception exception) when (
+            exception is TargetInvocationException or TypeInitializationException or NotSupportedException)
+        {
+            return null; // the program cannot have used the field either
+        }
+    }
+
+    private void Add(string name, object instance)
+    {
+        if (_instances.TryAdd(name, instance))
+            _names.TryAdd(instance, name);
+    }
+}

@@ -1,0 +1,217 @@
+using System.Collections;
+using System.Collections.Immutable;
+using System.Runtime.CompilerServices;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using System.Text.Json.Serialization.Metadata;
+
+namespace Raft.Storage.Typed;
+
+/// <summary>
+/// Compares a value with its deserialized copy, object by object. Comparing their JSON would miss exactly what JSON
+/// omits. An instance makes one comparison.
+/// </summary>
+/// <param name="shapes">The members of the types.</param>
+/// <param name="toleratesForms">Whether an object member may arrive as raw JSON, and a set in another order.</param>
+/// <param name="contract">Reads raw JSON.</param>
+internal sealed class ValueComparison(TypeShapes shapes, bool toleratesForms, JsonContract contract)
+{
+    private const string Lost = " is not restored.";
+
+    // Below this depth every object is remembered, so that a cycle ends.
+    private const int CycleDepth = 8;
+
+    private Dictionary<object, object>? _copies;
+    private int _depth;
+
+    /// <summary>Describes the first difference with its path; null if there is none.</summary>
+    public string? FindDifference(object? value, object? copy, Type declared) =>
+        Compare(value, copy, declared) is { } difference ? declared.DisplayName() + difference : null;
+
+    private static bool HaveSameComparer(object value, object copy, Type declared)
+    {
+        if (declared.Is(typeof(IEnumerable<>)) || declared.Is(typeof(IReadOnlyCollection<>)))
+            return true;
+
+        (object? one, object? other) = (CustomComparer(value), CustomComparer(copy));
+        return Equals(one, other) || (one is not StringComparer && one?.GetType() == other?.GetType());
+
+        static object? CustomComparer(object collection) =>
+            CollectionAccess.KindOf(collection) is { } kind && !CollectionAccess.HasDefaultComparer(kind)
+                ? kind.Comparer : null;
+    }
+
+    private static string ChangedType(object value, object copy, string cure) =>
+        $" is a {value.GetType().DisplayName()}, but is read back as a {copy.GetType().DisplayName()}. {cure}";
+
+    /// <returns>The path from this value to the difference, followed by its description.</returns>
+    private string? Compare(object? value, object? copy, Type declared)
+    {
+        if (ReferenceEquals(value, copy))
+            return null;
+
+        if (value is null || copy is null)
+            return (value ?? copy) is JsonElement { ValueKind: JsonValueKind.Null } ? null : Lost;
+
+        Type type = value.GetType();
+        if (type.IsScalar() && value.Equals(copy))
+            return null;
+
+        TypeShape shape = shapes.Of(declared);
+        if (shape is { Json.Kind: JsonTypeInfoKind.None, Fault: null } && declared != typeof(object))
+            return CompareConverted(value, copy, shape.Json);
+
+        if (toleratesForms && copy is JsonElement or JsonNode && type != copy.GetType())
+        {
+            using JsonDocument? parsed = copy is JsonNode node ? JsonDocument.Parse(node.ToJsonString()) : null;
+            return CompareUntyped(value, parsed?.RootElement ?? (JsonElement)copy);
+        }
+
+        bool isCollection = value is IEnumerable and not string && copy is IEnumerable;
+        if (type != copy.GetType() && !(isCollection && declared.IsInterface))
+        {
+            return ChangedType(value, copy, declared.IsIn("System") ? "Declare it with its own type."
+                : $"Add [JsonDerivedType(typeof({type.Name}), \"{type.Name}\")] to {declared.DisplayName()}.");
+        }
+
+        if (type.IsScalar())
+            return Lost;
+
+        if (!isCollection && type != shape.Type)
+            return Compare(value, copy, type);
+
+        // Native AOT shows no fields of a type that JSON cannot write, such as BigInteger.
+        if (shape is { Fault: not null, Members: [], Json.Kind: JsonTypeInfoKind.Object } && type.IsIn("System"))
+            return value.Equals(copy) ? null : $" is not restored, because {type.DisplayName()} {shape.Fault}";
+
+        if (!type.IsValueType && _depth > CycleDepth)
+        {
+            _copies ??= new Dictionary<object, object>(ReferenceEqualityComparer.Instance);
+            if (!_copies.TryAdd(value, copy) && _copies[value] == copy)
+                return null;
+        }
+
+        RuntimeHelpers.EnsureSufficientExecutionStack();
+        _depth++;
+        string? difference = (isCollection ? CompareElements((IEnumerable)value, (IEnumerable)copy, shape) : null)
+            ?? (isCollection && !shape.IsCollection ? null : CompareMembers(value, copy, shape));
+        _depth--;
+        return difference;
+    }
+
+    /// <summary>Checks that JSON holds all of a value, so that a reader who knows the type can rebuild it.</summary>
+    private string? CompareUntyped(object value, JsonElement json)
+    {
+        Type type = value.GetType();
+        if (value is JsonNode or JsonDocument or JsonElement || type == typeof(object))
+            return null;
+
+        // Queries and read-only wrappers cannot be deserialized, but consist only of their elements.
+        if (value is IEnumerable items && shapes.Of(type) is { IsCollection: true, Fault: not null })
+        {
+            TypeShape untyped = new(typeof(IEnumerable<object>), null);
+            if (json.ValueKind == JsonValueKind.Array && (value is IEnumerator || shapes.Of(type).Members is []))
+                return CompareElements(items.Cast<object>().ToList(), json.EnumerateArray(), untyped);
+
+            if (value is IDictionary map && type.IsIn("System"))
+                return CompareElements(map.Values, json.EnumerateObject().Select(pair => pair.Value), untyped);
+        }
+
+        try
+        {
+            using MemoryStream written = new(StrictUtf8.Encoding.GetBytes(json.GetRawText()));
+            return Compare(value, contract.Read(written, type), type);
+        }
+        catch (Exception exception) when (
+            exception is JsonException or NotSupportedException or InvalidOperationException)
+        {
+            return ChangedType(value, json, "Declare it with its own type.");
+        }
+    }
+
+    /// <summary>Compares values that a converter writes as a whole. The program's own converters are trusted.</summary>
+    private string? CompareConverted(object value, object copy, JsonTypeInfo json) => value switch
+    {
+        _ when !json.Converter.GetType().IsIn("System.Text.Json") => null,
+        byte[] bytes => bytes.AsSpan().SequenceEqual((byte[])copy) ? null : Lost,
+        string text when text.EnumerateRunes().Contains(System.Text.Rune.ReplacementChar) =>
+            " is not valid Unicode. Do not split surrogate pairs, and keep binary data in a byte[].",
+        _ => ToJson(value, json.Type) == ToJson(copy, json.Type) ? null : Lost,
+    };
+
+    private string? CompareMembers(object value, object copy, TypeShape shape)
+    {
+        foreach (MemberShape member in shape.Members)
+        {
+            bool isIndex = member.Kind == MemberKind.Index && TypeShapes.MayBeRebuilt(member, member.Get(copy));
+            if (!isIndex && CompareMember(value, copy, shape, member) is { } difference)
+                return $".{member.Name}{difference}";
+        }
+
+        return null;
+    }
+
+    private string? CompareMember(object owner, object restored, TypeShape shape, MemberShape member)
+    {
+        (object? value, object? copy) = (member.Get(owner), member.Get(restored));
+
+        // A private field that is not stored and starts as null may be a cache that is filled on demand.
+        if (member is { IsPrivate: true, Kind: MemberKind.Unstored, IsAssignable: true } && copy is null
+            && shape.Create is null && value is not string)
+        {
+            return null;
+        }
+
+        // A getter that answers differently each time, for example from the clock, says nothing about the state.
+        string? difference = Compare(value, copy, member.Type);
+        if (difference is not null && member.IsComputed && Compare(value, member.Get(owner), member.Type) is not null)
+            difference = null;
+
+        return difference;
+    }
+
+    private string? CompareElements(IEnumerable value, IEnumerable copy, TypeShape shape)
+    {
+        if (value is IEnumerator)
+            return null; // a lazy query, which may yield something else each time
+
+        bool losesComparer = toleratesForms && !HaveSameComparer(value, copy, shape.Type);
+        Type element = shape.Json?.ElementType ?? typeof(object);
+        if (shape.Json?.Kind != JsonTypeInfoKind.Enumerable && value is IDictionary one && copy is IDictionary other
+            && one.Count == other.Count && one.Keys.Cast<object>().All(other.Contains))
+        {
+            foreach (DictionaryEntry entry in one)
+            {
+                if (Compare(entry.Value, other[entry.Key], element) is { } difference)
+                    return $"[]{difference}";
+            }
+
+            return null;
+        }
+
+        // The order of this set depends on hash codes, and on the history if they collide. A comparer may also sort.
+        if (value.GetType().Is(typeof(ImmutableHashSet<>))
+            || (losesComparer && shape.Json?.Kind == JsonTypeInfoKind.Enumerable))
+        {
+            (value, copy) = (Sorted(value), Sorted(copy));
+        }
+
+        element = shape.Json?.Kind == JsonTypeInfoKind.Dictionary ? typeof(object) : element;
+        using IEnumerator<object?> copies = copy.Cast<object?>().GetEnumerator();
+        foreach (object? item in value)
+        {
+            if (!copies.MoveNext())
+                return Lost;
+
+            if (Compare(item, copies.Current, element) is { } difference)
+                return $"[]{difference}";
+        }
+
+        return copies.MoveNext() ? Lost : null;
+
+        IEnumerable Sorted(IEnumerable items) =>
+            items.Cast<object>().OrderBy(item => ToJson(item, element), StringComparer.Ordinal);
+    }
+
+    private string ToJson(object value, Type type) => JsonSerializer.Serialize(value, shapes.Options.GetTypeInfo(type));
+}

@@ -1,0 +1,217 @@
+using System.Numerics;
+using System.Runtime.Serialization;
+using Microsoft.Extensions.Logging;
+using Raft.Storage.Node;
+
+namespace Raft.Storage.Typed;
+
+/// <summary>
+/// Writes a typed state only if it can be restored, so that the log is never compacted behind a snapshot that loses
+/// data. The first snapshot may be months away, so a small state is also tried out after the first commands.
+/// </summary>
+/// <param name="serializer">The program's serializer.</param>
+/// <param name="owner">The class of the state machine.</param>
+/// <param name="current">The state. It is first called before any entry is applied.</param>
+/// <param name="logger">Gets the reason why no snapshot can be taken.</param>
+internal sealed class StateCodec<TState>(
+    IRaftSerializer serializer, Type owner, Func<TState> current, Func<ILogger> logger)
+{
+    // A snapshot is one of these bytes, then the timers, then the state.
+    private const byte SerializerFormat = 1; // by a custom serializer, or as the JSON of releases 0.3.0 and 0.4.0
+    private const byte ExactFormat = 2; // since protocol 5
+
+    private const int FirstTrials = 32;
+    private const int MaxTrialBytes = 256 * 1024;
+
+    private readonly JsonRaftSerializer? _json = serializer as JsonRaftSerializer;
+    private byte[]? _initial;
+    private long _commands;
+    private bool _isLarge;
+    private volatile string? _loss;
+
+    /// <summary>What the latest snapshot or trial would have lost; null if nothing. Read by any thread.</summary>
+    public string? Loss => _loss;
+
+    /// <summary>Why the initial state, or any state of its type, cannot be stored; null if it can.</summary>
+    public string? InitialLoss { get; private set; }
+
+    // Both are null for a custom serializer.
+    private LegacyFormat? Legacy =>
+        field ??= _json?.Extend(typeof(TState), _initial is null ? current() : ReadInitial());
+
+    private ImageFormat? Image => field ??= _json is null ? null : CreateImage(_json);
+
+    public void SaveInitial()
+    {
+        try
+        {
+            InitialLoss = Image?.FindFault();
+            _initial = Image?.ToBytes(current()) ?? serializer.ToBytes(current());
+            if (Image is null)
+                serializer.ReadBack(new MemoryStream(_initial), current());
+        }
+        catch (Exception exception) when (exception is not OutOfMemoryException)
+        {
+            // A custom serializer may fail only while the state is empty.
+            (_initial, InitialLoss) = (null, InitialLoss ?? (Image is null ? null : exception.Message));
+        }
+    }
+
+    /// <exception cref="InvalidOperationException">The initial state could not be saved.</exception>
+    public TState ReadInitial() => _initial is null
+        ? throw new InvalidOperationException(
+            $"This {owner.DisplayName()} has the state of an earlier node. Give each node a new instance.")
+        : Image is null ? serializer.FromBytes<TState>(_initial) : (TState)Image.Read(_initial)!;
+
+    /// <param name="state">The state.</param>
+    /// <param name="writeTimers">Writes the timers.</param>
+    /// <param name="snapshot">The destination.</param>
+    /// <param name="hasOlderReaders">Whether an earlier release may have to read the snapshot.</param>
+    /// <param name="isBackup">Whether it is better to have a file that only this release reads than none.</param>
+    /// <exception cref="IOException">The state would not be restored.</exception>
+    public void Write(TState state, Action<Stream> writeTimers, Stream snapshot, bool hasOlderReaders, bool isBackup)
+    {
+        try
+        {
+            // Only a small state is read back, because that takes a second copy.
+            Image?.TryOut(state, MaxTrialBytes);
+            using ChunkStream? verified = Image is null ? WriteCustom(state)
+                : hasOlderReaders ? WriteForUpgrade(state, mayFail: isBackup) : null;
+            snapshot.WriteByte(verified is null ? ExactFormat : SerializerFormat);
+            writeTimers(snapshot);
+            if (verified is null)
+                Image!.Write(snapshot, state);
+
+            verified?.Seek(0, SeekOrigin.Begin);
+            verified?.CopyTo(snapshot);
+            Report(null);
+        }
+        catch (SerializationException exception)
+        {
+            Report(exception.Message);
+            throw new IOException($"A snapshot would not restore the state: {exception.Message}", exception);
+        }
+    }
+
+    /// <exception cref="SerializationException">This build has no place for a part of the state.</exception>
+    public TState Read(Stream snapshot, ReplicatedTimers timers, out bool isImage)
+    {
+        int format = snapshot.ReadByte();
+        isImage = format == ExactFormat && Image is not null;
+        if (format != SerializerFormat && !isImage)
+            throw new InvalidDataException("The snapshot was written by another state machine, or by a later release.");
+
+        timers.Restore(snapshot);
+        using StreamSlice state = new(snapshot, snapshot.Position, snapshot.Length - snapshot.Position);
+        try
+        {
+            return isImage ? (TState)Image!.Read(state)! : (Legacy ?? serializer).Deserialize<TState>(state);
+        }
+        catch (SerializationException exception) when (isImage)
+        {
+            throw new SerializationException($"This build cannot read the snapshot. {exception.Message}", exception);
+        }
+    }
+
+    /// <summary>Runs a trial after each of the first commands, and then at doubling intervals.</summary>
+    public void OnApplied(TState state)
+    {
+        if (_isLarge || (++_commands > FirstTrials && !BitOperations.IsPow2(_commands)))
+            return;
+
+        string? loss = TryOut(state, MaxTrialBytes, out _isLarge);
+        if (!_isLarge)
+            Report(loss);
+    }
+
+    /// <summary>Describes what a snapshot would lose now; null if nothing.</summary>
+    public string? FindLoss(TState state) => TryOut(state, long.MaxValue, out _);
+
+    /// <inheritdoc cref="LegacyFormat.TryWritePublic"/>
+    public byte[]? TryWritePublic(TState state)
+    {
+        try
+        {
+            return Legacy?.TryWritePublic(state);
+        }
+        catch (Exception exception) when (exception is InvalidOperationException or NotSupportedException)
+        {
+            return null; // the properties have no valid contract
+        }
+    }
+
+    private string? TryOut(TState state, long limit, out bool isLarge)
+    {
+        using ChunkStream written = new(limit);
+        try
+        {
+            isLarge = Image?.TryOut(state, limit) == false;
+            if (Image is null)
+                WriteCustom(state, written);
+
+            return null;
+        }
+        catch (SerializationException exception)
+        {
+            isLarge = written.HasOverflowed;
+            return exception.Message;
+        }
+    }
+
+    private ImageFormat CreateImage(JsonRaftSerializer json)
+    {
+        ImageFormat image = new(json.Describe(typeof(TState), owner, ImagePurpose.State), typeof(TState), logger);
+        image.LearnInitialState(current());
+        return image;
+    }
+
+    private ChunkStream WriteCustom(TState state, ChunkStream? written = null)
+    {
+        written ??= new ChunkStream();
+        try
+        {
+            serializer.Serialize(written, state);
+        }
+        catch (Exception exception)
+        {
+            throw new SerializationException($"{typeof(TState).DisplayName()} cannot be written: {exception.Message}");
+        }
+
+        written.Position = 0;
+        serializer.ReadBack(written, state);
+        return written;
+    }
+
+    /// <summary>Writes the JSON of release 0.4.0, if that release's reader restores the state from it.</summary>
+    private ChunkStream? WriteForUpgrade(TState state, bool mayFail)
+    {
+        string loss;
+        try
+        {
+            ChunkStream written = new();
+            Legacy!.Serialize(written, state);
+            written.Position = 0;
+            if (Image!.FindDifference(state, Legacy.Deserialize<TState>(written), ImageDetail.State) is not { } path)
+                return written;
+
+            loss = $"{path} is not restored.";
+        }
+        catch (Exception exception) when (exception is not OutOfMemoryException)
+        {
+            loss = exception.Message;
+        }
+
+        return mayFail ? null : throw new SerializationException(
+            $"An earlier release would lose a part of it: {loss} Snapshots resume once all members are upgraded and "
+            + $"{nameof(RaftNodeOptions.AllowDowngrade)} is off.");
+    }
+
+    private void Report(string? loss)
+    {
+        if (Interlocked.Exchange(ref _loss, loss) != loss && loss is not null)
+        {
+            logger().LogError(
+                "A snapshot would not restore the state, so the node takes none and its log grows: {Loss}", loss);
+        }
+    }
+}
