@@ -1,5 +1,7 @@
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Frontend.Requests;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -104,6 +106,28 @@ public sealed class FollowerCommitTests
     }
 
     [Test]
+    public void ALaggingFollower_CountsTheKeysOfASlot_WithTheWrite()
+    {
+        using SimulatedCluster cluster = StartApart();
+        SimulatedClient client = cluster.Followers[1].Connect();
+        Assert.That(client.Call("CLUSTER COUNTKEYSINSLOT 7629"), Is.EqualTo("0"));
+        CommitAtFollower(cluster, "SET k v");
+
+        Assert.That(client.Call("CLUSTER COUNTKEYSINSLOT 7629"), Is.EqualTo("1"));
+    }
+
+    [Test]
+    public void TheCommandsThatSetUpAConnection_OrRunTheCluster_WaitForNoWrite()
+    {
+        string[] names = ["ping", "echo", "select", "auth", "hello", "quit", "role", "time", "command", "replconf"];
+        Assert.That(
+            Node.Commands.OfType<LocalCommand>()
+                .Where(row => names.Contains(row.Name) || row.Name.StartsWith("raft.", StringComparison.Ordinal))
+                .Where(row => !row.Has(CommandFlags.NoBarrier)).Select(row => row.Name),
+            Is.EquivalentTo(["raft.debug", "raft.shardgroup"]));
+    }
+
+    [Test]
     public void AGroupThatAFollowerMadeWritable_AcceptsWritesAtAnyNode([Range(1, 3)] int node, [Values] bool inMulti)
     {
         using SimulatedCluster cluster = StartApart();
@@ -124,6 +148,8 @@ public sealed class FollowerCommitTests
     [TestCase("SCRIPT LOAD 'return 1'", "EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0", "1")]
     [TestCase("SUBSCRIBE news", "PUBSUB NUMSUB news", "[news, 1]")]
     [TestCase("SET k v", "DBSIZE", "1")]
+    [TestCase("SET k v", "CLUSTER COUNTKEYSINSLOT 7629", "1")]
+    [TestCase("SET k v", "CLUSTER GETKEYSINSLOT 7629 1", "[k]")]
     [TestCase("SCRIPT LOAD 'return 1'", "SCRIPT EXISTS e0e1f9fabfc9d4800c877a703b823ac0578ff8db", "[1]")]
     [TestCase("FUNCTION LOAD \"#!lua name=l\\nredis.register_function('f', function() return 1 end)\"",
         "FCALL f 0", "1")]

@@ -57,8 +57,6 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
     public bool MayTrailFollower =>
         Replica.Read(static server => server.AnnouncedIndex > server.Cursors.Committed, false);
 
-    public long AnnouncedIndex => Replica.Read(static server => server.AnnouncedIndex, 0L);
-
     public bool ReachesLeader => Replica.ReachesLeader;
 
     /// <summary>Whether all members understand the ids by which a node recognizes its own entries.</summary>

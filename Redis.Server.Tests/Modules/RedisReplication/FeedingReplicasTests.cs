@@ -150,13 +150,12 @@ internal sealed class FeedingReplicasTests()
         JsonElement docs = document.RootElement.GetProperty("docs");
         string[] younger =
         [
-            .. ReplicatedCommands.Rows.Where(row => row.IsWrite && row.Subcommands.Count == 0 && !EffectForms.Has(row))
+            .. ReplicatedCommands.Rows.Where(row => row is { Subcommands.Count: 0, Effect: EffectForm.Verbatim })
                 .Where(row => !docs.TryGetProperty(row.Name, out JsonElement one)
                     || Version.Parse(one.GetProperty("since").GetString()!) > new Version(7, 0, 99))
                 .Select(row => row.Name),
         ];
-        Assert.That(younger, Is.Empty,
-            "Redis.Server/Engine/Effects/EffectForms.cs has to say how replicas hear of them");
+        Assert.That(younger, Is.Empty, "Redis 7.0 cannot run them verbatim, so their rows need an Effect");
     }
 
     /// <summary>

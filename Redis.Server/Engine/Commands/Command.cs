@@ -53,6 +53,7 @@ internal class Command
         FullName = name;
         Arity = arity;
         Flags = flags;
+        Effect = IsWrite ? EffectForm.Verbatim : EffectForm.None;
         _declaredCategories = categories;
         Handler = handler;
         Keys = keys;
@@ -100,6 +101,9 @@ internal class Command
     public CommandFlags Flags { get; }
 
     public CommandTraits Traits { get; init; }
+
+    /// <summary>What replicas and other groups get. The default for a write is the command itself.</summary>
+    public EffectForm Effect { get; init; }
 
     /// <summary>
     /// The first group version that supports the command. The <see cref="GroupVersion"/> is the feature level that all

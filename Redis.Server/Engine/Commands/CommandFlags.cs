@@ -68,6 +68,12 @@ internal enum CommandFlags
     /// <summary>allow_busy: allowed while a script runs too long.</summary>
     AllowBusy = 1 << 19,
 
+    /// <summary>
+    /// Not a Redis flag: a local command that need not see every acknowledged write, because it concerns only its
+    /// connection, or must work while commits stall. All others wait while the leader may trail a follower.
+    /// </summary>
+    NoBarrier = 1 << 28,
+
     /// <summary>Not a Redis flag: goes through the log although it changes no key (SCRIPT LOAD).</summary>
     Logged = 1 << 29,
 

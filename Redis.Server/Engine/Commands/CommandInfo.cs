@@ -14,7 +14,7 @@ internal static class CommandInfo
     [
         .. Enum.GetValues<CommandFlags>()
             .Where(flag => flag is not (CommandFlags.None or CommandFlags.MayReplicate or CommandFlags.Local
-                or CommandFlags.Logged))
+                or CommandFlags.Logged or CommandFlags.NoBarrier))
             .Select(flag => (flag, Encoding.ASCII.GetBytes(SnakeCase(flag)))),
     ];
 
@@ -77,7 +77,7 @@ internal static class CommandInfo
     private static void WriteFlags(CommandFlags flags, RespWriter reply)
     {
         // These flags are internal, and are not shown to clients.
-        flags &= ~(CommandFlags.MayReplicate | CommandFlags.Local | CommandFlags.Logged);
+        flags &= ~(CommandFlags.MayReplicate | CommandFlags.Local | CommandFlags.Logged | CommandFlags.NoBarrier);
         reply.SetHeader(System.Numerics.BitOperations.PopCount((uint)flags));
         foreach ((CommandFlags flag, byte[] name) in FlagNames)
         {

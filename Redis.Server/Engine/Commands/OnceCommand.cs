@@ -34,6 +34,7 @@ internal static class OnceCommand
         AclCategories.None, static (context, _) => context.Reply.Ok(),
         Keys.Unknown(KeyFlags.ReadWrite | KeyFlags.Incomplete))
     {
+        Effect = EffectForm.None,
         Since = GroupVersion.Once,
     };
 

@@ -93,7 +93,13 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         if (_context.Reply.ErrorCount > errors || command is ScriptCommand || command.Form is not null)
             return;
 
-        EffectForm form = EffectForms.ForCommand(command, _context.Version);
+        // The stream must be the same on all nodes, so a form changes only with the group version.
+        EffectForm form = (command.Effect, IsOld: _context.Version < GroupVersion.RedisTieOrder) switch
+        {
+            (EffectForm.Stored, IsOld: true) => EffectForm.Verbatim,
+            (EffectForm.Persisted, IsOld: true) => EffectForm.None,
+            _ => command.Effect,
+        };
 
         // These three forms are recorded even if no key was reported as modified.
         if (_changes > 0 || form is EffectForm.AlwaysVerbatim or EffectForm.Group or EffectForm.Producers)
@@ -184,6 +190,10 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             RecordValue(database, key);
     }
 
+    /// <summary>BLPOP becomes LPOP, and so on.</summary>
+    private static ReadOnlySpan<byte> NonBlockingName(Command command) =>
+        command.FullNameIn(isLowerCase: false).AsSpan(1);
+
     private void Record(EffectForm form, Command command, CommandArgs args)
     {
         switch (form)
@@ -218,7 +228,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             case EffectForm.PoppedMembers:
                 RecordPoppedMembers(args[1]);
                 break;
-            case EffectForm.FieldExpiries:
+            case EffectForm.FieldExpiries or EffectForm.Persisted:
                 RecordFields(args, hasValues: false);
                 break;
             case EffectForm.FieldValues:
@@ -231,10 +241,10 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
                 RecordValue(_context.Keyspace.Number, ChangedKey);
                 break;
             case EffectForm.Pop:
-                Begin(2, EffectForms.NonBlockingName(command)).With(ChangedKey);
+                Begin(2, NonBlockingName(command)).With(ChangedKey);
                 break;
             case EffectForm.Move:
-                Begin(args.Count - 1, EffectForms.NonBlockingName(command));
+                Begin(args.Count - 1, NonBlockingName(command));
                 With(args, 1, args.Count - 1);
                 break;
             case EffectForm.PopMany:
@@ -419,7 +429,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     {
         // The arguments are: name, timeout, numkeys, the keys, and then the options, which start at keysEnd.
         int keysEnd = 3 + (Numbers.TryParseInteger(args[2], out long keys) ? (int)keys : 0);
-        Begin(3 + args.Count - keysEnd, EffectForms.NonBlockingName(command)).With("1"u8).With(ChangedKey);
+        Begin(3 + args.Count - keysEnd, NonBlockingName(command)).With("1"u8).With(ChangedKey);
         With(args, keysEnd, args.Count);
     }
 

@@ -21,7 +21,7 @@ internal static class DatabaseCommands
         { ReachesOtherDatabaseIf = static _ => true },
         new("swapdb", 3, CommandFlags.Write | CommandFlags.Fast, AclCategories.Keyspace | AclCategories.Dangerous,
             Swap)
-        { ReachesOtherDatabaseIf = static _ => true },
+        { Effect = EffectForm.AlwaysVerbatim, ReachesOtherDatabaseIf = static _ => true },
     ];
 
     /// <summary>Selects the database for the remaining commands of a transaction or script.</summary>

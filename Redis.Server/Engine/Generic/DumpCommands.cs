@@ -15,10 +15,10 @@ internal static class DumpCommands
             Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)),
         new("restore", -4, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.Keyspace | AclCategories.Dangerous,
             Restore,
-            Keys.At(1, KeyFlags.Overwrite | KeyFlags.Update)),
+            Keys.At(1, KeyFlags.Overwrite | KeyFlags.Update)) { Effect = EffectForm.Restored },
         new("restore-asking", -4, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Asking,
             AclCategories.Keyspace | AclCategories.Dangerous, Restore,
-            Keys.At(1, KeyFlags.Overwrite | KeyFlags.Update)),
+            Keys.At(1, KeyFlags.Overwrite | KeyFlags.Update)) { Effect = EffectForm.Restored },
     ];
 
     public static void Dump(CommandContext context, CommandArgs args)

@@ -18,11 +18,14 @@ internal static class ExpireCommands
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        new("expire", -3, WriteFlags, AclCategories.Keyspace, Expire, Keys.At(1, WriteKeyFlags)),
-        new("pexpire", -3, WriteFlags, AclCategories.Keyspace, PExpire, Keys.At(1, WriteKeyFlags)),
-        new("expireat", -3, WriteFlags, AclCategories.Keyspace, ExpireAt, Keys.At(1, WriteKeyFlags)),
+        new("expire", -3, WriteFlags, AclCategories.Keyspace, Expire, Keys.At(1, WriteKeyFlags))
+        { Effect = EffectForm.Expiry },
+        new("pexpire", -3, WriteFlags, AclCategories.Keyspace, PExpire, Keys.At(1, WriteKeyFlags))
+        { Effect = EffectForm.Expiry },
+        new("expireat", -3, WriteFlags, AclCategories.Keyspace, ExpireAt, Keys.At(1, WriteKeyFlags))
+        { Effect = EffectForm.Expiry },
         new("pexpireat", -3, WriteFlags, AclCategories.Keyspace, PExpireAt, Keys.At(1, WriteKeyFlags))
-        { Traits = CommandTraits.ReplicatesExpiry },
+        { Effect = EffectForm.Expiry, Traits = CommandTraits.ReplicatesExpiry },
         new("persist", 2, WriteFlags, AclCategories.Keyspace, Persist, Keys.At(1, WriteKeyFlags))
         { Traits = CommandTraits.ReplicatesExpiry },
         new("ttl", 2, ReadFlags, AclCategories.Keyspace, Ttl, Keys.At(1, ReadKeyFlags)),

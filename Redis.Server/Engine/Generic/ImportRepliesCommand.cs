@@ -14,6 +14,7 @@ internal static class ImportRepliesCommand
     public static Command Row { get; } = new("raft.answers", 2,
         CommandFlags.Write | CommandFlags.Admin | CommandFlags.NoScript, AclCategories.None, Run)
     {
+        Effect = EffectForm.None,
         Since = GroupVersion.Once,
     };
 

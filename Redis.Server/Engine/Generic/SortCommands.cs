@@ -19,7 +19,9 @@ internal static class SortCommands
     [
         new("sort", -2, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.MovableKeys, Categories, Sort,
             Keys.At(1, Reads), Keys.Unknown(Reads), Keys.Unknown(KeyFlags.Overwrite | KeyFlags.Update))
-        { Traits = CommandTraits.NeedsCallerRights, ExtraKeyFinder = TryFindStore, KeyParser = ParseKeys },
+        {
+            Effect = EffectForm.Stored, Traits = CommandTraits.NeedsCallerRights, ExtraKeyFinder = TryFindStore,
+        KeyParser = ParseKeys, },
         new("sort_ro", -2, CommandFlags.ReadOnly | CommandFlags.MovableKeys, Categories, SortReadOnly,
             Keys.At(1, Reads), Keys.Unknown(Reads))
         { Traits = CommandTraits.NeedsCallerRights, ExtraKeyFinder = TryFindStore },

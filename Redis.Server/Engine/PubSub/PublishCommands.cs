@@ -21,10 +21,10 @@ internal static class PublishCommands
             // In a sharded cluster, the subscribers of the other Raft groups get the message too.
             context.State.Published?.Invoke(args[1], args[2]);
         })
-        { Traits = CommandTraits.TakesChannel | CommandTraits.AcceptedByFollowers },
+        { Effect = EffectForm.AlwaysVerbatim, Traits = CommandTraits.TakesChannel | CommandTraits.AcceptedByFollowers },
         new("spublish", 3, Flags, AclCategories.None, (context, args) =>
             context.Observers.PublishAndReply(args[1], args[2], isSharded: true),
             Keys.At(1, KeyFlags.NotKey))
-        { Traits = CommandTraits.TakesChannel },
+        { Effect = EffectForm.AlwaysVerbatim, Traits = CommandTraits.TakesChannel },
     ];
 }

@@ -23,16 +23,19 @@ internal static class FunctionCommands
             KeyFlags.ReadOnly | KeyFlags.Access),
         new("function", -2, CommandFlags.None, AclCategories.None,
         [
-            new("delete", 3, WriteFlags, AclCategories.Scripting, Delete) { IsForAllGroups = true },
+            new("delete", 3, WriteFlags, AclCategories.Scripting, Delete)
+            { Effect = EffectForm.AlwaysVerbatim, IsForAllGroups = true },
             new("dump", 2, CommandFlags.NoScript, AclCategories.Scripting, Dump),
-            new("flush", -2, WriteFlags, AclCategories.Scripting, Flush) { IsForAllGroups = true },
+            new("flush", -2, WriteFlags, AclCategories.Scripting, Flush)
+            { Effect = EffectForm.AlwaysVerbatim, IsForAllGroups = true },
             new("help", 2, CommandFlags.Loading | CommandFlags.Stale, AclCategories.Scripting,
                 static (context, _) => HelpReply.Write(context, "FUNCTION")),
             new("kill", 2, CommandFlags.NoScript | CommandFlags.AllowBusy, AclCategories.Scripting, Kill),
             new("list", -2, CommandFlags.NoScript, AclCategories.Scripting, List),
-            new("load", -3, WriteFlags | CommandFlags.DenyOom, AclCategories.Scripting, Load) { IsForAllGroups = true },
+            new("load", -3, WriteFlags | CommandFlags.DenyOom, AclCategories.Scripting, Load)
+            { Effect = EffectForm.AlwaysVerbatim, IsForAllGroups = true },
             new("restore", -3, WriteFlags | CommandFlags.DenyOom, AclCategories.Scripting, Restore)
-                { IsForAllGroups = true },
+                { Effect = EffectForm.AlwaysVerbatim, IsForAllGroups = true },
             new("stats", 2, CommandFlags.NoScript | CommandFlags.AllowBusy, AclCategories.Scripting, Stats),
         ]),
     ];

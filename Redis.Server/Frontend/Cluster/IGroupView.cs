@@ -48,9 +48,6 @@ internal interface IGroupView
     /// <summary>Whether this node leads, and a follower may have acknowledged writes not yet committed here.</summary>
     bool MayTrailFollower { get; }
 
-    /// <summary>On the leader, the index through which a follower may have committed.</summary>
-    long AnnouncedIndex { get; }
-
     /// <summary>Whether this node leads, or has a connection to the leader.</summary>
     bool ReachesLeader { get; }
 

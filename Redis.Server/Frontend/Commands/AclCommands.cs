@@ -13,8 +13,9 @@ namespace Redis.Server.Frontend.Commands;
 internal sealed class AclCommands(CommandTable commands, UserDirectory users)
 {
     // The flags of the subcommands that are not administrative.
-    private const CommandFlags NonAdmin = CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale;
-    private const CommandFlags Admin = NonAdmin | CommandFlags.Admin;
+    private const CommandFlags Flags = CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale;
+    private const CommandFlags NonAdmin = Flags | CommandFlags.NoBarrier;
+    private const CommandFlags Admin = Flags | CommandFlags.Admin;
     private const int MaxPasswordBits = 4096;
 
     public static LocalCommand SetUser { get; } =

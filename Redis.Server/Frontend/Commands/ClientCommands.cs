@@ -11,7 +11,9 @@ namespace Redis.Server.Frontend.Commands;
 internal sealed class ClientCommands(IGroupView group, IProposer proposer, ServerApplyLoop applyLoop,
     UserDirectory users, ClientRegistry clients, ModuleHooks hooks, GroupClients groupClients, InvalidationRelay relay)
 {
-    private const CommandFlags Connection = CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale;
+    private const CommandFlags Flags = CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale;
+    private const CommandFlags Connection = Flags | CommandFlags.NoBarrier;
+    private const CommandFlags Admin = Flags | CommandFlags.Admin;
 
     private static readonly string[] Types = ["normal", "master", "replica", "slave", "pubsub"];
 
@@ -20,7 +22,7 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
     /// goes through the log instead of this handler (<see cref="UnblockEntry"/>).
     /// </summary>
     public static LocalCommand Unblock { get; } =
-        GroupClients.Row<ClientCommands>("unblock", -3, CommandFlags.Admin | Connection, self => self.EndWait,
+        GroupClients.Row<ClientCommands>("unblock", -3, Admin, self => self.EndWait,
             LocalRole.Unblock);
 
     public static IReadOnlyList<Command> Rows { get; } =
@@ -35,16 +37,17 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
             new Local("info", 2, Connection, AclCategories.Connection,
                 _ => (client, _, reply) =>
                     reply.VerbatimString("txt"u8, Encoding.Latin1.GetBytes(ClientDescription.Describe(client) + "\n"))),
-            GroupClients.Row<ClientCommands>("list", -2, Connection | CommandFlags.Admin, self => self.List),
-            GroupClients.Row<ClientCommands>("kill", -3, Connection | CommandFlags.Admin, self => self.Kill),
+            GroupClients.Row<ClientCommands>("list", -2, Admin, self => self.List),
+            GroupClients.Row<ClientCommands>("kill", -3, Admin, self => self.Kill),
             Unblock,
-            new Local("pause", -3, CommandFlags.Admin | Connection, AclCategories.Connection, self => self.Pause),
-            new Local("unpause", 2, CommandFlags.Admin | Connection, AclCategories.Connection, self => self.Unpause),
+            new Local("pause", -3, Admin, AclCategories.Connection, self => self.Pause),
+            new Local("unpause", 2, Admin, AclCategories.Connection, self => self.Unpause),
             new Local("reply", 3, Connection, AclCategories.Connection, _ => SetReplyMode),
-            new Local("no-evict", 3, Connection | CommandFlags.Admin, AclCategories.Connection, _ => SetNoEvict),
+            new Local("no-evict", 3, Admin, AclCategories.Connection, _ => SetNoEvict),
             new Local("no-touch", 3, Connection, AclCategories.Connection, _ => SetNoTouch),
-            new Local("help", 2, CommandFlags.Loading | CommandFlags.Stale, AclCategories.Connection,
-                _ => (_, _, reply) => HelpReply.Write(reply, "CLIENT")) { AllowsPipelining = true },
+            new Local("help", 2, CommandFlags.Loading | CommandFlags.Stale | CommandFlags.NoBarrier,
+                AclCategories.Connection, _ => (_, _, reply) => HelpReply.Write(reply, "CLIENT"))
+            { AllowsPipelining = true },
             .. TrackingCommands.Rows,
         ]),
     ];

@@ -5,7 +5,7 @@ namespace Redis.Server.Frontend.Commands;
 /// <summary>COMMAND, which each node answers from its own table (<see cref="CommandIntrospection"/>).</summary>
 internal sealed class CommandCommands(CommandTable commands)
 {
-    private const CommandFlags Flags = CommandFlags.Loading | CommandFlags.Stale;
+    private const CommandFlags Flags = CommandFlags.Loading | CommandFlags.Stale | CommandFlags.NoBarrier;
 
     private delegate void Handler(CommandTable table, CommandArgs args, RespWriter reply);
 

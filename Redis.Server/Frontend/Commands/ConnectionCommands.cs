@@ -14,13 +14,14 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
     IGroupView group, ServerApplyLoop applyLoop, UserDirectory users, Authenticator logins, ModuleHooks hooks,
     ReportedRole role, SubscriptionBarrier barrier)
 {
-    private const CommandFlags Always = CommandFlags.Fast | CommandFlags.Loading | CommandFlags.Stale;
+    private const CommandFlags Always = CommandFlags.Fast | CommandFlags.Loading | CommandFlags.Stale
+        | CommandFlags.NoBarrier;
     private const CommandFlags NoAuth = Always | CommandFlags.NoScript | CommandFlags.NoAuth | CommandFlags.AllowBusy;
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        new Local("ping", -1, CommandFlags.Fast, AclCategories.Connection, _ => Ping) { AllowsPipelining = true,
-            IsAllowedToSubscribers = true },
+        new Local("ping", -1, CommandFlags.Fast | CommandFlags.NoBarrier, AclCategories.Connection, _ => Ping)
+        { AllowsPipelining = true, IsAllowedToSubscribers = true },
         new Local("echo", 2, Always, AclCategories.Connection,
             _ => (_, args, reply) => reply.BulkString(args[1])) { AllowsPipelining = true },
         new Local("select", 2, Always, AclCategories.Connection, self => self.Select)

@@ -6,7 +6,7 @@ namespace Redis.Server.Frontend.Commands;
 internal static class HelpSubcommand
 {
     public static LocalCommand Create(string container, AclCategories categories = AclCategories.None) =>
-        new LocalCommand<object>("help", 2, CommandFlags.Loading | CommandFlags.Stale, categories,
-            _ => (_, reply) => HelpReply.Write(reply, container))
+        new LocalCommand<object>("help", 2, CommandFlags.Loading | CommandFlags.Stale | CommandFlags.NoBarrier,
+            categories, _ => (_, reply) => HelpReply.Write(reply, container))
         { AllowsPipelining = true };
 }

@@ -34,7 +34,7 @@ internal sealed class PubSubCommands(CommandContext context, Channels channels, 
 
     private static LocalCommand<PubSubCommands> Row(string name, int arity,
         Func<PubSubCommands, NodeReplyHandler> run) =>
-        new(name, arity, Flags, AclCategories.None, run) { AllowsPipelining = true, Role = LocalRole.CountSubscribers };
+        new(name, arity, Flags, AclCategories.None, run) { AllowsPipelining = true, ReadsReplicatedState = true };
 
     private void List(CommandArgs args, RespWriter reply, SubscriptionKind kind)
     {

@@ -11,24 +11,39 @@ namespace Redis.Server.Frontend.Commands;
 internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeControl control, ReportedRole role,
     ServerInfo info, ReplicationInfo replicationInfo, Action<bool> requestShutdown)
 {
+    private const CommandFlags Always =
+        CommandFlags.Fast | CommandFlags.Loading | CommandFlags.Stale | CommandFlags.NoBarrier;
     private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.Loading |
         CommandFlags.Stale;
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        new Local("time", 1, CommandFlags.Fast | CommandFlags.Loading | CommandFlags.Stale, AclCategories.None,
+        new Local("time", 1, Always, AclCategories.None,
             _ => Time) { AllowsPipelining = true },
         new Local("info", -1, CommandFlags.Loading | CommandFlags.Stale, AclCategories.Dangerous, self => self.Info)
         {
             InScript = self => self.InfoForScript,
+            // Monitors send a plain INFO, and need it most when commits stall.
+            NeedsAllWritesIf = static args => HasArgument(args, "keyspace"u8),
         },
-        new Local("role", 1,
-            CommandFlags.Fast | CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale,
-            AclCategories.Admin | AclCategories.Dangerous, self => self.Role),
-        new Local("lolwut", -1, CommandFlags.ReadOnly | CommandFlags.Fast, AclCategories.None, self => self.Lolwut),
+        new Local("role", 1, Always | CommandFlags.NoScript, AclCategories.Admin | AclCategories.Dangerous,
+            self => self.Role),
+        new Local("lolwut", -1, CommandFlags.ReadOnly | CommandFlags.Fast | CommandFlags.NoBarrier,
+            AclCategories.None, self => self.Lolwut),
         new Local("shutdown", -1, Admin | CommandFlags.NoMulti | CommandFlags.AllowBusy, AclCategories.None,
-            self => self.Shutdown),
+            self => self.Shutdown) { NeedsAllWritesIf = static args => HasArgument(args, "save"u8) },
     ];
+
+    private static bool HasArgument(CommandArgs args, ReadOnlySpan<byte> word)
+    {
+        for (int i = 1; i < args.Count; i++)
+        {
+            if (args.Is(i, word))
+                return true;
+        }
+
+        return false;
+    }
 
     private static void Time(ClientConnection client, CommandArgs args, RespWriter reply)
     {

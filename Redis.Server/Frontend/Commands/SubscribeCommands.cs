@@ -13,7 +13,7 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
     UserDirectory users, SubscriptionBarrier barrier)
 {
     private const CommandFlags Flags = CommandFlags.PubSub | CommandFlags.NoScript | CommandFlags.Loading |
-        CommandFlags.Stale;
+        CommandFlags.Stale | CommandFlags.NoBarrier;
 
     public static IReadOnlyList<Command> Rows { get; } =
     [

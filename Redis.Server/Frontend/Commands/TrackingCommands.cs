@@ -9,7 +9,8 @@ namespace Redis.Server.Frontend.Commands;
 internal sealed class TrackingCommands(ServerOptions options, Invalidations invalidations, ClientRegistry clients,
     ModuleHooks hooks, GroupClients group, InvalidationRelay relay)
 {
-    private const CommandFlags Flags = CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale;
+    private const CommandFlags Flags = CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale
+        | CommandFlags.NoBarrier;
     private const string NoSuchTarget = "ERR The client ID you want redirect to does not exist";
 
     /// <summary>The command table's rows for these subcommands of CLIENT.</summary>

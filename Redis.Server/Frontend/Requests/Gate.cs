@@ -54,10 +54,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     private AclRights? _plainRights;
     private bool _hasVerdict;
 
-    /// <summary>
-    /// Holds back a request until this node has caught up, if stale ACL users could lead to a wrong decision.
-    /// </summary>
-    public UserBarrier Barrier { get; } = new(node.Options, Scripts.Of(node.Engine), node.Group, node.ReadBarrier,
+    public RequestBarrier Barrier { get; } = new(node.Options, Scripts.Of(node.Engine), node.Group, node.ReadBarrier,
         node.Status);
 
     private bool IsLoggedIn => client.Session.IsAuthenticated || node.Users.AllowsAnonymous;
@@ -195,7 +192,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         bool needsCurrentState =
             (NeedsCurrentUsers(command, args, needsAuth, denial.IsDenied) && node.Users.AreReplicated(node.Status))
             || (!needsAuth && (MayLackMemory(command) || ShowsReplicatedState(command, args)));
-        needsCurrentState |= !needsAuth && (Barrier.MayMissFollowersWrite(command, args) || SeemsReadOnly(command));
+        needsCurrentState |= !needsAuth && (MayMissFollowersWrite(command, args) || SeemsReadOnly(command));
         if (needsCurrentState && Barrier.IsDue)
         {
             client.WaitsFor = WaitReason.Barrier;
@@ -258,6 +255,9 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
                 && (isDenied || node.Users.Replicated.TryFind(UserDirectory.DefaultName, out _))
             : command is LocalCommand local && Barrier.IsDecidedLocally(local, args, client.Session);
 
+    private bool MayMissFollowersWrite(Command command, CommandArgs args) =>
+        command is LocalCommand local && local.NeedsAllWrites(args) && node.Group.MayTrailFollower;
+
     /// <summary>
     /// Whether a local command shows what another node may just have changed. The barrier covers a whole pipeline, such
     /// as the login and the CONFIG GETs with which some clients connect.
@@ -274,7 +274,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
             }
         }
 
-        return command is LocalCommand { Role: LocalRole.CountSubscribers };
+        return command is LocalCommand { ReadsReplicatedState: true };
     }
 
     /// <summary>

@@ -10,7 +10,6 @@ internal enum LocalRole
     DeleteUser,
     Unblock,
     Wait,
-    CountSubscribers,
     GetOptions,
 }
 
@@ -29,6 +28,12 @@ internal abstract class LocalCommand(
     : Command(name, arity, flags | CommandFlags.Local, categories, handler: null, keys)
 {
     public LocalRole Role { get; init; }
+
+    /// <summary>Selects the calls that must see every write acknowledged so far; null if all must.</summary>
+    public CallPredicate? NeedsAllWritesIf { get; init; }
+
+    /// <summary>Whether the reply comes from replicated state, so that a follower must see those writes too.</summary>
+    public bool ReadsReplicatedState { get; init; }
 
     public abstract bool RunsInScripts { get; }
 
@@ -55,6 +60,9 @@ internal abstract class LocalCommand(
 
     /// <summary>Whether a RESP2 client may call it in subscribed mode.</summary>
     public bool IsAllowedToSubscribers { get; init; }
+
+    public bool NeedsAllWrites(CommandArgs args) =>
+        !Has(CommandFlags.NoBarrier) && NeedsAllWritesIf?.Invoke(args) != false;
 
     /// <summary>Takes the handlers from the command's family, which must be among the given ones.</summary>
     public abstract BoundCommand Bind(IEnumerable<object> families);

@@ -11,7 +11,7 @@ namespace Redis.Server.Modules.Sentinel;
 internal sealed class SentinelCommands(ServerOptions options, IGroupView group, ServerApplyLoop applyLoop,
     SentinelView view)
 {
-    private const CommandFlags Flags = CommandFlags.Loading | CommandFlags.Stale;
+    private const CommandFlags Flags = CommandFlags.Loading | CommandFlags.Stale | CommandFlags.NoBarrier;
     private const string NoSuchMaster = "ERR No such master with that name";
 
     private delegate void MasterHandler(ClientConnection client, string name, RespWriter reply);

@@ -22,7 +22,7 @@ internal static class BitmapCommands
         new("bitcount", -2, CommandFlags.ReadOnly, AclCategories.Bitmap, BitCount, Keys.At(1, Reads)),
         new("bitpos", -3, CommandFlags.ReadOnly, AclCategories.Bitmap, BitPos, Keys.At(1, Reads)),
         new("bitop", -4, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.Bitmap, BitOp,
-            Keys.At(2, KeyFlags.Overwrite | KeyFlags.Update), Keys.Range(3, -1, Reads)),
+            Keys.At(2, KeyFlags.Overwrite | KeyFlags.Update), Keys.Range(3, -1, Reads)) { Effect = EffectForm.BitOp },
     ];
 
     public static void SetBit(CommandContext context, CommandArgs args)

@@ -17,14 +17,14 @@ internal static class GeoSearchCommands
     [
         new("geosearch", -7, CommandFlags.ReadOnly, AclCategories.Geo, GeoSearch, Keys.At(1, Reads)),
         new("geosearchstore", -8, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.Geo, GeoSearchStore,
-            Keys.At(1, Stores), Keys.At(2, Reads)),
+            Keys.At(1, Stores), Keys.At(2, Reads)) { Effect = EffectForm.Stored },
         new("georadius", -6, MayStore, AclCategories.Geo, GeoRadius,
             Keys.At(1, Reads), Keys.AfterKeyword("STORE", 6, Stores), Keys.AfterKeyword("STOREDIST", 6, Stores))
-        { KeyParser = static (args, keys) => ParseKeys(args, firstOption: 6, keys) },
+        { Effect = EffectForm.Stored, KeyParser = static (args, keys) => ParseKeys(args, firstOption: 6, keys) },
         new("georadius_ro", -6, CommandFlags.ReadOnly, AclCategories.Geo, GeoRadiusReadOnly, Keys.At(1, Reads)),
         new("georadiusbymember", -5, MayStore, AclCategories.Geo, GeoRadiusByMember,
             Keys.At(1, Reads), Keys.AfterKeyword("STORE", 5, Stores), Keys.AfterKeyword("STOREDIST", 5, Stores))
-        { KeyParser = static (args, keys) => ParseKeys(args, firstOption: 5, keys) },
+        { Effect = EffectForm.Stored, KeyParser = static (args, keys) => ParseKeys(args, firstOption: 5, keys) },
         new("georadiusbymember_ro", -5, CommandFlags.ReadOnly, AclCategories.Geo, GeoRadiusByMemberReadOnly,
             Keys.At(1, Reads)),
     ];

@@ -38,7 +38,7 @@ internal static class HashCommands
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update)),
         new("hincrbyfloat", 4, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Fast, AclCategories.Hash,
             HashCounters.HIncrByFloat,
-            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update)),
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update)) { Effect = EffectForm.Field },
         new("hrandfield", -2, CommandFlags.ReadOnly, AclCategories.Hash, HashIteration.HRandField,
             Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)),
         new("hscan", -3, CommandFlags.ReadOnly, AclCategories.Hash, HashIteration.HScan,

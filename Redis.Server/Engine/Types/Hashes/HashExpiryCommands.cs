@@ -29,7 +29,7 @@ internal static class HashExpiryCommands
         ExpireRow("hexpireat", HExpireAt),
         ExpireRow("hpexpireat", HPExpireAt),
         new("hpersist", -5, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash, HPersist,
-            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update)),
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update)) { Effect = EffectForm.Persisted },
         new("httl", -5, ReadFlags, AclCategories.Hash, HTtl, Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)),
         new("hpttl", -5, ReadFlags, AclCategories.Hash, HPTtl, Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)),
         new("hexpiretime", -5, ReadFlags, AclCategories.Hash, HExpireTime,
@@ -51,7 +51,9 @@ internal static class HashExpiryCommands
         new(name, -6, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash,
             FieldBlock.WithOptionsFirst(handler, 1),
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update))
-        { DeniesOomBefore = GroupVersion.Redis88Details, Traits = CommandTraits.MayGrow };
+        {
+            Effect = EffectForm.FieldExpiries, DeniesOomBefore = GroupVersion.Redis88Details,
+        Traits = CommandTraits.MayGrow, };
 
     private static void HExpire(CommandContext context, CommandArgs args) => Expire(context, args, context.Now, 1000);
 

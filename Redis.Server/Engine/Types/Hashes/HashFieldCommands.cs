@@ -11,14 +11,15 @@ internal static class HashFieldCommands
     [
         new("hgetdel", -5, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash, HGetDel,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete))
-        { Since = GroupVersion.HashFieldCommands },
+        { Effect = EffectForm.FieldExpiries, Since = GroupVersion.HashFieldCommands },
         new("hgetex", -5, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash,
             FieldBlock.WithOptionsFirst(HGetEx, 1),
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update))
-        { Since = GroupVersion.HashFieldCommands, Traits = CommandTraits.MayGrow },
+        { Effect = EffectForm.FieldExpiries, Since = GroupVersion.HashFieldCommands, Traits = CommandTraits.MayGrow },
         new("hsetex", -6, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Fast, AclCategories.Hash,
             FieldBlock.WithOptionsFirst(HSetEx, 2),
-            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update)) { Since = GroupVersion.HashFieldCommands },
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update))
+        { Effect = EffectForm.FieldValues, Since = GroupVersion.HashFieldCommands },
     ];
 
     private static ReadOnlySpan<byte> WrongArity => "ERR wrong number of arguments for 'hsetex' command"u8;

@@ -24,13 +24,13 @@ internal static class HyperLogLogCommands
             PfAdd,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Insert)),
         new("pfcount", -2, CommandFlags.ReadOnly | CommandFlags.MayReplicate, AclCategories.HyperLogLog, PfCount,
-            Keys.Range(1, -1, KeyFlags.ReadWrite | KeyFlags.Access)),
+            Keys.Range(1, -1, KeyFlags.ReadWrite | KeyFlags.Access)) { Effect = EffectForm.ChangedString },
         new("pfmerge", -2, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.HyperLogLog, PfMerge,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Insert),
             Keys.Range(2, -1, KeyFlags.ReadOnly | KeyFlags.Access)),
         new("pfdebug", 3, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Admin, AclCategories.HyperLogLog,
             PfDebug,
-            Keys.At(2, KeyFlags.ReadWrite | KeyFlags.Access)),
+            Keys.At(2, KeyFlags.ReadWrite | KeyFlags.Access)) { Effect = EffectForm.AlwaysVerbatim },
         new("pfselftest", 1, CommandFlags.Admin, AclCategories.HyperLogLog, PfSelfTest),
     ];
 

@@ -19,19 +19,21 @@ internal static class BlockingListCommands
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("blpop", -3, CommandFlags.Write | CommandFlags.Blocking, AclCategories.List, BLPop,
-            Keys.Range(1, -2, SourceKeyFlags)) { InScriptsSince = GroupVersion.BlockingInScripts },
+            Keys.Range(1, -2, SourceKeyFlags))
+        { Effect = EffectForm.Pop, InScriptsSince = GroupVersion.BlockingInScripts },
         new("brpop", -3, CommandFlags.Write | CommandFlags.Blocking, AclCategories.List, BRPop,
-            Keys.Range(1, -2, SourceKeyFlags)) { InScriptsSince = GroupVersion.BlockingInScripts },
+            Keys.Range(1, -2, SourceKeyFlags))
+        { Effect = EffectForm.Pop, InScriptsSince = GroupVersion.BlockingInScripts },
         new("blmove", 6, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Blocking, AclCategories.List, BLMove,
             Keys.At(1, SourceKeyFlags), Keys.At(2, DestinationKeyFlags))
-        { InScriptsSince = GroupVersion.BlockingInScripts },
+        { Effect = EffectForm.Move, InScriptsSince = GroupVersion.BlockingInScripts },
         new("brpoplpush", 4, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Blocking, AclCategories.List,
             BRPopLPush,
             Keys.At(1, SourceKeyFlags), Keys.At(2, DestinationKeyFlags))
-        { InScriptsSince = GroupVersion.BlockingInScripts },
+        { Effect = EffectForm.Move, InScriptsSince = GroupVersion.BlockingInScripts },
         new("blmpop", -5, CommandFlags.Write | CommandFlags.Blocking | CommandFlags.MovableKeys, AclCategories.List,
             BLMPop,
-            Keys.Counted(2, SourceKeyFlags)),
+            Keys.Counted(2, SourceKeyFlags)) { Effect = EffectForm.PopMany },
     ];
 
     private static void BLPop(CommandContext context, CommandArgs args) => Pop(context, args, ListEnd.Head);

@@ -23,7 +23,7 @@ internal static class SetCommands
         new("smembers", 2, CommandFlags.ReadOnly, AclCategories.Set, SMembers,
             Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)),
         new("spop", -2, CommandFlags.Write | CommandFlags.Fast, AclCategories.Set, SetRandom.SPop,
-            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete)),
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete)) { Effect = EffectForm.PoppedMembers },
         new("srandmember", -2, CommandFlags.ReadOnly, AclCategories.Set, SetRandom.SRandMember,
             Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)),
         new("smove", 4, CommandFlags.Write | CommandFlags.Fast, AclCategories.Set, SMove,

@@ -16,13 +16,15 @@ internal static class BlockingSortedSetCommands
     [
         new("bzpopmin", -3, CommandFlags.Write | CommandFlags.Blocking | CommandFlags.Fast, AclCategories.SortedSet,
             BZPopMin,
-            Keys.Range(1, -2, SourceKeyFlags)) { InScriptsSince = GroupVersion.BlockingInScripts },
+            Keys.Range(1, -2, SourceKeyFlags))
+        { Effect = EffectForm.Pop, InScriptsSince = GroupVersion.BlockingInScripts },
         new("bzpopmax", -3, CommandFlags.Write | CommandFlags.Blocking | CommandFlags.Fast, AclCategories.SortedSet,
             BZPopMax,
-            Keys.Range(1, -2, SourceKeyFlags)) { InScriptsSince = GroupVersion.BlockingInScripts },
+            Keys.Range(1, -2, SourceKeyFlags))
+        { Effect = EffectForm.Pop, InScriptsSince = GroupVersion.BlockingInScripts },
         new("bzmpop", -5, CommandFlags.Write | CommandFlags.Blocking | CommandFlags.MovableKeys,
             AclCategories.SortedSet, BZMPop,
-            Keys.Counted(2, SourceKeyFlags)),
+            Keys.Counted(2, SourceKeyFlags)) { Effect = EffectForm.PopMany },
     ];
 
     private static void BZPopMin(CommandContext context, CommandArgs args) => Pop(context, args, isMax: false);

@@ -64,13 +64,15 @@ internal static class SortedSetCommands
             Keys.Counted(1, KeyFlags.ReadOnly | KeyFlags.Access)),
         new("zunionstore", -4, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.MovableKeys,
             AclCategories.SortedSet, SortedSetAlgebra.ZUnionStore,
-            Keys.At(1, KeyFlags.Overwrite | KeyFlags.Update), Keys.Counted(2, KeyFlags.ReadOnly | KeyFlags.Access)),
+            Keys.At(1, KeyFlags.Overwrite | KeyFlags.Update), Keys.Counted(2, KeyFlags.ReadOnly | KeyFlags.Access))
+        { Effect = EffectForm.SortedSetStore },
         new("zinter", -3, CommandFlags.ReadOnly | CommandFlags.MovableKeys, AclCategories.SortedSet,
             SortedSetAlgebra.ZInter,
             Keys.Counted(1, KeyFlags.ReadOnly | KeyFlags.Access)),
         new("zinterstore", -4, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.MovableKeys,
             AclCategories.SortedSet, SortedSetAlgebra.ZInterStore,
-            Keys.At(1, KeyFlags.Overwrite | KeyFlags.Update), Keys.Counted(2, KeyFlags.ReadOnly | KeyFlags.Access)),
+            Keys.At(1, KeyFlags.Overwrite | KeyFlags.Update), Keys.Counted(2, KeyFlags.ReadOnly | KeyFlags.Access))
+        { Effect = EffectForm.SortedSetStore },
         new("zintercard", -3, CommandFlags.ReadOnly | CommandFlags.MovableKeys, AclCategories.SortedSet,
             SortedSetAlgebra.ZInterCard,
             Keys.Counted(1, KeyFlags.ReadOnly | KeyFlags.Access)),

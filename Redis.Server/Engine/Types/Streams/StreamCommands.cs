@@ -14,7 +14,8 @@ internal static class StreamCommands
     [
         new("xadd", -5, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Fast, AclCategories.Stream,
             StreamAdd.XAdd,
-            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update)) { Since = GroupVersion.Streams },
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update))
+        { Effect = EffectForm.StreamEntry, Since = GroupVersion.Streams },
         new("xlen", 2, CommandFlags.ReadOnly | CommandFlags.Fast, AclCategories.Stream, XLen,
             Keys.At(1, KeyFlags.ReadOnly)) { Since = GroupVersion.Streams },
         new("xrange", -4, CommandFlags.ReadOnly, AclCategories.Stream, XRange,
@@ -24,9 +25,11 @@ internal static class StreamCommands
         new("xdel", -3, CommandFlags.Write | CommandFlags.Fast, AclCategories.Stream, XDel,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Delete)) { Since = GroupVersion.Streams },
         new("xtrim", -4, CommandFlags.Write, AclCategories.Stream, XTrim,
-            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Delete)) { Since = GroupVersion.Streams },
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Delete))
+        { Effect = EffectForm.StreamLength, Since = GroupVersion.Streams },
         new("xsetid", -3, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Fast, AclCategories.Stream, XSetId,
-            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update)) { Since = GroupVersion.Streams },
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update))
+        { Effect = EffectForm.AlwaysVerbatim, Since = GroupVersion.Streams },
     ];
 
     private static void XLen(CommandContext context, CommandArgs args)

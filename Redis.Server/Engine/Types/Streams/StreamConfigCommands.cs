@@ -13,9 +13,11 @@ internal static class StreamConfigCommands
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("xcfgset", -2, CommandFlags.Write | CommandFlags.Fast, AclCategories.Stream, XCfgSet,
-            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update)) { Since = GroupVersion.Redis88 },
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update))
+        { Effect = EffectForm.Producers, Since = GroupVersion.Redis88 },
         new("xidmprecord", 5, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Fast, AclCategories.Stream,
-            XIdmpRecord, Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update)) { Since = GroupVersion.Redis88 },
+            XIdmpRecord, Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update))
+        { Effect = EffectForm.Producers, Since = GroupVersion.Redis88 },
     ];
 
     private static void XIdmpRecord(CommandContext context, CommandArgs args)

@@ -14,9 +14,11 @@ internal static class StreamDeleteCommands
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("xdelex", -5, CommandFlags.Write | CommandFlags.Fast, AclCategories.Stream, XDelEx,
-            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Delete)) { Since = GroupVersion.Redis88 },
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Delete))
+        { Effect = EffectForm.StreamRemovals, Since = GroupVersion.Redis88 },
         new("xackdel", -6, CommandFlags.Write | CommandFlags.Fast, AclCategories.Stream, XAckDel,
-            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update | KeyFlags.Delete)) { Since = GroupVersion.Redis88 },
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update | KeyFlags.Delete))
+        { Effect = EffectForm.StreamRemovals, Since = GroupVersion.Redis88 },
     ];
 
     private static void XDelEx(CommandContext context, CommandArgs args)

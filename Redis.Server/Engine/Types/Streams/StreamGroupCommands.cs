@@ -13,19 +13,25 @@ internal static class StreamGroupCommands
         new("xgroup", -2, CommandFlags.None, AclCategories.None,
         [
             new("create", -5, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.Stream, Create,
-                Keys.At(2, KeyFlags.ReadWrite | KeyFlags.Insert)) { Since = GroupVersion.Streams },
+                Keys.At(2, KeyFlags.ReadWrite | KeyFlags.Insert))
+            { Effect = EffectForm.Group, Since = GroupVersion.Streams },
             new("createconsumer", 5, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.Stream, CreateConsumer,
-                Keys.At(2, KeyFlags.ReadWrite | KeyFlags.Insert)) { Since = GroupVersion.Streams },
+                Keys.At(2, KeyFlags.ReadWrite | KeyFlags.Insert))
+            { Effect = EffectForm.AlwaysVerbatim, Since = GroupVersion.Streams },
             new("delconsumer", 5, CommandFlags.Write, AclCategories.Stream, DelConsumer,
-                Keys.At(2, KeyFlags.ReadWrite | KeyFlags.Delete)) { Since = GroupVersion.Streams },
+                Keys.At(2, KeyFlags.ReadWrite | KeyFlags.Delete))
+            { Effect = EffectForm.AlwaysVerbatim, Since = GroupVersion.Streams },
             new("destroy", 4, CommandFlags.Write, AclCategories.Stream, Destroy,
-                Keys.At(2, KeyFlags.ReadWrite | KeyFlags.Delete)) { Since = GroupVersion.Streams },
+                Keys.At(2, KeyFlags.ReadWrite | KeyFlags.Delete))
+            { Effect = EffectForm.AlwaysVerbatim, Since = GroupVersion.Streams },
             new("help", 2, CommandFlags.Loading | CommandFlags.Stale, AclCategories.Stream, Help),
             new("setid", -5, CommandFlags.Write, AclCategories.Stream, SetId,
-                Keys.At(2, KeyFlags.ReadWrite | KeyFlags.Update)) { Since = GroupVersion.Streams },
+                Keys.At(2, KeyFlags.ReadWrite | KeyFlags.Update))
+            { Effect = EffectForm.Group, Since = GroupVersion.Streams },
         ]),
         new("xack", -4, CommandFlags.Write | CommandFlags.Fast, AclCategories.Stream, XAck,
-            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update)) { Since = GroupVersion.Streams },
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update))
+        { Effect = EffectForm.AlwaysVerbatim, Since = GroupVersion.Streams },
     ];
 
     private static void Create(CommandContext context, CommandArgs args)

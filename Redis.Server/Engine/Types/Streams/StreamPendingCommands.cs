@@ -18,10 +18,10 @@ internal static class StreamPendingCommands
             Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)) { Since = GroupVersion.Streams },
         new("xclaim", -6, CommandFlags.Write | CommandFlags.Fast, AclCategories.Stream, XClaim,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update))
-        { Since = GroupVersion.Streams, Traits = CommandTraits.MayGrow },
+        { Effect = EffectForm.None, Since = GroupVersion.Streams, Traits = CommandTraits.MayGrow },
         new("xautoclaim", -6, CommandFlags.Write | CommandFlags.Fast, AclCategories.Stream, XAutoClaim,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Delete))
-        { Since = GroupVersion.Streams, Traits = CommandTraits.MayGrow },
+        { Effect = EffectForm.None, Since = GroupVersion.Streams, Traits = CommandTraits.MayGrow },
     ];
 
     private static void XPending(CommandContext context, CommandArgs args)

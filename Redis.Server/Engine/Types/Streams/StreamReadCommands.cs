@@ -20,6 +20,7 @@ internal static class StreamReadCommands
             AclCategories.Stream, XReadGroup,
             Keys.RangeAfterKeyword("STREAMS", 4, -1, KeyFlags.ReadOnly | KeyFlags.Access, limit: 2))
         {
+            Effect = EffectForm.None,
             Since = GroupVersion.Streams, WaitsIf = StreamReadArguments.HasBlock,
             QuickIf = StreamReadArguments.IsSmallRead, KeyParser = StreamReadArguments.ParseKeys,
             WakesAt = StreamClaimWait.NextTime, Traits = CommandTraits.MayGrow,

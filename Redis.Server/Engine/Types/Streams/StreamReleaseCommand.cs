@@ -23,7 +23,7 @@ internal static class StreamReleaseCommand
     [
         new("xnack", -7, CommandFlags.Write | CommandFlags.Fast, AclCategories.Stream, XNack,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update))
-        { Since = GroupVersion.Redis88, Traits = CommandTraits.MayGrow },
+        { Effect = EffectForm.None, Since = GroupVersion.Redis88, Traits = CommandTraits.MayGrow },
     ];
 
     private static void XNack(CommandContext context, CommandArgs args)

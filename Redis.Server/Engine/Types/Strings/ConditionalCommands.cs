@@ -16,15 +16,17 @@ internal static class ConditionalCommands
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("msetex", -4, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.MovableKeys, AclCategories.String,
-            MSetEx, Keys.Counted(1, KeyFlags.Overwrite | KeyFlags.Update, step: 2)) { Since = GroupVersion.Redis88 },
+            MSetEx, Keys.Counted(1, KeyFlags.Overwrite | KeyFlags.Update, step: 2))
+        { Effect = EffectForm.Strings, Since = GroupVersion.Redis88 },
         new("delex", -2, CommandFlags.Write | CommandFlags.Fast, AclCategories.String, DelEx,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Delete | KeyFlags.VariableFlags))
         {
+            Effect = EffectForm.Expiry,
             Since = GroupVersion.Redis88,
             KeyFlagsOf = static args => (args.Count > 2 ? KeyFlags.ReadWrite : KeyFlags.Remove) | KeyFlags.Delete,
         },
         new("delifeq", 3, CommandFlags.Write | CommandFlags.Fast, AclCategories.String, DelIfEq,
-            Keys.At(1, KeyFlags.Remove | KeyFlags.Delete)) { Since = GroupVersion.Redis88 },
+            Keys.At(1, KeyFlags.Remove | KeyFlags.Delete)) { Effect = EffectForm.Expiry, Since = GroupVersion.Redis88 },
         new("digest", 2, CommandFlags.ReadOnly | CommandFlags.Fast, AclCategories.String, DigestOf,
             Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)) { Since = GroupVersion.Redis88 },
     ];

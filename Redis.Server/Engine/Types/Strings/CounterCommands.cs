@@ -17,7 +17,7 @@ internal static class CounterCommands
         new("decr", 2, Flags, AclCategories.String, Decr, Keys.At(1, Key)),
         new("incrby", 3, Flags, AclCategories.String, IncrBy, Keys.At(1, Key)),
         new("decrby", 3, Flags, AclCategories.String, DecrBy, Keys.At(1, Key)),
-        new("incrbyfloat", 3, Flags, AclCategories.String, IncrByFloat, Keys.At(1, Key)),
+        new("incrbyfloat", 3, Flags, AclCategories.String, IncrByFloat, Keys.At(1, Key)) { Effect = EffectForm.String },
     ];
 
     public static void Incr(CommandContext context, CommandArgs args) => Add(context, args[1], 1);

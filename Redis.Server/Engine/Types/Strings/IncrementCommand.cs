@@ -16,7 +16,8 @@ internal static class IncrementCommand
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("increx", -2, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Fast, AclCategories.String, IncrEx,
-            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update)) { Since = GroupVersion.Redis88 },
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update))
+        { Effect = EffectForm.String, Since = GroupVersion.Redis88 },
     ];
 
     private static void IncrEx(CommandContext context, CommandArgs args)

@@ -16,17 +16,17 @@ internal static class StringCommands
             Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)),
         new("set", -3, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.String, Set,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update | KeyFlags.VariableFlags))
-        { Traits = CommandTraits.MayRunInline, KeyFlagsOf = KeyFlagsOfSet },
+        { Effect = EffectForm.String, Traits = CommandTraits.MayRunInline, KeyFlagsOf = KeyFlagsOfSet },
         new("setnx", 3, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Fast, AclCategories.String, SetNx,
             Keys.At(1, KeyFlags.Overwrite | KeyFlags.Insert)),
         new("setex", 4, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.String, SetEx,
             Keys.At(1, KeyFlags.Overwrite | KeyFlags.Update))
-        { Traits = CommandTraits.MayRunInline },
+        { Effect = EffectForm.String, Traits = CommandTraits.MayRunInline },
         new("psetex", 4, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.String, PSetEx,
             Keys.At(1, KeyFlags.Overwrite | KeyFlags.Update))
-        { Traits = CommandTraits.MayRunInline },
+        { Effect = EffectForm.String, Traits = CommandTraits.MayRunInline },
         new("getex", -2, CommandFlags.Write | CommandFlags.Fast, AclCategories.String, GetEx,
-            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update)),
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update)) { Effect = EffectForm.Expiry },
         new("getdel", 2, CommandFlags.Write | CommandFlags.Fast, AclCategories.String, GetDel,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete)),
         new("getset", 3, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Fast, AclCategories.String, GetSet,

@@ -6,12 +6,9 @@ namespace Redis.Server.Frontend.Commands;
 /// <summary>RAFT.ACCESS: reports this node's authentication settings, so that other nodes can compare theirs.</summary>
 internal sealed class AccessCommand(AccessComparison access)
 {
-    private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti |
-        CommandFlags.Loading | CommandFlags.Stale;
-
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        new LocalCommand<AccessCommand>("raft.access", 1, Flags, AclCategories.None, self => self.Run),
+        new LocalCommand<AccessCommand>("raft.access", 1, RaftCommands.Flags, AclCategories.None, self => self.Run),
     ];
 
     private void Run(ClientConnection client, CommandArgs args, RespWriter reply)

@@ -9,12 +9,10 @@ namespace Redis.Server.Frontend.Commands;
 /// </summary>
 internal sealed class BootstrapCommand(ClusterMembership membership)
 {
-    private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti |
-        CommandFlags.Loading | CommandFlags.Stale;
-
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        new LocalCommand<BootstrapCommand>("raft.bootstrap", 1, Flags, AclCategories.None, self => self.Run),
+        new LocalCommand<BootstrapCommand>("raft.bootstrap", 1, RaftCommands.Flags, AclCategories.None,
+            self => self.Run),
     ];
 
     private void Run(ClientConnection client, CommandArgs args, RespWriter reply)

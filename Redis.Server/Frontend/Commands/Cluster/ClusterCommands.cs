@@ -15,7 +15,7 @@ namespace Redis.Server.Frontend.Commands;
 internal sealed class ClusterCommands(ServerOptions options, Databases databases, IGroupView group,
     ServerApplyLoop applyLoop, NodeStatus nodeStatus, ModuleHooks hooks, ReportedRole role, SlotIndexer slotIndexer)
 {
-    private const CommandFlags Flags = CommandFlags.Loading | CommandFlags.Stale;
+    private const CommandFlags Flags = CommandFlags.Loading | CommandFlags.Stale | CommandFlags.NoBarrier;
     private const int LastSlot = KeySlot.Count - 1;
 
     public static IReadOnlyList<Command> Rows { get; } =
@@ -36,13 +36,14 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
             new Local("keyslot", 3, Flags, AclCategories.None, self => self.ClientIndependent(KeySlotOf)),
             SlotKeysCommand("countkeysinslot", 3, CommandFlags.Stale, self => self.CountKeysInSlot),
             SlotKeysCommand("getkeysinslot", 4, CommandFlags.Stale, self => self.GetKeysInSlot),
-            SlotKeysCommand("slot-stats", -4, Flags, self => self.SlotStats),
+            SlotKeysCommand("slot-stats", -4, CommandFlags.Loading | CommandFlags.Stale, self => self.SlotStats),
         ]),
         new Local("readonly", 1, CommandFlags.Fast | Flags, AclCategories.Connection,
             self => (client, _, reply) => self.SetFollowerReads(client, true, reply)),
         new Local("readwrite", 1, CommandFlags.Fast | Flags, AclCategories.Connection,
             self => (client, _, reply) => self.SetFollowerReads(client, false, reply)),
-        new Local("asking", 1, CommandFlags.Fast, AclCategories.Connection, self => self.Ask) { IsNeverQueued = true },
+        new Local("asking", 1, CommandFlags.Fast | CommandFlags.NoBarrier, AclCategories.Connection, self => self.Ask)
+        { IsNeverQueued = true },
     ];
 
     private delegate void GroupHandler(ClientConnection client, GroupMembers members, CommandArgs args,
@@ -128,7 +129,7 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
     private static Local SlotKeysCommand(
         string name, int arity, CommandFlags flags, Func<ClusterCommands, GroupHandler> handler) =>
         new(name, arity, flags, AclCategories.None, self => self.WhenIndexed(self.RequireMembership(handler(self))))
-        { InTransaction = self => self.RequireMembership(handler(self)) };
+        { InTransaction = self => self.RequireMembership(handler(self)), ReadsReplicatedState = true };
 
     private LocalHandler WhenIndexed(LocalReplyHandler answer)
     {

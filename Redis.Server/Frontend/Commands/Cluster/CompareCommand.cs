@@ -11,11 +11,9 @@ namespace Redis.Server.Frontend.Commands;
 /// </summary>
 internal sealed class CompareCommand(IGroupView group, INodeControl control)
 {
-    private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti |
-        CommandFlags.Loading | CommandFlags.Stale;
-
     public static IReadOnlyList<Command> Rows { get; } =
-        [new LocalCommand<CompareCommand>("raft.compare", 1, Flags, AclCategories.None, self => self.Compare)];
+        [new LocalCommand<CompareCommand>("raft.compare", 1, RaftCommands.Flags, AclCategories.None,
+            self => self.Compare)];
 
     private LocalResult Compare(ClientConnection client, CommandArgs args, RespWriter reply)
     {

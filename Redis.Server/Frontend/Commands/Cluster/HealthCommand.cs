@@ -11,7 +11,7 @@ namespace Redis.Server.Frontend.Commands;
 internal sealed class HealthCommand(ClusterMembership membership)
 {
     private const CommandFlags Flags = CommandFlags.Fast | CommandFlags.NoScript | CommandFlags.Loading
-        | CommandFlags.Stale | CommandFlags.NoAuth | CommandFlags.AllowBusy;
+        | CommandFlags.Stale | CommandFlags.NoAuth | CommandFlags.AllowBusy | CommandFlags.NoBarrier;
 
     public static IReadOnlyList<Command> Rows { get; } =
     [

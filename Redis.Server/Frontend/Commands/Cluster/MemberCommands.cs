@@ -15,13 +15,10 @@ namespace Redis.Server.Frontend.Commands;
 internal sealed class MemberCommands(ServerOptions options, IGroupView group, ClusterMembership membership,
     NodeClient nodeClient, ModuleHooks hooks, ClientDrain drain, ClientCommands clientCommands)
 {
-    private const CommandFlags Flags =
-        CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti | CommandFlags.Loading | CommandFlags.Stale;
-
     private static readonly string[] DrainRequest = ["RAFT.NODE", "DRAIN"];
 
     public static IReadOnlyList<Command> Rows { get; } =
-        [new LocalCommand<MemberCommands>("raft.node", -2, Flags, AclCategories.None, self => self.Node)];
+        [new LocalCommand<MemberCommands>("raft.node", -2, RaftCommands.Flags, AclCategories.None, self => self.Node)];
 
     /// <summary>Passes a request to the cluster's membership, and replies to the client when it is settled.</summary>
     /// <returns>False, because the reply comes later.</returns>

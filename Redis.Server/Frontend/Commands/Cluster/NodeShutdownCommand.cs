@@ -9,11 +9,8 @@ namespace Redis.Server.Frontend.Commands;
 internal sealed class NodeShutdownCommand(IGroupView group, ClusterMembership membership,
     INodeControl control)
 {
-    private const CommandFlags Flags =
-        CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti | CommandFlags.Loading | CommandFlags.Stale;
-
     public static IReadOnlyList<Command> Rows { get; } =
-        [new LocalCommand<NodeShutdownCommand>("raft.nodeshutdown", 2, Flags, AclCategories.None,
+        [new LocalCommand<NodeShutdownCommand>("raft.nodeshutdown", 2, RaftCommands.Flags, AclCategories.None,
             self => self.NodeShutdown)];
 
     private LocalResult NodeShutdown(ClientConnection client, CommandArgs args, RespWriter reply)

@@ -12,8 +12,9 @@ namespace Redis.Server.Frontend.Commands;
 internal sealed class RaftCommands(ServerOptions options, IGroupView group, INodeControl control, NodeStatus nodeStatus,
     ClusterMembership membership)
 {
-    private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti |
-        CommandFlags.Loading | CommandFlags.Stale;
+    /// <summary>The flags of the commands that run or repair the cluster.</summary>
+    public const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti |
+        CommandFlags.Loading | CommandFlags.Stale | CommandFlags.NoBarrier;
     private const int ClusterIdLength = 32;
     private const string JoinFailure = "failed to connect to cluster for join operation, please check logs";
 

@@ -11,11 +11,10 @@ namespace Redis.Server.Frontend.Commands;
 internal sealed class RaftConfigCommand(ServerOptions options, UserDirectory users)
 {
     private const string Prefix = "raft.";
-    private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti |
-        CommandFlags.Loading | CommandFlags.Stale;
 
     public static IReadOnlyList<Command> Rows { get; } =
-        [new LocalCommand<RaftConfigCommand>("raft.config", -2, Flags, AclCategories.None, self => self.Run)];
+        [new LocalCommand<RaftConfigCommand>("raft.config", -2, RaftCommands.Flags, AclCategories.None,
+            self => self.Run)];
 
     private void Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {

@@ -11,7 +11,7 @@ namespace Redis.Server.Frontend.Requests;
 internal sealed class TransactionControl(PipelineContext node, ClientConnection client, RequestPipeline pipeline)
 {
     private const CommandFlags Flags = CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale |
-        CommandFlags.AllowBusy;
+        CommandFlags.AllowBusy | CommandFlags.NoBarrier;
 
     private static readonly byte[] Ok = "+OK\r\n"u8.ToArray();
     private static readonly byte[] Empty = "*0\r\n"u8.ToArray();

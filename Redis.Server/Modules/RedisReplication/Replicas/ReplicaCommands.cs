@@ -15,7 +15,8 @@ internal sealed class ReplicaCommands(CommandContext context, IGroupView group, 
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        new Local("replconf", -1, Admin | CommandFlags.Loading | CommandFlags.Stale | CommandFlags.AllowBusy,
+        new Local("replconf", -1, Admin | CommandFlags.Loading | CommandFlags.Stale | CommandFlags.AllowBusy
+            | CommandFlags.NoBarrier,
             AclCategories.None, self => self.ReplConf),
         new Local("psync", -3, Sync, AclCategories.None, self => self.PSync),
         new Local("sync", 1, Sync, AclCategories.None,

@@ -4,8 +4,8 @@ namespace Redis.Server.Modules.Sharding;
 internal sealed class ImportCommand(IGroupView group, NodeCapacity capacity, ShardingService sharding)
 {
     public static Command Row { get; } = new LocalCommand<ImportCommand>(
-        "raft.import", -5, CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti, AclCategories.None,
-        self => self.Run);
+        "raft.import", -5, CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti | CommandFlags.NoBarrier,
+        AclCategories.None, self => self.Run);
 
     private LocalResult Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {

@@ -2,7 +2,7 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>The subcommands of RAFT.SHARDGROUP that only nodes send. They run on the leader.</summary>
 internal sealed class PeerCommands(CommandContext context, IGroupView group, IReadBarrier readBarrier,
-    ServerApplyLoop applyLoop, ShardingService sharding)
+    ShardingService sharding)
 {
     private const string Invalid = "ERR invalid shard group message";
 
@@ -56,10 +56,7 @@ internal sealed class PeerCommands(CommandContext context, IGroupView group, IRe
         if (words.Count != 3)
             return reply.Fail(Invalid);
 
-        // The follower may have applied its change before this leader, which compares the groups with its own state.
-        bool mayTrail = group.AnnouncedIndex > applyLoop.AppliedIndex;
-        return mayTrail && readBarrier.TryBegin(_ => ShardCommands.Defer(client, WaitAsync()))
-            ? LocalResult.Deferred : ShardCommands.Defer(client, WaitAsync());
+        return ShardCommands.Defer(client, WaitAsync());
 
         async Task<Action<RespWriter>> WaitAsync()
         {

@@ -30,14 +30,18 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
         ("RESUME", "Let a restored or joining group serve without hearing from the others."),
     ];
 
-    private readonly PeerCommands _peers = new(context, group, readBarrier, applyLoop, sharding);
+    private readonly PeerCommands _peers = new(context, group, readBarrier, sharding);
     private readonly CoordinatorCommands _coordinator = new(group, readBarrier, sharding);
     private readonly SlotMigration _slots = new(options, context.Databases, readBarrier, applyLoop, nodeClient,
         sharding);
 
     public static Command Row { get; } = new LocalCommand<ShardGroupCommand>(
         "raft.shardgroup", -2, CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti, AclCategories.None,
-        self => self.Run);
+        self => self.Run)
+    {
+        // The follower that sends AWAIT may have applied its change before this leader.
+        NeedsAllWritesIf = static args => args.Is(1, "await"u8),
+    };
 
     private LocalResult Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {

@@ -8,8 +8,8 @@ internal sealed class SlotScanCommand(ServerOptions options, Databases databases
     IReadBarrier readBarrier, ShardingService sharding)
 {
     public static Command Row { get; } = new LocalCommand<SlotScanCommand>(
-        "raft.scan", 3, CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti, AclCategories.None,
-        self => self.Run);
+        "raft.scan", 3, CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti | CommandFlags.NoBarrier,
+        AclCategories.None, self => self.Run);
 
     private LocalResult Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {

@@ -16,12 +16,13 @@ namespace Redis.Server.Frontend.Requests;
 /// (<see cref="ApplyTimeAclCheck"/>). An OOM error does wait for the barrier, because deletions that this node has not
 /// applied yet may have freed memory.
 /// </para>
+/// <para>A command's row may also ask for it: see <see cref="LocalCommand.NeedsAllWrites"/>.</para>
 /// <para>
 /// Without a leader the barrier is skipped, and the node uses the users that it has. Operators and other nodes must be
 /// able to log in during an outage.
 /// </para>
 /// </remarks>
-internal sealed class UserBarrier(ServerOptions options, Scripts scripts, IGroupView group, IReadBarrier readBarrier,
+internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGroupView group, IReadBarrier readBarrier,
     NodeStatus nodeStatus)
 {
     // A position in the client's input. Requests that end at or before it were sent before the last barrier began, so
@@ -40,13 +41,6 @@ internal sealed class UserBarrier(ServerOptions options, Scripts scripts, IGroup
         return (command.Has(CommandFlags.Admin) || command.Has(CommandFlags.PubSub)) && session.PeerUser is null
             && command != PeerHandshake.Row && !IsClusterUser(session.User);
     }
-
-    /// <summary>
-    /// Whether this is a command such as SAVE or CONFIG REWRITE at a leader that may trail a follower. Operators expect
-    /// the leader to have every acknowledged write. Commands that run or repair the cluster never wait for that.
-    /// </summary>
-    public bool MayMissFollowersWrite(Command command, CommandArgs args) =>
-        command is LocalCommand local && ExpectsAllWrites(local, args) && group.MayTrailFollower;
 
     /// <summary>Records where the next request ends in the client's input.</summary>
     public void SetRequestEnd(long end) => _requestEnd = end;
@@ -71,27 +65,6 @@ internal sealed class UserBarrier(ServerOptions options, Scripts scripts, IGroup
             await passed.Task.WaitAsync(options.Raft.ProxyResponseTimeout, Platform.Time)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
-    }
-
-    private static bool ExpectsAllWrites(LocalCommand command, CommandArgs args) => command.FullName switch
-    {
-        "wait" or "waitaof" => true, // they cover the writes of other connections too
-        "info" => HasArgument(args, "keyspace"u8), // monitors send a plain INFO, and need it most when commits stall
-        "shutdown" => HasArgument(args, "save"u8),
-        "raft.debug" => args.Is(1, "compact"u8) || args.Is(1, "exec"u8),
-        _ => command.Has(CommandFlags.Admin) && !command.Has(CommandFlags.AllowBusy)
-            && !command.FullName.StartsWith("raft.", StringComparison.Ordinal),
-    };
-
-    private static bool HasArgument(CommandArgs args, ReadOnlySpan<byte> word)
-    {
-        for (int i = 1; i < args.Count; i++)
-        {
-            if (args.Is(i, word))
-                return true;
-        }
-
-        return false;
     }
 
     /// <summary>
