@@ -5,6 +5,7 @@ using FsCheck;
 using FsCheck.Fluent;
 using Redis.Server.Engine.Commands;
 using Redis.Server.Frontend.Requests;
+using Redis.Server.Tests.Engine.Scripting;
 using Redis.Server.Tests.Oracle.Families;
 
 namespace Redis.Server.Tests.Simulation;
@@ -88,6 +89,10 @@ internal sealed class Workload
 
         if (features.HasFlag(Features.StoredReplies))
             _mix = [.. _mix, StoredReply, StoredReply];
+
+        // In earlier group versions, these scripts see the collector of their node.
+        if (features.HasFlag(Features.StoredReplies) && !features.HasFlag(Features.Upgrade))
+            _mix = [.. _mix, WastefulScript];
 
         if (features.HasFlag(Features.TinyLimits))
             _mix = [.. _mix, BeyondTinyLimits];
@@ -216,6 +221,15 @@ internal sealed class Workload
         // The rule for caches knows SWAPDB only as a request of its own.
         return call.Name == "swapdb"
             ? [] : [new([.. new Request("EVAL", StoringScript, "1", "sr").Args, .. call.Args])];
+    }
+
+    /// <summary>A generated text stores what it has seen. As a read, it gives one node its own past.</summary>
+    private Request[] WastefulScript()
+    {
+        string script = new WastefulScripts(_random, size: 500).Next();
+        return _random.Next(3) == 0
+            ? [.. Enumerable.Repeat(new Request("EVAL_RO", $"local os = {{clock = gcinfo}} {script}", "0"), 3)]
+            : [new("EVAL", script, "1", "gs", $"{++_counter}")];
     }
 
     private Request[] BeyondTinyLimits() => _random.Next(8) switch

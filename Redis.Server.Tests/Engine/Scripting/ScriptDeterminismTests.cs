@@ -83,12 +83,12 @@ internal sealed class ScriptDeterminismTests
         RunOtherScripts(follower, scripts: 40);
         (leader.Now, follower.Now) = (1, 1);
         Queue<ScriptVerdict> verdicts = new();
-        leader.Scripts.Monitor.Host = new Decider(() =>
+        leader.Scripts.Monitor.Host = new ScriptedVerdicts(() =>
         {
             verdicts.Enqueue(leader.Scripts.Monitor.LocalVerdict);
             return verdicts.Last();
         });
-        follower.Scripts.Monitor.Host = new Decider(verdicts.Dequeue);
+        follower.Scripts.Monitor.Host = new ScriptedVerdicts(verdicts.Dequeue);
         for (int i = 0; i < 2; i++)
         {
             Reply reply = leader.Run("EVAL", script, "0");
@@ -118,24 +118,5 @@ internal sealed class ScriptDeterminismTests
         }
 
         executor.LastEntry = last;
-    }
-
-    private sealed class Decider(Func<ScriptVerdict> decide) : IScriptHost
-    {
-        public long BusyThreshold => long.MaxValue;
-
-        public long Milliseconds => Environment.TickCount64;
-
-        public bool IsLeader => true;
-
-        public ScriptVerdict WaitForVerdict(long entry, int number) => decide();
-
-        public byte[]? WaitForLeaderReply(long entry, int number, byte[] localReply) => localReply;
-
-        public void ServeOtherClients(bool isFirst)
-        {
-        }
-
-        public IReadOnlyList<byte[]> GetCommandArguments() => [];
     }
 }

@@ -43,7 +43,7 @@ internal sealed class ScriptLimitTests
     [Category("Long")]
     public void A_script_that_takes_all_memory_fails(string script)
     {
-        using LocalExecutor local = new() { ScriptInstructions = 100_000_000 };
+        using LocalExecutor local = new();
         Assert.That(local.Run("EVAL", script, "0").AsString,
             Does.Contain("not enough memory").Or.Contain("resulting string too large"));
         Assert.That(local.Run("EVAL", "return 1", "0").AsString, Is.EqualTo("1"));

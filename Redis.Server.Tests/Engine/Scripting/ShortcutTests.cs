@@ -25,13 +25,17 @@ internal sealed class ShortcutTests
     [Test]
     public void AShortcut_AnswersAsThePrelude(
         [Values("tostring", "tonumber", "math.floor", "math.ceil", "math.abs", "math.min", "math.max", "string.sub",
-            "string.format", "table.concat", "table.insert", "function(a, b) return a + b, a - b, a * b, a / b end")]
+            "string.format", "table.concat", "table.insert", "function(a, b) return a + b, a - b, a * b, a / b end",
+            "bit.tobit", "bit.bnot", "bit.bswap", "bit.band", "bit.bor", "bit.bxor", "bit.lshift", "bit.rshift",
+            "bit.arshift", "bit.rol", "bit.ror", "math.sqrt", "math.fmod", "string.len", "string.byte", "string.char",
+            "table.remove")]
         string function)
     {
         string script = $$$"""
             local f, results = {{{function}}}, {}
             local values = {0, -1 / math.huge, 2, -2.5, -0.5, 1e15, -1e300, 0/0, 1/0, '', '-0', '007', '-.25', '3.',
-              '0x10', 'a\0b', '%s:%d%%', '%d%s', '%5s', '%', false, string.rep('x', 4095), redis}
+              '0x10', 'a\0b', '%s:%d%%', '%d%s', '%5s', '%', '%03d|%2X', '%x%06.2f', '%00d', false,
+              string.rep('x', 4095), redis}
             local function value(i)
               if i == -1 then return {'a', 1.5, ''} end
               if i == -2 then return {'a', true} end
@@ -57,7 +61,7 @@ internal sealed class ShortcutTests
         using LocalExecutor node = new();
         string[] Run() => [.. node.Run("EVAL", script, "0").Elements.Select(result => result.AsString)];
         string[] fast = Run();
-        node.UsesScriptShortcuts = false;
+        node.Version = GroupVersion.ScriptShortcuts - 1;
         Assert.That(fast, Has.Length.GreaterThan(700).And.EqualTo(Run()));
     }
 
@@ -73,7 +77,7 @@ internal sealed class ShortcutTests
     {
         using LocalExecutor node = new();
         string direct = node.Run("EVAL", script, "0").ToString();
-        node.UsesScriptShortcuts = false;
+        node.Version = GroupVersion.ScriptShortcuts - 1;
         Assert.That(direct, Is.EqualTo(node.Run("EVAL", script, "0").ToString()));
     }
 
@@ -90,7 +94,6 @@ internal sealed class ShortcutTests
 
     /// <summary>The rounds without shortcuts are those of release 0.3.0.</summary>
     [TestCase(new byte[] { EntryPayload.Version, 4 }, "1213")]
-    [TestCase(new byte[] { EntryPayload.Version, 5 }, "1213")]
     [TestCase(new byte[] { EntryPayload.Version, 5, 1 }, "2585")]
     public void TheEntryThatRaisesTheVersion_DecidesWhereAScriptStops(byte[] entry, string rounds)
     {
@@ -107,30 +110,28 @@ internal sealed class ShortcutTests
     }
 
     [Test]
-    public void ASnapshot_KeepsTheLibrary([Values] bool hasShortcuts)
+    public void ASnapshot_AnnouncesTheShortcuts_OnlyToRelease040([Range(4, 6)] int version)
     {
         CommandTable table = new(Array.Empty<Command>());
         RdbExtras extras = new();
-        new GroupVersionPart(new CommandContext { Table = table, UsesScriptShortcuts = hasShortcuts }).Save(extras);
-        CommandContext loaded = new() { Table = table, UsesScriptShortcuts = !hasShortcuts };
-        new GroupVersionPart(loaded).Restore(extras);
-        Assert.That(loaded.UsesScriptShortcuts, Is.EqualTo(hasShortcuts));
+        new GroupVersionPart(new CommandContext { Table = table, Version = version }).Save(extras);
+        Assert.That(extras.Find("raft-script-shortcuts") is not null, Is.EqualTo(version == 5));
     }
 
     [Test]
-    public void AFunctionLibrary_ThatNeedsTheShortcuts_IsRestoredBeforeTheVersion()
+    public void AFunctionLibrary_ThatNeedsTheShortcuts_IsRestoredBeforeTheVersion([Values(5, 6)] int version)
     {
-        // Plain searches are charged by length, so they use most of the instructions in little time.
-        const string Library = """
+        // Until version 5, plain searches are charged by length, so they use most of the instructions in little time.
+        string library = $"""
             #!lua name=costly
             local long = ('x'):rep(1000000)
-            for i = 1, 1500 do long:find('x', 1, true) end
+            for i = 1, {(version == 5 ? 1500 : 2000)} do long:find('x', 1, true) end
             for i = 1, 20000 do ('%d%d%d%d'):format(i, i, i, i) end
             redis.register_function('f', function() return 7 end)
             """;
-        using LocalExecutor node = new(), restarted = new() { Version = GroupVersion.Oldest };
-        Assert.That(node.Run("FUNCTION", "LOAD", Library).AsString, Is.EqualTo("costly"));
-        Assert.That(restarted.Run("FUNCTION", "LOAD", Library).AsString, Does.Contain("timeout"));
+        using LocalExecutor node = new() { Version = version }, restarted = new() { Version = GroupVersion.Oldest };
+        Assert.That(node.Run("FUNCTION", "LOAD", library).AsString, Is.EqualTo("costly"));
+        Assert.That(restarted.Run("FUNCTION", "LOAD", library).AsString, Does.Contain("timeout"));
         RdbExtras extras = new();
         node.Scripts.Libraries.Save(extras);
         restarted.Scripts.Libraries.Restore(extras);
@@ -148,7 +149,7 @@ internal sealed class ShortcutTests
     {
         using LocalExecutor node = new() { ScriptInstructions = 10_000_000 };
         Assert.That(node.Run("EVAL", script, "0").AsString, Does.Contain(expected));
-        node.UsesScriptShortcuts = false;
+        node.Version = GroupVersion.ScriptShortcuts - 1;
         Assert.That(node.Run("EVAL", script, "0").AsString, Does.Contain(expected));
     }
 
@@ -190,7 +191,7 @@ internal sealed class ShortcutTests
         Assert.That(node.Run("EVAL", "for i = 1, 2e5 do end return 1", "0").AsString,
             Does.Contain("script-max-instructions"), "the next script has its hook");
 
-        node.UsesScriptShortcuts = false;
+        node.Version = GroupVersion.ScriptShortcuts - 1;
         node.Run("EVAL", script, "0");
         Assert.That(node.Run("GET", "k").AsString, Is.EqualTo("v"));
     }

@@ -88,13 +88,6 @@ internal sealed class LocalExecutor : IDisposable
         set => _context.Version = value;
     }
 
-    /// <summary>See <see cref="GroupVersion.ScriptShortcuts"/>.</summary>
-    public bool UsesScriptShortcuts
-    {
-        get => _context.UsesScriptShortcuts;
-        set => _context.UsesScriptShortcuts = value;
-    }
-
     /// <summary>The user that runs requests, as ACL SETUSER rules; null for an unrestricted user.</summary>
     public (string Name, string Rules)? Caller { get; set; }
 

@@ -37,9 +37,6 @@ internal sealed class CommandContext
     /// </summary>
     public int Version { get; set; } = GroupVersion.Newest;
 
-    /// <summary>Whether scripts get the library of <see cref="GroupVersion.ScriptShortcuts"/>.</summary>
-    public bool UsesScriptShortcuts { get => field && Version >= GroupVersion.ScriptShortcuts; set; } = true;
-
     /// <summary>The rest of the replicated state.</summary>
     public ReplicatedState State { get; }
 

@@ -34,6 +34,12 @@ internal struct CurrentRequest()
     /// </summary>
     public bool RepliesToScript { get; set; }
 
+    /// <summary>
+    /// The work of the command that a script is calling, in Lua instructions. A handler adds what it has searched, if
+    /// neither its reply nor the size of its keys shows that. The sum must be the same on every node.
+    /// </summary>
+    public long Work { get; set; }
+
     /// <summary>During a read, the client's WATCHed keys; null if the client cannot watch keys.</summary>
     public WatchSet? Watches { get; set; }
 

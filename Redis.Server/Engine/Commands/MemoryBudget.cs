@@ -80,6 +80,13 @@ internal sealed class MemoryBudget(CommandContext context)
         Members.Smallest is > 0 and long memory ? MaxMemoryFor(memory) : Unlimited);
 
     /// <summary>
+    /// The limit that is in effect for a value of script-max-memory. Lua's memory is outside the managed heap, but in
+    /// the same container, and its garbage and the growth of a table come on top.
+    /// </summary>
+    public long LowerScriptMemory(long limit) => Members.Smallest is > 0 and long memory
+        ? Math.Min(limit, Math.Max(memory / 8, (memory - UsedBytes) / 3)) : limit;
+
+    /// <summary>
     /// The longest reply or request that every node may build now, for a script or a token. A buffer that doubles
     /// briefly takes three times its length. Call it only between commands.
     /// </summary>

@@ -1,3 +1,5 @@
+using Redis.Server.Engine.Formats;
+
 namespace Redis.Server.Engine.Commands;
 
 /// <summary>
@@ -10,9 +12,16 @@ namespace Redis.Server.Engine.Commands;
 /// <param name="IsOutOfMemory">Whether the data exceeded maxmemory when the request was accepted.</param>
 internal readonly record struct ScriptLimits(long Instructions, long Memory, bool IsOutOfMemory)
 {
-    public const long DefaultInstructions = 200_000_000;
+    public const long DefaultInstructions = 1_000_000_000;
 
     public const long DefaultMemory = 256L << 20;
 
     public static ScriptLimits Default { get; } = new(DefaultInstructions, DefaultMemory, false);
+
+    /// <summary>Whether an entry spells out <see cref="Default"/>, which then holds in any version.</summary>
+    public bool IsStated { get; init; }
+
+    /// <summary>The limits that hold in a group version. Earlier releases had a lower default.</summary>
+    public ScriptLimits In(int version) =>
+        version < GroupVersion.ScriptCosts && this == Default ? this with { Instructions = 200_000_000 } : this;
 }

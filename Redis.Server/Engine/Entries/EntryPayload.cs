@@ -62,7 +62,7 @@ internal static class EntryPayload
     /// <summary>
     /// Raises the group version, the feature level that all members support (<see cref="Formats.GroupVersion"/>, one
     /// byte). A node of release 0.1.0 does not know this kind and stops, so it cannot misapply later entries.
-    /// One more byte announces <see cref="Formats.GroupVersion.ScriptShortcuts"/>. From version 6, the leader's memory
+    /// From version 5 one more byte follows, which only release 0.4.0 reads. From version 6, the leader's memory
     /// follows as in <see cref="MemberMemory"/>, so that no write is applied without a limit.
     /// </summary>
     public const byte Version = 20;

@@ -35,6 +35,6 @@ internal static class LimitsPayload
         ByteReader reader = new(payload, 2);
         ScriptLimits limits = new(reader.Long(), reader.Long(), payload[1] != 0);
         payload = payload[HeaderSize..];
-        return limits;
+        return limits with { IsStated = limits == ScriptLimits.Default };
     }
 }

@@ -389,9 +389,6 @@ internal sealed class CommandRunner
                     if (_context.Version < GroupVersion.OrderedRights)
                         ReplicatedUsers.Of(_context).ResetRevision(); // earlier releases have no revision of the users
 
-                    if (payload[1] > _context.Version)
-                        _context.UsesScriptShortcuts = payload.Length > 2;
-
                     if (payload[1] > _context.Version && payload.Length > 3)
                         _context.Budget.Members.Apply(payload[3..]);
 

@@ -60,6 +60,12 @@ internal static class GroupVersion
     /// <summary>The length of the results that a script builds is limited.</summary>
     public const int ScriptResultLimit = 2;
 
+    /// <summary>
+    /// Scripts run in a metered Lua state: work is charged by what it costs, and garbage is collected at the same
+    /// points on all nodes. Their default limit is higher, and math.randomseed starts Redis's sequence.
+    /// </summary>
+    public const int ScriptCosts = 6;
+
     /// <summary>An entry can refuse a blocked command whose user has lost permission.</summary>
     public const int RefusedWaiters = 2;
 
@@ -247,8 +253,8 @@ internal static class GroupVersion
     public const int Reservations = 5;
 
     /// <summary>
-    /// Common library functions take fewer Lua instructions (Shortcuts.lua). Early builds wrote version 5 without this,
-    /// so it also requires a third byte in the entry that raises the version.
+    /// Common library functions take fewer Lua instructions (Shortcuts.lua). Release 0.4.0 also wants a third byte in
+    /// the entry that raises the version, and a field in snapshots. Both are written for it, and never read.
     /// </summary>
     public const int ScriptShortcuts = 5;
 

@@ -23,7 +23,7 @@ internal sealed class GroupVersionPart(CommandContext context) : ISnapshotPart
                 RdbFile.OldVersionRejectionMarker.ToArray());
         }
 
-        if (context.UsesScriptShortcuts)
+        if (context.Version == GroupVersion.ScriptShortcuts)
             extras.Add(ShortcutsField, "1"u8.ToArray());
     }
 
@@ -35,6 +35,5 @@ internal sealed class GroupVersionPart(CommandContext context) : ISnapshotPart
             ? version
             : throw new FormatException($"the cluster runs version {version} of its entries, and this release "
                 + $"knows them up to {GroupVersion.Newest}: start a newer one");
-        context.UsesScriptShortcuts = extras.Find(ShortcutsField) is not null;
     }
 }

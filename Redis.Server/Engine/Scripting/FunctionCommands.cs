@@ -57,7 +57,8 @@ internal static class FunctionCommands
         // Run only the part of the library's code that this function needs, provided that all members support this. All
         // members must switch together, because they must count the same number of Lua instructions.
         bool isPart = context.Version >= GroupVersion.LibraryParts;
-        int code = isPart ? Scripts.Of(context).Libraries.PartFor(found.Library, name) : found.Library.Compiled;
+        FunctionLibraries libraries = Scripts.Of(context).Libraries;
+        int code = isPart ? libraries.PartFor(found.Library, name) : libraries.Whole(found.Library);
         Scripts.Of(context).Engine.RunFunction(code, isPart, name, run, args, keys);
     }
 

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Text;
+using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Scripting.Language;
 
@@ -9,11 +10,13 @@ namespace Redis.Server.Engine.Scripting;
 /// <param name="Name">The library name from the shebang line.</param>
 /// <param name="Code">The source, including the shebang line.</param>
 /// <param name="CodeStart">The offset at which the shebang line ends.</param>
-/// <param name="Compiled">The Lua registry reference of the whole compiled library.</param>
 /// <param name="Functions">The functions that the library registers.</param>
-internal sealed record FunctionLibrary(string Name, byte[] Code, int CodeStart, int Compiled,
+internal sealed record FunctionLibrary(string Name, byte[] Code, int CodeStart,
     IReadOnlyList<RegisteredFunction> Functions)
 {
+    /// <summary>The Lua registry reference of the whole library, or null if it must be compiled again.</summary>
+    public int? Compiled { get; set; }
+
     /// <summary>
     /// The compiled parts, as Lua registry references by function name. A part is the library reduced to the code that
     /// one function needs (<see cref="LibraryPart"/>). It is compiled on that function's first call.
@@ -29,7 +32,7 @@ internal sealed record FunctionLibrary(string Name, byte[] Code, int CodeStart, 
 /// could make replicas diverge. So every FCALL first re-executes the library's top-level code, reduced to the part that
 /// its function needs.
 /// </summary>
-internal sealed class FunctionLibraries(Func<ScriptEngine> engine) : ISnapshotPart
+internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
 {
     // Estimated overhead per library or function: the name string, the object and the dictionary entry.
     private const int EntryBytes = 200;
@@ -72,21 +75,40 @@ internal sealed class FunctionLibraries(Func<ScriptEngine> engine) : ISnapshotPa
     /// </summary>
     public int PartFor(FunctionLibrary library, string function)
     {
+        int whole = Whole(library);
         if (library.Parts.TryGetValue(function, out int part))
             return part;
 
-        part = library.Compiled;
+        part = whole;
         if (LibraryPart.Extract(Encoding.Latin1.GetString(library.Code.AsSpan(library.CodeStart)), function)
             is { } code)
         {
             if (library.PartBytes > Math.Max(MinPartCacheBytes, PartCacheSizeFactor * (long)library.Code.Length))
                 ReleaseParts(library);
-            part = engine().CompileLibrary(Encoding.Latin1.GetBytes(code), out _) ?? part;
+            part = scripts.Engine.CompileLibrary(Encoding.Latin1.GetBytes(code), out _) ?? part;
             library.PartBytes += code.Count(static letter => letter > ' ');
         }
 
         library.Parts[function] = part;
         return part;
+    }
+
+    /// <summary>Returns the Lua registry reference of the whole library.</summary>
+    public int Whole(FunctionLibrary library)
+    {
+        ScriptEngine engine = scripts.Engine;
+        return library.Compiled ??= engine.CompileLibrary(library.Code.AsSpan(library.CodeStart), out string error)
+            ?? throw new NodeFaultException($"The library {library.Name} compiles no more: {error}");
+    }
+
+    /// <summary>Drops the references into a Lua state that is being replaced.</summary>
+    public void ForgetCompiled()
+    {
+        foreach (FunctionLibrary library in _libraries.Values)
+        {
+            library.Parts.Clear();
+            (library.Compiled, library.PartBytes) = (null, 0);
+        }
     }
 
     /// <summary>Loads a library from source that includes the shebang line. Returns null on error.</summary>
@@ -125,7 +147,7 @@ internal sealed class FunctionLibraries(Func<ScriptEngine> engine) : ISnapshotPa
         {
             error = $"ERR Function {taken.Name} already exists";
             conflictingLibrary = _functions[taken.Name].Library.Name;
-            engine().Release(library.Compiled);
+            Release(library);
             return null;
         }
 
@@ -196,7 +218,8 @@ internal sealed class FunctionLibraries(Func<ScriptEngine> engine) : ISnapshotPa
     private void Release(FunctionLibrary library)
     {
         ReleaseParts(library);
-        engine().Release(library.Compiled);
+        if (library.Compiled is { } compiled)
+            scripts.Release(compiled);
     }
 
     private void ReleaseParts(FunctionLibrary library)
@@ -204,7 +227,7 @@ internal sealed class FunctionLibraries(Func<ScriptEngine> engine) : ISnapshotPa
         foreach (int part in library.Parts.Values)
         {
             if (part != library.Compiled)
-                engine().Release(part);
+                scripts.Release(part);
         }
 
         library.Parts.Clear();
@@ -229,17 +252,32 @@ internal sealed class FunctionLibraries(Func<ScriptEngine> engine) : ISnapshotPa
 
     private FunctionLibrary? Build(string name, byte[] code, int codeStart, bool isRequested, out string error)
     {
-        if (engine().CompileLibrary(code.AsSpan(codeStart), out error) is not { } compiled)
+        ScriptEngine engine = scripts.Engine;
+        FunctionLibrary? library = Build(engine, name, code, codeStart, isRequested, out error);
+        if (library is not null || isRequested)
+            return library;
+
+        // The two kinds of engine count differently, and nothing records which of them first loaded the library.
+        using ScriptEngine other = scripts.CreateEngine(!engine.IsMetered);
+        library = Build(other, name, code, codeStart, isRequested, out error);
+        library?.Compiled = null;
+        return library;
+    }
+
+    private static FunctionLibrary? Build(ScriptEngine engine, string name, byte[] code, int codeStart,
+        bool isRequested, out string error)
+    {
+        if (engine.CompileLibrary(code.AsSpan(codeStart), out error) is not { } compiled)
         {
             error = $"ERR Error compiling function: {error}";
             return null;
         }
 
-        IReadOnlyList<RegisteredFunction>? functions = engine().LoadLibrary(compiled, isRequested, out error);
+        IReadOnlyList<RegisteredFunction>? functions = engine.LoadLibrary(compiled, isRequested, out error);
         if (functions is { Count: > 0 })
-            return new FunctionLibrary(name, code, codeStart, compiled, functions);
+            return new FunctionLibrary(name, code, codeStart, functions) { Compiled = compiled };
         error = functions is null ? $"ERR Error registering functions: {error}" : "ERR No functions registered";
-        engine().Release(compiled);
+        engine.Release(compiled);
         return null;
     }
 }

@@ -6,7 +6,8 @@ namespace Redis.Server.Engine.Scripting;
 /// <param name="lua">The script's stack.</param>
 /// <param name="reply">The writer for the client's reply, in the client's RESP version.</param>
 /// <param name="version">The RESP version that the script selected with redis.setresp.</param>
-internal ref struct LuaToReply(LuaThread lua, RespWriter reply, int version)
+/// <param name="limitsWork">Whether <see cref="MaxWork"/> holds.</param>
+internal ref struct LuaToReply(LuaThread lua, RespWriter reply, int version, bool limitsWork)
 {
     private const int MaxDepth = 2000;
 
@@ -15,17 +16,25 @@ internal ref struct LuaToReply(LuaThread lua, RespWriter reply, int version)
     private const int MaxDepthErrors = 10_000;
     private const int MaxReplyLength = 512 << 20;
 
+    // A few tables that refer to each other make a huge reply. Only the client's node converts it, so the work cannot
+    // count for the script. It has this limit of its own, in the same unit.
+    private const long MaxWork = 250_000_000;
+    private const int ValueCost = 3;
+    private const int TableCost = 40;
+
     // The writer's length before this reply.
     private readonly int _start = reply.Length;
 
     private int _depthErrors;
+    private long _work;
 
     /// <summary>
     /// Whether to stop converting: the reply has exceeded a limit of this class, or the writer has dropped it as too
     /// long.
     /// </summary>
     private readonly bool IsFull =>
-        reply.IsDropped || _depthErrors > MaxDepthErrors || reply.Length - _start > MaxReplyLength;
+        reply.IsDropped || _depthErrors > MaxDepthErrors || reply.Length - _start > MaxReplyLength
+        || (limitsWork && _work > MaxWork);
 
     /// <summary>Writes the value on top of the stack and pops it.</summary>
     public void Write()
@@ -53,6 +62,7 @@ internal ref struct LuaToReply(LuaThread lua, RespWriter reply, int version)
             return;
         }
 
+        _work += lua.TypeOf(-1) == LuaType.Table ? TableCost : ValueCost;
         switch (lua.TypeOf(-1))
         {
             case LuaType.String:
@@ -164,6 +174,7 @@ internal ref struct LuaToReply(LuaThread lua, RespWriter reply, int version)
 
     private void WriteMap(int depth)
     {
+        _work += lua.Capacity(-1) / 2;
         int headerOffset = reply.BeginDeferred();
         int count = 0;
         lua.PushNil();
@@ -180,6 +191,7 @@ internal ref struct LuaToReply(LuaThread lua, RespWriter reply, int version)
 
     private void WriteSet(int depth)
     {
+        _work += lua.Capacity(-1) / 2;
         int headerOffset = reply.BeginDeferred();
         int count = 0;
         lua.PushNil();

@@ -7,6 +7,8 @@ internal static class Prelude
 
     public static byte[] Shortcuts { get; } = Read("Shortcuts.lua");
 
+    public static byte[] Metered { get; } = Read("Metered.lua");
+
     private static byte[] Read(string name)
     {
         using Stream stream = typeof(Prelude).Assembly.GetManifestResourceStream(name)!;

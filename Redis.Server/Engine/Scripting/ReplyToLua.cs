@@ -1,10 +1,11 @@
 using System.Buffers.Text;
+using Redis.Server.Engine.Scripting.Libraries;
 using Redis.Server.Engine.Scripting.Lua;
 
 namespace Redis.Server.Engine.Scripting;
 
 /// <summary>Converts a command's RESP reply to a Lua value, as Redis does (redisProtocolToLuaType).</summary>
-internal ref struct ReplyToLua(LuaThread lua, ReadOnlySpan<byte> reply)
+internal ref struct ReplyToLua(LuaMachine machine, LuaThread lua, ReadOnlySpan<byte> reply)
 {
     private readonly ReadOnlySpan<byte> _reply = reply;
     private int _position;
@@ -12,6 +13,7 @@ internal ref struct ReplyToLua(LuaThread lua, ReadOnlySpan<byte> reply)
     /// <summary>Parses the next RESP value and pushes it onto the Lua stack.</summary>
     public void Push()
     {
+        machine.Spend(LuaArguments.ValueCost * 2);
         char kind = (char)_reply[_position++];
         ReadOnlySpan<byte> line = Line();
         if (kind == ':')

@@ -177,6 +177,13 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
     public bool IsNearEviction(CachedScript script) => script.LruNode is not null && _lru.Count > MaxEvalScripts / 2
         && _uses - script.LastUse > MaxEvalScripts / 2;
 
+    /// <summary>Drops the references into a Lua state that is being replaced.</summary>
+    public void ForgetCompiled()
+    {
+        foreach (CachedScript script in _scripts.Values)
+            script.Compiled = null;
+    }
+
     public void Clear()
     {
         foreach (CachedScript script in _scripts.Values)

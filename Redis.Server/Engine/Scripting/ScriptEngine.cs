@@ -15,7 +15,8 @@ namespace Redis.Server.Engine.Scripting;
 /// Redis scripts are Lua 5.1, and are translated to run on Lua 5.4. The prelude (Prelude.lua) sets up their sandbox. A
 /// script must behave identically on all replicas, so newer behavior is switched on only by the group version, the
 /// feature level that all members of the Raft group support. One such feature is "portable" math, which uses this
-/// server's own functions instead of the platform's C library.
+/// server's own functions instead of the platform's C library. From <see cref="GroupVersion.ScriptCosts"/> on, a new
+/// engine with a metered state takes over. It is built with all features on, so it has no trace of earlier versions.
 /// </remarks>
 internal sealed class ScriptEngine : IDisposable
 {
@@ -25,9 +26,15 @@ internal sealed class ScriptEngine : IDisposable
     // The instruction limit for compiling and for loading libraries, which script-max-instructions does not cover.
     private const long SetupInstructions = 100_000_000;
 
+    // In a metered state: the cost of compiling a chunk and each of its bytes, and the managed memory for each byte.
+    private const int ChunkCost = 2000;
+    private const int SourceByteCost = 30;
+    private const int MemoryPerSourceByte = 16;
+
     private readonly CommandContext _context;
     private readonly ScriptMonitor _monitor;
-    private readonly LuaMachine _machine = new();
+    private readonly LuaMachine _machine;
+    private readonly Func<long> _measureBufferLimit;
     private readonly RedisLibrary _redis;
     private readonly JsonLibrary _json;
     private readonly MathLibrary _math;
@@ -52,6 +59,9 @@ internal sealed class ScriptEngine : IDisposable
     private readonly int _toggleShortcuts;
     private bool _hasShortcuts;
 
+    // The environment of the chunks that the running script loads.
+    private int _chunkEnvironment;
+
     // Lua code runs in three situations: loading a library, running a function, and running a script. Each of the next
     // three arrays refers to one Lua table per situation. _versionTables has the tables that hold REDIS_VERSION, and
     // _globals has the tables of globals. _serverAliases has the "redis" tables that the global "server" refers to.
@@ -66,18 +76,19 @@ internal sealed class ScriptEngine : IDisposable
     // because it may run before and after the group version is raised.
     private readonly Dictionary<int, int> _portableVariants = [];
 
-    public ScriptEngine(CommandContext context, ScriptMonitor monitor, Action<int, string> log)
+    public ScriptEngine(CommandContext context, ScriptMonitor monitor, Action<int, string> log, bool isMetered)
     {
+        _machine = new LuaMachine(isMetered);
         _context = context;
         _monitor = monitor;
+        _measureBufferLimit = context.Budget.MeasureBufferLimit;
         _machine.OnPoll = monitor.OnPoll;
         _machine.OnPause = monitor.OnPause;
         _redis = new RedisLibrary(_machine, context, log);
         _json = new JsonLibrary(_machine);
-        _math = new MathLibrary(() => context.Step.Random);
-        foreach (string library in new[] { "base", "string", "table", "math", "coroutine" })
-            _machine.OpenLibrary(library);
+        _math = new MathLibrary(_machine, () => context.Step.Random);
         LuaThread lua = _machine.Script;
+        int? completeMetered = isMetered ? PrepareMetered(lua) : null;
         if (!LuaMachine.Load(lua, Prelude.Text, LuaMachine.PreludeChunk))
             throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
         PushHostFunctions(lua);
@@ -106,7 +117,7 @@ internal sealed class ScriptEngine : IDisposable
         // must be the same on old and new members (see ObjectSpace).
         lua.PushReference(preparePortable);
         lua.NewTable();
-        Add(lua, MathLibrary.PortableFunctions);
+        Add(lua, _math.PortableFunctions);
         if (_machine.Run(1, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
             throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
         _instantiatePortable = lua.CreateReference();
@@ -118,9 +129,14 @@ internal sealed class ScriptEngine : IDisposable
         _json.Options.ArrayMetatable = lua.CreateReference();
         _useRedis88Details = lua.CreateReference();
         _toggleShortcuts = PrepareShortcuts(lua);
+        if (completeMetered is { } complete)
+            CompleteMetered(lua, complete);
         _machine.Reset();
         _machine.CompleteSetup();
     }
+
+    /// <inheritdoc cref="LuaMachine.IsMetered"/>
+    public bool IsMetered => _machine.IsMetered;
 
     /// <summary>Whether the running script has called a write command.</summary>
     public bool HasWritten => _redis.Run.HasWritten;
@@ -130,6 +146,8 @@ internal sealed class ScriptEngine : IDisposable
 
     /// <summary>The size of the Lua heap in bytes.</summary>
     public long UsedMemory => _machine.UsedMemory;
+
+    private bool IsOutOfMemory => _machine.IsOutOfMemory || _monitor.LastVerdict == ScriptVerdict.OutOfMemory;
 
     /// <summary>
     /// Compiles an EVAL script. Returns a reference for <see cref="RunScript"/>, or null with Lua's error message.
@@ -160,7 +178,7 @@ internal sealed class ScriptEngine : IDisposable
     public void RunScript(int reference, string name, ScriptRun run, CommandArgs args, int keys)
     {
         LuaThread lua = _machine.Script;
-        PushEntryPoint(_startScript, reference, _context.Version, _context.UsesScriptShortcuts);
+        PushEntryPoint(_startScript, reference, _context.Version);
         Execute(lua, 1, name, isFunction: false, run, args, keys);
     }
 
@@ -178,7 +196,7 @@ internal sealed class ScriptEngine : IDisposable
     {
         LuaThread lua = _machine.Script;
         _registered.Clear();
-        PushEntryPoint(isPart ? _startPart : _startFunction, library, _context.Version, _context.UsesScriptShortcuts);
+        PushEntryPoint(isPart ? _startPart : _startFunction, library, _context.Version);
         lua.Push(name);
         Execute(lua, 2, name, isFunction: true, run, args, keys);
     }
@@ -192,12 +210,14 @@ internal sealed class ScriptEngine : IDisposable
     /// <param name="error">The error message, if loading failed.</param>
     public IReadOnlyList<RegisteredFunction>? LoadLibrary(int library, bool isRequested, out string error)
     {
-        LuaOutcome outcome =
-            RunLibrary(library, isRequested, _context.Version, _context.UsesScriptShortcuts, out error);
+        LuaOutcome outcome = RunLibrary(library, isRequested, _context.Version, out error);
 
         // The shortcuts change instruction counts, and nothing records whether a restored library first ran with them.
-        if (!isRequested && outcome == LuaOutcome.Stopped)
-            outcome = RunLibrary(library, isRequested, GroupVersion.Newest, !_context.UsesScriptShortcuts, out error);
+        if (!isRequested && outcome == LuaOutcome.Stopped && !IsMetered)
+        {
+            outcome = RunLibrary(library, isRequested, GroupVersion.ScriptShortcuts - (_hasShortcuts ? 1 : 0),
+                out error);
+        }
 
         return outcome == LuaOutcome.Returned ? [.. _registered] : null;
     }
@@ -208,24 +228,27 @@ internal sealed class ScriptEngine : IDisposable
         _redis.Dispose();
     }
 
-    private LuaOutcome RunLibrary(int library, bool isRequested, int version, bool hasShortcuts, out string error)
+    private LuaOutcome RunLibrary(int library, bool isRequested, int version, out string error)
     {
         LuaThread lua = _machine.Script;
         _registered.Clear();
-        PushEntryPoint(_startLibrary, library, version, hasShortcuts);
+        PushEntryPoint(_startLibrary, library, version);
         Begin(new ScriptRun(IsReadOnly: true, IsOverMaxMemory: false));
         if (!isRequested)
+            _machine.MeasureBufferLimit = null;
+        if (!isRequested && !IsMetered)
             SetRedisVersion(RedisVersion.Text); // a snapshot may carry a newer group version than the current one
 
         if (isRequested)
             _monitor.Begin(this, "", isFunction: true);
-        LuaOutcome outcome = _machine.Run(1, SetupInstructions, ScriptLimits.DefaultMemory);
+        LuaOutcome outcome = _machine.Run(1, SetupInstructions,
+            isRequested ? _context.Budget.LowerScriptMemory(ScriptLimits.DefaultMemory) : ScriptLimits.DefaultMemory);
         _monitor.End();
         error = outcome switch
         {
             LuaOutcome.Returned => "",
             LuaOutcome.Failed => ScriptErrors.TextOf(lua),
-            _ when _monitor.LastVerdict == ScriptVerdict.OutOfMemory => "ERR not enough memory",
+            _ when IsOutOfMemory => "ERR not enough memory",
             _ => "ERR FUNCTION LOAD timeout",
         };
         _machine.Reset();
@@ -236,9 +259,21 @@ internal sealed class ScriptEngine : IDisposable
     /// Switches Lua's built-in libraries to the behavior of the given group version. Then pushes an entry function of
     /// Prelude.lua, and the compiled code as its argument.
     /// </summary>
-    private void PushEntryPoint(int entryPoint, int code, int version, bool hasShortcuts)
+    private void PushEntryPoint(int entryPoint, int code, int version)
     {
+        if (!IsMetered)
+            SwitchTo(version);
         LuaThread lua = _machine.Script;
+        lua.PushReference(entryPoint);
+        lua.PushReference(_math.IsPortable && _portableVariants.TryGetValue(code, out int variant) ? variant : code);
+
+        // In old entries, a function could read the KEYS and ARGV of this node's last script through loadstring.
+        _chunkEnvironment = IsMetered && entryPoint != _startScript ? _functionEnvironment : _scriptEnvironment;
+    }
+
+    private void SwitchTo(int version)
+    {
+        bool hasShortcuts = version >= GroupVersion.ScriptShortcuts;
 
         // The shortcuts cover functions of the other two switches, so they are the first to go and the last to come.
         if (_hasShortcuts && !hasShortcuts)
@@ -254,9 +289,6 @@ internal sealed class ScriptEngine : IDisposable
 
         if (hasShortcuts && !_hasShortcuts)
             _hasShortcuts = Switch(_toggleShortcuts, true);
-
-        lua.PushReference(entryPoint);
-        lua.PushReference(isPortable && _portableVariants.TryGetValue(code, out int variant) ? variant : code);
     }
 
     /// <summary>Calls a prelude function that switches a feature on or off, and returns the new setting.</summary>
@@ -272,11 +304,13 @@ internal sealed class ScriptEngine : IDisposable
 
     private void Begin(ScriptRun run)
     {
-        SetRedisVersion(RedisVersion.ForScripts(_context.Version));
+        if (!IsMetered)
+            SetRedisVersion(RedisVersion.ForScripts(_context.Version));
         _machine.Begin();
         // Release 0.1.0 has no limit on result size, so a script in a log entry is limited only from a later group
         // version on.
         _machine.LimitsResultLength = !_context.Step.IsApplying || _context.Version >= GroupVersion.ScriptResultLimit;
+        _machine.MeasureBufferLimit = _measureBufferLimit;
         _machine.StopsByErrors = _hasShortcuts;
         _redis.Begin(run);
         _json.Begin();
@@ -334,7 +368,8 @@ internal sealed class ScriptEngine : IDisposable
         bool wasInTransaction = _context.Request.IsInTransaction;
         _context.Request.IsInTransaction = true;
         int database = _context.Keyspace.Number;
-        ScriptLimits limits = _context.Request.ScriptLimits;
+        ScriptLimits limits = _context.Request.ScriptLimits.In(_context.Version);
+        limits = limits with { Memory = _context.Budget.LowerScriptMemory(limits.Memory) };
         _monitor.Begin(this, name, isFunction);
         LuaOutcome outcome = _machine.Run(arguments + 2, limits.Instructions, limits.Memory);
         _monitor.End();
@@ -348,7 +383,7 @@ internal sealed class ScriptEngine : IDisposable
             case LuaOutcome.Failed:
                 WriteError(ScriptErrors.TextOf(lua), name, ScriptErrors.IsCounted(lua));
                 break;
-            case LuaOutcome.Stopped when _monitor.LastVerdict == ScriptVerdict.OutOfMemory:
+            case LuaOutcome.Stopped when IsOutOfMemory:
                 WriteError(
                     $"ERR Script stopped: not enough memory, it may use {limits.Memory} bytes (script-max-memory).",
                     name);
@@ -372,7 +407,7 @@ internal sealed class ScriptEngine : IDisposable
         lua.Top = Math.Min(lua.Top, 1);
         if (lua.Top == 0)
             lua.PushNil();
-        new LuaToReply(lua, _context.Reply, _redis.Version).Write();
+        new LuaToReply(lua, _context.Reply, _redis.Version, IsMetered).Write();
     }
 
     private void WriteError(string error, string name, bool isCounted = false)
@@ -414,6 +449,8 @@ internal sealed class ScriptEngine : IDisposable
         if (!TryLoad(lua, Encoding.Latin1.GetString(code), chunk, "@" + chunk, environment, isPortable, out error))
         {
             lua.Top = top;
+            if (IsMetered)
+                _machine.Reset(); // nothing else collects the parser's garbage
             return null;
         }
 
@@ -445,9 +482,9 @@ internal sealed class ScriptEngine : IDisposable
             return false;
         }
 
-        // A chunk takes its globals from registry slot 2 (LUA_RIDX_GLOBALS) at load time.
+        // A chunk takes its globals from the registry at load time.
         lua.PushReference(environment);
-        lua.SetRaw(LuaApi.RegistryIndex, 2);
+        lua.SetRaw(LuaApi.RegistryIndex, LuaApi.Globals);
         if (LuaMachine.Load(lua, Encoding.Latin1.GetBytes(translated), name))
             return true;
         error = Encoding.Latin1.GetString(lua.Bytes(-1));
@@ -458,11 +495,28 @@ internal sealed class ScriptEngine : IDisposable
     /// <summary>Compiles a string for Lua's loadstring and load.</summary>
     private int LoadText(LuaThread lua)
     {
+        if (IsMetered)
+        {
+            _machine.CheckResult((long)lua.Bytes(1).Length * MemoryPerSourceByte);
+            _machine.Spend(ChunkCost + (long)lua.Bytes(1).Length * SourceByteCost + lua.Bytes(2).Length);
+        }
+
         string code = Encoding.Latin1.GetString(LuaArguments.Text(lua, 1, "loadstring"));
         string name = Encoding.Latin1.GetString(LuaArguments.Text(lua, 2, "loadstring"));
         _machine.Charge(lua, code.Length);
-        if (TryLoad(lua, code, ChunkNames.Format(name), name, _scriptEnvironment, _math.IsPortable, out string error))
-            return 1;
+        _machine.IsCompiling = true;
+        string error;
+        try
+        {
+            if (TryLoad(lua, code, ChunkNames.Format(name), name, _chunkEnvironment, _math.IsPortable, out error))
+                return 1;
+        }
+        finally
+        {
+            _machine.IsCompiling = false;
+        }
+
+        _machine.Spend(ChunkCost * 2); // the translator's exception
         lua.PushNil();
         lua.Push(error);
         return 2;
@@ -471,6 +525,7 @@ internal sealed class ScriptEngine : IDisposable
     /// <summary>Called from Lua for redis.register_function, with the name, flags and description.</summary>
     private int Register(LuaThread lua)
     {
+        _machine.Spend(100L + lua.Bytes(1).Length + lua.Bytes(2).Length + lua.Bytes(3).Length);
         string? description = lua.TypeOf(3) == LuaType.String ? Encoding.Latin1.GetString(lua.Bytes(3)) : null;
         ScriptHeader.ParseFlags(
             Encoding.Latin1.GetString(lua.Bytes(2)).Split(' ', StringSplitOptions.RemoveEmptyEntries),
@@ -480,19 +535,26 @@ internal sealed class ScriptEngine : IDisposable
     }
 
     /// <summary>Called from Lua to reword an error message of Lua 5.4 as Lua 5.1 would.</summary>
-    private static int FixMessage(LuaThread lua)
+    private int FixMessage(LuaThread lua)
     {
-        lua.Push(ScriptErrors.ToLua51Message(Encoding.Latin1.GetString(lua.Bytes(1)), LuaMachine.FindLocation(lua)));
+        LuaLocation? location = LuaMachine.FindLocation(lua);
+        ChargeLocation(location, lua.Bytes(1).Length);
+        lua.Push(ScriptErrors.ToLua51Message(Encoding.Latin1.GetString(lua.Bytes(1)), location));
         return 1;
     }
+
+    // The source of a loaded chunk may be its whole text.
+    private void ChargeLocation(LuaLocation? location, int messageLength) =>
+        _machine.Spend(300 + ((location?.Source.Length ?? 0) + (long)messageLength) / 2);
 
     /// <summary>
     /// Returns three values for error messages: the "chunk:line: " prefix of the calling script, whether the call used
     /// method syntax, and the name of the called function ("" if unknown).
     /// </summary>
-    private static int Where(LuaThread lua)
+    private int Where(LuaThread lua)
     {
         LuaLocation? location = LuaMachine.FindCaller(lua);
+        ChargeLocation(location, 0);
         lua.Push(location is { } found ? $"{found.ShortSource}:{found.Line}: " : "");
         lua.Push(location is { IsMethodCall: true });
         lua.Push(location is null ? "?" : location.Value.CalledName ?? "");
@@ -522,7 +584,7 @@ internal sealed class ScriptEngine : IDisposable
 
     private int ChargeInstructions(LuaThread lua)
     {
-        _machine.Charge(lua, (long)lua.Number(1));
+        _machine.Charge(lua, IsMetered ? Math.Max((long)lua.Number(1), 0) : (long)lua.Number(1));
         return 0;
     }
 
@@ -550,6 +612,31 @@ internal sealed class ScriptEngine : IDisposable
         lua.Pop();
     }
 
+    /// <summary>Runs Metered.lua, and returns the reference of its part that follows the prelude.</summary>
+    private int PrepareMetered(LuaThread lua)
+    {
+        if (!LuaMachine.Load(lua, Prelude.Metered, LuaMachine.PreludeChunk))
+            throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
+        lua.NewTable();
+        Add(lua, [.. new StringLibrary(_machine).Functions, ("spend", ChargeInstructions), ("adopt", _machine.Adopt)]);
+        if (_machine.Run(1, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
+            throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
+        return lua.CreateReference();
+    }
+
+    private void CompleteMetered(LuaThread lua, int complete)
+    {
+        lua.PushReference(complete);
+        lua.PushReference(_globals[2]);
+        lua.PushReference(_globals[1]);
+        if (_machine.Run(2, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
+            throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
+
+        // This comes last, because objects that are created after a switch have no fixed addresses.
+        SwitchTo(GroupVersion.ScriptCosts);
+        SetRedisVersion(RedisVersion.ForScripts(GroupVersion.ScriptCosts));
+    }
+
     /// <summary>Runs Shortcuts.lua, and returns the reference of the function that switches them on or off.</summary>
     private int PrepareShortcuts(LuaThread lua)
     {
@@ -563,7 +650,7 @@ internal sealed class ScriptEngine : IDisposable
         AddDirect("string.", new StringLibrary(_machine).Functions.Where(row => row.Name is "find" or "match"));
         lua.NewTable();
         Shortcuts shortcuts = new(_machine);
-        AddDirect("", shortcuts.Functions);
+        AddDirect("", IsMetered ? [.. shortcuts.Functions, .. shortcuts.MeteredFunctions] : shortcuts.Functions);
         lua.NewTable();
         Add(lua, [("fix", FixMessage), ("caught", shortcuts.Caught), ("charge_coroutine", shortcuts.ChargeCoroutine)]);
         lua.PushReference(_globals[2]);

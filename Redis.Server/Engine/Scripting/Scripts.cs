@@ -1,5 +1,6 @@
 using System.Text;
 using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Scripting.Language;
 
 namespace Redis.Server.Engine.Scripting;
@@ -16,8 +17,8 @@ internal sealed class Scripts : IDisposable
     {
         Context = context;
         Monitor = new ScriptMonitor(context);
-        Cache = new ScriptCache(compiled => Engine.Release(compiled));
-        Libraries = new FunctionLibraries(() => Engine);
+        Cache = new ScriptCache(Release);
+        Libraries = new FunctionLibraries(this);
     }
 
     /// <summary>Receives the level (0 to 3) and message of each redis.log call.</summary>
@@ -33,8 +34,25 @@ internal sealed class Scripts : IDisposable
 
     public FunctionLibraries Libraries { get; }
 
-    /// <summary>The Lua engine, created on first use.</summary>
-    public ScriptEngine Engine => _engine ??= new ScriptEngine(Context, Monitor, (level, text) => Log(level, text));
+    /// <summary>
+    /// The Lua engine of the group version, created on first use. A new engine ends all references to compiled code, so
+    /// get the engine before any of them.
+    /// </summary>
+    public ScriptEngine Engine
+    {
+        get
+        {
+            bool isMetered = Context.Version >= GroupVersion.ScriptCosts;
+            if (_engine?.IsMetered == isMetered)
+                return _engine;
+            ScriptEngine? old = _engine;
+            Volatile.Write(ref _engine, CreateEngine(isMetered));
+            Cache.ForgetCompiled();
+            Libraries.ForgetCompiled();
+            old?.Dispose();
+            return _engine;
+        }
+    }
 
     /// <summary>The memory use of script and library sources, which counts toward used_memory. Thread-safe.</summary>
     public long Bytes => Cache.Bytes + Libraries.Bytes;
@@ -50,10 +68,11 @@ internal sealed class Scripts : IDisposable
     public int? Compile(CachedScript script, out string error)
     {
         error = "";
+        ScriptEngine engine = Engine;
         if (script.Compiled is null)
         {
             ReadOnlySpan<byte> code = script.Body.AsSpan(script.Header.CodeStart);
-            script.Compiled = Engine.CompileScript(code, out error);
+            script.Compiled = engine.CompileScript(code, out error);
 
             // The script is read-only if its source reveals every command that it calls, and all of them are reads.
             script.IsInferredReadOnly = script.Compiled is not null
@@ -62,6 +81,12 @@ internal sealed class Scripts : IDisposable
 
         return script.Compiled;
     }
+
+    public ScriptEngine CreateEngine(bool isMetered) =>
+        new(Context, Monitor, (level, text) => Log(level, text), isMetered);
+
+    /// <summary>Frees compiled code, which belongs to the current engine even if the version has changed.</summary>
+    public void Release(int compiled) => _engine!.Release(compiled);
 
     public void Dispose() => _engine?.Dispose();
 

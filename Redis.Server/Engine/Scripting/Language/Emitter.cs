@@ -43,15 +43,16 @@ internal sealed class Emitter
         if (_inserts.Count == 0)
             return _text.ToString();
         _inserts.Sort();
+        string plain = _text.ToString(); // a range of a StringBuilder is searched from its end
         StringBuilder all = new(_text.Length + _inserts.Count * 16);
         int done = 0;
         foreach ((int position, int _, string text) in _inserts)
         {
-            all.Append(_text, done, position - done).Append(' ').Append(text);
+            all.Append(plain, done, position - done).Append(' ').Append(text);
             done = position;
         }
 
-        return all.Append(_text, done, _text.Length - done).ToString();
+        return all.Append(plain, done, plain.Length - done).ToString();
     }
 
     /// <summary>Formats a number as a Lua 5.4 float literal, because all Lua 5.1 numbers are floats.</summary>

@@ -7,6 +7,9 @@ namespace Redis.Server.Engine.Scripting.Language;
 internal sealed class FunctionScope(FunctionScope? outer, bool isVariadic)
 {
     private readonly List<string> _locals = [];
+
+    // How often each name is in _locals. Searching that list would be quadratic in a script with too many locals.
+    private readonly Dictionary<string, int> _counts = [];
     private readonly HashSet<string> _functions = [];
 
     public FunctionScope? Outer => outer;
@@ -26,11 +29,17 @@ internal sealed class FunctionScope(FunctionScope? outer, bool isVariadic)
     /// <summary>Opens a block and returns the mark to pass to <see cref="CloseBlock"/>.</summary>
     public int OpenBlock() => _locals.Count;
 
-    public void CloseBlock(int mark) => _locals.RemoveRange(mark, _locals.Count - mark);
+    public void CloseBlock(int mark)
+    {
+        for (int i = mark; i < _locals.Count; i++)
+            _counts[_locals[i]]--;
+        _locals.RemoveRange(mark, _locals.Count - mark);
+    }
 
     public void Declare(string name)
     {
         _locals.Add(name);
+        _counts[name] = _counts.GetValueOrDefault(name) + 1;
         _functions.Remove(name);
     }
 
@@ -47,11 +56,11 @@ internal sealed class FunctionScope(FunctionScope? outer, bool isVariadic)
     /// <summary>Classifies <paramref name="name"/> as "local", "upvalue" or "global" for error messages.</summary>
     public string Describe(string name)
     {
-        if (_locals.Contains(name))
+        if (_counts.GetValueOrDefault(name) > 0)
             return "local";
         for (FunctionScope? scope = outer; scope != null; scope = scope.Outer)
         {
-            if (scope._locals.Contains(name))
+            if (scope._counts.GetValueOrDefault(name) > 0)
                 return "upvalue";
         }
 

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Numerics;
 using System.Text;
+using Redis.Server.Engine.Scripting.Lua;
 
 namespace Redis.Server.Engine.Scripting.Libraries;
 
@@ -13,13 +14,25 @@ internal static class FloatFormat
     private const int DefaultPrecision = 6;
     private const int MaxPlainDigits = 14;
 
+    // The text of a number usually becomes a new short string, whose allocation nothing else counts.
+    private const int TextCost = 25;
+
     private static ReadOnlySpan<double> Decades =>
         [1e-4, 1e-3, 1e-2, 1e-1, 1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14];
 
     /// <summary>Converts a number to a string as Lua 5.1 does (%.14g). Returns the length.</summary>
-    public static int ToText(double value, Span<byte> destination) =>
-        TryFormatPlain(value, 14, destination, out int length)
-            ? length : Encoding.ASCII.GetBytes(Format("%.14g", value), destination);
+    public static int ToText(LuaMachine machine, double value, Span<byte> destination)
+    {
+        machine.Spend(TextCost);
+        if (TryFormatPlain(value, 14, destination, out int length))
+            return length;
+        machine.Spend(CostOf(value));
+        return Encoding.ASCII.GetBytes(Format("%.14g", value), destination);
+    }
+
+    /// <summary>The instructions that <see cref="Format"/> counts as. Its integers grow with the exponent.</summary>
+    public static int CostOf(double value) =>
+        100 + (double.IsFinite(value) && value != 0 ? Math.Abs(Math.ILogB(value)) / 2 : 0);
 
     /// <summary>
     /// Implements %g for the usual numbers without allocating: those that need no exponent and are not a tie, so that

@@ -26,12 +26,13 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
 
         // Count the work against the script's instruction limit.
         machine.Charge(lua, json.Length / 4);
-        new Parser(json.IndexOf((byte)0) is >= 0 and int end ? json[..end] : json, lua, options, _text).PushDocument();
+        new Parser(LuaToReply.TruncateAtNul(json), machine, lua, options, _text).PushDocument();
         return 1;
     }
 
     /// <summary>Each <c>expected</c> is what an error message says that the grammar wants at this place.</summary>
-    private ref struct Parser(ReadOnlySpan<byte> json, LuaThread lua, JsonOptions options, ResultBuffer text)
+    private ref struct Parser(ReadOnlySpan<byte> json, LuaMachine machine, LuaThread lua, JsonOptions options,
+        ResultBuffer text)
     {
         private readonly int _length = json.Length;
         private ReadOnlySpan<byte> _rest = json;
@@ -47,6 +48,7 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
 
         private void PushValue(int depth)
         {
+            machine.Spend(LuaArguments.ValueCost);
             char first = Peek();
             if (first is '{' or '[')
                 PushTable(isArray: first == '[', depth);
@@ -63,7 +65,7 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
         private void PushTable(bool isArray, int depth)
         {
             _rest = _rest[1..];
-            if (depth > options.DecodeMaxDepth || !lua.TryReserve(3))
+            if (depth > LuaArguments.LimitDepth(machine, options.DecodeMaxDepth) || !lua.TryReserve(3))
                 throw new LuaErrorException($"Found too many nested data structures ({depth}) at character {Position}");
             lua.NewTable();
             if (isArray && options.MarksDecodedArrays)
@@ -100,6 +102,8 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
             {
                 text.Write(_rest[..plain]);
                 _rest = _rest[plain..];
+                machine.Spend(3);
+                machine.Reserve(text.Length);
                 if (TrySkip("\""u8))
                     return text.Written;
                 ReadEscape(expected);
@@ -154,6 +158,7 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
             bool isAllowed = isExtension ? options.DecodeInvalidNumbers : beginsAsJson;
             for (; isAllowed && !word.IsEmpty; word = word[..^1])
             {
+                machine.Spend(2 + word.Length);
                 if (TryParse(word, out double value))
                 {
                     _rest = _rest[word.Length..];

@@ -28,6 +28,7 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
     /// <summary>Encodes the value on top of the stack.</summary>
     private void Append(LuaThread lua, int depth)
     {
+        machine.Spend(LuaArguments.ValueCost);
         switch (lua.TypeOf(-1))
         {
             case LuaType.String:
@@ -60,7 +61,7 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
 
     private void AppendTable(LuaThread lua, int depth)
     {
-        if (depth > options.EncodeMaxDepth || !lua.TryReserve(3))
+        if (depth > LuaArguments.LimitDepth(machine, options.EncodeMaxDepth) || !lua.TryReserve(3))
             throw new LuaErrorException($"Cannot serialise, excessive nesting ({depth})");
         LuaArguments.ChargeTable(machine, lua, _output.Length);
         bool isMarked = options.SupportsArrayMetatable && IsMarkedAsArray(lua);
@@ -77,7 +78,7 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
     /// <summary>
     /// Whether the metatable of the table on top of the stack has __is_cjson_array, directly or through __index.
     /// </summary>
-    private static bool IsMarkedAsArray(LuaThread lua)
+    private bool IsMarkedAsArray(LuaThread lua)
     {
         const int LongestChain = 100;
         int top = lua.Top;
@@ -91,6 +92,7 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
                 break;
             }
 
+            machine.Spend(LuaArguments.ValueCost * 2);
             hasTable = lua.TryPushMetatable(-2) && lua.GetField(-1, "__index"u8) == LuaType.Table;
         }
 
@@ -186,6 +188,7 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
             return;
         }
 
+        machine.Spend(50);
         if (!double.IsFinite(value) && options.InvalidNumbers == InvalidNumberEncoding.Refused)
             throw Unsupported("number", "must not be NaN or Inf");
         string text = !double.IsFinite(value) && options.InvalidNumbers == InvalidNumberEncoding.AsNull ? "null"
@@ -196,9 +199,11 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
 
     private void AppendString(ReadOnlySpan<byte> text)
     {
+        machine.Spend(text.Length / 32);
         _output.Write("\""u8);
         while (text.IndexOfAny(Escaped) is >= 0 and int plain)
         {
+            machine.Spend(text[plain] < ' ' ? 12 : 2);
             _output.Write(text[..plain]);
             _output.Write(text[plain] switch
             {

@@ -6,6 +6,9 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// <summary>Checks and converts the arguments of library functions as Lua 5.1 does.</summary>
 internal static class LuaArguments
 {
+    /// <summary>The instructions that it costs to read a value from a table, or to create one and store it.</summary>
+    public const int ValueCost = 8;
+
     /// <summary>Reads a string argument, converting a number if necessary (luaL_checklstring).</summary>
     public static ReadOnlySpan<byte> Text(LuaThread lua, int index, string function) => lua.TypeOf(index) switch
     {
@@ -26,9 +29,14 @@ internal static class LuaArguments
     public static void ChargeTable(LuaMachine machine, LuaThread lua, int written)
     {
         const int Cost = 20, Largest = 512 << 20;
+        machine.Spend(lua.Capacity(-1) / 2);
         if (!machine.Charge(lua, Cost) || written > Largest)
             throw new LuaErrorException("the result is too large");
     }
+
+    /// <summary>The depth that a script has chosen for a codec, but no more than the managed stack holds.</summary>
+    public static int LimitDepth(LuaMachine machine, int depth) =>
+        machine.IsMetered ? Math.Min(depth, LuaMachine.MaxNesting) : depth;
 
     /// <summary>Reads an optional integer argument, truncating toward zero (luaL_optinteger).</summary>
     public static long Integer(LuaThread lua, int index, string function, long absent) =>

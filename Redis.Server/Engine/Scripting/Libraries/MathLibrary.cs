@@ -8,12 +8,18 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// The Lua 5.1 math functions that Lua 5.4 lacks or implements differently. Redis scripts expect 5.1, but run on 5.4
 /// here. Random numbers come from the log entry's deterministic generator, so that all replicas draw the same ones.
 /// </summary>
-internal sealed class MathLibrary(Func<DeterministicRandom> entryRandom)
+internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> entryRandom)
 {
+    // The instructions that an exponential or trigonometric function counts as.
+    private const int FunctionCost = 10;
+
     private readonly DeterministicRandom _seededRandom = new();
 
     // The seeded generator after a script has called math.randomseed; otherwise null.
     private DeterministicRandom? _random;
+
+    // In a metered machine, the state of Redis's generator instead: lrand48 of POSIX.
+    private long? _rand48;
 
     public IEnumerable<(string Name, LuaFunction Function)> Functions =>
         [("frexp", SplitExponent), ("cosh", CheckedUnary("cosh", Math.Cosh)), ("sinh", CheckedUnary("sinh", Math.Sinh)),
@@ -24,13 +30,13 @@ internal sealed class MathLibrary(Func<DeterministicRandom> entryRandom)
     /// Functions that give identical results on every platform. They replace the C library's functions once all members
     /// of the Raft group support them (<see cref="Formats.GroupVersion.PortableMath"/>).
     /// </summary>
-    public static IEnumerable<(string Name, LuaFunction Function)> PortableFunctions =>
+    public IEnumerable<(string Name, LuaFunction Function)> PortableFunctions =>
     [
         Unary("exp", PortableExponentials.Exp), Unary("log", PortableExponentials.Log),
         Unary("log10", PortableExponentials.Log10), Unary("sinh", PortableExponentials.Sinh),
         Unary("cosh", PortableExponentials.Cosh), Unary("tanh", PortableExponentials.Tanh),
-        Unary("sin", PortableTrigonometry.Sin), Unary("cos", PortableTrigonometry.Cos),
-        Unary("tan", PortableTrigonometry.Tan), Unary("asin", PortableTrigonometry.Asin),
+        Periodic("sin", PortableTrigonometry.Sin), Periodic("cos", PortableTrigonometry.Cos),
+        Periodic("tan", PortableTrigonometry.Tan), Unary("asin", PortableTrigonometry.Asin),
         Unary("acos", PortableTrigonometry.Acos), Unary("atan", PortableTrigonometry.Atan),
         Binary("atan2", PortableTrigonometry.Atan2), Binary("pow", PortableExponentials.Pow),
         Binary("ldexp", static (x, e) => Math.ScaleB(x, (int)Math.Clamp(LuaNumbers.Truncate(e), -5000, 5000))),
@@ -47,15 +53,16 @@ internal sealed class MathLibrary(Func<DeterministicRandom> entryRandom)
     public double Canonical(double value) => IsPortable && double.IsNaN(value) ? double.NaN : value;
 
     /// <summary>Discards the previous script's math.randomseed.</summary>
-    public void Begin() => _random = null;
+    public void Begin() => (_random, _rand48) = (null, null);
 
     /// <summary>
     /// Implements tonumber for strings, like strtod or, if a base is given, like strtoul (negative values wrap and
     /// overflow saturates). Returns nil if the string is not a number.
     /// </summary>
-    private static int ToNumber(LuaThread lua)
+    private int ToNumber(LuaThread lua)
     {
         ReadOnlySpan<byte> text = lua.Bytes(1);
+        machine.Spend(text.Length);
         text = text.IndexOf((byte)0) is >= 0 and int end ? text[..end] : text;
         text = text.Trim(" \t\n\v\f\r"u8);
         double value;
@@ -102,27 +109,36 @@ internal sealed class MathLibrary(Func<DeterministicRandom> entryRandom)
     }
 
     // The next four functions do not validate their arguments, because their wrappers in Prelude.lua have done so.
-    private static (string, LuaFunction) Unary(string name, Func<double, double> function) =>
-        (name, lua => Return(lua, function(lua.Number(1))));
+    private (string, LuaFunction) Unary(string name, Func<double, double> function) =>
+        (name, lua => ReturnComputed(lua, function(lua.Number(1))));
 
-    private static (string, LuaFunction) Binary(string name, Func<double, double, double> function) =>
-        (name, lua => Return(lua, function(lua.Number(1), lua.Number(2))));
+    private (string, LuaFunction) Binary(string name, Func<double, double, double> function) =>
+        (name, lua => ReturnComputed(lua, function(lua.Number(1), lua.Number(2))));
 
-    private static int NumberText(LuaThread lua)
+    private int NumberText(LuaThread lua)
     {
         Span<byte> text = stackalloc byte[Numbers.MaxDoubleLength];
-        lua.Push(text[..FloatFormat.ToText(lua.Number(1), text)]);
+        lua.Push(text[..FloatFormat.ToText(machine, lua.Number(1), text)]);
         return 1;
     }
 
-    private static int FormatFloat(LuaThread lua)
+    private int FormatFloat(LuaThread lua)
     {
+        machine.Spend(FloatFormat.CostOf(lua.Number(2)));
         lua.Push(FloatFormat.Format(System.Text.Encoding.ASCII.GetString(lua.Bytes(1)), lua.Number(2)));
         return 1;
     }
 
-    private static int Return(LuaThread lua, double value)
+    /// <summary>Reducing a large angle takes big integers.</summary>
+    private (string, LuaFunction) Periodic(string name, Func<double, double> function) => Unary(name, angle =>
     {
+        machine.Spend(Math.Abs(angle) < 1e6 ? 0 : FloatFormat.CostOf(angle));
+        return function(angle);
+    });
+
+    private int ReturnComputed(LuaThread lua, double value)
+    {
+        machine.Spend(FunctionCost);
         lua.Push(value);
         return 1;
     }
@@ -155,29 +171,49 @@ internal sealed class MathLibrary(Func<DeterministicRandom> entryRandom)
 
     private int Seed(LuaThread lua)
     {
+        if (machine.IsMetered)
+        {
+            _rand48 = (long)unchecked((uint)LuaNumbers.Truncate(lua.Number(1))) << 16 | 0x330E;
+            return 0;
+        }
+
         _seededRandom.Seed(0, LuaNumbers.Truncate(lua.Number(1)));
         _random = _seededRandom;
         return 0;
     }
 
+    private double Draw()
+    {
+        if (_rand48 is not { } state)
+            return (_random ?? entryRandom()).NextDouble();
+        _rand48 = state = unchecked(state * 0x5DEECE66D + 0xB) & ((1L << 48) - 1);
+        return (double)((state >> 17) % int.MaxValue) / int.MaxValue;
+    }
+
+    /// <summary>Reads a bound of math.random. Redis truncates it, which matters once the sequence is Redis's.</summary>
+    private double Bound(LuaThread lua, int index)
+    {
+        double bound = LuaArguments.Number(lua, index, "random");
+        return _rand48 is null ? Math.Floor(bound) : Math.Truncate(bound);
+    }
+
     /// <summary>Implements math.random([m [, n]]).</summary>
     private int Random(LuaThread lua)
     {
-        double drawn = (_random ?? entryRandom()).NextDouble();
+        double drawn = Draw();
         switch (lua.Top)
         {
             case 0:
                 lua.Push(drawn);
                 return 1;
             case 1:
-                double to = Math.Floor(LuaArguments.Number(lua, 1, "random"));
+                double to = Bound(lua, 1);
                 if (to < 1)
                     throw LuaErrorException.Argument(1, "random", "interval is empty");
                 lua.Push(Math.Floor(drawn * to) + 1);
                 return 1;
             case 2:
-                double low = Math.Floor(LuaArguments.Number(lua, 1, "random")),
-                    high = Math.Floor(LuaArguments.Number(lua, 2, "random"));
+                double low = Bound(lua, 1), high = Bound(lua, 2);
                 if (low > high)
                     throw LuaErrorException.Argument(2, "random", "interval is empty");
                 lua.Push(Math.Floor(drawn * (high - low + 1)) + low);

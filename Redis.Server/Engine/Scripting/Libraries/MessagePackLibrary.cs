@@ -40,6 +40,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
     /// <summary>Encodes the value on top of the stack.</summary>
     private void Append(LuaThread lua, int level)
     {
+        machine.Spend(LuaArguments.ValueCost);
         switch (lua.TypeOf(-1))
         {
             case LuaType.String:
@@ -76,6 +77,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
 
     private void AppendText(ReadOnlySpan<byte> text)
     {
+        machine.Spend(text.Length / 32);
         if (text.Length < 32)
             Byte(0xA0 | text.Length);
         else if (text.Length <= 0xFF)
@@ -222,7 +224,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
             throw new LuaErrorException($"Invalid request to unpack with offset of {offset} and limit of {data.Length}.");
         if (offset > data.Length)
             throw new LuaErrorException($"Start offset {offset} greater than input length {data.Length}.");
-        machine.Charge(lua, data.Length / 4);
+        machine.Charge(lua, machine.IsMetered ? 0 : data.Length / 4);
         int position = (int)offset, count = 0;
         for (; position < data.Length && (isAll || count < limit); count++)
         {
@@ -238,8 +240,9 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
         return count + 1;
     }
 
-    private static void PushNext(LuaThread lua, ReadOnlySpan<byte> data, ref int position, int depth)
+    private void PushNext(LuaThread lua, ReadOnlySpan<byte> data, ref int position, int depth)
     {
+        machine.Spend(LuaArguments.ValueCost);
         int kind = Take(data, ref position, 1)[0];
         switch (kind)
         {
@@ -309,10 +312,12 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
         return value;
     }
 
-    private static void PushText(LuaThread lua, ReadOnlySpan<byte> data, ref int position, int lengthBytes)
+    private void PushText(LuaThread lua, ReadOnlySpan<byte> data, ref int position, int lengthBytes)
     {
         long length = (long)ReadUnsigned(data, ref position, lengthBytes);
-        lua.Push(Take(data, ref position, length));
+        ReadOnlySpan<byte> text = Take(data, ref position, length);
+        machine.Reserve(text.Length);
+        lua.Push(text);
     }
 
     private static void BeginNestedTable(LuaThread lua, int depth)
@@ -322,7 +327,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
         lua.NewTable();
     }
 
-    private static void PushArray(LuaThread lua, ReadOnlySpan<byte> data, ref int position, long count, int depth)
+    private void PushArray(LuaThread lua, ReadOnlySpan<byte> data, ref int position, long count, int depth)
     {
         BeginNestedTable(lua, depth);
         for (long i = 1; i <= count; i++)
@@ -332,7 +337,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
         }
     }
 
-    private static void PushMap(LuaThread lua, ReadOnlySpan<byte> data, ref int position, long count, int depth)
+    private void PushMap(LuaThread lua, ReadOnlySpan<byte> data, ref int position, long count, int depth)
     {
         BeginNestedTable(lua, depth);
         for (long i = 0; i < count; i++)

@@ -11,7 +11,7 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// <remarks>
 /// Steps count toward the instruction limit, which stops catastrophic backtracking. Old log entries must stop at the
 /// same point, so the costs are fixed: one step for an item, for each length tried of '*', '+' and '-', and for 16
-/// bytes of a greedy run.
+/// bytes of a greedy run. A metered machine is charged for each byte of the pattern and the text that a step reads.
 /// </remarks>
 internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan<byte> text, ReadOnlySpan<byte> pattern)
 {
@@ -25,8 +25,7 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
     private readonly ReadOnlySpan<byte> _text = text;
 
     // A zero byte ends a pattern in Lua 5.1.
-    private readonly ReadOnlySpan<byte> _pattern =
-        pattern.IndexOf((byte)0) is >= 0 and int end ? pattern[..end] : pattern;
+    private readonly ReadOnlySpan<byte> _pattern = BeforeZero(machine, pattern);
 
     // Patterns have no alternation, so a path overwrites each capture that an abandoned path has written.
     private CaptureList _captures;
@@ -50,6 +49,7 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
         while (TryChargeStep())
         {
             PatternItem item = PatternItem.Parse(_pattern[_state.Pattern..]);
+            machine.Spend(item.Length);
             if (item.Kind == PatternItemKind.Accept
                 || (item.Kind == PatternItemKind.EndOfText && _state.Text == _text.Length))
             {
@@ -121,6 +121,7 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
         {
             (_state, PatternItemKind kind, int item, int limit) = choices[_choiceCount - 1];
             bool isLazy = kind == PatternItemKind.Lazy;
+            machine.Spend(isLazy ? _state.Pattern - item : 1);
             if (_state.Text == limit || (isLazy && !PatternItem.Parse(_pattern[item..]).Contains(_text[_state.Text])))
                 continue;
 
@@ -171,6 +172,12 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
     /// <summary>Counts a step toward the instruction limit, in batches. False if the limit is reached.</summary>
     private bool TryChargeStep()
     {
+        if (machine.IsMetered)
+        {
+            machine.Spend(1);
+            return true;
+        }
+
         if (IsAborted || ++_unchargedSteps < StepsPerCharge)
             return !IsAborted;
         _unchargedSteps = 0;
@@ -187,18 +194,25 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
         if ((uint)capture >= Count || IsOpen(capture))
             throw new LuaErrorException("invalid capture index");
         (int start, int length) = _captures[capture];
+        machine.Spend(length / 64);
         return length != NoText && rest.StartsWith(_text.Slice(start, length)) ? length : -1;
     }
 
-    private static int RunLength(in PatternItem item, ReadOnlySpan<byte> rest, int max)
+    private static ReadOnlySpan<byte> BeforeZero(LuaMachine machine, ReadOnlySpan<byte> pattern)
     {
-        int length = 0;
-        while (length < max && length < rest.Length && item.Contains(rest[length]))
-            length++;
+        machine.Spend(pattern.Length / 64);
+        return LuaToReply.TruncateAtNul(pattern);
+    }
+
+    private readonly int RunLength(in PatternItem item, ReadOnlySpan<byte> rest, int max)
+    {
+        int length = 0, cost = 1 + item.Operand.Length / 4;
+        for (; length < max && length < rest.Length && item.Contains(rest[length]); length++)
+            machine.Spend(cost);
         return length;
     }
 
-    private static int BalancedLength(ReadOnlySpan<byte> rest, byte open, byte close)
+    private readonly int BalancedLength(ReadOnlySpan<byte> rest, byte open, byte close)
     {
         if (!rest.StartsWith(open))
             return -1;
@@ -207,8 +221,10 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
         {
             length += skipped + 1;
             unclosed += rest[length - 1] == close ? -1 : 1;
+            machine.Spend(1 + skipped / 64);
         }
 
+        machine.Spend(unclosed == 0 ? 0 : (rest.Length - length) / 64);
         return unclosed == 0 ? length : -1;
     }
 

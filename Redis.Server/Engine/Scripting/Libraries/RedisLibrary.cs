@@ -17,11 +17,16 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     // Each command that a script calls counts as this many Lua instructions, plus one per 16 bytes of its reply.
     private const int CallCost = 100;
 
+    // In a metered machine: the cost of waiting for the leader's reply, which takes a log entry, and of a log line.
+    private const int LeaderReplyCost = 50_000;
+    private const int LogCost = 1000;
+
     // Slack on the size limit, because RespWriter may reserve slightly more than it writes.
     private const int SpareBytes = 64;
 
     private readonly RespWriter _frame = new();
     private readonly RespWriter _reply = new();
+    private readonly CommandCost? _cost = machine.IsMetered ? new CommandCost(context) : null;
 
     // The longest request or reply of the current call.
     private long _maxLength;
@@ -66,6 +71,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         _reply.Clear();
         if (ValidateCall(args, out Command? command) is { } refusal)
         {
+            machine.Spend(CallCost);
             context.Observers.OnCallRejected(command, Encoding.Latin1.GetBytes(refusal));
             lua.Top = 0;
             if (raises)
@@ -75,8 +81,11 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         }
 
         lua.Top = 0;
+        _cost?.Begin(command!, args);
         Execute(command!, args);
+        long work = _cost?.End(command!, args) ?? 0;
         _frame.Clear(); // a long buffer must not outlive the call
+        machine.Spend(work);
         bool isTooLong = IsTooLong(_reply);
         machine.Charge(lua, CallCost + (isTooLong ? _maxLength : _reply.Length) / 16);
         if (isTooLong)
@@ -85,10 +94,11 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
             return Fail(lua, $"the reply to '{command!.Name}' is longer than the {_maxLength} bytes that the script may hold", raises);
         }
 
+        machine.Reserve(_reply.Length);
         bool isError = _reply.Written[0] == '-';
         if (raises && isError)
             lua.PushPointer(machine.ErrorSentinel);
-        new ReplyToLua(lua, _reply.Written).Push();
+        new ReplyToLua(machine, lua, _reply.Written).Push();
         _reply.Clear();
         return raises && isError ? 2 : 1;
     }
@@ -155,6 +165,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     /// <summary>Writes the leader's reply in place of the local one, so that all replicas see the same value.</summary>
     private void WriteLeaderReply(RespWriter localReply)
     {
+        context.Request.Work += LeaderReplyCost;
         if (Scripts.Of(context).Monitor.GetAgreedReply(localReply.Written.ToArray()) is { } agreed)
             _reply.Raw(agreed);
         else
@@ -239,6 +250,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
 
     private void Append(int index, ReadOnlySpan<byte> text)
     {
+        machine.Spend(LuaArguments.ValueCost * 2 + text.Length / 8);
         _frame.BulkString(text);
         _ranges[index] = new ArgRange(_frame.Length - text.Length - 2, text.Length);
     }
@@ -271,6 +283,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         ReadOnlySpan<byte> text = lua.TypeOf(1) is LuaType.String or LuaType.Number
             ? LuaArguments.Text(lua, 1, "sha1hex") : default;
         machine.Charge(lua, text.Length / 4);
+        machine.Spend(CallCost);
         lua.Push(ScriptCache.ComputeDigest(text));
         return 1;
     }
@@ -287,11 +300,13 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
                 context.Version < GroupVersion.NewerScriptReplies ? "Invalid debug level." : "Invalid log level.");
         }
 
+        machine.Spend(LogCost);
         List<byte> text = [];
         for (int i = 2; i <= lua.Top; i++)
         {
             if (lua.TypeOf(i) is not (LuaType.String or LuaType.Number))
                 continue;
+            machine.Spend(lua.Bytes(i).Length * 8L);
             if (i > 2)
                 text.Add((byte)' ');
             text.AddRange(LuaArguments.Text(lua, i, "log"));
@@ -339,6 +354,8 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
             return Fail(lua, "Invalid command passed to redis.acl_check_cmd()");
         if (context.Version >= GroupVersion.PermissionQueryArity && !command.Accepts(args.Count))
             return Fail(lua, "Wrong number of args for redis.acl_check_cmd()");
+        machine.Spend(CallCost);
+
         // This is only a query, so a denial is not recorded in ACL LOG.
         lua.Push(context.Request.Caller?.CanRun(command, args) != false);
         return 1;

@@ -14,6 +14,9 @@ internal sealed class ResultBuffer(LuaMachine machine)
 
     private byte[] _buffer = [];
 
+    // The buffer's size depends on earlier scripts, so a metered one never gets more of it than the limit.
+    private int _capacity;
+
     public int Length { get; private set; }
 
     public ReadOnlySpan<byte> Written => _buffer.AsSpan(0, Length);
@@ -25,14 +28,14 @@ internal sealed class ResultBuffer(LuaMachine machine)
         if (_buffer.Length > MaxRetainedSize)
         {
             BufferPool.Return(_buffer);
-            _buffer = [];
+            (_buffer, _capacity) = ([], 0);
         }
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public void Write(ReadOnlySpan<byte> bytes)
     {
-        if (bytes.Length > _buffer.Length - Length)
+        if (bytes.Length > _capacity - Length)
             Grow((long)Length + bytes.Length);
 
         bytes.CopyTo(_buffer.AsSpan(Length));
@@ -43,6 +46,7 @@ internal sealed class ResultBuffer(LuaMachine machine)
     public void MoveTo(LuaThread lua)
     {
         machine.CheckResult(Length);
+        machine.Reserve(Length);
         lua.Push(Written);
         Clear();
     }
@@ -58,5 +62,6 @@ internal sealed class ResultBuffer(LuaMachine machine)
             BufferPool.Return(_buffer);
 
         _buffer = larger;
+        _capacity = machine.IsMetered ? (int)Math.Min(larger.Length, machine.MaxResultLength) : larger.Length;
     }
 }

@@ -1,3 +1,7 @@
+using System.Buffers.Binary;
+using System.Globalization;
+using System.Numerics;
+using System.Text;
 using Redis.Server.Engine.Scripting.Lua;
 
 namespace Redis.Server.Engine.Scripting.Libraries;
@@ -18,6 +22,9 @@ internal sealed class Shortcuts(LuaMachine machine)
     // Stands for a coroutine's instructions after its last hook, which nothing counts.
     private const int CoroutineCost = 100;
 
+    // Up to here, LuaBitOp's conversion keeps the low bits of an integer.
+    private const double MaxExact = 1L << 51;
+
     private readonly byte[] _text = new byte[MaxLength + Numbers.MaxDoubleLength];
     private int _length;
 
@@ -32,6 +39,24 @@ internal sealed class Shortcuts(LuaMachine machine)
         ("operators.__add", Binary(static (x, y) => x + y)), ("operators.__sub", Binary(static (x, y) => x - y)),
         ("operators.__mul", Binary(static (x, y) => x * y)), ("operators.__div", Binary(static (x, y) => x / y)),
         ("string.format", Format), ("string.sub", Substring), ("table.concat", Concat), ("table.insert", Append),
+    ];
+
+    /// <summary>The further shortcuts of a metered machine: what loops over bytes and numbers call.</summary>
+    public IEnumerable<(string Name, LuaFunction Function)> MeteredFunctions =>
+    [
+        ("bit.tobit", Bits(static x => x)), ("bit.bnot", Bits(static x => ~x)),
+        ("bit.bswap", Bits(BinaryPrimitives.ReverseEndianness)),
+        ("bit.band", Fold(static (x, y) => x & y)), ("bit.bor", Fold(static (x, y) => x | y)),
+        ("bit.bxor", Fold(static (x, y) => x ^ y)),
+        ("bit.lshift", Shift(static (x, n) => x << n)), ("bit.rshift", Shift(static (x, n) => x >>> n)),
+        ("bit.arshift", Shift(static (x, n) => x >> n)),
+        ("bit.rol", Shift(static (x, n) => (int)BitOperations.RotateLeft((uint)x, n))),
+        ("bit.ror", Shift(static (x, n) => (int)BitOperations.RotateRight((uint)x, n))),
+        ("math.sqrt", static lua => TryNumber(lua, 1, out double x) && x >= 0 ? Return(lua, Math.Sqrt(x)) : 0),
+        ("math.fmod", static lua => TryNumber(lua, 1, out double x) && TryNumber(lua, 2, out double y)
+            && x is >= 0 and < MaxExact && y >= 1 ? Return(lua, x % y) : 0),
+        ("string.len", static lua => lua.TypeOf(1) == LuaType.String ? Return(lua, lua.Bytes(1).Length) : 0),
+        ("string.byte", Byte), ("string.char", Character), ("table.remove", RemoveLast),
     ];
 
     /// <summary>Charges for catching the error in the first argument, and returns whether it is a table.</summary>
@@ -69,6 +94,63 @@ internal sealed class Shortcuts(LuaMachine machine)
     private static LuaFunction Binary(Func<double, double, double> function) => lua =>
         lua.Top == 2 && TryNumber(lua, 1, out double x) && TryNumber(lua, 2, out double y)
             ? Return(lua, function(x, y)) : 0;
+
+    private static bool TryBits(LuaThread lua, int index, out int bits)
+    {
+        double value = lua.TypeOf(index) == LuaType.Number ? lua.Number(index) : double.NaN;
+        bits = unchecked((int)(long)value);
+        return Math.Abs(value) <= MaxExact && double.IsInteger(value);
+    }
+
+    private static LuaFunction Bits(Func<int, int> function) => lua =>
+        TryBits(lua, 1, out int x) ? Return(lua, function(x)) : 0;
+
+    private static LuaFunction Shift(Func<int, int, int> function) => lua =>
+        TryBits(lua, 1, out int x) && TryBits(lua, 2, out int n) ? Return(lua, function(x, n & 31)) : 0;
+
+    private static LuaFunction Fold(Func<int, int, int> function) => lua =>
+    {
+        bool isUsual = TryBits(lua, 1, out int result);
+        for (int i = 2; isUsual && i <= lua.Top; i++)
+        {
+            isUsual = TryBits(lua, i, out int next);
+            result = function(result, next);
+        }
+
+        return isUsual ? Return(lua, result) : 0;
+    };
+
+    private static int Byte(LuaThread lua)
+    {
+        double at = 1;
+        bool isOne = lua.Top == 1 || (TryNumber(lua, 2, out at)
+            && (lua.Top == 2 || (lua.Top == 3 && TryNumber(lua, 3, out double last) && last == at)));
+        return isOne && at >= 1 && at <= lua.Bytes(1).Length ? Return(lua, lua.Bytes(1)[(int)at - 1]) : 0;
+    }
+
+    private int Character(LuaThread lua)
+    {
+        for (_length = 0; _length < lua.Top; _length++)
+        {
+            if (_length == MaxLength || !TryNumber(lua, _length + 1, out double code) || code is < 0 or > 255)
+                return 0;
+            _text[_length] = (byte)code;
+        }
+
+        return ReturnText(lua);
+    }
+
+    private static int RemoveLast(LuaThread lua)
+    {
+        if (lua.Top != 1 || !HasPlainTable(lua) || lua.RawLength(1) is not (> 0 and long last))
+            return 0;
+        lua.GetRaw(1, last);
+        if (!lua.IsTrue(-1))
+            return 0; // the wrapper would take false for no result
+        lua.PushNil();
+        lua.SetRaw(1, last);
+        return 1;
+    }
 
     private static int Append(LuaThread lua)
     {
@@ -114,6 +196,7 @@ internal sealed class Shortcuts(LuaMachine machine)
         if (count > MaxLength)
             return 0;
         machine.Charge(lua, count);
+        machine.Spend(count * 3);
         _length = 0;
         for (long i = 1; i <= count; i++)
         {
@@ -126,7 +209,7 @@ internal sealed class Shortcuts(LuaMachine machine)
         return ReturnText(lua);
     }
 
-    /// <summary>Implements string.format for %s, %d and %%, without flags or widths.</summary>
+    /// <summary>Implements string.format for %s, %d and %%, and in a metered machine for padded numbers.</summary>
     private int Format(LuaThread lua)
     {
         ReadOnlySpan<byte> rest = lua.Bytes(1);
@@ -137,26 +220,55 @@ internal sealed class Shortcuts(LuaMachine machine)
         int argument = 1;
         while (rest.IndexOf((byte)'%') is >= 0 and int at)
         {
+            int length = 2;
             bool isWritten = TryWrite(rest[..at]) && rest[(at + 1)..] switch
             {
                 [(byte)'s', ..] => TryWriteValue(lua, ++argument) && !lua.Bytes(argument).Contains((byte)0),
                 [(byte)'d', ..] => TryNumber(lua, ++argument, out double value)
                     && TryAdvance(Numbers.FormatInteger(LuaNumbers.Truncate(value), _text.AsSpan(_length))),
                 [(byte)'%', ..] => TryWrite("%"u8),
-                _ => false,
+                _ => machine.IsMetered && TryWriteNumber(lua, ++argument, rest[at..], out length),
             };
             if (!isWritten)
                 return 0;
-            rest = rest[(at + 2)..];
+            rest = rest[(at + length)..];
         }
 
         return TryWrite(rest) ? ReturnText(lua) : 0;
     }
 
+    /// <summary>Writes a number for a specification such as %05d, %02x or %.2f, whose length it finds.</summary>
+    private bool TryWriteNumber(LuaThread lua, int index, ReadOnlySpan<byte> format, out int length)
+    {
+        bool hasZeros = format is [_, (byte)'0', ..];
+        length = hasZeros ? 2 : 1;
+        int width = format[length..] is [>= (byte)'1' and <= (byte)'9', ..] ? format[length++] - '0' : 0;
+        if (!TryNumber(lua, index, out double value))
+            return false;
+        Span<byte> text = stackalloc byte[Numbers.MaxDoubleLength];
+        int written;
+        switch (format[length..])
+        {
+            case [(byte)'.', >= (byte)'0' and <= (byte)'9', (byte)'f', ..]:
+                length += 3;
+                machine.Spend(FloatFormat.CostOf(value));
+                string specification = Encoding.ASCII.GetString(format[..length]);
+                return TryWrite(Encoding.ASCII.GetBytes(FloatFormat.Format(specification, value)));
+            case [(byte)'d' or (byte)'x' or (byte)'X', ..] when value is >= 0 and < MaxExact:
+                ((long)value).TryFormat(text, out written, [(char)format[length++]], CultureInfo.InvariantCulture);
+                break;
+            default:
+                return false;
+        }
+
+        return TryWrite((hasZeros ? "000000000"u8 : "         "u8)[..Math.Max(width - written, 0)])
+            && TryWrite(text[..written]);
+    }
+
     private bool TryWriteValue(LuaThread lua, int index) => lua.TypeOf(index) switch
     {
         LuaType.String => TryWrite(lua.Bytes(index)),
-        LuaType.Number => TryAdvance(FloatFormat.ToText(lua.Number(index), _text.AsSpan(_length))),
+        LuaType.Number => TryAdvance(FloatFormat.ToText(machine, lua.Number(index), _text.AsSpan(_length))),
         _ => false,
     };
 

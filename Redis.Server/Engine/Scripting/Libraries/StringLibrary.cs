@@ -33,10 +33,10 @@ internal sealed class StringLibrary(LuaMachine machine)
         if (init > text.Length)
             init = text.Length; // Lua 5.1 clamps the start position
         // Search for a substring if the fourth argument ("plain") is set or the pattern has no special characters.
+        machine.Spend(pattern.Length / 32);
         if (isFind && (lua.IsTrue(4) || pattern.IndexOfAny(Specials) < 0))
         {
-            machine.Charge(lua, (text.Length - init) / 16);
-            int at = text[(int)init..].IndexOf(pattern);
+            int at = Search(lua, text[(int)init..], pattern);
             if (at < 0)
                 return PushNil(lua);
             lua.Push((double)(init + at + 1));
@@ -69,6 +69,33 @@ internal sealed class StringLibrary(LuaMachine machine)
         return PushNil(lua);
     }
 
+    /// <summary>Finds a substring. Old log entries pay for the whole text, and others for what is compared.</summary>
+    private int Search(LuaThread lua, ReadOnlySpan<byte> text, ReadOnlySpan<byte> wanted)
+    {
+        const int MaxPrefix = 16;
+        if (!machine.IsMetered)
+        {
+            machine.Charge(lua, text.Length / 16);
+            return text.IndexOf(wanted);
+        }
+
+        ReadOnlySpan<byte> prefix = wanted[..Math.Min(wanted.Length, MaxPrefix)];
+        for (int at = 0; at <= text.Length - wanted.Length; at++)
+        {
+            int skipped = text[at..].IndexOf(prefix);
+            machine.Spend((skipped < 0 ? text.Length - at : skipped) / (prefix.Length > 1 ? 16 : 128));
+            if (skipped < 0)
+                break;
+            at += skipped;
+            int common = text[at..].CommonPrefixLength(wanted);
+            if (common == wanted.Length)
+                return at;
+            machine.Spend(2 + common / 64);
+        }
+
+        return -1;
+    }
+
     /// <summary>
     /// Implements Prelude.lua's helper match_at(text, pattern, from[, neverAnchored]). For the first match at or after
     /// "from", returns its start, its end, the matched text and the captures. If the pattern has no captures, the
@@ -86,6 +113,7 @@ internal sealed class StringLibrary(LuaMachine machine)
             {
                 lua.Push((double)(start + 1));
                 lua.Push((double)end);
+                machine.Reserve(end - start);
                 lua.Push(text[start..end]);
                 return 3 + PushCaptures(lua, match, text, start, end, defaultsToWholeMatch: true);
             }
@@ -108,6 +136,7 @@ internal sealed class StringLibrary(LuaMachine machine)
         bool isAnchored = pattern is [(byte)'^', ..];
         PatternMatch match = new(machine, lua, text, pattern);
         _result.Clear();
+        machine.Spend(text.Length / 16);
         int start = 0;
         long count = 0;
         while (count < limit)
@@ -140,6 +169,7 @@ internal sealed class StringLibrary(LuaMachine machine)
     private void Replace(PatternMatch match, ReadOnlySpan<byte> text, ReadOnlySpan<byte> replacement, int start,
         int end)
     {
+        machine.Spend(replacement.Length);
         for (int i = 0; i < replacement.Length; i++)
         {
             if (replacement[i] != '%')
@@ -187,9 +217,11 @@ internal sealed class StringLibrary(LuaMachine machine)
         int length = (int)(count * text.Length);
         machine.CheckResult(length);
         machine.Charge(lua, length / 16);
+        machine.Reserve(length);
         byte[] result = BufferPool.Rent(length);
-        for (int at = 0; at < length; at += text.Length)
-            text.CopyTo(result.AsSpan(at));
+        text.CopyTo(result);
+        for (int at = text.Length; at < length; at *= 2)
+            result.AsSpan(0, Math.Min(at, length - at)).CopyTo(result.AsSpan(at));
         lua.Push(result.AsSpan(0, length));
         BufferPool.Return(result);
         return 1;
@@ -203,7 +235,7 @@ internal sealed class StringLibrary(LuaMachine machine)
     }
 
     /// <summary>Pushes a match's captures and returns their number. A position capture is pushed as a number.</summary>
-    private static int PushCaptures(LuaThread lua, PatternMatch match, ReadOnlySpan<byte> text, int start, int end,
+    private int PushCaptures(LuaThread lua, PatternMatch match, ReadOnlySpan<byte> text, int start, int end,
         bool defaultsToWholeMatch)
     {
         int count = match.Count == 0 && defaultsToWholeMatch ? 1 : match.Count;
@@ -211,6 +243,8 @@ internal sealed class StringLibrary(LuaMachine machine)
         for (int i = 0; i < count; i++)
         {
             (int from, int length) = match.Capture(i, start, end);
+            machine.Reserve(length);
+            machine.Spend(5);
             if (length < 0)
                 lua.Push((double)from);
             else

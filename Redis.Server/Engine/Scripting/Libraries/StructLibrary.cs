@@ -17,7 +17,7 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
         [("pack", Pack), ("unpack", Unpack), ("size", Size)];
 
     /// <summary>Parses a format string one option at a time.</summary>
-    private ref struct Format(ReadOnlySpan<byte> text)
+    private ref struct Format(LuaMachine machine, ReadOnlySpan<byte> text)
     {
         private readonly ReadOnlySpan<byte> _text = text;
         private int _position;
@@ -33,6 +33,7 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
         {
             if (_position >= _text.Length || _text[_position] == 0)
                 return false;
+            machine.Spend(LuaArguments.ValueCost / 2);
             Option = (char)_text[_position++];
             Size = Option switch
             {
@@ -98,6 +99,7 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
             int value = 0;
             while (_position < _text.Length && char.IsAsciiDigit((char)_text[_position]))
             {
+                machine.Spend(1);
                 int digit = _text[_position++] - '0';
                 if (value > (int.MaxValue - digit) / 10)
                     throw new LuaErrorException("integral size overflow");
@@ -110,7 +112,7 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
 
     private int Pack(LuaThread lua)
     {
-        Format format = new(LuaArguments.Text(lua, 1, "pack"));
+        Format format = new(machine, LuaArguments.Text(lua, 1, "pack"));
         _output.Clear();
         lua.PushNil(); // a missing argument is reported as nil, as in the C library
         int argument = 2;
@@ -141,6 +143,7 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
                     int size = format.Size == 0 ? text.Length : format.Size;
                     if (text.Length < size)
                         throw LuaErrorException.Argument(argument, "pack", "string too short");
+                    machine.Spend(size / 32);
                     _output.Write(text[..size]);
                     if (format.Option == 's')
                         Zero();
@@ -171,9 +174,9 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
         _output.Write(bytes);
     }
 
-    private static int Unpack(LuaThread lua)
+    private int Unpack(LuaThread lua)
     {
-        Format format = new(LuaArguments.Text(lua, 1, "unpack"));
+        Format format = new(machine, LuaArguments.Text(lua, 1, "unpack"));
         ReadOnlySpan<byte> data = LuaArguments.Text(lua, 2, "unpack");
         long position = LuaArguments.Integer(lua, 3, "unpack", 1) - 1;
         if (position == -1)
@@ -186,6 +189,7 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
             position += format.Padding(position);
             int size = format.Size;
             Require(data, position, size);
+            machine.Reserve(size);
             if (!lua.TryReserve(2))
                 throw new LuaErrorException("too many results");
             switch (format.Option)
@@ -263,9 +267,9 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
         return (long)value << unused >> unused; // sign extension
     }
 
-    private static int Size(LuaThread lua)
+    private int Size(LuaThread lua)
     {
-        Format format = new(LuaArguments.Text(lua, 1, "size"));
+        Format format = new(machine, LuaArguments.Text(lua, 1, "size"));
         long position = 0;
         while (format.Next())
         {

@@ -90,12 +90,13 @@ internal static unsafe class HashSeed
         return strings;
     }
 
+    private static uint Hash(LuaString* text, uint seed) => Hash(new ReadOnlySpan<byte>(text + 1, text->Length), seed);
+
     /// <summary>Computes a string's hash as luaS_hash does.</summary>
-    private static uint Hash(LuaString* text, uint seed)
+    public static uint Hash(ReadOnlySpan<byte> bytes, uint seed)
     {
-        byte* bytes = (byte*)(text + 1);
-        uint hash = seed ^ text->Length;
-        for (int i = text->Length; i > 0; i--)
+        uint hash = seed ^ (uint)bytes.Length;
+        for (int i = bytes.Length; i > 0; i--)
             hash ^= (hash << 5) + (hash >> 2) + bytes[i - 1];
         return hash;
     }

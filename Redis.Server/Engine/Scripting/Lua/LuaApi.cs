@@ -9,11 +9,14 @@ namespace Redis.Server.Engine.Scripting.Lua;
 /// </summary>
 internal static unsafe partial class LuaApi
 {
-    // From lua.h: LUA_OK, LUA_YIELD, LUA_REGISTRYINDEX, LUA_MASKCOUNT, LUA_GCCOLLECT, LUA_GCSTEP and LUA_GCGEN.
+    // From lua.h: LUA_OK, LUA_YIELD, LUA_REGISTRYINDEX, LUA_RIDX_GLOBALS, LUA_MASKCOUNT, LUA_GCSTOP, LUA_GCCOLLECT,
+    // LUA_GCSTEP and LUA_GCGEN.
     public const int Ok = 0;
     public const int Yield = 1;
     public const int RegistryIndex = -1_000_000 - 1000;
+    public const int Globals = 2;
     public const int MaskCount = 8;
+    public const int StopCollector = 0;
     public const int CollectAll = 2;
     public const int CollectStep = 5;
     public const int CollectByGenerations = 10;

@@ -3,7 +3,10 @@ using System.Runtime.InteropServices;
 
 namespace Redis.Server.Engine.Scripting.Lua;
 
-/// <summary>The memory allocator of one Lua state. It also measures a script's allocations deterministically.</summary>
+/// <summary>
+/// The memory of one Lua state. <see cref="WorkMeter"/> takes its blocks from here. Earlier group versions use
+/// <see cref="Allocator"/>, which measures a script's allocations as follows.
+/// </summary>
 /// <remarks>
 /// <para>
 /// Every replica runs each script. A long script pauses at intervals, and the leader then decides through the log
@@ -19,13 +22,13 @@ namespace Redis.Server.Engine.Scripting.Lua;
 internal sealed unsafe class LuaHeap : IDisposable
 {
     // The type tags (lua.h) that Lua passes to the allocator for a new object.
-    private const nuint String = 4;
+    public const nuint String = 4;
     private const nuint Table = 5;
     private const nuint Function = 6;
     private const nuint Thread = 8;
 
     // The allocation size of a 40-byte string with its header. Lua interns strings up to this size.
-    private const nuint MaxShortStringSize = 65;
+    public const nuint MaxShortStringSize = 65;
 
     /// <summary>
     /// A script that is due to pause normally does so at Lua's next instruction-count hook. But if the script is about
@@ -35,6 +38,9 @@ internal sealed unsafe class LuaHeap : IDisposable
 
     private readonly State* _state;
     private readonly GCHandle _self;
+
+    // Not in the native state, because another thread may read it after Dispose.
+    private long _used;
 
     /// <summary>
     /// Gives tables, functions and coroutines deterministic addresses, because Lua hashes them by address. Null where
@@ -70,7 +76,6 @@ internal sealed unsafe class LuaHeap : IDisposable
     /// <summary>The allocator's state, in native memory. Lua passes its address to every allocator call.</summary>
     private struct State
     {
-        public long Used;
         public long Charged;
         public long Wanted;
         public int IsGuarded;
@@ -86,7 +91,7 @@ internal sealed unsafe class LuaHeap : IDisposable
     public nint Data => (nint)_state;
 
     /// <summary>The allocated bytes, including garbage. Thread-safe.</summary>
-    public long Used => Volatile.Read(ref _state->Used);
+    public long Used => Volatile.Read(ref _used);
 
     /// <summary>The bytes charged to the running script. Identical on every replica.</summary>
     public long Charged
@@ -129,6 +134,29 @@ internal sealed unsafe class LuaHeap : IDisposable
     /// <summary>Returns whether the script exceeds its memory limit, counting uncollected garbage.</summary>
     public Func<bool> IsOverLimit { get; set; } = () => false;
 
+    /// <summary>Allocates a block for an object with the given type tag, or for other data if that is 0.</summary>
+    public nint Allocate(nuint kind, nuint size)
+    {
+        bool isObject = kind is Table or Function or Thread && _objects is { IsActive: true };
+        nint address = isObject ? _objects!.Allocate((long)size) : _state->Blocks.Allocate(size);
+        if (address != 0)
+            _used += (long)size;
+        return address;
+    }
+
+    public nint Resize(nint block, nuint oldSize, nuint newSize)
+    {
+        _used += (long)newSize - (long)oldSize;
+        return _state->Blocks.Resize(block, oldSize, newSize);
+    }
+
+    public void Free(nint block, nuint size)
+    {
+        _used -= (long)size;
+        if (_objects?.TryRelease(block) != true)
+            _state->Blocks.Free(block, size);
+    }
+
     public void Dispose()
     {
         _state->Blocks.Clear();
@@ -144,27 +172,14 @@ internal sealed unsafe class LuaHeap : IDisposable
 
         // For a new block, Lua passes the object's type tag in place of the old size.
         if (block == 0)
-            return newSize == 0 ? 0 : New(state, kind: oldSize, newSize);
-        state->Used += (long)newSize - (long)oldSize;
+            return newSize > 0 && TryCharge(state, oldSize, newSize) ? FromState(state).Allocate(oldSize, newSize) : 0;
         if (newSize > 0)
-            return state->Blocks.Resize(block, oldSize, newSize);
-        if (FromState(state)._objects?.TryRelease(block) != true)
-            state->Blocks.Free(block, oldSize);
+            return FromState(state).Resize(block, oldSize, newSize);
+        FromState(state).Free(block, oldSize);
         return 0;
     }
 
     private static LuaHeap FromState(State* state) => Unsafe.As<LuaHeap>(GCHandle.FromIntPtr(state->Owner).Target!);
-
-    private static nint New(State* state, nuint kind, nuint size)
-    {
-        if (!TryCharge(state, kind, size))
-            return 0;
-        bool isObject = kind is Table or Function or Thread && FromState(state)._objects is { IsActive: true };
-        nint address = isObject ? FromState(state)._objects!.Allocate((long)size) : state->Blocks.Allocate(size);
-        if (address != 0)
-            state->Used += (long)size;
-        return address;
-    }
 
     /// <summary>
     /// Adds an allocation to <see cref="Charged"/>, and pauses for a verdict before a large string if a pause is due.

@@ -32,12 +32,16 @@ internal enum LuaOutcome
 /// Every replica runs the same script and must stop it at the same point. Instruction counts are the same on all
 /// replicas, but memory use is not. A script therefore pauses after each fixed amount of work (<see cref="OnPause"/>),
 /// and the leader decides for all replicas whether it continues. A failure of this node alone (a node fault) must not
-/// become the script's result, so <see cref="Run"/> throws it.
+/// become the script's result, so <see cref="Run"/> throws it. A metered machine leaves all counting to its
+/// <see cref="WorkMeter"/>. The counters of this class are those of old log entries, and must not change.
 /// </remarks>
 internal sealed unsafe class LuaMachine : IDisposable
 {
     /// <summary>The chunk name of Prelude.lua, this server's own Lua code. Error locations skip it.</summary>
     public const string PreludeChunk = "=redis";
+
+    /// <summary>How deep a managed function of a metered machine may recurse, whatever a script sets.</summary>
+    public const int MaxNesting = 4000;
 
     // Instructions between two checks of the limits.
     private const int HookInterval = 1000;
@@ -61,6 +65,10 @@ internal sealed unsafe class LuaMachine : IDisposable
     // The depth of calls up to which catching an error costs nothing extra.
     private const int FreeFrames = 1000;
 
+    // In a metered machine: the cost of catching an error, and of each frame that a managed exception passes.
+    private const int CaughtErrorCost = 100;
+    private const int ThrowCost = 1000;
+
     // A hook that raises an error without a managed frame. luaL_error reads the hook's lua_Debug as its format. That
     // begins with the int LUA_HOOKCOUNT, which makes a constant, terminated string without conversions.
     private static readonly nint RaisingHook = Export("luaL_error");
@@ -70,6 +78,7 @@ internal sealed unsafe class LuaMachine : IDisposable
     private readonly List<(LuaFunction Function, bool IsDirect)> _functions = [];
     private GCHandle<LuaMachine> _self;
     private readonly LuaHeap _heap = new();
+    private readonly WorkMeter? _meter;
     private readonly nint _main;
     private readonly Func<bool> _shouldContinue;
     private readonly Func<bool> _pause;
@@ -87,12 +96,16 @@ internal sealed unsafe class LuaMachine : IDisposable
     private bool _hasReturned;
     private NodeFaultException? _failure;
 
-    public LuaMachine()
+    public LuaMachine(bool isMetered)
     {
         _self = new GCHandle<LuaMachine>(this);
-        delegate* unmanaged[Cdecl]<nint, nint, nuint, nuint, nint> allocator = LuaHeap.Allocator;
-        _main = LuaApi.lua_newstate(allocator, _heap.Data);
-        HashSeed.SetToZero(_main, (nint)allocator, _heap.Data);
+        Func<bool> poll = () => OnPoll(), pause = () => OnPause();
+        _meter = isMetered ? new WorkMeter(_heap, () => InvokeCallback(poll), () => InvokeCallback(pause)) : null;
+        delegate* unmanaged[Cdecl]<nint, nint, nuint, nuint, nint> allocator =
+            isMetered ? WorkMeter.Allocator : LuaHeap.Allocator;
+        nint data = _meter?.Data ?? _heap.Data;
+        _main = LuaApi.lua_newstate(allocator, data);
+        HashSeed.SetToZero(_main, (nint)allocator, data);
         if (!LuaStack.MatchesLibrary(Main))
             throw HashSeed.Unexpected();
         _shouldContinue = ShouldContinue;
@@ -103,6 +116,22 @@ internal sealed unsafe class LuaMachine : IDisposable
         *ExtraSpace(_main) = GCHandle<LuaMachine>.ToIntPtr(_self);
         nint script = LuaApi.lua_newthread(_main); // the main thread's stack keeps it from being collected
         _script = new LuaThread(script);
+        foreach (string library in (string[])["base", "string", "table", "math", "coroutine"])
+            OpenLibrary(library);
+        _meter?.Attach(Main, _script);
+    }
+
+    /// <summary>Whether work is charged by what it costs (<see cref="Formats.GroupVersion.ScriptCosts"/>).</summary>
+    public bool IsMetered => _meter is not null;
+
+    /// <summary>Whether the script was stopped for its memory without a verdict, alike on every replica.</summary>
+    public bool IsOutOfMemory => _meter is { IsOutOfMemory: true };
+
+    /// <summary>Set while a script compiles a chunk (<see cref="WorkMeter.IsCompiling"/>).</summary>
+    public bool IsCompiling
+    {
+        get => _meter is { IsCompiling: true };
+        set => _meter?.IsCompiling = value;
     }
 
     /// <summary>The main Lua thread, used for setup. Index 1 of its stack holds the script thread.</summary>
@@ -140,6 +169,8 @@ internal sealed unsafe class LuaMachine : IDisposable
     {
         get
         {
+            if (_meter is not null)
+                return _meter.IsOverMemory;
             if (ScriptMemory <= _memoryLimit)
                 return false;
             // Collect garbage, unless the script paused inside an allocation (PendingBytes is not 0). In that case Lua
@@ -165,8 +196,11 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// </summary>
     public long MaxResultLength => LimitsResultLength ? _memoryLimit : long.MaxValue;
 
+    /// <summary>Returns the longest result that the managed heap of every replica has space for now.</summary>
+    public Func<long>? MeasureBufferLimit { get; set; }
+
     /// <summary>The instructions charged to the script so far. Identical on every replica.</summary>
-    public long InstructionsUsed => _instructionLimit - _instructionsLeft;
+    public long InstructionsUsed => _meter?.Used ?? _instructionLimit - _instructionsLeft;
 
     private long ScriptMemory => _heap.Used + _heap.PendingBytes - _usedAtStart;
 
@@ -182,7 +216,7 @@ internal sealed unsafe class LuaMachine : IDisposable
     }
 
     /// <summary>Opens a Lua standard library by name and registers it as a global.</summary>
-    public void OpenLibrary(string name)
+    private void OpenLibrary(string name)
     {
         nint open = Export("luaopen_" + name);
         fixed (byte* text = Encoding.ASCII.GetBytes((name == "base" ? "_G" : name) + '\0'))
@@ -222,6 +256,7 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// </summary>
     public void Begin()
     {
+        _meter?.Begin();
         if (_heap.TryBeginScript())
             return;
         _ = LuaApi.lua_gc(_main, LuaApi.CollectStep, 0, 0); // a minor collection usually frees earlier scripts' objects
@@ -244,6 +279,7 @@ internal sealed unsafe class LuaMachine : IDisposable
         _workBetweenPauses = _nextPause = Math.Min(MaxWorkBetweenPauses, memory / 2);
         _isStopping = false;
         _failure = null;
+        _meter?.Start(instructions, memory);
         LuaApi.lua_sethook(_script.Handle, &OnCount, LuaApi.MaskCount, HookInterval);
         int results;
         // The heap may refuse an allocation only while Lua code runs, because the resulting Lua error must not unwind
@@ -252,8 +288,11 @@ internal sealed unsafe class LuaMachine : IDisposable
         int status = LuaApi.lua_resume(_script.Handle, _main, arguments, &results);
         _heap.CanRefuse = false;
         _hasReturned = status == LuaApi.Ok;
+        bool isStopped = _meter?.Finish() == false;
         if (_failure is not null)
             throw _failure;
+        if (isStopped)
+            return LuaOutcome.Stopped;
         return status switch
         {
             LuaApi.Ok => LuaOutcome.Returned,
@@ -266,12 +305,18 @@ internal sealed unsafe class LuaMachine : IDisposable
     public void Reset()
     {
         _heap.EndScript();
+        if (_meter is not null)
+        {
+            _script.State->AllowsHook = 1;
+            _meter.Reset(_hasReturned);
+            return;
+        }
 
         // A thread that has returned has no frames left. Closing it would only shrink the stack that the next script
         // needs again.
         if (!_hasReturned || _heap.Used - _usedAtStart > MaxRetainedStack)
             _ = LuaApi.lua_closethread(_script.Handle, _main);
-        ((LuaStack*)_script.Handle)->AllowsHook = 1;
+        _script.State->AllowsHook = 1;
         _script.Top = 0;
         if (_heap.Used - _usedAtStart > LargeGarbage)
             _ = LuaApi.lua_gc(_main, LuaApi.CollectAll);
@@ -283,6 +328,8 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// </summary>
     public bool Charge(LuaThread lua, long instructions)
     {
+        if (_meter is not null)
+            return _meter.TrySpend(instructions);
         _instructionsLeft -= instructions;
         if (_instructionsLeft > 0)
             return true;
@@ -290,11 +337,39 @@ internal sealed unsafe class LuaMachine : IDisposable
         return false;
     }
 
+    /// <summary>
+    /// Charges work that old log entries did not pay for. Lua may collect garbage, and the script may pause.
+    /// </summary>
+    /// <exception cref="LuaErrorException">The script must stop.</exception>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public void Spend(long instructions)
+    {
+        if (_meter is not null && !_meter.TrySpend(instructions))
+            throw Stopped();
+    }
+
+    /// <summary>Call before pushing strings of this total length.</summary>
+    /// <exception cref="LuaErrorException">The script must stop, because they do not fit.</exception>
+    public void Reserve(long length)
+    {
+        if (_meter is not null && !_meter.TryReserve(length))
+            throw Stopped();
+    }
+
+    /// <summary>Prepares the new coroutine in the first argument for being metered, and returns it.</summary>
+    public int Adopt(LuaThread lua)
+    {
+        _meter!.OnNewCoroutine(LuaInternals.CoroutineOf(*lua.State->At(1)));
+        return 1;
+    }
+
+    private static LuaErrorException Stopped() => new("the script is stopped");
+
     /// <summary>Charges instructions, and lets a pause that is due happen at the next instruction.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public void ChargePromptly(LuaThread lua, long instructions)
     {
-        if (Charge(lua, instructions) && WorkDone >= _nextPause)
+        if (Charge(lua, instructions) && _meter is null && WorkDone >= _nextPause)
             HookNextInstruction(lua);
     }
 
@@ -302,7 +377,8 @@ internal sealed unsafe class LuaMachine : IDisposable
     public void ChargeCaughtError(LuaThread lua)
     {
         byte* activation = stackalloc byte[LuaActivation.Size];
-        if (LuaApi.lua_getstack(lua.Handle, FreeFrames, activation) == 0)
+        Spend(CaughtErrorCost);
+        if (LuaApi.lua_getstack(lua.Handle, IsMetered ? 0 : FreeFrames, activation) == 0)
             return;
         int frames = 1;
         while (LuaActivation.MoveToCaller(activation))
@@ -314,7 +390,8 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// <exception cref="LuaErrorException">The result is too large.</exception>
     public void CheckResult(long length)
     {
-        if (length > MaxResultLength)
+        const int AlwaysAvailable = 256 << 10;
+        if (length > MaxResultLength || (length > AlwaysAvailable && length > MeasureBufferLimit?.Invoke()))
             throw new LuaErrorException("the result is too large");
     }
 
@@ -365,6 +442,7 @@ internal sealed unsafe class LuaMachine : IDisposable
     public void Dispose()
     {
         LuaApi.lua_close(_main);
+        _meter?.Dispose();
         _heap.Dispose();
         _self.Dispose();
     }
@@ -392,19 +470,23 @@ internal sealed unsafe class LuaMachine : IDisposable
         _heap.CanRefuse = false;
         (LuaFunction function, bool isDirect) =
             _functions[(int)LuaApi.lua_tointegerx(lua.Handle, LuaApi.RegistryIndex - 1, null)];
-        int results;
+        int results, arguments = lua.Top;
         try
         {
+            Spend(DirectCallCost + arguments / 2);
+
             // After a node fault, the script may catch the resulting Lua error with pcall and keep running briefly. So
             // once a fault is recorded, every further call to a managed function fails.
             results = _failure is not null ? RaiseFailure(lua) : function(lua);
         }
         catch (LuaErrorException exception)
         {
+            ChargeException(lua, arguments);
             results = Raise(lua, exception.Message);
         }
         catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))
         {
+            ChargeException(lua, arguments);
             results = Raise(lua, $"internal error: {exception.GetType().Name}: {exception.Message}");
         }
         catch (Exception exception)
@@ -425,7 +507,20 @@ internal sealed unsafe class LuaMachine : IDisposable
             RaiseOnReturn(lua);
 
         // Hundreds of direct calls fit between two hooks, and each may allocate much, so a pause must not wait.
-        ChargePromptly(lua, DirectCallCost);
+        if (_meter is null)
+            ChargePromptly(lua, DirectCallCost);
+    }
+
+    /// <summary>
+    /// A function that fails may have read all its arguments, and has left a value on the stack for each level of its
+    /// recursion.
+    /// </summary>
+    private void ChargeException(LuaThread lua, int arguments)
+    {
+        long cost = ThrowCost * (2L + Math.Clamp(lua.Top - arguments, 0, MaxNesting));
+        for (int i = 1; i <= Math.Min(arguments, lua.Top); i++)
+            cost += lua.Bytes(i).Length / 8;
+        _meter?.TrySpend(cost);
     }
 
     /// <summary>
@@ -462,6 +557,7 @@ internal sealed unsafe class LuaMachine : IDisposable
     private int RaiseFailure(LuaThread lua)
     {
         _isStopping = true;
+        _meter?.Stop();
         HookNextInstruction(lua);
         lua.Top = 0;
         lua.PushPointer(ErrorSentinel);
@@ -480,6 +576,7 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// </summary>
     private bool InvokeCallback(Func<bool> callback)
     {
+        bool couldRefuse = _heap.CanRefuse;
         _heap.CanRefuse = false;
         try
         {
@@ -493,25 +590,30 @@ internal sealed unsafe class LuaMachine : IDisposable
             _isStopping = true;
         }
 
-        _heap.CanRefuse = true;
+        _heap.CanRefuse = couldRefuse;
         return !_isStopping;
     }
 
     private bool ShouldContinue() => OnPoll() && (WorkDone < _nextPause || Pause());
 
-    /// <summary>The count hook, which Lua calls every <see cref="HookInterval"/> instructions.</summary>
+    private bool CountInterval(nint state)
+    {
+        _hookThread = state;
+        _instructionsLeft -= HookInterval;
+        if (_instructionsLeft <= 0 || _isStopping || !InvokeCallback(_shouldContinue))
+            return false;
+        if (LuaApi.lua_gethookcount(state) != HookInterval)
+            LuaApi.lua_sethook(state, &OnCount, LuaApi.MaskCount, HookInterval);
+        return true;
+    }
+
+    /// <summary>The count hook, which Lua calls about every <see cref="HookInterval"/> instructions.</summary>
     [UnmanagedCallersOnly(CallConvs = [typeof(CallConvCdecl)])]
     private static void OnCount(nint state, nint activation)
     {
         LuaMachine machine = FromState(state);
-        machine._hookThread = state;
-        machine._instructionsLeft -= HookInterval;
-        if (machine._instructionsLeft > 0 && !machine._isStopping && machine.InvokeCallback(machine._shouldContinue))
-        {
-            if (LuaApi.lua_gethookcount(state) != HookInterval)
-                LuaApi.lua_sethook(state, &OnCount, LuaApi.MaskCount, HookInterval);
+        if (machine._meter?.OnCount((LuaStack*)state) ?? machine.CountInterval(state))
             return;
-        }
 
         // Stop the script by yielding. Lua cannot yield everywhere, so from now on try after every instruction.
         HookNextInstruction(new LuaThread(state));

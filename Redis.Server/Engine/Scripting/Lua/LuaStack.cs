@@ -10,6 +10,9 @@ namespace Redis.Server.Engine.Scripting.Lua;
 [StructLayout(LayoutKind.Explicit)]
 internal unsafe struct LuaStack
 {
+    [FieldOffset(10)]
+    public readonly byte Status;
+
     /// <summary>0 while a hook runs. Lua leaves it so if the hook's error ends the thread.</summary>
     [FieldOffset(11)]
     public byte AllowsHook;
@@ -18,16 +21,43 @@ internal unsafe struct LuaStack
     [FieldOffset(16)]
     public LuaSlot* Free;
 
-    // The running call's CallInfo, which begins with the address of its function's slot.
+    /// <summary>The global_State.</summary>
+    [FieldOffset(24)]
+    public readonly nint Global;
+
+    /// <summary>The running call.</summary>
     [FieldOffset(32)]
-    private readonly LuaSlot** _call;
+    public readonly LuaCall* Call;
+
+    [FieldOffset(40)]
+    private readonly LuaSlot* _end;
+
+    /// <summary>The first slot, which is the start of the stack's block.</summary>
+    [FieldOffset(48)]
+    public readonly LuaSlot* Bottom;
+
+    /// <summary>The frame below the thread's first function.</summary>
+    [FieldOffset(96)]
+    public LuaCall FirstCall;
+
+    /// <summary>The count of lua_sethook, which would visit every frame to change it.</summary>
+    [FieldOffset(184)]
+    public int HookInterval;
+
+    /// <summary>The number of instructions until the next count hook.</summary>
+    [FieldOffset(188)]
+    public int HookCountdown;
+
+    /// <summary>The number of slots, used or not.</summary>
+    public readonly long Size => _end - Bottom;
 
     /// <summary>The number of values of the running call.</summary>
-    public readonly int Count => (int)(Free - *_call) - 1;
+    public readonly int Count => (int)(Free - Call->Function) - 1;
 
     /// <summary>The slot of an index, which must not be a pseudo-index. Null if it lies above the top.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    public readonly LuaSlot* At(int index) => index < 0 ? Free + index : *_call + index < Free ? *_call + index : null;
+    public readonly LuaSlot* At(int index) =>
+        index < 0 ? Free + index : Call->Function + index < Free ? Call->Function + index : null;
 
     /// <summary>Pushes values with the C API, and checks that they are found where this type expects them.</summary>
     public static bool MatchesLibrary(LuaThread lua)
@@ -40,7 +70,9 @@ internal unsafe struct LuaStack
         bool matches = lua.Top == top + 3 && *((LuaStack*)lua.Handle)->At(top + 1) is { IsFloat: true, Float: 1.5 }
             && lua.Bytes(-2).SequenceEqual(text) && lua.Bytes(-1).SequenceEqual(text[..6]);
         LuaApi.lua_settop(lua.Handle, top);
-        return matches && ((LuaStack*)lua.Handle)->AllowsHook == 1;
+        LuaApi.lua_sethook(lua.Handle, null, 0, 77);
+        return matches && *lua.State is { AllowsHook: 1, HookInterval: 77, HookCountdown: 77 }
+            && lua.State->Call == &lua.State->FirstCall && lua.State->Call->Function == lua.State->Bottom;
     }
 }
 
@@ -48,8 +80,11 @@ internal unsafe struct LuaStack
 [StructLayout(LayoutKind.Explicit, Size = 16)]
 internal readonly unsafe struct LuaSlot
 {
+    public const byte IntegerTag = (byte)LuaType.Number;
+
     // The low four bits of a tag are the type. The next bit marks a float among numbers, and a long one among strings.
     private const int Variant = 16;
+    private const int Collectable = 64;
 
     // The offsets of shrlen, lnglen and contents in TString.
     private const int ShortLength = 11;
@@ -64,6 +99,27 @@ internal readonly unsafe struct LuaSlot
 
     [FieldOffset(8)]
     private readonly byte _tag;
+
+    public LuaSlot(byte tag, long bits)
+    {
+        _tag = tag;
+        _object = (byte*)bits;
+    }
+
+    public byte Tag => _tag;
+
+    /// <summary>An integer, the bits of a float, or an address.</summary>
+    public long Bits => (long)_object;
+
+    public LuaTable* Table => (LuaTable*)_object;
+
+    public bool IsLongString => _tag == ((int)LuaType.String | Variant | Collectable);
+
+    public bool IsNativeClosure => _tag == ((int)LuaType.Function | 2 * Variant | Collectable);
+
+    /// <summary>The address of a C function's code, or 0 for any other value.</summary>
+    public nint NativeCode => IsNativeClosure ? ((LuaClosure*)_object)->NativeCode
+        : _tag == ((int)LuaType.Function | Variant) ? (nint)_object : 0;
 
     public LuaType Type => (LuaType)(_tag & (Variant - 1));
 

@@ -12,16 +12,16 @@ internal readonly unsafe struct LuaThread(nint handle)
     /// <remarks>Setting it can only remove values.</remarks>
     public int Top
     {
-        get => Stack->Count;
-        set => Pop(Math.Max(Stack->Count - value, 0));
+        get => State->Count;
+        set => Pop(Math.Max(State->Count - value, 0));
     }
 
-    private LuaStack* Stack => (LuaStack*)handle;
+    public LuaStack* State => (LuaStack*)handle;
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public LuaType TypeOf(int index)
     {
-        LuaSlot* slot = Stack->At(index);
+        LuaSlot* slot = State->At(index);
         return slot == null ? LuaType.None : slot->Type;
     }
 
@@ -31,7 +31,7 @@ internal readonly unsafe struct LuaThread(nint handle)
 
     public double Number(int index)
     {
-        LuaSlot* slot = Stack->At(index);
+        LuaSlot* slot = State->At(index);
         return slot != null && slot->IsFloat ? slot->Float : LuaApi.lua_tonumberx(handle, index, null);
     }
 
@@ -50,7 +50,7 @@ internal readonly unsafe struct LuaThread(nint handle)
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public ReadOnlySpan<byte> Bytes(int index)
     {
-        LuaSlot* slot = Stack->At(index);
+        LuaSlot* slot = State->At(index);
         return slot != null && slot->Type == LuaType.String ? slot->Text : default;
     }
 
@@ -58,6 +58,9 @@ internal readonly unsafe struct LuaThread(nint handle)
     public nint Pointer(int index) => LuaApi.lua_touserdata(handle, index);
 
     public long RawLength(int index) => (long)LuaApi.lua_rawlen(handle, index);
+
+    /// <summary>The slots of a table, used or not. <see cref="Next"/> visits them all.</summary>
+    public long Capacity(int index) => State->At(index)->Table->ArraySize + State->At(index)->Table->NodeCount;
 
     public void PushNil() => LuaApi.lua_pushnil(handle);
 
@@ -79,7 +82,7 @@ internal readonly unsafe struct LuaThread(nint handle)
     /// <summary>Pushes a copy of the value at <paramref name="index"/>.</summary>
     public void PushCopy(int index) => LuaApi.lua_pushvalue(handle, index);
 
-    public void Pop(int count = 1) => Stack->Free -= count;
+    public void Pop(int count = 1) => State->Free -= count;
 
     /// <summary>Moves the top value to <paramref name="index"/>, shifting the values above up (lua_insert).</summary>
     public void Insert(int index) => LuaApi.lua_rotate(handle, index, 1);

@@ -11,6 +11,8 @@ namespace Redis.Server.Engine.Types;
 /// </summary>
 internal static class BitmapCommands
 {
+    private const int BitsPerInstruction = 512;
+
     private const KeyFlags Reads = KeyFlags.ReadOnly | KeyFlags.Access;
 
     public static IReadOnlyList<Command> Rows { get; } =
@@ -85,6 +87,7 @@ internal static class BitmapCommands
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         ReadOnlySpan<byte> bytes = value.IsNone ? default : value.AsSpan(scratch);
         bool isEmpty = IsBackwards(start, end) || !ToBits(bytes.Length, isBits, ref start, ref end);
+        context.Request.Work += isEmpty ? 0 : (end - start) / BitsPerInstruction;
         context.Reply.Integer(isEmpty ? 0 : Bitmap.Count(bytes, start, end));
     }
 
@@ -122,6 +125,7 @@ internal static class BitmapCommands
         if (ToBits(bytes.Length, isBits, ref start, ref end))
         {
             found = Bitmap.Find(bytes, wanted == 1, start, end);
+            context.Request.Work += ((found < 0 ? end : found) - start) / BitsPerInstruction;
             // Without an explicit end, the string is treated as padded with zeros.
             if (found < 0 && wanted == 0 && args.Count < 5)
                 found = bytes.Length * 8L;

@@ -100,7 +100,7 @@ internal static class GeoSearchCommands
                 continue;
             if (query.IsAny && matches.Count >= query.Count)
                 break;
-            SearchCell(source, cell, shape, query.IsAny ? query.Count : long.MaxValue, matches, context.Budget);
+            SearchCell(source, cell, shape, query.IsAny ? query.Count : long.MaxValue, matches, context);
             last = cell;
         }
 
@@ -108,9 +108,10 @@ internal static class GeoSearchCommands
     }
 
     private static void SearchCell(SortedSetValue source, GeoHash cell, GeoShape shape, long limit,
-        List<GeoMatch> matches, MemoryBudget budget)
+        List<GeoMatch> matches, CommandContext context)
     {
         const int bytesPerMatch = 176; // in a list that doubles, with the header of the member's array
+        const int workPerMember = 30;
         RankRange ranks = source.Within(
             new ScoreRange(cell.FirstScore, IsMinExcluded: false, cell.EndScore, IsMaxExcluded: true));
         if (ranks.Count == 0)
@@ -118,11 +119,12 @@ internal static class GeoSearchCommands
         SortedSetCursor cursor = source.Seek(ranks.First);
         for (int left = ranks.Count; left > 0 && matches.Count < limit; left--)
         {
+            context.Request.Work += workPerMember;
             double score = cursor.Score;
             GeoPoint point = GeoHash.PointOf(score);
             if (shape.Contains(point, out double distance))
             {
-                budget.Charge(bytesPerMatch + (long)cursor.Member.Text.Length);
+                context.Budget.Charge(bytesPerMatch + (long)cursor.Member.Text.Length);
                 matches.Add(new GeoMatch(cursor.Member.ToArray(), score, point, distance));
             }
 

@@ -143,7 +143,7 @@ internal static class ListCommands
         }
         PackedElement pivot = PackedElement.FromText(args[3]);
         QuickListCursor cursor = list.First;
-        while (cursor.IsValid && !cursor.Element.Equals(pivot))
+        for (; cursor.IsValid && !cursor.Element.Equals(pivot); context.Request.Work += ListSearch.StepCost)
             cursor = cursor.Next();
         if (!cursor.IsValid)
         {
@@ -183,6 +183,7 @@ internal static class ListCommands
         long removed = 0;
         while (cursor.IsValid && left > 0)
         {
+            context.Request.Work += ListSearch.StepCost;
             if (!cursor.Element.Equals(element))
             {
                 cursor = isForward ? cursor.Next() : cursor.Previous();
@@ -223,7 +224,7 @@ internal static class ListCommands
             return;
         }
 
-        search.Reply(context.Reply, list, PackedElement.FromText(args[2]));
+        search.Reply(context, list, PackedElement.FromText(args[2]));
     }
 
     private static void LMove(CommandContext context, CommandArgs args)

@@ -10,6 +10,9 @@ namespace Redis.Server.Engine.Types;
 /// </summary>
 internal readonly record struct ListSearch(long Rank, long? Count, long MaxLength)
 {
+    /// <summary>The <see cref="CurrentRequest.Work"/> of comparing one element.</summary>
+    public const int StepCost = 3;
+
     /// <summary>Parses the options after the element. Returns false after replying with an error.</summary>
     public static bool TryParse(CommandContext context, CommandArgs args, out ListSearch search)
     {
@@ -56,8 +59,9 @@ internal readonly record struct ListSearch(long Rank, long? Count, long MaxLengt
     }
 
     /// <summary>Replies with the index of the match, or, with COUNT, with an array of them.</summary>
-    public void Reply(RespWriter reply, QuickList? list, PackedElement element)
+    public void Reply(CommandContext context, QuickList? list, PackedElement element)
     {
+        RespWriter reply = context.Reply;
         int length = list?.Count ?? 0;
         long toScan = MaxLength == 0 ? length : Math.Min(MaxLength, length);
         long toSkip = Rank == long.MinValue ? 0 : Math.Abs(Rank) - 1; // 0 is what Redis 7.0's overflow gives
@@ -68,6 +72,7 @@ internal readonly record struct ListSearch(long Rank, long? Count, long MaxLengt
         QuickListCursor cursor = length == 0 ? default : list!.At(isForward ? ListEnd.Head : ListEnd.Tail);
         for (long index = 0; index < toScan && found < wanted; index++)
         {
+            context.Request.Work += StepCost;
             if (cursor.Element.Equals(element) && --toSkip < 0)
             {
                 reply.Integer(isForward ? index : length - 1 - index);

@@ -97,6 +97,7 @@ internal static class StreamPendingCommands
         int count = 0;
         while (count < maxCount && at.MoveNext())
         {
+            context.Request.Work += 2;
             PendingEntry entry = at.Current;
             if (!entry.IsIdle(context.Step.LeaderClockNow, idle))
                 continue;
@@ -181,6 +182,7 @@ internal static class StreamPendingCommands
         for (long attempts = maxCount * AttemptsPerClaim; attempts > 0 && claimed.Count + deleted.Count < maxCount
             && cursor.MoveNext(); attempts--)
         {
+            context.Request.Work += 50; // a lookup in the stream
             StreamId id = cursor.Current.Id;
             if (stream!.Contains(id))
             {

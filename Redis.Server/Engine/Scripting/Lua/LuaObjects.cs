@@ -1,0 +1,114 @@
+using System.Numerics;
+using System.Runtime.InteropServices;
+
+namespace Redis.Server.Engine.Scripting.Lua;
+
+/// <summary>A table, as laid out in lobject.h of Lua 5.4 (64-bit), like the other types of this file.</summary>
+[StructLayout(LayoutKind.Explicit)]
+internal readonly unsafe struct LuaTable
+{
+    // Set while the array's limit is only a hint for '#'. Its size is then the next power of two.
+    private const int HasHint = 128;
+
+    [FieldOffset(10)]
+    private readonly byte _flags;
+
+    [FieldOffset(11)]
+    private readonly byte _nodeBits;
+
+    [FieldOffset(12)]
+    private readonly uint _arrayLimit;
+
+    [FieldOffset(16)]
+    public readonly LuaSlot* Array;
+
+    [FieldOffset(24)]
+    public readonly LuaNode* Nodes;
+
+    /// <summary>All unused nodes lie below this one. Null if the table has no nodes of its own.</summary>
+    [FieldOffset(32)]
+    public readonly LuaNode* LastFree;
+
+    [FieldOffset(40)]
+    public readonly LuaTable* Metatable;
+
+    public long ArraySize => (_flags & HasHint) == 0 ? _arrayLimit : BitOperations.RoundUpToPowerOf2(_arrayLimit);
+
+    public long NodeCount => 1L << _nodeBits;
+}
+
+/// <summary>An entry of a table's hash part.</summary>
+[StructLayout(LayoutKind.Explicit, Size = 24)]
+internal readonly struct LuaNode
+{
+    [FieldOffset(0)]
+    public readonly LuaSlot Value;
+
+    /// <summary>0 if the node has never been used.</summary>
+    [FieldOffset(9)]
+    public readonly byte KeyTag;
+
+    /// <summary>The distance to the next node of the collision chain, or 0 at its end.</summary>
+    [FieldOffset(12)]
+    public readonly int Next;
+
+    [FieldOffset(16)]
+    private readonly long _keyBits;
+
+    public LuaSlot Key => new(KeyTag, _keyBits);
+}
+
+/// <summary>The header of a string (TString).</summary>
+[StructLayout(LayoutKind.Explicit, Size = 24)]
+internal struct LuaText
+{
+    /// <summary>For a long string, whether <see cref="Hash"/> has been computed.</summary>
+    [FieldOffset(10)]
+    public byte HasHash;
+
+    [FieldOffset(12)]
+    public uint Hash;
+}
+
+/// <summary>A function with upvalues (LClosure or CClosure).</summary>
+[StructLayout(LayoutKind.Explicit)]
+internal readonly unsafe struct LuaClosure
+{
+    [FieldOffset(24)]
+    public readonly LuaPrototype* Prototype;
+
+    [FieldOffset(24)]
+    public readonly nint NativeCode;
+
+    /// <summary>The first upvalue of a C function.</summary>
+    [FieldOffset(32)]
+    public readonly LuaSlot NativeUpvalue;
+
+    /// <summary>An upvalue of a Lua function. The closure points to UpVal objects, which point to the values.</summary>
+    public static LuaSlot Upvalue(LuaClosure* closure, int index) =>
+        **(LuaSlot**)(((byte**)&closure->NativeUpvalue)[index] + 16);
+}
+
+/// <summary>A compiled function (Proto).</summary>
+[StructLayout(LayoutKind.Explicit)]
+internal readonly unsafe struct LuaPrototype
+{
+    [FieldOffset(12)]
+    public readonly byte Registers;
+
+    [FieldOffset(56)]
+    public readonly LuaSlot* Constants;
+}
+
+/// <summary>The frame of a call (CallInfo).</summary>
+[StructLayout(LayoutKind.Explicit, Size = 64)]
+internal readonly unsafe struct LuaCall
+{
+    /// <summary>The slot of the function, which its registers follow.</summary>
+    [FieldOffset(0)]
+    public readonly LuaSlot* Function;
+
+    /// <summary>In a hook, the instruction after the one that is about to run.</summary>
+    [FieldOffset(32)]
+    public readonly uint* NextInstruction;
+}

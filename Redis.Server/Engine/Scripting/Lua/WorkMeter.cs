@@ -1,0 +1,442 @@
+using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
+
+namespace Redis.Server.Engine.Scripting.Lua;
+
+/// <summary>
+/// Counts a script's work and memory, and runs Lua's collector (<see cref="Formats.GroupVersion.ScriptCosts"/>).
+/// Every count follows from the script's own steps, so all nodes collect, pause and stop at the same points.
+/// </summary>
+/// <remarks>
+/// <para>
+/// Work is counted in instructions. Allocations and library functions are charged by their size, and the count hook
+/// samples the instructions whose cost depends on their operands (<see cref="InstructionCost"/>).
+/// </para>
+/// <para>
+/// A script can see a collection: it turns removed keys into dead ones, so a key that is set again lands elsewhere.
+/// Lua's own schedule, which depends on earlier scripts, is therefore off. Each block ends with the number of the
+/// script that allocated it, which separates the running script's memory from all other. Whether a short string or a
+/// CallInfo needs a block depends on earlier scripts, so these count only in the leader's verdict
+/// (<see cref="IsOverMemory"/>).
+/// </para>
+/// </remarks>
+internal sealed unsafe class WorkMeter : IDisposable
+{
+    // The mean number of instructions between two samples. A fixed number could miss the same instruction of a loop.
+    private const int SampleInterval = 1000;
+
+    // With long strings, samples follow each other so closely that at most about this much is compared between two.
+    private const long BytesPerSample = 256 << 20;
+    private const int MinSampleInterval = 16;
+
+    // A sample stands for the instructions since the last one, but for no more work than this or its own.
+    private const long MaxEstimate = 100_000;
+    private const int HookCost = 6;
+
+    private const int CheckInterval = 1000;
+    private const long MaxPauseInterval = 5_000_000;
+    private const long MinCollectionInterval = 1_000_000;
+
+    // The cost of allocating and freeing a block, of a collection, and of each block that survives it.
+    private const int BlockCost = 8;
+    private const int CollectionCost = 20_000;
+    private const int SurvivorCost = 3;
+
+    // The bytes that are copied for one instruction. The system must first supply the pages of a large block.
+    private const int CopiedBytes = 32;
+    private const int FreshBytes = 12;
+    private const long LargeBlock = 1 << 20;
+
+    // The owners of blocks that count for no script. Those of the state stay so when they are resized.
+    private const long OfState = 0;
+    private const long Uncounted = -1;
+
+    // Every script begins with a stack of this many slots, so that it grows at the same points on all nodes.
+    private const int InitialSlots = 250;
+    private const int MaxCallHandlers = 16;
+    private const int MaxNestedCoroutines = 200; // LUAI_MAXCCALLS
+
+    private readonly LuaHeap _heap;
+    private readonly Func<bool> _poll;
+    private readonly Func<bool> _pause;
+    private GCHandle<WorkMeter> _self;
+    private LuaInternals _internals = null!;
+    private InstructionCost _costs = null!;
+    private nint _main;
+    private LuaStack* _script;
+    private long _stackSize;
+
+    // The owner of new blocks, and the number of the last script.
+    private long _owner;
+    private long _scripts;
+
+    private long _limit;
+    private long _nextCheck;
+    private long _pauseInterval;
+    private long _nextPause;
+
+    private uint _random;
+    private int _interval;
+
+    // After an expensive sample: the shorter interval, and the number of instructions for which it holds.
+    private int _closeInterval;
+    private long _closeFor;
+
+    // The script's blocks, including its garbage.
+    private long _heldBytes;
+    private long _heldBlocks;
+    private long _memoryLimit;
+
+    // A collection is due when either of these is reached by _heldBytes or by Used.
+    private long _collectAtBytes;
+    private long _collectAtWork;
+
+    // The size of the allocation that Lua is expected to retry after a collection, or 0.
+    private nuint _refusedSize;
+
+    // The real size of the heap: at the script's start, and after the last collection of each kind.
+    private long _heapAtStart;
+    private long _heapAfterCollection;
+    private long _heapAfterStep;
+    private long _permanentHeap;
+
+    /// <param name="heap">Supplies the blocks.</param>
+    /// <param name="poll">Called often. Returns false to stop the script.</param>
+    /// <param name="pause">Called at the same points on all nodes. Returns false to stop the script.</param>
+    public WorkMeter(LuaHeap heap, Func<bool> poll, Func<bool> pause)
+    {
+        (_heap, _poll, _pause) = (heap, poll, pause);
+        _self = new GCHandle<WorkMeter>(this);
+    }
+
+    /// <summary>The allocator function (lua_Alloc).</summary>
+    public static delegate* unmanaged[Cdecl]<nint, nint, nuint, nuint, nint> Allocator => &Allocate;
+
+    /// <summary>The allocator's user data pointer.</summary>
+    public nint Data => GCHandle<WorkMeter>.ToIntPtr(_self);
+
+    /// <summary>The work of the running script, in instructions.</summary>
+    public long Used { get; private set; }
+
+    /// <summary>Whether the script must not do anything more.</summary>
+    public bool IsStopping { get; private set; }
+
+    /// <summary>Whether the script was stopped because its own blocks exceed the limit.</summary>
+    public bool IsOutOfMemory { get; private set; }
+
+    /// <summary>Whether all that survived the last collection exceeds the limit. It differs between nodes.</summary>
+    public bool IsOverMemory => _heapAfterCollection - _heapAtStart > _memoryLimit;
+
+    /// <summary>While set, new blocks do not count, because their number depends on earlier scripts.</summary>
+    public bool IsCompiling { get; set; }
+
+    // Garbage may take a quarter more than the limit.
+    private long Ceiling => _memoryLimit + _memoryLimit / 4;
+
+    /// <summary>Takes over the collector of a state whose standard libraries are open.</summary>
+    public void Attach(LuaThread main, LuaThread script)
+    {
+        _main = main.Handle;
+        _script = script.State;
+        _internals = new LuaInternals(main);
+        _costs = new InstructionCost(_internals,
+            text => OwnerOf((nint)text.Bits, (nuint)(sizeof(LuaText) + text.Text.Length + 1)) == _scripts);
+        _ = LuaApi.lua_gc(_main, LuaApi.StopCollector);
+    }
+
+    /// <summary>Call before the arguments of a script are pushed. They count for it only once they grow.</summary>
+    public void Begin() => _owner = Uncounted;
+
+    public void Start(long instructions, long memory)
+    {
+        _owner = _owner == OfState ? OfState : ++_scripts;
+        (Used, _limit, _nextCheck) = (0, instructions, CheckInterval);
+        (_heldBytes, _heldBlocks, _memoryLimit, _refusedSize) = (0, 0, Math.Min(memory, long.MaxValue / 2), 0);
+        _pauseInterval = _nextPause = Math.Min(MaxPauseInterval, memory / 50);
+        (_random, _interval, _closeFor) = (0, SampleInterval, 0);
+        (IsStopping, IsOutOfMemory, IsCompiling) = (false, false, false);
+        _heapAtStart = _heap.Used;
+        OnCollected();
+    }
+
+    /// <summary>Call when the script has returned, failed or yielded. Returns false if it was stopped.</summary>
+    public bool Finish()
+    {
+        _owner = OfState;
+        _internals.HideCallHandlers(false);
+        IsOutOfMemory |= _refusedSize != 0 && !IsStopping;
+        return !IsStopping && !IsOutOfMemory;
+    }
+
+    /// <summary>Gives the script thread its initial stack, and collects as Lua would have done meanwhile.</summary>
+    public void Reset(bool hasReturned)
+    {
+        const long MinGarbage = 64 << 10;
+        LuaThread script = new((nint)_script);
+        if (!hasReturned || _script->Size != _stackSize)
+        {
+            Stop(); // closing calls the __close of an unfinished 'for', which must not run after its script
+            _ = LuaApi.lua_closethread(script.Handle, _main);
+            script.Top = 0;
+            script.TryReserve(InitialSlots);
+            _stackSize = _script->Size;
+        }
+
+        script.Top = 0;
+        if (_heap.Used - _heapAfterStep < Math.Max(MinGarbage, _permanentHeap / 5) && _heap.Used < 2 * _permanentHeap)
+            return;
+        if (OperatingSystem.IsLinux())
+            _ = LuaApi.lua_gc(_main, LuaApi.CollectStep, 0, 0);
+        if (_heap.Used >= 2 * _permanentHeap)
+        {
+            // The last script's arguments survive, so a much larger heap is collected again after the next script.
+            _ = LuaApi.lua_gc(_main, LuaApi.CollectAll);
+            _permanentHeap = Math.Min(_heap.Used, Math.Max(2 * _permanentHeap, LargeBlock));
+        }
+
+        _heapAfterStep = _heap.Used;
+    }
+
+    /// <summary>Charges work, and collects or pauses if that is due. Returns false if the script must stop.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public bool TrySpend(long instructions) => (Used += instructions) < _nextCheck || Check();
+
+    /// <summary>
+    /// Makes sure that a managed function may allocate, which the allocator cannot refuse. Returns false if the script
+    /// must stop.
+    /// </summary>
+    public bool TryReserve(long bytes)
+    {
+        if (_heldBytes + bytes <= Ceiling)
+            return true;
+        _ = LuaApi.lua_gc(_main, LuaApi.CollectAll);
+        return FitsAfterCollection(bytes);
+    }
+
+    /// <summary>Makes the count hook stop the script at the next instruction of each of its running threads.</summary>
+    public void Stop()
+    {
+        IsStopping = true;
+        Interrupt(movingStack: 0);
+    }
+
+    /// <summary>Charges for the instructions since the last hook. Returns false if the script must stop.</summary>
+    public bool OnCount(LuaStack* thread)
+    {
+        _internals.HideCallHandlers(false);
+        int executed = thread->HookInterval;
+        long cost = IsStopping ? 0 : _costs.OfNext(thread);
+        if (!TrySpend(executed + HookCost + Math.Min(cost * executed, Math.Max(cost, MaxEstimate))))
+            return false;
+
+        _closeFor -= executed;
+        if (cost * _interval > MaxEstimate)
+        {
+            // The estimate falls short, so look closely for as long as another such instruction would matter.
+            int wanted = (int)Math.Max(MaxEstimate / cost, 1);
+            _closeInterval = _closeFor > 0 ? Math.Min(_closeInterval, wanted) : wanted;
+            _closeFor = Math.Max(_closeFor, Math.Max(cost / 2, 64 * wanted));
+        }
+
+        thread->HookInterval = thread->HookCountdown = Draw(2 * CurrentInterval - 1);
+        return true;
+    }
+
+    /// <summary>
+    /// Each coroutine counts its own instructions, and most end before a hook. So the first hook comes early at random
+    /// and stands for a whole interval, which is right on average.
+    /// </summary>
+    public void OnNewCoroutine(LuaStack* thread) =>
+        thread->HookCountdown = Draw(thread->HookInterval = CurrentInterval);
+
+    public void Dispose() => _self.Dispose();
+
+    private int CurrentInterval => _closeFor > 0 ? Math.Min(_closeInterval, _interval) : _interval;
+
+    /// <summary>A number from 1 to <paramref name="max"/>. Every script gets the same sequence.</summary>
+    private int Draw(int max) => 1 + (int)((ulong)(_random = _random * 1664525 + 1013904223) * (uint)max >> 32);
+
+    [MethodImpl(MethodImplOptions.NoInlining)]
+    private bool Check()
+    {
+        if (IsStopping)
+            return false;
+
+        // Lua does not retry the allocation of a stack or a buffer.
+        IsOutOfMemory = _refusedSize != 0;
+        bool continues = !IsOutOfMemory && Used < _limit;
+        if (continues && (_heldBytes >= _collectAtBytes || Used >= _collectAtWork))
+        {
+            _ = LuaApi.lua_gc(_main, LuaApi.CollectAll);
+            continues = FitsAfterCollection(0);
+        }
+
+        continues = continues && _poll();
+        if (continues && Used >= _nextPause)
+        {
+            _nextPause = Used + _pauseInterval;
+            continues = _pause();
+        }
+
+        if (continues)
+            _nextCheck = Used + CheckInterval;
+        else
+            Stop();
+        return continues;
+    }
+
+    private bool FitsAfterCollection(long wanted, nint movingStack = 0)
+    {
+        Used += CollectionCost + _heldBlocks * SurvivorCost;
+        OnCollected();
+        if (_heldBytes + wanted <= _memoryLimit)
+            return true;
+        IsOutOfMemory |= !IsStopping;
+        IsStopping = true;
+        Interrupt(movingStack);
+        return false;
+    }
+
+    /// <summary>Garbage may grow as large as the data, so that collections take a fixed share of the time.</summary>
+    private void OnCollected()
+    {
+        long least = Math.Clamp(_memoryLimit / 16, 256 << 10, 4 << 20);
+        long garbage = Math.Max(least, Math.Min(_heldBytes, _memoryLimit / 4));
+        _collectAtBytes = _heldBytes + garbage;
+        _collectAtWork = Used + Math.Max(MinCollectionInterval, garbage / 2); // stands for the short strings
+        _heapAfterCollection = _heap.Used;
+    }
+
+    /// <summary>Brings the next hook forward in the script's thread, and in the coroutines that it waits for.</summary>
+    /// <param name="movingStack">The block that is being resized. If it is a stack, its frames cannot be read.</param>
+    private void Interrupt(nint movingStack)
+    {
+        _nextCheck = 0;
+        LuaStack* thread = _script;
+        for (int depth = 0; thread != null && depth < MaxNestedCoroutines; depth++)
+        {
+            thread->HookInterval -= thread->HookCountdown - 1;
+            thread->HookCountdown = 1;
+            thread = (nint)thread->Bottom == movingStack ? null : _internals.ResumedBy(thread);
+        }
+    }
+
+    private static ref long OwnerOf(nint block, nuint size) => ref *(long*)(block + (nint)size);
+
+    [UnmanagedCallersOnly(CallConvs = [typeof(CallConvCdecl)])]
+    private static nint Allocate(nint data, nint block, nuint oldSize, nuint newSize)
+    {
+        WorkMeter meter = GCHandle<WorkMeter>.FromIntPtr(data).Target;
+
+        // For a new block, Lua passes the object's type tag in place of the old size.
+        if (newSize > 0)
+            return block == 0 ? meter.New(kind: oldSize, newSize) : meter.Resize(block, oldSize, newSize);
+        if (block != 0)
+        {
+            meter.Release(OwnerOf(block, oldSize), oldSize);
+            meter._heap.Free(block, oldSize + sizeof(long));
+        }
+
+        return 0;
+    }
+
+    private void Release(long owner, nuint size)
+    {
+        if (owner != _scripts || owner == OfState)
+            return;
+        _heldBytes -= (long)size;
+        _heldBlocks--;
+    }
+
+    private nint New(nuint kind, nuint size)
+    {
+        bool isShared = kind == LuaHeap.String
+            ? size <= LuaHeap.MaxShortStringSize : kind == 0 && size == (nuint)sizeof(LuaCall);
+        long owner = isShared || IsCompiling ? Uncounted : _owner;
+        if (owner > 0 && !TryCount(0, size, (long)size))
+            return 0;
+        if (owner > 0 && kind == LuaHeap.String && (long)size > BytesPerSample / SampleInterval)
+            _interval = (int)Math.Clamp(BytesPerSample / (long)size, MinSampleInterval, _interval);
+        nint block = _heap.Allocate(kind, size + sizeof(long));
+        if (block != 0)
+            OwnerOf(block, size) = owner;
+        return block;
+    }
+
+    private nint Resize(nint block, nuint oldSize, nuint newSize)
+    {
+        long before = OwnerOf(block, oldSize);
+        long owner = before == OfState ? OfState : IsCompiling ? Uncounted : _owner;
+        if (_owner > 0 && newSize > oldSize)
+            OnGrowing(block, newSize);
+        if (owner > 0 && !TryCount(block, newSize, (long)newSize - (before == owner ? (long)oldSize : 0)))
+            return 0;
+        Release(before, oldSize);
+        block = _heap.Resize(block, oldSize + sizeof(long), newSize + sizeof(long));
+        OwnerOf(block, newSize) = owner;
+        return block;
+    }
+
+    /// <summary>
+    /// Charges a block to the script. Returns false to fail the allocation, after which Lua collects and retries once.
+    /// </summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private bool TryCount(nint block, nuint size, long growth)
+    {
+        if ((_heldBytes + growth > Ceiling || _refusedSize != 0) && growth > 0 && !MayExceed(block, size, growth))
+            return false;
+        _heldBytes += (long)size;
+        _heldBlocks++;
+        Used += BlockCost + ((long)size < LargeBlock ? (long)size / CopiedBytes : (long)size / FreshBytes);
+        if (growth > 0 && (_heldBytes >= _collectAtBytes || Used - _nextCheck > MinCollectionInterval))
+            Interrupt(block);
+        return true;
+    }
+
+    private bool MayExceed(nint block, nuint size, long growth)
+    {
+        if (!_heap.CanRefuse)
+            return true;
+        if (_refusedSize != size)
+        {
+            _refusedSize = size;
+            Interrupt(block);
+            return false;
+        }
+
+        _refusedSize = 0;
+        return FitsAfterCollection(growth, block);
+    }
+
+    /// <summary>
+    /// Lua follows a chain of __call within one instruction, without a limit, and adds an argument for each link. The
+    /// only sign of that is a growing stack. Hiding __call then ends the chain with Lua 5.1's error.
+    /// </summary>
+    private void OnGrowing(nint block, nuint size)
+    {
+        LuaStack* thread = _script;
+        for (int depth = 0; thread != null && (nint)thread->Bottom != block; depth++)
+            thread = depth < MaxNestedCoroutines ? _internals.ResumedBy(thread) : null;
+        if (thread == null)
+            return;
+        Used += (long)size / 4; // stands for the frames too
+
+        // While a stack moves, Lua keeps offsets in place of the pointers into it.
+        LuaSlot* slot = (LuaSlot*)(block + (nint)thread->Call->Function), top = (LuaSlot*)(block + (nint)thread->Free);
+        long links = 0;
+        for (; slot + 1 < top; slot++)
+        {
+            if (slot->Type == LuaType.Table && _costs.CallHandlerOf(slot[1]) is { Type: LuaType.Table } handler
+                && handler.Bits == slot->Bits)
+            {
+                links++;
+            }
+        }
+
+        if (links < MaxCallHandlers)
+            return;
+        Used += links * links / 16;
+        _internals.HideCallHandlers(true);
+        Interrupt(block);
+    }
+}
