@@ -201,6 +201,19 @@ internal sealed class ScriptCostTests
             + "t = {map = t} for i = 1, 60 do t = {t, t} end return t", "0").AsString, Does.Contain("is too large"));
     }
 
+    /// <summary>The default limit of 256 MB would end a small member.</summary>
+    [TestCase("local s = 'x' while true do s = s .. s end", 0, "script-max-memory")]
+    [TestCase("return #string.rep('x', 15e6)", 0, "the result is too large")]
+    [TestCase("do end ", 300_000, "OOM")]
+    public void TheSmallestMember_LimitsAScript(string script, int repeats, string error)
+    {
+        using LocalExecutor node = new();
+        node.Budget.Members.SetMembers([1]);
+        node.ApplyPayload((byte[])[EntryPayload.MemberMemory, .. GroupMemory.Encode(1, 64 << 20)]);
+        Assert.That(node.Run("EVAL", string.Concat(Enumerable.Repeat(script, repeats + 1)), "0").AsString,
+            Does.Contain(error).And.Not.Contain($"{ScriptLimits.DefaultMemory}"));
+    }
+
     [Test]
     public void AStoppedCoroutine_StopsItsScript()
     {

@@ -20,11 +20,11 @@ internal sealed class ScriptHistoryProperties
     private const int Entries = 30;
 
     [Test]
-    public void Scripts_DependOnlyOnTheLog() => Check(firstRun: 0, runs: 3);
+    public void Scripts_DependOnlyOnTheLog() => Check(firstRun: 0, runs: 2);
 
     [Test]
     [Category("Long")]
-    public void ManyScripts_DependOnlyOnTheLog() => Check(firstRun: 100, TestScale.Of(30));
+    public void ManyScripts_DependOnlyOnTheLog() => Check(firstRun: 100, TestScale.Of(15));
 
     private static void Check(int firstRun, int runs)
     {

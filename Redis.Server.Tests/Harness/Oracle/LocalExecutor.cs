@@ -103,6 +103,8 @@ internal sealed class LocalExecutor : IDisposable
     /// <summary>Memory that a script may hold.</summary>
     public long ScriptMemory { get; set; } = ScriptLimits.DefaultMemory;
 
+    public MemoryBudget Budget => _context.Budget;
+
     /// <summary>The script engine.</summary>
     public Scripts Scripts => Scripts.Of(_context);
 

@@ -76,6 +76,7 @@ internal static class FunctionCommands
             replaces = true;
         }
 
+        ChargeCompilation(context, args[args.Count - 1].Length);
         byte[] code = args[args.Count - 1].ToArray();
         if (!replaces && FindPropagatedLibrary(context, code) is { } same)
         {
@@ -171,6 +172,8 @@ internal static class FunctionCommands
 
         string[] before = flushes ? LibraryNames(context) : [];
         bool isReadable = FunctionPayload.TryRead(args[2], context, out List<byte[]> codes, out string error);
+        if (isReadable)
+            ChargeCompilation(context, codes.Sum(code => (long)code.Length));
         if (isReadable && !flushes && !replaces)
             codes.RemoveAll(code => FindPropagatedLibrary(context, code) is not null);
 
@@ -184,6 +187,10 @@ internal static class FunctionCommands
         NotifyChanged(context, before.Union(
             codes.Select(code => Scripts.Of(context).Libraries.Find(code)?.Name).OfType<string>()));
     }
+
+    // Finding a function's part of a library also keeps all tokens.
+    private static void ChargeCompilation(CommandContext context, long length) =>
+        context.Budget.Charge(2 * length * ScriptEngine.MemoryPerSourceByte);
 
     private static string[] LibraryNames(CommandContext context) =>
         [.. Scripts.Of(context).Libraries.All.Select(library => library.Name)];

@@ -20,16 +20,18 @@ namespace Redis.Server.Engine.Scripting;
 /// </remarks>
 internal sealed class ScriptEngine : IDisposable
 {
+    /// <summary>The managed memory that translating one byte of source takes.</summary>
+    public const int MemoryPerSourceByte = 16;
+
     private const string ScriptChunk = "user_script";
     private const string FunctionChunk = "user_function";
 
     // The instruction limit for compiling and for loading libraries, which script-max-instructions does not cover.
     private const long SetupInstructions = 100_000_000;
 
-    // In a metered state: the cost of compiling a chunk and each of its bytes, and the managed memory for each byte.
+    // In a metered state: the cost of compiling a chunk and each of its bytes.
     private const int ChunkCost = 2000;
     private const int SourceByteCost = 30;
-    private const int MemoryPerSourceByte = 16;
 
     private readonly CommandContext _context;
     private readonly ScriptMonitor _monitor;

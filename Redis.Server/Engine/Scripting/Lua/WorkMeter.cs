@@ -333,7 +333,8 @@ internal sealed unsafe class WorkMeter : IDisposable
             return block == 0 ? meter.New(kind: oldSize, newSize) : meter.Resize(block, oldSize, newSize);
         if (block != 0)
         {
-            meter.Release(OwnerOf(block, oldSize), oldSize);
+            if (meter._owner > 0)
+                meter.Release(OwnerOf(block, oldSize), oldSize);
             meter._heap.Free(block, oldSize + sizeof(long));
         }
 
