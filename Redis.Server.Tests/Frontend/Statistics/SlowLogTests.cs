@@ -71,7 +71,7 @@ internal sealed class SlowLogTests() : SingleNode("--enable-debug-command", "yes
         Assert.That((await client.CallAsync("LATENCY", "GRAPH", "command")).AsString,
             Does.StartWith("command - high "));
         Assert.That((await client.CallAsync("LATENCY", "DOCTOR")).AsString,
-            Does.Match(@"\d\. command: \d latency spikes"));
+            Does.Match(@"\d\. command: \d latency spikes").And.Contain("SLOWLOG GET"));
         Assert.That(await client.AskAsync("LATENCY", "GRAPH", "x"),
             Is.EqualTo("-ERR No samples available for event 'x'"));
         Assert.That(await client.AskAsync("LATENCY", "RESET", "command", "nothing"), Is.EqualTo(":1"));
@@ -106,7 +106,7 @@ internal sealed class SlowLogTests() : SingleNode("--enable-debug-command", "yes
         Assert.That(await client.AskAsync("MEMORY", "USAGE", "none", "SAMPLES", "0"), Is.EqualTo("(nil)"));
         Assert.That(await client.AskAsync("MEMORY", "USAGE", "none", "SAMPLES"), Is.EqualTo("-ERR syntax error"));
         Assert.That(await client.AskAsync("MEMORY", "PURGE"), Is.EqualTo("+OK"));
-        Assert.That((await client.CallAsync("MEMORY", "DOCTOR")).AsString, Does.StartWith("Hi Sam"));
+        Assert.That((await client.CallAsync("MEMORY", "DOCTOR")).AsString, Does.Contain("too little for a diagnosis"));
         using OracleConnection oracle = OracleServer.Connect(3);
         await client.CallAsync("HELLO", "3");
         oracle.Run([new Request("FLUSHALL"), new Request("SET", "memory-stats", "x")]);

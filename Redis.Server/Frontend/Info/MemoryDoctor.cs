@@ -2,7 +2,7 @@ using System.Text;
 
 namespace Redis.Server.Frontend.Info;
 
-/// <summary>MEMORY DOCTOR: reports unusual memory figures, with Redis's texts.</summary>
+/// <summary>MEMORY DOCTOR: reports unusual memory figures, and what to do about them.</summary>
 internal static class MemoryDoctor
 {
     private const long MinUsedBytes = 5L << 20;
@@ -10,21 +10,14 @@ internal static class MemoryDoctor
     public static string Report(MemoryUsage memory)
     {
         if (memory.Used < MinUsedBytes)
-        {
-            return "Hi Sam, this instance is empty or is using very little memory, my issues detector can't be used in these conditions. " +
-                "Please, leave for your mission on Earth and fill it with some data. The new Sam and I will be back to our programming as soon as I finished rebooting.\n";
-        }
+            return "This node holds less than 5 MB of data, which is too little for a diagnosis.\n";
 
         StringBuilder issues = new();
         if (memory.Peak > memory.Used * 1.5)
         {
             issues.Append(
-                " * Peak memory: In the past this instance used more than 150% the memory that is currently using. " +
-                "The allocator is normally not able to release memory after a peak, so you can expect to see a big fragmentation ratio, " +
-                "however this is actually harmless and is only due to the memory peak, and if the Redis instance Resident Set Size (RSS) is currently " +
-                "bigger than expected, the memory will be used as soon as you fill the Redis instance with more data. " +
-                "If the memory peak was only occasional and you want to try to reclaim memory, please try the MEMORY PURGE command, " +
-                "otherwise the only other option is to shutdown and restart the instance.\n\n");
+                " * Peak memory: The data once took over 150% of what it takes now, so the process may be larger " +
+                "than the data needs. New data reuses that memory; MEMORY PURGE returns it to the system now.\n\n");
         }
 
         if (memory.Committed > memory.Allocated * 1.4 && memory.Committed - memory.Allocated > 10L << 20)
@@ -42,7 +35,6 @@ internal static class MemoryDoctor
         }
 
         return issues.Length == 0
-            ? "Hi Sam, I can't find any memory issue in your instance. I can only account for what occurs on this base.\n"
-            : $"Sam, I detected a few issues in this Redis instance memory implants:\n\n{issues}I'm here to keep you safe, Sam. I want to help you.\n";
+            ? "No memory problem was found on this node.\n" : $"Memory findings on this node:\n\n{issues}";
     }
 }

@@ -3,7 +3,7 @@ using System.Text;
 
 namespace Redis.Server.Frontend.Statistics;
 
-/// <summary>LATENCY DOCTOR: a summary of the latency events and advice, with Redis's texts.</summary>
+/// <summary>LATENCY DOCTOR: a summary of the latency events and advice.</summary>
 internal static class LatencyDoctor
 {
     public static string Report(LatencyEvents events, bool isMonitored)
@@ -12,35 +12,31 @@ internal static class LatencyDoctor
         if (all.Length == 0)
         {
             return isMonitored
-                ? "Dave, no latency spike was observed during the lifetime of this Redis instance, not in the slightest bit. " +
-                  "I honestly think you ought to sit down calmly, take a stress pill, and think things over.\n"
-                : "I'm sorry, Dave, I can't do that. Latency monitoring is disabled in this Redis instance. " +
-                  "You may use \"CONFIG SET latency-monitor-threshold <milliseconds>.\" in order to enable it. " +
-                  "If we weren't in a deep space mission I'd suggest to take a look at https://redis.io/topics/latency-monitor.\n";
+                ? "No event on this node has reached latency-monitor-threshold.\n"
+                : "The latency monitor is off. CONFIG SET latency-monitor-threshold <milliseconds> turns it on.\n";
         }
 
-        StringBuilder text =
-            new("Dave, I have observed latency spikes in this Redis instance. You don't mind talking about it, do you Dave?\n\n");
+        StringBuilder text = new("Latency spikes on this node:\n\n");
         for (int i = 0; i < all.Length; i++)
             Describe(text, i + 1, all[i].Key, all[i].Value);
 
-        text.Append("\nI have a few advices for you:\n\n");
-        if (all.Any(one => one.Key == "command"))
-        {
-            text.Append("- Check your Slow Log to understand what are the commands you are running which are too slow to execute. " +
-                "Please check https://redis.io/commands/slowlog for more information.\n" +
-                "- Deleting, expiring or evicting (because of maxmemory policy) large objects is a blocking operation. If you have very large objects " +
-                "that are often deleted, expired, or evicted, try to fragment those objects into multiple smaller objects.\n");
-        }
-
-        if (all.Any(one => one.Key == "fast-command"))
-        {
-            text.Append("- The system is slow to execute Redis code paths not containing system calls. This usually means the system does not provide " +
-                "Redis CPU time to run for long periods. Look for other processes on this machine and for limits of its container.\n");
-        }
+        text.Append("\nAdvice:\n\n");
+        foreach ((string name, _) in all)
+            text.Append(AdviceFor(name));
 
         return text.ToString();
     }
+
+    private static string AdviceFor(string name) => name switch
+    {
+        "command" => "- SLOWLOG GET names the slow commands. Commands run one at a time, and a write runs on every " +
+            "node, so split large values and long scripts.\n",
+        "fast-command" => "- Commands that do little work were slow, so the process lacked processor time or " +
+            "collected garbage. Check other processes, and the container's limits of CPU and memory.\n",
+        "aof-fsync-always" => "- Syncing the Raft log was slow, and each write waits for the disks of a majority. " +
+            "Check what else uses this disk; INFO raft shows the times of the syncs.\n",
+        _ => "",
+    };
 
     private static void Describe(StringBuilder text, int number, string name, LatencySeries series)
     {
@@ -50,6 +46,7 @@ internal static class LatencyDoctor
         double period = Math.Max(1, Platform.UtcNow.ToUnixTimeSeconds() - samples[0].Time) /
             (double)samples.Length;
         text.Append(CultureInfo.InvariantCulture,
-            $"{number}. {name}: {samples.Length} latency spikes (average {average}ms, mean deviation {deviation}ms, period {period:0.00} sec). Worst all time event {series.Worst}ms.\n");
+            $"{number}. {name}: {samples.Length} latency spikes (average {average}ms, mean deviation {deviation}ms, "
+            + $"period {period:0.00} sec). The worst took {series.Worst}ms.\n");
     }
 }
