@@ -73,6 +73,7 @@ internal sealed class DamageRecovery(MembershipContext context, ClusterFormation
     /// <inheritdoc cref="ClusterMembership.ArchiveDamagedNode"/>
     public void ArchiveFiles()
     {
+        Invariant.Check(!context.Replica.IsStarted, "Raft must not run while its files are moved.");
         // A learner rejoins under the same id, and its files may be damaged again. The time in the folder name keeps
         // the two archives apart.
         string folder = string.Create(

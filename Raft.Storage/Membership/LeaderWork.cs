@@ -76,6 +76,7 @@ internal sealed class LeaderWork(TimeSpan limit, ILogger logger)
     {
         lock (_lock)
         {
+            Invariant.Check(_pauses > 0, "Each Resume must match a pause.");
             if (--_pauses == 0)
                 _resumed.SetResult();
         }

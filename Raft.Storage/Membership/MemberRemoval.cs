@@ -69,6 +69,7 @@ internal sealed class MemberRemoval(MembershipContext context)
     /// <inheritdoc cref="ClusterMembership.ArchiveRemovedNode"/>
     public void ArchiveFiles()
     {
+        Invariant.Check(!context.Replica.IsStarted, "Raft must not run while its files are moved.");
         int nodeId = context.NodeId;
         string archive =
             context.Replica.Files!.Archive(string.Create(CultureInfo.InvariantCulture, $"{ArchivePrefix}{nodeId}"));

@@ -98,6 +98,7 @@ internal sealed class MembershipRequestHandler(
     /// </summary>
     private MembershipReply? Validate(RaftServer server, MembershipRequest request)
     {
+        Affinity.Require(ThreadRole.Consensus);
         ClusterConfiguration members = server.Configuration;
         if (server.Role != RaftRole.Leader)
         {
@@ -187,6 +188,8 @@ internal sealed class MembershipRequestHandler(
             }
 
             id = existing?.Id ?? IdFor(server, request);
+            Invariant.Check(existing is not { IsVoter: true }, "A node without data must never take a voter's id.");
+            Invariant.Check(requestedId <= 0 || id == requestedId, "A node that asks for an id gets no other.");
 
             // An entry is appended even if the address is unchanged, so that the id is committed before the reply.
             return existing is null

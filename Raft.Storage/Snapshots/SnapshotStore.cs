@@ -267,6 +267,7 @@ public sealed class SnapshotStore : IDisposable
     public bool Install(SnapshotId snapshot)
     {
         SnapshotStream content = GetReceived(snapshot);
+        Invariant.Check(content.Length == snapshot.Size, "Only a complete snapshot may be installed.");
         bool isLatest = content.Commit(snapshot.Checksum) is not null;
         DropReceived();
         return isLatest;
@@ -344,6 +345,7 @@ public sealed class SnapshotStore : IDisposable
                 IDiskFile? former;
                 lock (_gate)
                 {
+                    Invariant.Check(id.Last.Index >= _id.Last.Index, "The snapshot must never move back.");
                     (former, _latest, _id) = (_latest, replaced, id);
                     _checksum = new SnapshotChecksum(Path, id.Size, crc);
                 }
@@ -360,6 +362,7 @@ public sealed class SnapshotStore : IDisposable
 
     private void MoveIntoPlace(string temporary)
     {
+        Invariant.Check(_replacing.IsHeldByCurrentThread && !_isClosed, "Only an open store's one writer may replace.");
         try
         {
             _directory.Disk.Rename(temporary, Path);

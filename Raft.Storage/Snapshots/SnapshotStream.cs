@@ -121,6 +121,7 @@ public sealed class SnapshotStream : Stream
         try
         {
             Seal();
+            Invariant.Check(_synced == Length, "A snapshot must be durable before it replaces the former one.");
             SnapshotId id = new(_last, Length, checksum);
             if (!_store.Replace(_temporary, id, _crc))
             {
@@ -142,6 +143,7 @@ public sealed class SnapshotStream : Stream
     {
         Flush();
         _file!.Sync();
+        _synced = _written;
     }
 
     /// <summary>
