@@ -18,7 +18,7 @@ internal sealed class RdbExtras : IEnumerable<KeyValuePair<byte[], byte[]>>
 
     /// <summary>Adds an auxiliary field.</summary>
     /// <param name="name">
-    /// The field's name. It starts with <see cref="RdbFile.FieldPrefix"/>, so that it cannot clash with Redis's.
+    /// The field's name. It starts with "raft-", so that it cannot clash with Redis's.
     /// </param>
     /// <param name="value">The field's content.</param>
     public void Add(string name, byte[] value) => Add(new(Encoding.ASCII.GetBytes(name), value));

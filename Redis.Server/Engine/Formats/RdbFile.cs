@@ -5,9 +5,6 @@ namespace Redis.Server.Engine.Formats;
 /// <summary>Writes the parts of an RDB file other than values, and names this server's auxiliary fields.</summary>
 internal static class RdbFile
 {
-    /// <summary>Prefix of the auxiliary fields of this server. Redis ignores them.</summary>
-    public const string FieldPrefix = "raft-";
-
     /// <summary>
     /// Marks a file as written by this server, so that the loader preserves the encoding of each value and the order of
     /// its elements.

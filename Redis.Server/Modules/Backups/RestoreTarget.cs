@@ -78,6 +78,6 @@ internal sealed class RestoreTarget(NodeAccess access, MappedGroup group) : IDis
 
     private string ThrowIfError(RespReply reply) => reply.IsError
         ? throw new NodeRefusalException($"group {group.Id[..8]} ({_leader.Address})", reply.Text
-            + (reply.Text.Contains("sharding not enabled", StringComparison.Ordinal)
-                ? ": set raft.sharding to yes on all nodes" : "")) : reply.Text;
+            + (reply.Text == Refusal.NoSharding.Text ? ": set raft.sharding to yes on all nodes" : ""))
+        : reply.Text;
 }

@@ -49,7 +49,7 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
             return LocalResult.Replied;
 
         if (!options.Sharding.IsEnabled)
-            return reply.Fail("ERR RedisRaft sharding not enabled");
+            return reply.Refuse(Refusal.NoSharding.Reply);
 
         if (!ShardCommands.IsLeader(group, reply))
             return LocalResult.Replied;

@@ -120,8 +120,7 @@ internal sealed class GroupLink : IDisposable
         if (reply.IsError)
         {
             throw new IOException($"{_leader.Address} answers: {reply.Text}" +
-                (reply.Text.Contains("not enabled", StringComparison.Ordinal)
-                    ? " (set raft.sharding to yes on all nodes)" : ""));
+                (reply.Text == Refusal.NoSharding.Text ? " (set raft.sharding to yes on all nodes)" : ""));
         }
 
         // The reply: revision, group, highest slot version, restored flag. Older releases omit the last items.
