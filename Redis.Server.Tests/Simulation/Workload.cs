@@ -226,7 +226,8 @@ internal sealed class Workload
     /// <summary>A generated text stores what it has seen. As a read, it gives one node its own past.</summary>
     private Request[] WastefulScript()
     {
-        string script = new WastefulScripts(_random, size: 500).Next();
+        // The oracle's reads have the default limits, so a script must stay below the smallest script-max-memory.
+        string script = new WastefulScripts(_random, size: 60).Next();
         return _random.Next(3) == 0
             ? [.. Enumerable.Repeat(new Request("EVAL_RO", $"local os = {{clock = gcinfo}} {script}", "0"), 3)]
             : [new("EVAL", script, "1", "gs", $"{++_counter}")];

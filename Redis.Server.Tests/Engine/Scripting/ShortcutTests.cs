@@ -95,6 +95,7 @@ internal sealed class ShortcutTests
     /// <summary>The rounds without shortcuts are those of release 0.3.0.</summary>
     [TestCase(new byte[] { EntryPayload.Version, 4 }, "1213")]
     [TestCase(new byte[] { EntryPayload.Version, 5, 1 }, "2585")]
+    [TestCase(new byte[] { EntryPayload.Version, 6, 1 }, "1305")]
     public void TheEntryThatRaisesTheVersion_DecidesWhereAScriptStops(byte[] entry, string rounds)
     {
         using LocalExecutor node = new() { ScriptInstructions = 1_000_000 };
