@@ -144,6 +144,11 @@ Task("LargeCluster")
     .IsDependentOn("Build")
     .Does(() => Benchmarks($"large-cluster {PassedOn("gigabytes")}"));
 
+Task("EvictionBenchmark")
+    .Description("Compares the hit rates of LRU and LFU with redis-server's, and writes at maxmemory with those below it; --seconds=N, --rounds=N.")
+    .IsDependentOn("Build")
+    .Does(() => Benchmarks($"eviction {PassedOn("seconds", "rounds")}"));
+
 Task("MemoryBenchmark")
     .Description("Measures the memory used by a million small values in one node and in redis-server; --only=NAME, --keys=N, --wait=SECONDS.")
     .IsDependentOn("Build")

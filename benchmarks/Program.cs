@@ -8,6 +8,7 @@ using Benchmarks.Budget;
 using Benchmarks.ClusterBenchmark;
 using Benchmarks.EmbeddedBenchmark;
 using Benchmarks.Endurance;
+using Benchmarks.Eviction;
 using Benchmarks.Growth;
 using Benchmarks.LargeData;
 using Benchmarks.MemoryBenchmark;
@@ -19,7 +20,7 @@ using Benchmarks.Workloads;
 // The first argument selects a benchmark: "cluster" (against redis-server), "budget" (cost per request), "growth"
 // (scaling), "embedded" (RaftNode), "storage" (snapshots and restarts), "memory" (small values), "streams", "tokens"
 // (RAFT.ONCE), "subscriptions", "endurance" (memory over an hour) or "sockets" (epoll against System.IO.Pipelines).
-// "large-data" and "large-cluster" measure gigabytes of data in one node and in three.
+// "large-data" and "large-cluster" measure gigabytes of data in one node and in three, and "eviction" hit rates.
 // "round-trips" measures latency over delayed links, and "workloads" the processor time of applications' requests.
 // "allocations" runs the BenchmarkDotNet classes briefly, and compares their allocations with the recorded ones.
 // "bare-loop" and "embedded-node" are child processes of "cluster" and "embedded". Anything else goes to
@@ -38,6 +39,8 @@ try
         return await EmbeddedNode.RunAsync(program);
     if (args is ["endurance", .. string[] hours])
         return EnduranceBenchmark.Run(hours);
+    if (args is ["eviction", .. string[] policies])
+        return EvictionBenchmark.Run(policies);
     if (args is ["growth", .. string[] curves])
         return GrowthBenchmark.Run(curves);
     if (args is ["large-cluster", .. string[] size])

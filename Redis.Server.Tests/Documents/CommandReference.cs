@@ -49,7 +49,7 @@ internal static class CommandReference
         ["xadd"] = "`*` takes the cluster's time, and never an id below the last one.",
         ["flushall"] = Frees,
         ["flushdb"] = Frees,
-        ["object"] = "`IDLETIME` is about this node. `FREQ` is an error, because there is no LFU policy. `ENCODING` may differ while a list is short or a field of a hash expires.",
+        ["object"] = "`IDLETIME` is about this node, unless a policy [evicts](#eviction). `ENCODING` may differ while a list is short or a field of a hash expires.",
         ["scan"] = "The order differs from Redis's. A cursor is valid on every node.",
         ["sort"] = "A write even without `STORE`; `SORT_RO` is a read.",
         ["wait"] = "Counts the other nodes that have all earlier writes on disk, and the leader's [plain replicas](migration.md#back-to-redis). Not needed for safety: a majority has a write before it is answered.",

@@ -38,7 +38,7 @@ public sealed class GeneratorCoverageTests
         ("Generated groups get their slots from the reshard tool", "raft.external-sharding raft.slot-config"),
         ("No simulated Redis follows the cluster", "repl-backlog-size rdb-field-times"),
         ("It has only one valid value", "rdma-port cluster-enabled replicaof"),
-        ("It is only reported", "save appendonly appendfsync maxmemory-policy"),
+        ("It is only reported", "save appendonly appendfsync"),
         ("It gives up a guarantee that the rules check", "raft.log-fsync raft.ignored-commands"),
         ("It unlocks commands that are not generated", "enable-debug-command enable-protected-configs"),
         ("The model of a client expects the default", "raft.follower-proxy raft.follower-role databases"),

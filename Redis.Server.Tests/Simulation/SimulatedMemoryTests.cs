@@ -37,6 +37,18 @@ internal sealed class SimulatedMemoryTests
     }
 
     [Test]
+    public void AFullNode_AcceptsAWriteThatIsPipelinedAfterADelete([Values(1, 2)] int node)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Options = "--maxmemory 250000" });
+        using SimulatedClient client = cluster[node].Connect();
+        client.Call("SETRANGE large 300000 x");
+
+        Assert.That(client.Pipeline("DEL large", "SET small 1"), Is.EqualTo(new[] { "1", "OK" }));
+        client.Call("SETRANGE large 300000 x");
+        Assert.That(client.Pipeline("DEL large", "MULTI", "SET small 2", "EXEC")[^1], Is.EqualTo("[OK]"));
+    }
+
+    [Test]
     public void TheSmallestMember_SetsTheLimits_UntilItGrowsOrLeaves([Values] bool leaves)
     {
         using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Options = "--maxmemory 1gb" });

@@ -82,7 +82,10 @@ internal enum Features
     /// <summary>A script that waits for the leader makes its node BUSY, and operators kill it.</summary>
     BusyScripts = 1 << 23,
 
-    /// <summary>Nodes have little memory, some less than others, and wasteful requests cross the limits.</summary>
+    /// <summary>
+    /// Nodes have little memory, some less than others, and wasteful requests cross the limits.
+    /// Half of the seeds evict keys.
+    /// </summary>
     LittleMemory = 1 << 24,
 
     /// <summary>Some writes end or hang every node, until an operator skips them.</summary>
@@ -108,6 +111,7 @@ internal static class Swarm
     /// <summary>About the data that fits with <see cref="Features.LittleMemory"/>: an eighth of the memory.</summary>
     public const int LittleData = 400_000;
 
+    private static readonly string[] EvictionOrders = ["lru", "lfu", "lrm", "ttl", "random"];
     private static readonly string[] FirstKeys = ["imported", "n1", "w1", "x1"];
     private static readonly long FirstExpiry = SimulatedTime.Start.ToUnixTimeMilliseconds() + 5000;
 
@@ -211,6 +215,10 @@ internal static class Swarm
     {
         Features.Password => $"--requirepass {Password}",
         Features.TinyLimits => "--script-max-memory 1mb",
+
+        // The rules about jobs and counters forbid the loss of keys without an expiry.
+        Features.LittleMemory when seed % 2 == 0 => $"--maxmemory {LittleData / 4} --maxmemory-samples 2 "
+            + $"--maxmemory-policy volatile-{EvictionOrders[(seed >>> 1) % 5]} --lfu-log-factor 1 --lfu-decay-time 0",
         Features.ByHand => $"--raft.standalone {(seed % 5 == 0 ? "member" : "no")}",
         Features.Names => "--raft.cluster-name swarm",
         Features.Replacements => "--raft.remove-dead-after 500",

@@ -173,6 +173,13 @@ internal sealed class RespWriter : IDisposable
         _length = Math.Min(length - (_blocks?.Length ?? 0), _length);
     }
 
+    /// <summary>Drops a reply that <see cref="CanBeDropped"/>, because memory has run out.</summary>
+    public void DropForMemory()
+    {
+        Drop();
+        IsOutOfMemory = true;
+    }
+
     /// <summary>Returns the buffer to the pool. The writer may be used again.</summary>
     public void Dispose()
     {
@@ -525,10 +532,7 @@ internal sealed class RespWriter : IDisposable
         if (MayGrowTo is { } mayGrowTo && Length > MaxRetainedSize && !mayGrowTo((long)Length + size))
             Drop();
         if (CanBeDropped && Length > ReplyBlocks.BlockSize && HasMemoryFor?.Invoke(size) == false)
-        {
-            Drop();
-            IsOutOfMemory = true;
-        }
+            DropForMemory();
 
         // If the buffer would exceed the block size, it becomes a block and a new buffer is started. Otherwise it is
         // replaced by a buffer of at least twice the size, up to the maximum.
@@ -543,8 +547,7 @@ internal sealed class RespWriter : IDisposable
         }
         catch (OutOfMemoryException) when (CanBeDropped && Length > 0)
         {
-            Drop();
-            IsOutOfMemory = true;
+            DropForMemory();
             isFull = false;
             larger = BufferPool.Rent(size);
         }

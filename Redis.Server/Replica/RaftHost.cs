@@ -45,13 +45,15 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         SnapshotFormat = new RdbSnapshots(ApplyLoop, loader, Status, Consensus.ElectionPause, Self, context, options);
         ServerDigests digests = new(ApplyLoop, context, options.Raft);
         engine.Observers.Allocating = Capacity.Heap.MakeSpaceFor;
-        context.Reply.HasMemoryFor = Capacity.Heap.HasSpaceFor;
+        RespWriter reply = context.Reply;
+        reply.HasMemoryFor = Capacity.Heap.HasSpaceFor;
         Capacity.Heap.Add(() => digests.IsRunning, digests.Abandon);
         Capacity.Heap.Add(() => SnapshotFormat.IsCapturing, () =>
         {
             _logger.LogWarning("The snapshot is abandoned: the values that it still needs leave no memory for writes");
             SnapshotFormat.ReleaseView();
         });
+        Capacity.Heap.Add(() => reply.Length > Responder.MaxInlineReply, reply.DropForMemory);
         HoldHost holdHost = new(Consensus, Status, context.Table, RestartSoon, _logger) { IsOffline = isOffline };
         ReplicaOptions settings = new()
         {

@@ -72,6 +72,7 @@ internal sealed class SharedOptions(ServerOptions options, CommandContext contex
                 ? (data.StreamIdmpDuration, data.StreamIdmpMaxSize) : values.StreamIdmp,
             OnceRetention = data.OnceRetention,
             MaxMemory = context.Version >= GroupVersion.MemoryBudget ? data.MaxMemory : 0,
+            Eviction = context.Version >= GroupVersion.Eviction ? data.Evicts : EvictionScope.None,
         };
     }
 

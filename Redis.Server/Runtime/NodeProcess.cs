@@ -214,7 +214,7 @@ internal sealed class NodeProcess(
         if (options.Persistence.Configured is { Count: > 0 } unneeded)
         {
             logger.LogInformation(
-                "Accepted without effect: {Options}. Every write is kept in the Raft log, and no key is evicted",
+                "Accepted without effect: {Options}. Every write is kept in the Raft log",
                 string.Join(", ", unneeded));
         }
 

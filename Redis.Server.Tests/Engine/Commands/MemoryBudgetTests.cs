@@ -192,6 +192,18 @@ internal sealed class MemoryBudgetTests
     }
 
     [Test]
+    public void AResultThatReplicasReceiveWhole_NeedsMemoryForThat(
+        [Values("BITOP ONE new text", "SORT names BY nosort GET * STORE new")] string line, [Values] bool hasReplicas)
+    {
+        using Replica node = new();
+        node.Run("SETRANGE text 200000 x");
+        node.Run("RPUSH names text");
+        node.Context.State.FeedsReplicas = hasReplicas;
+
+        Assert.That(node.Run(line), Does.StartWith(hasReplicas ? "-OOM" : ":"));
+    }
+
+    [Test]
     public void ADamagedSnapshotField_IsRejected()
     {
         RdbExtras extras = [];

@@ -252,7 +252,7 @@ internal sealed class CommandLineTests
     [TestCase("appendfsync everysec", "appendfsync", "everysec")]
     [TestCase("save 900 1\nsave \"300 10\"", "save", "900 1 300 10")]
     [TestCase("save 900 1\nsave \"\"", "save", "")]
-    [TestCase("maxmemory 0\nmaxmemory-policy volatile-lru", "maxmemory-policy", "volatile-lru")]
+    [TestCase("maxmemory 1gb\nmaxmemory-policy volatile-lru", "maxmemory-policy", "volatile-lru")]
     public void OptionsForKeepingData_AreAcceptedAndReported(string lines, string name, string value) =>
         Assert.That(Parse(Write("redis.conf", lines)).Table.Find(name)!.Text, Is.EqualTo(value));
 
@@ -290,7 +290,6 @@ internal sealed class CommandLineTests
     [TestCase("raft.election-timeout 100", "raft.election-timeout (100) has to be longer than raft.request-timeout (200)")]
     [TestCase("tls-port 6379", "port and tls-port cannot both be 6379")]
     [TestCase("dbfilename a.db\nraft.log-filename a.db", "raft.log-filename and dbfilename name the same file")]
-    [TestCase("maxmemory 1gb\nmaxmemory-policy allkeys-lru", "with maxmemory, maxmemory-policy must be noeviction")]
     [TestCase("raft.standalone yes\nraft.sharding yes", "raft.standalone is for a single group")]
     [TestCase("raft.standalone member\nraft.follower-proxy no", "raft.standalone needs raft.follower-proxy yes")]
     [TestCase("tls-cluster yes", "tls-cluster needs a tls-port")]

@@ -1,4 +1,5 @@
 using NUnit.Framework;
+using Redis.Server.Engine.Values;
 using Redis.Server.Engine.Store;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Protocol;
@@ -72,13 +73,13 @@ internal sealed class OptionTableTests
         Assert.That(Set(name, value), Is.EqualTo(error));
 
     [Test]
-    public void AnEvictionPolicy_IsAccepted_OnlyWithoutAConfiguredLimit()
+    public void AnEvictionPolicy_TakesEffect_OnlyWithAConfiguredLimit()
     {
         HeapBudget.Apply(_options, 1 << 30);
         Assert.That(Set("maxmemory-policy", "allkeys-lrm"), Is.Null);
-        Assert.That(Set("maxmemory", "1mb"), Does.Contain("evict nothing"));
-        Assert.That(Set("maxmemory", "1mb", "maxmemory-policy", "noeviction"), Is.Null);
-        Assert.That(Set("maxmemory-policy", "allkeys-lrm"), Does.Contain("evict nothing"));
+        Assert.That(_options.Data.Evicts, Is.EqualTo(EvictionScope.None));
+        Assert.That(Set("maxmemory", "1mb"), Is.Null);
+        Assert.That(_options.Data.Evicts, Is.EqualTo(EvictionScope.AllKeys));
     }
 
     [Test]

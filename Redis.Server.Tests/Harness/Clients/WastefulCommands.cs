@@ -18,7 +18,7 @@ internal sealed class WastefulCommands(Random random, int limit)
     // The simulator knows a request by its token, and a transaction by its first command.
     private int _ids;
 
-    public Request[] Next() => random.Next(12) switch
+    public Request[] Next() => random.Next(14) switch
     {
         0 => [new("MULTI"), new("EXISTS", $"txn:waste{_ids++}"), .. Several(), new("EXEC")],
         1 => Several(),
@@ -26,6 +26,8 @@ internal sealed class WastefulCommands(Random random, int limit)
         3 => [new(["RAFT.ONCE", $"waste{_ids++}", "EVAL", Call, "0", .. Single().Split(' ')])],
         4 or 5 or 6 => [Loop()],
         7 or 8 => [new("DEL", Key("big"), Key("big"), Key(Pick("list", "set", "zset", "hash", "log", "out")))],
+        9 => [new(Single().Split(' ')), new("EXPIRE", Key("big"), "1000"), new("EXPIRE", Key("big"), "2000")],
+        10 => [new("EXPIRE", Key("big"), "1000"), new("STRLEN", Key("big")), new("PERSIST", Key("big"))],
         _ => [new(Single().Split(' '))],
     };
 

@@ -101,6 +101,8 @@ internal sealed class EngineStep(CommandContext context)
         _databases.RecentChanges.EndEntry();
         _databases.EndEntry();
         Effects?.EndEntry();
+        if (context.Budget.IsEvictionDue)
+            context.Observers.OnEvictionDue();
     }
 
     /// <summary>

@@ -34,4 +34,7 @@ internal interface ISlotRules
 
     /// <summary>Whether the key's slot is moving from this group to another.</summary>
     bool IsMigrating(ReadOnlySpan<byte> key);
+
+    /// <summary>Whether the key's slot is not moving, to or from this group. Only such a key may be evicted.</summary>
+    bool IsSettled(ReadOnlySpan<byte> key);
 }

@@ -1,4 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
+using System.Runtime.CompilerServices;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
@@ -13,6 +14,7 @@ namespace Redis.Server.Engine.Commands;
 /// <remarks>
 /// <para>
 /// <see cref="MaxMemory"/> works as in Redis: it is compared with the data once, before a request, which may pass it.
+/// While a policy has keys to evict, it refuses nothing, and the leader proposes their deletion instead.
 /// <see cref="HardLimit"/> bounds the data together with what a command is about to allocate, for each command.
 /// </para>
 /// <para>
@@ -36,12 +38,15 @@ internal sealed class MemoryBudget(CommandContext context)
 
     // A command that adds no data gets this share of the hard limit, however full the node is.
     private const int WorkingShare = 16;
+    private const int BufferCopies = 4;
 
     // The cache of EVAL holds a few hundred scripts. Short ones may enter it on a full node, to delete keys.
     private const int MaxUnchargedScript = 4096;
 
     private const int ReportIntervalBytes = 1 << 20;
     private const int MaxUncheckedEntry = 1 << 20;
+    private const int EvictionSlackShare = 128;
+    private const int MaxEvictionSlack = 256 * 1024;
 
     private readonly Databases _databases = context.Databases;
     private long _resultBytes;
@@ -62,7 +67,11 @@ internal sealed class MemoryBudget(CommandContext context)
     public long MaxMemory => Lower(context.Options.MaxMemory);
 
     /// <summary>Whether requests that may add data are refused.</summary>
-    public bool IsFull => UsedBytes > MaxMemory;
+    public bool IsFull => UsedBytes > MaxMemory && !CanEvict(context.Options.Eviction);
+
+    /// <summary>Whether the leader should evict keys. Thread-safe.</summary>
+    public bool IsEvictionDue =>
+        context.Options.Eviction != EvictionScope.None && UsedBytes > MaxMemory && CanEvict(context.Options.Eviction);
 
     /// <summary>The bytes that the running command may still allocate.</summary>
     public long Available { get; private set; } = Unlimited;
@@ -88,12 +97,40 @@ internal sealed class MemoryBudget(CommandContext context)
 
     /// <summary>
     /// The longest reply or request that every node may build now, for a script or a token. A buffer that doubles
-    /// briefly takes three times its length. Call it only between commands.
+    /// and is then copied twice takes four times its length. Call it only between commands.
     /// </summary>
     public long MeasureBufferLimit()
     {
         Settle();
-        return Members.Smallest == 0 ? Unlimited : AvailableFor(addsData: false) / 3;
+        return Members.Smallest == 0 ? Unlimited : AvailableFor(addsData: false) / BufferCopies;
+    }
+
+    /// <summary>Whether a buffer may grow to a length, which is then announced.</summary>
+    public bool MayBuffer(long length, long limit)
+    {
+        if (length <= limit)
+            Announce(2 * length);
+
+        return length <= limit;
+    }
+
+    /// <summary>
+    /// Whether a policy has keys to evict. Data that comes from a Redis or a backup must stay whole. Thread-safe.
+    /// </summary>
+    public bool CanEvict(EvictionScope scope) => scope != EvictionScope.None && context.Version >= GroupVersion.Eviction
+        && context.State is { IsReplica: false, WriteGuard: not { IsReadOnly: true } }
+        && _databases.CountEvictable(scope) > 0;
+
+    /// <summary>
+    /// The bytes that eviction should free now. It goes a little below maxmemory, so that one entry serves many writes.
+    /// Call it only between commands.
+    /// </summary>
+    public long MeasureBytesToEvict()
+    {
+        Settle();
+        long limit = MaxMemory;
+        return CanEvict(context.Options.Eviction)
+            ? UsedBytes - limit + Math.Min(limit / EvictionSlackShare, MaxEvictionSlack) : 0;
     }
 
     /// <summary>
@@ -150,10 +187,13 @@ internal sealed class MemoryBudget(CommandContext context)
     /// <summary>Charges memory that the running command is about to allocate, or ends the command.</summary>
     public void Charge(long bytes)
     {
-        if (bytes > Available)
-            ThrowExceeded();
+        Take(bytes);
+        Announce(bytes);
+    }
 
-        Available -= bytes;
+    /// <summary>Tells the node that memory is about to be allocated, so that it can free some.</summary>
+    public void Announce(long bytes)
+    {
         _unreportedBytes += bytes;
         if (_unreportedBytes < ReportIntervalBytes)
             return;
@@ -176,19 +216,66 @@ internal sealed class MemoryBudget(CommandContext context)
         _resultBytes += growth;
     }
 
+    /// <summary>Charges a result that Redis replicas receive whole, because they cannot compute it.</summary>
+    public void ChargeEffect(long bytes)
+    {
+        if (context.State.FeedsReplicas)
+            Charge(BufferCopies * bytes);
+    }
+
     /// <summary>Like <see cref="RedisValue.Resize"/>, after charging the new buffer.</summary>
     public RedisValue Resize(in RedisValue value, int length)
     {
         // Whether the old buffer has space depends on the node's history, so the charge assumes that it has none.
-        if (value.IsNone || length > value.Length)
-            Charge(value.IsNone ? length : RedisValue.CapacityFor(length));
+        long bytes = value.IsNone ? length : length > value.Length ? RedisValue.CapacityFor(length) : 0;
+        Take(bytes);
+        if (length > value.Buffer.Length)
+            Announce(bytes);
 
         // In older logs, scripts may have stored the capacity that MEMORY USAGE showed on each node.
-        return value.Resize(length, growsAsRedis: context.Version < GroupVersion.AgreedLocalReplies);
+        return Retry((value, length, asRedis: context.Version < GroupVersion.AgreedLocalReplies),
+            static call => call.value.Resize(call.length, call.asRedis));
+    }
+
+    /// <summary>Charges and allocates an array of zeros.</summary>
+    public T[] NewArray<T>(int length)
+        where T : unmanaged
+    {
+        Charge((long)length * Unsafe.SizeOf<T>());
+        return Retry(length, static length => new T[length]);
+    }
+
+    /// <summary>Charges and makes a deep copy.</summary>
+    public RedisValue Clone(in RedisValue value)
+    {
+        Charge(value.CountedBytes);
+        return Retry(value, static value => value.Clone());
     }
 
     // Packing values early shows in MEMORY USAGE, which scripts of older logs may have stored.
     private void Settle() => _databases.Settle(mayRepack: context.Version >= GroupVersion.AgreedLocalReplies);
+
+    private void Take(long bytes)
+    {
+        if (bytes > Available)
+            ThrowExceeded();
+
+        Available -= bytes;
+    }
+
+    /// <summary>Repeats an allocation that has failed, after the node has freed all that it can.</summary>
+    private TResult Retry<TState, TResult>(TState state, Func<TState, TResult> allocate)
+    {
+        try
+        {
+            return allocate(state);
+        }
+        catch (OutOfMemoryException)
+        {
+            context.Observers.OnAllocating(Unlimited);
+            return allocate(state);
+        }
+    }
 
     [DoesNotReturn]
     private static void ThrowExceeded() => throw new BudgetExceededException();
@@ -197,7 +284,8 @@ internal sealed class MemoryBudget(CommandContext context)
     {
         // A refusal ends the replication from an upstream Redis, whose commands the leader has checked already. They
         // fail only where the heap would.
-        long limit = context.Request.IsFromSource ? UsableHeap : HardLimit, free = limit - UsedBytes;
+        long limit = context.Request.IsFromSource ? UsableHeap : HardLimit;
+        long free = limit - UsedBytes - (BufferCopies * context.State.Once.CapturedBytes);
         return addsData ? free - BytesPerWrite : Math.Max(free, limit / WorkingShare);
     }
 

@@ -24,6 +24,9 @@ internal class NodeObservers
     /// <summary>Called before commands allocate, about once a megabyte, so that the node can free memory.</summary>
     public virtual void OnAllocating(long bytes) { }
 
+    /// <summary>Called after an entry that leaves the data above maxmemory, with keys to evict.</summary>
+    public virtual void OnEvictionDue() { }
+
     /// <summary>Ends the cached keys and shard subscriptions of slots that this group gives away.</summary>
     public virtual void OnSlotsChanged(Func<int, bool> departs, Func<int, bool> isElsewhere) { }
 

@@ -36,6 +36,10 @@ internal sealed class OnceExecutor(CommandContext context)
     /// <summary>Whether the reply being written will be stored on all nodes.</summary>
     public bool IsRecording => _clientReply is not null;
 
+    /// <summary>The length of that reply so far. One that is too long counts as the limit, dropped or not.</summary>
+    public long CapturedBytes =>
+        !IsRecording ? 0 : CapturedReply.IsDropped ? _bufferLimit : Math.Min(CapturedReply.Length, _bufferLimit);
+
     /// <summary>
     /// Called when a command throws because of a bug that occurs on every node (<see cref="DeterministicFault"/>). The
     /// callback replaces the command's partial reply, which starts at the given offset, with an error.
@@ -46,7 +50,7 @@ internal sealed class OnceExecutor(CommandContext context)
     // buffer is bounded, because otherwise every node would run out of memory at the same entry.
     private RespWriter CapturedReply => field ??= new RespWriter
     {
-        MayGrowTo = length => length - SpareBytes <= _bufferLimit
+        MayGrowTo = length => context.Budget.MayBuffer(length - SpareBytes, _bufferLimit)
             && (!MayTruncate(CapturedReply) || length <= MaxStoredReplyBytes + context.Databases.UsedMemory),
     };
 
@@ -99,8 +103,9 @@ internal sealed class OnceExecutor(CommandContext context)
     /// <summary>Starts capturing the reply of a request, in the given RESP version.</summary>
     public void Begin(int version)
     {
+        _bufferLimit = context.Budget.MeasureBufferLimit() is not MemoryBudget.Unlimited and long limit
+            ? Math.Min(limit, MaxStoredReplyBytes) : MemoryBudget.Unlimited;
         _clientReply = context.Reply;
-        _bufferLimit = context.Budget.MeasureBufferLimit();
         CapturedReply.Version = version;
         CapturedReply.ErrorWritten = _clientReply.ErrorWritten;
         context.Reply = CapturedReply;

@@ -27,6 +27,9 @@ internal sealed class ReplicatedState(CommandContext context)
     /// </summary>
     public bool IsReplica { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
+    /// <summary>Whether all nodes record the effects of entries for Redis replicas.</summary>
+    public bool FeedsReplicas { get; set; }
+
     /// <summary>The components that other subsystems and modules attach to this context, one per type.</summary>
     public AttachedParts<CommandContext> Parts { get; } = new(context);
 

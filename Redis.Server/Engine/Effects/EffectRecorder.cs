@@ -185,9 +185,12 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         if (isExpired || name.SequenceEqual("hexpired"u8))
             _changes--; // expiry is not an effect of the current command
 
-        // Record changes that no running command accounts for: expiry, and keys that migrate between shard groups.
-        if (_context.Step.IsApplying && (isExpired || (!_isCommandRunning && kind == EventClass.Generic)))
+        // Record changes that no running command accounts for: expiry, eviction, and keys that migrate between groups.
+        if (_context.Step.IsApplying
+            && (isExpired || (!_isCommandRunning && kind is EventClass.Generic or EventClass.Evicted)))
+        {
             RecordValue(database, key);
+        }
     }
 
     /// <summary>BLPOP becomes LPOP, and so on.</summary>

@@ -42,6 +42,9 @@ internal static class EntryPayload
     /// </summary>
     public const byte MemberMemory = 60;
 
+    /// <summary>Keys to evict (<see cref="EvictionPayload"/>).</summary>
+    public const byte Eviction = 61;
+
     /// <summary>Wraps a payload with its caller's ACL rules (<see cref="CallerPayload"/>).</summary>
     public const byte OnBehalf = 17;
 

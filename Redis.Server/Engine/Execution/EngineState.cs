@@ -33,6 +33,8 @@ internal static class EngineState
         ];
         context.State.EntryKinds.Add(
             EntryPayload.Subscribers, new EntryKind(SubscriberCounts.Of(context).Apply, SubscribersPayload.IsQuick));
+        context.State.EntryKinds.Add(EntryPayload.Eviction,
+            new EntryKind(payload => EvictionPayload.Apply(payload, context), EvictionPayload.IsQuick));
         extend?.Invoke(context);
 
         // Restoring users notifies the node's connections, so users come last, when the rest of the state is already

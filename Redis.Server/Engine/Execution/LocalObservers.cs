@@ -31,6 +31,9 @@ internal sealed class LocalObservers(CommandContext context) : NodeObservers
     /// <inheritdoc cref="NodeObservers.OnAllocating"/>
     public Action<long>? Allocating { get; set; }
 
+    /// <inheritdoc cref="NodeObservers.OnEvictionDue"/>
+    public Action? EvictionDue { get; set; }
+
     // A reply that a script sees or a token stores must be the same on every node.
     private bool IsReplyReplicated => context.Request.RepliesToScript || context.State.Once.IsRecording;
 
@@ -85,6 +88,8 @@ internal sealed class LocalObservers(CommandContext context) : NodeObservers
     }
 
     public override void OnAllocating(long bytes) => Allocating?.Invoke(bytes);
+
+    public override void OnEvictionDue() => EvictionDue?.Invoke();
 
     public override void OnCallRejected(Command? command, ReadOnlySpan<byte> error) =>
         CallMeter?.OnRejected(command, error);

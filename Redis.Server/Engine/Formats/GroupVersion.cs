@@ -178,6 +178,9 @@ internal static class GroupVersion
     /// <summary>Memory is judged when an entry is applied (<see cref="Commands.MemoryBudget"/>).</summary>
     public const int MemoryBudget = 6;
 
+    /// <summary>The leader evicts keys (<see cref="Entries.EvictionPayload"/>), and nodes share their reads.</summary>
+    public const int Eviction = 6;
+
     /// <summary>A write to a hash removes a bounded number of its expired fields.</summary>
     public const int BoundedFieldExpiry = 4;
 

@@ -53,11 +53,11 @@ internal static class DatabaseCommands
             return;
         }
 
-        context.Budget.Charge(value.CountedBytes);
+        RedisValue copy = context.Budget.Clone(value);
         long expiry = from.ExpiryOf(source);
         RedisType replaced = to.Peek(target).Type;
         to.Remove(target); // as in Redis, an overwritten target counts as a new key
-        to.Set(target, value.Clone());
+        to.Set(target, copy);
         if (expiry >= 0)
             to.SetExpiry(target, expiry);
         to.SignalModified(target, EventClass.Generic, "copy_to"u8);

@@ -72,6 +72,7 @@ internal static class DumpCommands
     private static void Store(CommandContext context, ReadOnlySpan<byte> key, in RedisValue value, long expiry,
         RestoreOptions options)
     {
+        context.Budget.ChargeEffect(value.CountedBytes);
         RedisType replaced = context.Keyspace.Peek(key).Type;
         bool isReplaced = options.Replaces && context.Keyspace.Remove(key);
         if (expiry != 0 && !options.IsAbsolute)
@@ -88,8 +89,7 @@ internal static class DumpCommands
             context.Keyspace.Set(key, value);
             if (expiry != 0)
                 context.Keyspace.SetExpiry(key, expiry);
-            if (options.IdleSeconds >= 0)
-                context.Keyspace.SetIdle(key, options.IdleSeconds);
+            context.Keyspace.RestoreUsage(key, options.IdleSeconds, options.Frequency);
             context.Keyspace.SignalModified(key, EventClass.Generic, "restore"u8);
             context.Keyspace.NotifyReplaced(key, replaced, value.Type);
         }
@@ -152,9 +152,6 @@ internal static class DumpCommands
         return false;
     }
 
-    /// <summary>
-    /// The options of RESTORE. FREQ is accepted but ignored, because there is no eviction. IdleSeconds and Frequency
-    /// are -1 if not given; they exclude each other.
-    /// </summary>
+    /// <summary>The options of RESTORE. IdleSeconds and Frequency exclude each other; -1 if not given.</summary>
     private readonly record struct RestoreOptions(bool Replaces, bool IsAbsolute, long IdleSeconds, long Frequency);
 }

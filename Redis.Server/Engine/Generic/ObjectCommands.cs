@@ -1,5 +1,6 @@
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Generic;
@@ -18,7 +19,8 @@ internal static class ObjectCommands
         [
             new("encoding", 3, CommandFlags.ReadOnly, AclCategories.Keyspace, Encoding, Keys.At(2, KeyFlags.ReadOnly))
             { Traits = CommandTraits.NodeLocalReply, LeaderReplySince = GroupVersion.AgreedEncodings },
-            new("freq", 3, CommandFlags.ReadOnly, AclCategories.Keyspace, Freq, Keys.At(2, KeyFlags.ReadOnly)),
+            new("freq", 3, CommandFlags.ReadOnly, AclCategories.Keyspace, Freq, Keys.At(2, KeyFlags.ReadOnly))
+            { Traits = CommandTraits.NodeLocalReply, LeaderReplySince = GroupVersion.Eviction },
             new("help", 2, CommandFlags.Loading | CommandFlags.Stale, AclCategories.Keyspace, Help),
             new("idletime", 3, CommandFlags.ReadOnly, AclCategories.Keyspace, IdleTime, Keys.At(2, KeyFlags.ReadOnly))
             { Traits = CommandTraits.NodeLocalReply },
@@ -45,13 +47,19 @@ internal static class ObjectCommands
     {
         if (!TryFind(context, args[2], out _))
             return;
-        context.Reply.Error(
-            "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust."u8);
+        if (FrequenciesOf(context) is { } usage)
+            context.Reply.Integer(usage.CountOf(context.Keyspace.UsageOf(args[2])));
+        else
+            ReplyNotTracked(context, "not selected, access frequency"u8);
     }
 
     public static void IdleTime(CommandContext context, CommandArgs args)
     {
-        if (TryFind(context, args[2], out _))
+        if (!TryFind(context, args[2], out _))
+            return;
+        if (FrequenciesOf(context) is not null)
+            ReplyNotTracked(context, "selected, idle time"u8);
+        else
             context.Reply.Integer(context.Keyspace.IdleSeconds(args[2], context.Step.LeaderClockNow));
     }
 
@@ -68,6 +76,14 @@ internal static class ObjectCommands
             ? int.MaxValue : 1;
 
     public static void Help(CommandContext context, CommandArgs args) => HelpReply.Write(context, "OBJECT");
+
+    // Scripts of older logs must get the reply of a node that never counts accesses.
+    private static KeyUsage? FrequenciesOf(CommandContext context) =>
+        context.Version >= GroupVersion.Eviction ? context.Databases.Frequencies : null;
+
+    private static void ReplyNotTracked(CommandContext context, ReadOnlySpan<byte> what) => context.Reply.Error(
+        "ERR An LFU maxmemory policy is "u8, what,
+        " not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust."u8);
 
     private static bool TryFind(CommandContext context, ReadOnlySpan<byte> key, out RedisValue value)
     {

@@ -276,6 +276,7 @@ internal static class SortCommands
         int count = list.Count;
         if (count > 0)
         {
+            context.Budget.ChargeEffect(list.CountedBytes);
             context.Keyspace.Set(key, new RedisValue(list));
             context.Keyspace.SignalModified(key, EventClass.List, "sortstore"u8);
         }

@@ -12,7 +12,7 @@ internal static class DataOptionsCodec
 {
     public static byte[] Encode(DataOptions options)
     {
-        long[] memory = options.MaxMemory == 0 ? [] : [options.MaxMemory];
+        long[] memory = options.MaxMemory == 0 ? [] : [options.MaxMemory, (long)options.Eviction];
         long[] values =
         [
             options.ProtoMaxBulkLen, options.ListMaxListpackSize, options.HashMaxListpackEntries,
@@ -62,6 +62,7 @@ internal static class DataOptionsCodec
             StreamIdmp =
                 (Value(bytes, 18, defaults.StreamIdmp.Duration), Value(bytes, 19, defaults.StreamIdmp.MaxSize)),
             MaxMemory = Value(bytes, 20, 0),
+            Eviction = (EvictionScope)Value(bytes, 21, 0),
         };
     }
 

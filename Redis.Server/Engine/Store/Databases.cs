@@ -1,4 +1,5 @@
 using Redis.Server.Engine.Once;
+using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Store;
 
@@ -52,6 +53,11 @@ internal sealed class Databases
         }
     }
 
+    /// <summary>Returns a database, unless it has never been used.</summary>
+    public Keyspace? Find(int number) =>
+        IndexOf(number) is int index && index < _keyspaces.Length && _keyspaces[index].Number == number
+            ? _keyspaces[index] : null;
+
     /// <summary>Whether a database contains any keys. Callable from any thread.</summary>
     public bool HasKeysIn(long number) => Array.Exists(_keyspaces, used => used.Number == number && used.Count > 0);
 
@@ -98,6 +104,27 @@ internal sealed class Databases
 
     /// <summary>A time in the form of <see cref="AccessSeconds"/>.</summary>
     public static int ToAccessSeconds(long time) => (int)(time / 1000) & 0xFFFFFF;
+
+    /// <summary>The seconds from such a time until <paramref name="now"/>.</summary>
+    public static int SecondsSince(int accessSeconds, long now)
+    {
+        // Access times have 24 bits and wrap around. One from a faster clock gives a huge difference, which means 0.
+        const int maxClockSkew = 24 * 60 * 60;
+        int idle = (ToAccessSeconds(now) - accessSeconds) & 0xFFFFFF;
+        return idle > 0xFFFFFF - maxClockSkew ? 0 : idle;
+    }
+
+    /// <summary>Tracks the use of keys for an eviction policy; null if the time of the last access is enough.</summary>
+    public KeyUsage? Usage { get; private set; }
+
+    /// <summary><see cref="Usage"/>, if it counts accesses instead of keeping their time.</summary>
+    public KeyUsage? Frequencies => Usage is { Order: EvictionOrder.Lfu } ? Usage : null;
+
+    /// <summary>The <see cref="KeyEntry.Usage"/> of a new key.</summary>
+    public int InitialUsage => Usage?.Initial ?? AccessSeconds;
+
+    /// <summary>Keys evicted since startup (INFO evicted_keys).</summary>
+    public long EvictedKeys { get; set; }
 
     /// <summary>CLIENT NO-TOUCH: the running command does not change when keys were last used.</summary>
     public bool IsNoTouch { get; set; }
@@ -156,7 +183,7 @@ internal sealed class Databases
     public long Count => Sum(static keyspace => keyspace.Count);
 
     /// <summary>
-    /// The <see cref="Values.CountedSize"/> of all keys, values, tables and stored replies, as of the last entry or
+    /// The <see cref="CountedSize"/> of all keys, values, tables and stored replies, as of the last entry or
     /// <see cref="Settle"/>. May be read from any thread.
     /// </summary>
     public long UsedMemory => Volatile.Read(ref _usedMemory) + StoredReplies.CountedBytes;
@@ -201,9 +228,27 @@ internal sealed class Databases
     /// <summary>CONFIG RESETSTAT.</summary>
     public void ResetStatistics()
     {
-        LazilyFreed = 0;
+        LazilyFreed = EvictedKeys = 0;
         foreach (Keyspace keyspace in _keyspaces)
             keyspace.ResetStatistics();
+    }
+
+    /// <summary>Sets <see cref="Usage"/>. Times and frequencies cannot be converted, so keys may start anew.</summary>
+    public void Track(KeyUsage? usage)
+    {
+        bool hadFrequencies = Frequencies is not null;
+        Usage = usage;
+        if (hadFrequencies != (Frequencies is not null))
+            Array.ForEach(_keyspaces, static keyspace => keyspace.ResetUsage());
+    }
+
+    /// <inheritdoc cref="Keyspace.CountEvictable"/>
+    public long CountEvictable(EvictionScope scope)
+    {
+        long count = 0;
+        foreach (Keyspace keyspace in _keyspaces)
+            count += keyspace.CountEvictable(scope);
+        return count;
     }
 
     /// <summary>Subscribes an observer to key changes.</summary>
@@ -320,6 +365,8 @@ internal sealed class Databases
         }
 
         Now = loaded.Now;
+        if (Frequencies is not null)
+            Array.ForEach(_keyspaces, static keyspace => keyspace.ResetUsage());
         Observer?.OnFlushed();
     }
 

@@ -22,11 +22,13 @@ internal sealed class DeterministicRandom
     public DeterministicRandom Copy() => (DeterministicRandom)MemberwiseClone();
 
     /// <summary>Returns an independent generator, which is seeded with this one's next number.</summary>
-    public DeterministicRandom Fork()
+    public DeterministicRandom Fork() => From(unchecked((long)NextBits()));
+
+    public static DeterministicRandom From(long seed)
     {
-        DeterministicRandom fork = new();
-        fork.Seed(0, unchecked((long)NextBits()));
-        return fork;
+        DeterministicRandom random = new();
+        random.Seed(0, seed);
+        return random;
     }
 
     /// <summary>The next 64 random bits.</summary>

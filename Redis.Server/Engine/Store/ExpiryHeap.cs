@@ -31,9 +31,6 @@ internal sealed class ExpiryHeap
     /// <summary>Number of expiring keys.</summary>
     public int Count { get; private set; }
 
-    /// <summary>Bytes of the heap.</summary>
-    public long TableBytes => _capacity * 16L;
-
     /// <summary>When the soonest key expires; long.MaxValue when none does.</summary>
     public long EarliestTime => Count == 0 ? long.MaxValue : ItemAt(0).At;
 
@@ -52,6 +49,9 @@ internal sealed class ExpiryHeap
 
     /// <summary>Returns the expiry time for a non-zero <see cref="KeyEntry.ExpirySlot"/>.</summary>
     public long TimeOf(int slot) => ItemAt(slot - 1).At;
+
+    /// <summary>The index of the key at a zero-based position of the heap.</summary>
+    public int KeyIndexAt(int position) => ItemAt(position).Entry;
 
     /// <summary>Sets or changes the expiry of the key at index <paramref name="entry"/>.</summary>
     public void Set(int entry, long at)

@@ -25,10 +25,10 @@ internal struct KeyEntry
     private uint _location;
 
     /// <summary>
-    /// The last access time in seconds, truncated to 24 bits, for OBJECT IDLETIME. It is local to this node and is
-    /// ignored when replicas compare their states.
+    /// 24 bits for OBJECT IDLETIME and eviction: the last access time in seconds, unless <see cref="KeyUsage"/> keeps
+    /// something else. It is local to this node and is ignored when replicas compare their states.
     /// </summary>
-    public int AccessSeconds
+    public int Usage
     {
         readonly get => _accessHigh << 16 | _accessLow;
         set

@@ -68,6 +68,20 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         return ref index < 0 ? ref Unsafe.NullRef<KeyEntry>() : ref EntryAt(index);
     }
 
+    /// <summary>Returns the index of a key with this hash, or -1.</summary>
+    public int IndexOfHash(uint hash)
+    {
+        int link = Bucket(hash);
+        while (link != 0 && At(link - 1).Hash != hash)
+            link = At(link - 1).Next;
+        return link - 1;
+    }
+
+    public uint HashAt(int index) => At(index).Hash;
+
+    /// <summary>The key's part of <see cref="DataBytes"/>.</summary>
+    public long CountedBytesAt(int index) => CountedBytesOf(in EntryAt(index));
+
     /// <summary>Returns the table entry of the key at an index.</summary>
     public ref KeyEntry EntryAt(int index) => ref At(index).Item;
 
@@ -492,7 +506,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     private static void UpdateNominalBytes(ref OutOfLineValue item) =>
         item.NominalBytes = NominalSlotBytes + HeapSize.Array(item.Name!.Length) + item.Value.MemoryBytes;
 
-    /// <summary>The key's part of <see cref="DataBytes"/>. It is the same in a record as out of line.</summary>
+    /// <summary>A key counts the same in a record as out of line.</summary>
     private long CountedBytesOf(in KeyEntry entry)
     {
         if (entry.IsOutOfLine)

@@ -109,7 +109,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
 
         Hits++;
         if (!_databases.IsNoTouch)
-            entry.AccessSeconds = _databases.AccessSeconds;
+            Touch(ref entry, index, isWrite: false);
         return _keys.ValueAt(index);
     }
 
@@ -156,7 +156,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
 
         BeforeModify(index);
         if (!_databases.IsNoTouch)
-            found.AccessSeconds = _databases.AccessSeconds;
+            Touch(ref found, index, isWrite: true);
         return _keys.ValueForWrite(index);
     }
 
@@ -326,7 +326,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
             return false;
         BeforeModify();
         ref KeyEntry added = ref _keys.EntryAt(index);
-        added.AccessSeconds = _databases.AccessSeconds;
+        added.Usage = _databases.AccessSeconds;
         added.SnapshotEpoch = SnapshotEpoch;
         if (value.Object is HashValue { Expiry: not null } hash)
             ScheduleFieldExpiry(key, hash);
@@ -482,17 +482,65 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// <summary>Returns the seconds since the last access to a key that the caller has found.</summary>
     public int IdleSeconds(ReadOnlySpan<byte> key, long now)
     {
-        const int maxClockSkew = 24 * 60 * 60; // the access time may come from another node's faster clock
         ref KeyEntry entry = ref _keys.Find(key, out _);
-        // Access times have 24 bits and wrap around. A time slightly in the future gives a huge difference, which is
-        // reported as 0.
-        int idle = Unsafe.IsNullRef(ref entry) ? 0 : (Databases.ToAccessSeconds(now) - entry.AccessSeconds) & 0xFFFFFF;
-        return idle > 0xFFFFFF - maxClockSkew ? 0 : idle;
+        return Unsafe.IsNullRef(ref entry) || _databases.Frequencies is not null ? 0
+            : Databases.SecondsSince(entry.Usage, now);
     }
 
-    /// <summary>Sets the idle time of an existing key (RESTORE IDLETIME).</summary>
-    public void SetIdle(ReadOnlySpan<byte> key, long seconds) =>
-        _keys.Find(key, out _).AccessSeconds = (int)((_databases.AccessSeconds - seconds) & 0xFFFFFF);
+    /// <summary>The <see cref="KeyEntry.Usage"/> of a key that the caller has found.</summary>
+    public int UsageOf(ReadOnlySpan<byte> key) => _keys.Find(key, out _).Usage;
+
+    public int UsageAt(int index) => _keys.EntryAt(index).Usage;
+
+    public void SetUsageAt(int index, int usage) => _keys.EntryAt(index).Usage = usage;
+
+    /// <inheritdoc cref="KeyTable.IndexOfHash"/>
+    public int IndexOfHash(uint hash) => _keys.IndexOfHash(hash);
+
+    /// <summary>Gives all keys the usage of a new one.</summary>
+    public void ResetUsage()
+    {
+        for (int index = 0, usage = _databases.InitialUsage; index < Count; index++)
+            SetUsageAt(index, usage);
+    }
+
+    /// <summary>The number of keys that a policy may evict. May be read from any thread.</summary>
+    public int CountEvictable(EvictionScope scope) =>
+        scope == EvictionScope.AllKeys ? Count : scope == EvictionScope.Volatile ? ExpiringCount : 0;
+
+    /// <summary>Returns the index of one of the <see cref="ExpiringCount"/> keys that have an expiry.</summary>
+    public int ExpiringAt(int position) => _expiries.KeyIndexAt(position);
+
+    /// <summary>The memory that the removal of the key at an index frees.</summary>
+    public long CountedBytesAt(int index) => _keys.CountedBytesAt(index) + KeyTable.BytesPerEntry;
+
+    /// <summary>Evicts a key, unless it is absent or lacks an expiry that it needs.</summary>
+    public void Evict(ReadOnlySpan<byte> key, bool needsExpiry)
+    {
+        ref KeyEntry entry = ref _keys.Find(key, out int index);
+        if (Unsafe.IsNullRef(ref entry) || (needsExpiry && entry.ExpirySlot == 0))
+            return;
+        if (AppearsAbsent(in entry, index))
+        {
+            Expire(index);
+            return;
+        }
+
+        RemoveEntry(index);
+        _databases.EvictedKeys++;
+        SignalModified(key, EventClass.Evicted, "evicted"u8);
+    }
+
+    /// <summary>
+    /// Sets the idle time or the frequency of an existing key, whichever is tracked, unless it is negative (RESTORE).
+    /// </summary>
+    public void RestoreUsage(ReadOnlySpan<byte> key, long idleSeconds, long frequency)
+    {
+        if (_databases.Frequencies is { } usage && frequency >= 0)
+            _keys.Find(key, out _).Usage = usage.WithCount((int)frequency);
+        else if (_databases.Frequencies is null && idleSeconds >= 0)
+            _keys.Find(key, out _).Usage = (int)((_databases.AccessSeconds - idleSeconds) & 0xFFFFFF);
+    }
 
     /// <summary>Estimates the bytes used by an existing key, its value and its table entries (MEMORY USAGE).</summary>
     public long MemoryOf(ReadOnlySpan<byte> key) => _keys.IndexOf(key) is >= 0 and int index ? _keys.BytesOf(index) : 0;
@@ -620,9 +668,9 @@ internal sealed class Keyspace : IFieldExpiryObserver
 
         isNew = !existed;
         ref KeyEntry found = ref _keys.EntryAt(index);
-        found.AccessSeconds = _databases.AccessSeconds;
         if (!existed)
         {
+            found.Usage = _databases.InitialUsage;
             BeforeModify();
             found.SnapshotEpoch = SnapshotEpoch;
             Slots?.OnKeyAdded(index, key);
@@ -630,6 +678,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
             return index;
         }
 
+        Touch(ref found, index, isWrite: true);
         BeforeModify(index);
         _databases.Blocked.OnKeyDeleting(Number, key, _keys.OutOfLineValueAt(index));
         if (_databases.Observer is not null)
@@ -638,6 +687,10 @@ internal sealed class Keyspace : IFieldExpiryObserver
             _expiries.Remove(index);
         return index;
     }
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private void Touch(ref KeyEntry entry, int index, bool isWrite) => entry.Usage = _databases.Usage is { } usage
+        ? usage.OnAccess(entry.Usage, Number, _keys.HashAt(index), isWrite) : _databases.AccessSeconds;
 
     private bool IsExpired(int expirySlot) => expirySlot != 0 && IsPast(_expiries.TimeOf(expirySlot));
 

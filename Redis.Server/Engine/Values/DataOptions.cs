@@ -9,6 +9,9 @@ internal sealed record DataOptions
     /// <summary>maxmemory, from <see cref="Formats.GroupVersion.MemoryBudget"/> on; 0: none.</summary>
     public long MaxMemory { get; init; }
 
+    /// <summary>The keys that may be evicted, from <see cref="Formats.GroupVersion.Eviction"/> on.</summary>
+    public EvictionScope Eviction { get; init; }
+
     /// <summary>proto-max-bulk-len: the longest string, in bytes.</summary>
     public long ProtoMaxBulkLen { get; init; } = 512L * 1024 * 1024;
 

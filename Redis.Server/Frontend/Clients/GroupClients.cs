@@ -26,7 +26,8 @@ internal readonly record struct MemberReply(Member Member, RespReply? Reply);
 /// <summary>
 /// Reaches the clients of the other members, because behind a load balancer an application's connections land on
 /// different nodes. The request is <c>RAFT.NODE CLIENTS cluster-id node-id verb …</c>. The verbs LIST, KILL and UNBLOCK
-/// are those of CLIENT, and INVALIDATE belongs to <see cref="InvalidationRelay"/>. Apply thread only.
+/// are those of CLIENT, INVALIDATE belongs to <see cref="InvalidationRelay"/>, and USED reports reads for eviction.
+/// Apply thread only.
 /// </summary>
 internal sealed class GroupClients(IGroupView group, ServerApplyLoop applyLoop, NodeClient nodeClient,
     ClientRegistry clients, RaftSection options)
@@ -39,7 +40,7 @@ internal sealed class GroupClients(IGroupView group, ServerApplyLoop applyLoop, 
     public bool CoversGroup => options.IsClientScopeGroup && Peers.Any();
 
     /// <summary>The members that are connected and understand the request.</summary>
-    private IEnumerable<Member> Peers => group.Members.LeaderFirst.OrderBy(static member => member.Id).Where(
+    public IEnumerable<Member> Peers => group.Members.LeaderFirst.OrderBy(static member => member.Id).Where(
         member => group.LinkTo(member.Id) is { IsConnected: true, Version: >= GroupVersion.GroupClients });
 
     public static LocalCommand Row<T>(

@@ -1,6 +1,7 @@
 using System.Text;
 using Redis.Server.Frontend.Clients;
 using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Eviction;
 using Redis.Server.Frontend.Requests;
 using Redis.Server.Frontend.Security;
 using Local = Redis.Server.Frontend.Requests.LocalCommand<Redis.Server.Frontend.Commands.ClientCommands>;
@@ -9,7 +10,8 @@ namespace Redis.Server.Frontend.Commands;
 
 /// <summary>CLIENT and its subcommands.</summary>
 internal sealed class ClientCommands(IGroupView group, IProposer proposer, ServerApplyLoop applyLoop,
-    UserDirectory users, ClientRegistry clients, ModuleHooks hooks, GroupClients groupClients, InvalidationRelay relay)
+    UserDirectory users, ClientRegistry clients, ModuleHooks hooks, GroupClients groupClients, InvalidationRelay relay,
+    UsageExchange usage)
 {
     private const CommandFlags Flags = CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale;
     private const CommandFlags Connection = Flags | CommandFlags.NoBarrier;
@@ -72,6 +74,8 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
             return Kill(peer, args, reply, ClientCall.FromPeer);
         if (args.Is(1, "unblock"u8) && args.Count > 2)
             return EndWait(peer, args, reply, ClientCall.FromPeer);
+        if (args.Is(1, "used"u8) && args.Count == 3)
+            return usage.Receive(args[2], reply);
         if (!args.Is(1, "invalidate"u8))
             return reply.Fail(Errors.Syntax);
 

@@ -209,11 +209,8 @@ internal sealed class CompatibilityOptions
         YesNo("lazyfree-lazy-server-del", false, Mutable);
         YesNo("lazyfree-lazy-user-del", false, Mutable);
         YesNo("lazyfree-lazy-user-flush", false, Mutable);
-        Number("lfu-decay-time", 1, 0, int.MaxValue, Mutable);
-        Number("lfu-log-factor", 10, 0, int.MaxValue, Mutable);
         Number("list-compress-depth", 0, 0, int.MaxValue, Mutable);
         Number("maxmemory-eviction-tenacity", 10, 0, 100, Mutable);
-        Number("maxmemory-samples", 5, 1, int.MaxValue, Mutable);
     }
 
     private void AddTls()

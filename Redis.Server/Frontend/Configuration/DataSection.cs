@@ -7,11 +7,17 @@ internal sealed class DataSection(OptionTable table)
 
     private readonly MemoryOption _maxMemory = table.BeginSection(OptionSection.Data).Add(new MemoryOption(
         "maxmemory", 0, 0, Group,
-        "Memory for data; beyond it writes are refused. 0, or more than the smallest member can hold: what it can hold, a little less than half of a container."));
+        "Memory for data; beyond it writes are refused, or keys evicted. 0, or more than the smallest member can hold: what it can hold, a little less than half of a container."));
 
     public long MaxMemory => _maxMemory.Value;
 
-    public void SetDefaultMaxMemory(long bytes) => _maxMemory.SetDefault(bytes);
+    private long _defaultMaxMemory;
+
+    public void SetDefaultMaxMemory(long bytes) => _maxMemory.SetDefault(_defaultMaxMemory = bytes);
+
+    /// <summary>The keys that are evicted: none for a default maxmemory, because Redis has no such limit.</summary>
+    public EvictionScope Evicts => MaxMemory > 0 && (_maxMemory.IsConfigured || MaxMemory != _defaultMaxMemory)
+        ? Eviction.Scope : EvictionScope.None;
 
     private readonly IntegerOption _databases = table.Add(new IntegerOption(
         "databases", 16, 1, int.MaxValue, "", OptionFlags.Immutable, "Number of databases; the same on all nodes."));
@@ -126,4 +132,6 @@ internal sealed class DataSection(OptionTable table)
         "How many ids of XADD IDMP a new stream remembers for each producer."));
 
     public long StreamIdmpMaxSize => _streamIdmpMaxSize.Value;
+
+    public EvictionSection Eviction { get; } = new(table);
 }

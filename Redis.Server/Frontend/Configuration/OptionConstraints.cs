@@ -27,12 +27,6 @@ internal static class OptionConstraints
                 ? $"{tls} needs a tls-port at which the other nodes reach this one" : null);
         }
 
-        // Without a limit Redis evicts nothing either. The default that is derived from a container's memory does not
-        // count, because Redis has no such default.
-        yield return new OptionConstraint("maxmemory-policy", "maxmemory", () =>
-            options.Persistence.AsksForEviction && options.Data.MaxMemory > 0
-                && !options.Table.Find("maxmemory")!.IsDefault
-                ? "with maxmemory, maxmemory-policy must be noeviction: nodes of a Raft cluster evict nothing" : null);
         yield return new OptionConstraint("raft.standalone", "raft.follower-proxy", () =>
             raft is { IsStandalone: true, FollowerProxy: false }
                 ? "raft.standalone needs raft.follower-proxy yes: a standalone Redis does not redirect" : null);

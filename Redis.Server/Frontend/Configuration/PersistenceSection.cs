@@ -3,22 +3,12 @@ using System.Globalization;
 namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
-/// Redis's options for keeping data. They change nothing, because every write is in the Raft log and no key is evicted.
+/// Redis's options for keeping data. They change nothing, because every write is in the Raft log.
 /// Their defaults describe that in Redis's terms, for programs that check whether their data is durable.
 /// </summary>
 internal sealed class PersistenceSection(OptionTable table)
 {
-    private const string NoEviction = "noeviction";
-
-    private static readonly string[] Policies =
-        ["volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl", "volatile-lrm", "allkeys-lru",
-            "allkeys-lfu", "allkeys-random", "allkeys-lrm", NoEviction];
-
-    private readonly ChoiceOption _policy = table.BeginSection(OptionSection.Data).Add(new ChoiceOption(
-        "maxmemory-policy", NoEviction, Policies, OptionFlags.Group,
-        "Nothing is evicted, so a policy other than noeviction is accepted only while maxmemory is not set."));
-
-    private readonly WordsOption _save = table.Add(new WordsOption(
+    private readonly WordsOption _save = table.BeginSection(OptionSection.Data).Add(new WordsOption(
         "save", [], ' ', "seconds changes ...", OptionFlags.Cumulative,
         "No effect: every write is in the Raft log, whose size decides when a snapshot is due.", CheckSavePoints));
 
@@ -31,11 +21,7 @@ internal sealed class PersistenceSection(OptionTable table)
 
     /// <summary>The names of those of these options that were given at startup.</summary>
     public IReadOnlyList<string> Configured =>
-        [.. ((Option[])[_appendOnly, _appendFsync, _save, _policy]).Where(one => one.IsConfigured)
-            .Select(one => one.Name)];
-
-    /// <summary>Whether Redis would evict keys at maxmemory.</summary>
-    public bool AsksForEviction => _policy.Value != NoEviction;
+        [.. ((Option[])[_appendOnly, _appendFsync, _save]).Where(one => one.IsConfigured).Select(one => one.Name)];
 
     /// <summary>Keeps the default of appendfsync true to raft.log-fsync.</summary>
     public void SetDefaultFsync(bool syncs) => _appendFsync.SetDefault(syncs ? "always" : "no");

@@ -4,6 +4,7 @@ using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Commands;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Connections;
+using Redis.Server.Frontend.Eviction;
 using Redis.Server.Frontend.Info;
 using Redis.Server.Frontend.Logging;
 using Redis.Server.Frontend.Peers;
@@ -26,6 +27,8 @@ internal sealed class NodeFrontend : IDisposable
     private readonly ClientMaintenance _maintenance;
     private readonly SlotIndexer _slotIndexer;
     private readonly InvalidationRelay _relay;
+    private readonly Evictor _evictor;
+    private readonly UsageExchange _usage;
     private readonly MetricRegistry _metrics;
     private readonly IModuleService[] _modules;
 
@@ -63,6 +66,8 @@ internal sealed class NodeFrontend : IDisposable
             options.Raft);
         GroupClients groupClients = new(group, applyLoop, nodeClient, clients, options.Raft);
         _relay = new InvalidationRelay(applyLoop, nodeClient, groupClients, clients, invalidations, options.Raft);
+        _evictor = new Evictor(context, group, proposer, applyLoop, clients.Pause, options.Data.Eviction);
+        _usage = new UsageExchange(context, groupClients, applyLoop, nodeClient, options);
         _slotIndexer = new SlotIndexer(databases, applyLoop, hooks);
         Drain = new ClientDrain(applyLoop, clients, hooks);
         ClientEviction eviction = new(clients, options, _logger);
@@ -86,7 +91,8 @@ internal sealed class NodeFrontend : IDisposable
             nodeStatus, membership, meter, hooks);
         ServerInfo info = new(options, databases, invalidations, group, applyLoop, control.Snapshots,
             nodeStatus, control, clients, meter, hooks, role, memoryInfo, statistics, replicationInfo, raftInfo);
-        ClientCommands clientCommands = new(group, proposer, applyLoop, users, clients, hooks, groupClients, _relay);
+        ClientCommands clientCommands =
+            new(group, proposer, applyLoop, users, clients, hooks, groupClients, _relay, _usage);
         HealthCommand health = new(membership);
         LocalHandlers handlers = new(context.Table,
         [
@@ -163,6 +169,8 @@ internal sealed class NodeFrontend : IDisposable
     {
         _slotIndexer.Tick();
         _relay.OnTick();
+        _evictor.OnTick();
+        _usage.OnTick();
         Array.ForEach(_modules, module => module.Tick());
     }
 

@@ -53,7 +53,7 @@ internal sealed class MemoryInfo(ServerOptions options, Databases databases, Scr
             ("number_of_once_answers", databases.StoredReplies.Count),
             ("maxmemory", memory.Limit),
             ("maxmemory_human", InfoText.HumanBytes(memory.Limit)),
-            ("maxmemory_policy", "noeviction"),
+            ("maxmemory_policy", options.Data.Eviction.Policy),
             ("allocator_frag_ratio", InfoText.Ratio(memory.Committed, memory.Allocated)),
             ("allocator_frag_bytes", memory.Committed - memory.Allocated),
             ("allocator_rss_ratio", "1.00"),

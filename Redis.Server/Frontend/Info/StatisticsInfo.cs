@@ -41,7 +41,7 @@ internal sealed class StatisticsInfo(Databases databases, Scripts scripts, Chann
             ("expired_stale_perc", "0.00"),
             ("expired_time_cap_reached_count", 0),
             ("expire_cycle_cpu_milliseconds", 0),
-            ("evicted_keys", 0),
+            ("evicted_keys", databases.EvictedKeys),
             ("evicted_clients", clients.Evicted),
             ("evicted_scripts", scripts.Cache.Evicted),
             ("total_eviction_exceeded_time", 0),

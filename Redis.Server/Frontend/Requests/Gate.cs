@@ -59,7 +59,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
     private bool IsLoggedIn => client.Session.IsAuthenticated || node.Users.AllowsAnonymous;
 
-    private bool IsOutOfMemoryHere => node.Capacity.IsOutOfMemory && !pipeline.IsRoutedToOtherGroup;
+    private bool IsOutOfMemoryHere => node.Capacity.IsOutOfMemoryFor(client.Requests) && !pipeline.IsRoutedToOtherGroup;
 
     /// <summary>
     /// Whether the state of the connection or the node may refuse a data command. <see cref="RefusalOf"/> looks no

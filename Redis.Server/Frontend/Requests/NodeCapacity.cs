@@ -25,21 +25,50 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     /// </summary>
     public long UsedMemory => context.Budget.UsedBytes;
 
-    /// <summary>The limit in effect: maxmemory, or what the smallest member holds; 0 for none. Thread-safe.</summary>
-    public long MaxMemory => context.Budget.Lower(options.Data.MaxMemory) is not MemoryBudget.Unlimited and long limit
-        ? limit : 0;
+    /// <summary>The limit in effect: maxmemory, or what the smallest member holds. Thread-safe.</summary>
+    public long MaxMemory => context.Budget.Lower(options.Data.MaxMemory);
 
-    /// <summary>Whether <see cref="UsedMemory"/> exceeds <see cref="MaxMemory"/>. Thread-safe.</summary>
-    public bool IsOutOfMemory => UsedMemory > context.Budget.Lower(options.Data.MaxMemory);
+    /// <summary>
+    /// The data at which writes are refused, or 0. While keys can be evicted, it is the hard limit. Thread-safe.
+    /// </summary>
+    public long WriteLimit =>
+        (CanEvict ? context.Budget.HardLimit : MaxMemory) is < MemoryBudget.Unlimited and long limit ? limit : 0;
+
+    /// <summary>Whether the data exceeds <see cref="MaxMemory"/>, and no key can be evicted. Thread-safe.</summary>
+    public bool IsOutOfMemory => UsedMemory > MaxMemory && !CanEvict;
 
     /// <summary>Whether that holds, and must be decided before a write enters the log. Thread-safe.</summary>
     public bool RefusesBeforeLog => context.Version < GroupVersion.MemoryBudget && IsOutOfMemory;
 
     public HeapPressure Heap { get; } = new();
 
+    private bool CanEvict => context.Budget.CanEvict(options.Data.Evicts);
+
     /// <summary>The limits for a script that starts now.</summary>
     public ScriptLimits ScriptLimits =>
         new(options.Data.ScriptMaxInstructions, options.Data.ScriptMaxMemory, RefusesBeforeLog);
+
+    /// <summary>Whether a client's next write may be refused without entering the log. Network thread only.</summary>
+    public bool IsOutOfMemoryFor(RequestQueue client) =>
+        IsOutOfMemory && MayJudgeOnArrival(client) && IsOutOfMemory; // the client's last write may just have ended
+
+    /// <summary>
+    /// Whether the present data may decide on a client's next write. It may not while an earlier write of that client,
+    /// such as DEL, has yet to be applied. Network thread only.
+    /// </summary>
+    public bool MayJudgeOnArrival(RequestQueue client)
+    {
+        if (context.Version < GroupVersion.MemoryBudget)
+            return true; // no later check would take its place
+
+        for (long number = client.LastStaged; number > client.LastAnswered; number--)
+        {
+            if (client[number].Kind == RequestKind.Write)
+                return false;
+        }
+
+        return true;
+    }
 
     /// <summary>
     /// Whether data from a Redis, a backup or another group fits beside the present data and a copy that is being

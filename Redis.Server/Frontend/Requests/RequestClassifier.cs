@@ -173,8 +173,8 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
     /// memory used by data is not checked until the log entry is applied.
     /// </param>
     private bool ExceedsQueueMemory(Command command, bool mayBeRetry) =>
-        node.Options.Data.MaxMemory is > 0 and long limit
-        && (command.Has(CommandFlags.DenyOom) && !mayBeRetry
+        node.Capacity.WriteLimit is > 0 and long limit
+        && (command.Has(CommandFlags.DenyOom) && !mayBeRetry && node.Capacity.MayJudgeOnArrival(client.Requests)
             ? node.Capacity.UsedMemory + node.Clients.QueuedBytes > limit
             : node.Clients.QueuedBytes > Math.Max(limit, MinQueueLimit));
 }

@@ -135,8 +135,8 @@ internal static class NodeMetrics
         metrics.Counter("redis.commands", "Commands processed", () => node.Meter.Statistics.Processed);
         metrics.Gauge("redis.keys", "Keys", () => node.Engine.Databases.Count);
         metrics.Gauge("redis.memory.bytes", "Memory used by the data", () => node.Capacity.UsedMemory);
-        metrics.Gauge("redis.memory.limit.bytes", "maxmemory, or less if the smallest member cannot hold that",
-            () => node.Capacity.MaxMemory is > 0 and long limit ? limit : null);
+        metrics.Gauge("redis.memory.limit.bytes", "Memory of the data at which writes are refused",
+            () => node.Capacity.WriteLimit is > 0 and long limit ? limit : null);
         metrics.Gauge("raft.foreign.clusters",
             "Other clusters whose nodes connect to this one or share its name in raft.bootstrap",
             () => node.Membership.ForeignClusterWarnings.Count);
@@ -156,6 +156,7 @@ internal static class NodeMetrics
                     expiry.Option)),
             "s", "Seconds until a certificate of this node, or one in its chain, expires");
         metrics.Counter("redis.keys.expired", "Keys removed by expiry", () => node.Engine.Databases.ExpiredKeys);
+        metrics.Counter("redis.keys.evicted", "Keys removed by eviction", () => node.Engine.Databases.EvictedKeys);
     }
 
     private static void AddProcess(ModuleContext node, MetricRegistry metrics)

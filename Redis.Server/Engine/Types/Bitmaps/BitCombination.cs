@@ -63,8 +63,7 @@ internal static class BitCombination
         int count = int.MaxValue)
     {
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
-        context.Budget.Charge(length);
-        byte[] result = new byte[length];
+        byte[] result = context.Budget.NewArray<byte>(length);
         for (int i = from; i < args.Count && i - from < count; i++)
         {
             ReadOnlySpan<byte> source = Source(context, args[i], scratch);
@@ -83,8 +82,8 @@ internal static class BitCombination
     private static byte[] InExactlyOne(CommandContext context, CommandArgs args, int length)
     {
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
-        context.Budget.Charge(3L * length);
-        byte[] seen = new byte[length], seenTwice = new byte[length], both = new byte[length];
+        byte[] seen = context.Budget.NewArray<byte>(length), seenTwice = context.Budget.NewArray<byte>(length);
+        byte[] both = context.Budget.NewArray<byte>(length);
         for (int i = FirstSource; i < args.Count; i++)
         {
             ReadOnlySpan<byte> source = Source(context, args[i], scratch);

@@ -1,5 +1,6 @@
 using System.Text;
 using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
 
@@ -165,6 +166,8 @@ internal static class BitmapCommands
 
         if (length > 0)
         {
+            if (!BitCombination.TryParse(args[1], GroupVersion.Oldest, out _))
+                context.Budget.ChargeEffect(length);
             byte[] result = BitCombination.Compute(context, args, operation, length);
             context.Keyspace.Set(args[2], RedisValue.FromBuffer(result, length));
             context.Keyspace.SignalModified(args[2], EventClass.String, "set"u8);
@@ -208,8 +211,7 @@ internal static class BitmapCommands
         int needed = (int)(lastBit >> 3) + 1;
         if (value.IsNone)
         {
-            context.Budget.Charge(needed);
-            value = RedisValue.FromBuffer(new byte[needed], needed);
+            value = RedisValue.FromBuffer(context.Budget.NewArray<byte>(needed), needed);
             context.Keyspace.Set(key, value);
             return value;
         }

@@ -191,6 +191,7 @@ internal static class GeoSearchCommands
                     context.Options);
             }
 
+            context.Budget.ChargeEffect(set.CountedBytes);
             context.Keyspace.Set(key, new RedisValue(set));
             context.Keyspace.SignalModified(
                 key, EventClass.SortedSet, kind == GeoQueryKind.SearchStore ? "geosearchstore"u8 : "georadiusstore"u8);

@@ -87,6 +87,7 @@ internal static class SetRandom
             context.Keyspace.SignalModified(key, EventClass.Generic, "del"u8);
             return;
         }
+        context.Budget.ChargeEffect(set.CountedBytes / set.Count * count);
         context.Reply.SetHeader((int)count);
         if ((set.Count - count) * RebuildFactor <= count)
         {

@@ -58,8 +58,12 @@ internal static class SortedSetAlgebra
 
     private static void Store(CommandContext context, CommandArgs args, Operation operation, ReadOnlySpan<byte> name)
     {
-        if (SortedSetAlgebraQuery.Parse(context, args, 2, AlgebraForm.Store, operation == Subtract) is { } query)
-            Store(context, args[1], SortedSetValue.FromTable(operation(query, context.Budget), context.Options), name);
+        if (SortedSetAlgebraQuery.Parse(context, args, 2, AlgebraForm.Store, operation == Subtract) is not { } query)
+            return;
+        SortedSetValue result = SortedSetValue.FromTable(operation(query, context.Budget), context.Options);
+        if (operation != Subtract && SortedSetAlgebraQuery.UsesAggregateCount(args))
+            context.Budget.ChargeEffect(result.CountedBytes);
+        Store(context, args[1], result, name);
     }
 
     private static void Reply(CommandContext context, CommandArgs args, Operation operation)

@@ -34,8 +34,7 @@ internal static class LongestCommonSubsequence
             return;
         }
 
-        context.Budget.Charge(cells * sizeof(uint));
-        uint[] table = Fill(a, b, (int)cells);
+        uint[] table = Fill(a, b, context.Budget.NewArray<uint>((int)cells));
         if (options.WantsRanges)
             ReplyRanges(context.Reply, a, b, table, options);
         else if (options.WantsLength)
@@ -82,9 +81,8 @@ internal static class LongestCommonSubsequence
     /// <summary>
     /// Computes the LCS length of every pair of prefixes, with one row per prefix of <paramref name="a"/>.
     /// </summary>
-    private static uint[] Fill(ReadOnlySpan<byte> a, ReadOnlySpan<byte> b, int cells)
+    private static uint[] Fill(ReadOnlySpan<byte> a, ReadOnlySpan<byte> b, uint[] table)
     {
-        uint[] table = new uint[cells];
         int width = b.Length + 1;
         for (int i = 1; i <= a.Length; i++)
         {

@@ -62,7 +62,7 @@ internal sealed record NodeReport
     /// <summary>Bytes used by the data, which maxmemory limits.</summary>
     public required long Memory { get; init; }
 
-    /// <summary>maxmemory; 0 if there is no limit.</summary>
+    /// <summary>The memory at which writes are refused; 0 if there is no limit.</summary>
     public required long MemoryLimit { get; init; }
 
     public required long ProcessMemory { get; init; }
@@ -175,7 +175,7 @@ internal sealed record NodeReport
             Keys = node.Engine.Databases.Count,
             Clients = node.Clients.Count,
             Memory = node.Capacity.UsedMemory,
-            MemoryLimit = node.Capacity.MaxMemory,
+            MemoryLimit = node.Capacity.WriteLimit,
             ProcessMemory = Environment.WorkingSet,
             MachineMemory = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes,
             DiskFree = DiskSpace.FreeBytes(node.Options.Directory),

@@ -26,12 +26,13 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
     private readonly OffsetIndex _offsets = new();
     // Reports what each log entry has changed, as commands that a replica can replay.
     private readonly EffectStream _effects = EffectStream.Of(context);
-    private bool _isRunning;
     private bool _isWithinEntry;
     private long _leaseEnd;
 
     /// <summary>The retained part of the stream.</summary>
     public Backlog Backlog { get; } = new();
+
+    private bool IsRunning { get => context.State.FeedsReplicas; set => context.State.FeedsReplicas = value; }
 
     public static ReplicaFeed Of(CommandContext context) =>
         context.State.Parts.Get(static owner => new ReplicaFeed(owner));
@@ -46,7 +47,7 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
     public void Apply(ReadOnlySpan<byte> payload)
     {
         (long leaseEnd, string replicationId) = FeedPayload.Read(payload);
-        if (!_isRunning)
+        if (!IsRunning)
             Begin(replicationId, context.Version >= GroupVersion.ReplicatedFieldExpiries ? FirstOffset : 0, leaseEnd);
 
         _leaseEnd = Math.Max(_leaseEnd, leaseEnd);
@@ -69,7 +70,7 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
     /// </summary>
     public void ForceFullResync()
     {
-        if (_isRunning)
+        if (IsRunning)
         {
             byte[] seed = [.. Encoding.ASCII.GetBytes(Backlog.ReplicationId),
                 .. BitConverter.GetBytes(BinaryPrimitives.ReverseEndianness(context.Step.Entry.Index))];
@@ -81,7 +82,7 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
 
     public void Save(RdbExtras extras)
     {
-        if (_isRunning)
+        if (IsRunning)
         {
             string position =
                 string.Create(CultureInfo.InvariantCulture, $"{Backlog.ReplicationId} {Backlog.End} {_leaseEnd}");
@@ -113,9 +114,9 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
 
     private void Begin(string replicationId, long offset, long leaseEnd)
     {
-        if (!_isRunning)
+        if (!IsRunning)
         {
-            _isRunning = true;
+            IsRunning = true;
             _effects.EntryBeginning += EndIfExpired;
             _effects.EntryApplied += Append;
         }
@@ -129,9 +130,9 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
 
     private void End()
     {
-        if (_isRunning)
+        if (IsRunning)
         {
-            _isRunning = false;
+            IsRunning = false;
             _effects.EntryBeginning -= EndIfExpired;
             _effects.EntryApplied -= Append;
             Backlog.Begin("", 0);

@@ -51,6 +51,9 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 
     public bool IsMigrating(ReadOnlySpan<byte> key) => Table.PlaceOf(KeySlot.Of(key)) == SlotPlace.Migrating;
 
+    public bool IsSettled(ReadOnlySpan<byte> key) =>
+        Table.PlaceOf(KeySlot.Of(key)) is not (SlotPlace.Migrating or SlotPlace.Importing);
+
     public void BeginRequest()
     {
         LastRefusal = [];

@@ -1,0 +1,233 @@
+using NUnit.Framework;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
+
+namespace Redis.Server.Tests.Simulation;
+
+internal sealed class EvictionTests
+{
+    // About 190 keys fit.
+    private const int Limit = 200_000;
+    private static readonly string Value = new('x', 1000);
+    private static readonly string[] Hot = [.. Enumerable.Range(0, 20).Select(number => $"hot:{number}")];
+
+    [Test]
+    public void EveryPolicy_KeepsAcceptingWrites_AndAllNodesHoldTheSameKeys(
+        [Values("allkeys-lru", "allkeys-lfu", "allkeys-lrm", "allkeys-random", "volatile-lru", "volatile-lfu",
+            "volatile-lrm", "volatile-random", "volatile-ttl")] string policy)
+    {
+        using SimulatedCluster cluster = Start(policy);
+        using SimulatedClient client = cluster[2].Connect();
+        Write(client, "kept", 20, expiry: "");
+        client.Call("SELECT 3");
+        Write(client, "cold", 400);
+        cluster.RunFor(50);
+        cluster.Converge();
+
+        Assert.That(cluster[1].Server.Context.Budget.UsedBytes, Is.InRange(Limit * 0.95, Limit));
+        Assert.That(cluster.Nodes.Select(node => node.Digest).Distinct().Count(), Is.EqualTo(1));
+        long evicted = 420 - cluster[3].Server.Context.Databases.Count;
+        Assert.That(cluster[3].Call("INFO"),
+            Does.Contain($"evicted_keys:{evicted}\r").And.Contain($"maxmemory_policy:{policy}\r"));
+        if (policy[0] == 'v')
+            Assert.That(cluster[3].Call("DBSIZE"), Is.EqualTo("20"));
+
+        // A replay evicts the same keys.
+        cluster[3].Restart();
+        cluster.RunUntil(() => cluster[3].IsLoaded);
+        cluster.Converge();
+        Assert.That(cluster[3].Digest, Is.EqualTo(cluster[1].Digest));
+    }
+
+    [Test]
+    public void KeysThatAreReadAtOneNode_Stay_AlsoUnderANewLeader(
+        [Values("allkeys-lru", "volatile-lfu")] string policy, [Values(1, 2)] int reader)
+    {
+        using SimulatedCluster cluster = Start(policy);
+        using SimulatedClient writer = cluster[3].Connect();
+        Write(writer, "hot", Hot.Length);
+        for (int round = 0; round < 8; round++)
+        {
+            Write(writer, $"cold{round}", 50);
+            cluster.RunFor(1000);
+            cluster[reader].Call($"MGET {string.Join(' ', Hot)}");
+            cluster.RunFor(200);
+        }
+
+        cluster[3].Call("RAFT.TIMEOUT_NOW");
+        cluster.RunUntil(() => cluster[3].IsLeader);
+        Write(writer, "late", 80);
+        cluster.RunFor(200);
+
+        Assert.That(writer.Call($"EXISTS {string.Join(' ', Hot)}"), Is.EqualTo($"{Hot.Length}"));
+        Assert.That(writer.Call("KEYS cold0:*"), policy[0] == 'a' ? Is.EqualTo("[]") : Has.Length.LessThan(300));
+    }
+
+    [TestCase("allkeys-lrm", "EX 9000")]
+    [TestCase("volatile-ttl", "EX 100")]
+    public void ReadsDoNotProtectAKey_IfThePolicyIgnoresThem(string policy, string expiry)
+    {
+        using SimulatedCluster cluster = Start(policy, "--maxmemory-samples 1000");
+        using SimulatedClient client = cluster[1].Connect();
+        Write(client, "hot", Hot.Length, expiry);
+        cluster.RunFor(1000);
+        Write(client, "cold", 160);
+        cluster.RunFor(1000);
+        client.Call($"MGET {string.Join(' ', Hot)}");
+        Write(client, "late", 60);
+        cluster.RunFor(200);
+
+        Assert.That(client.Call("KEYS hot:*"), Is.EqualTo("[]"));
+    }
+
+    [Test]
+    public void WithNothingLeftToEvict_TheAnswerIsOom()
+    {
+        using SimulatedCluster cluster = Start("volatile-lru");
+        using SimulatedClient client = cluster[2].Connect();
+        Write(client, "cold", 100);
+        int stored = Enumerable.Range(0, 300).Count(key => client.Call($"SET kept:{key} {Value}") == "OK");
+
+        Assert.That(stored, Is.InRange(185, 200));
+        Assert.That(client.Call("DBSIZE"), Is.EqualTo($"{stored}"));
+    }
+
+    [TestCase("PERSIST key")]
+    [TestCase("DEL filler")]
+    [TestCase("CONFIG SET maxmemory-policy noeviction")]
+    public void ARequestThatOvertakesTheChoice_SavesTheKey(string request)
+    {
+        using SimulatedCluster cluster = Start("volatile-random");
+        using SimulatedClient client = cluster[1].Connect();
+        client.Call("SET key value EX 100");
+        byte[] choice = EvictionPayload.Build([new Victim(cluster[1].Server.Context.Databases[0], 0)]);
+        if (request.StartsWith("CONFIG", StringComparison.Ordinal))
+            client.Pipeline(request, $"SETRANGE filler {Limit} x");
+        else
+            client.Pipeline("MULTI", $"SETRANGE filler {Limit} x", request, "EXEC");
+
+        long before = cluster[1].AppliedIndex;
+        cluster[1].Post(() => cluster[1].Server.Host.Consensus.ProposeAsLeader(choice, _ => { }));
+        cluster.RunUntil(() => cluster[1].AppliedIndex > before);
+
+        Assert.That(client.Call("GET key"), Is.EqualTo("value"));
+    }
+
+    [Test]
+    public void AnEviction_Notifies_Invalidates_AndAbortsAWatch()
+    {
+        using SimulatedCluster cluster = Start("volatile-lru", "--notify-keyspace-events Ee");
+        using SimulatedClient subscriber = cluster[2].Connect(), cache = cluster[3].Connect();
+        using SimulatedClient watcher = cluster[2].Connect();
+        cluster[1].Call("SET key value EX 100");
+        subscriber.Call("SUBSCRIBE __keyevent@0__:evicted");
+        cache.Pipeline("HELLO 3", "CLIENT TRACKING on", "GET key");
+        watcher.Call("WATCH key");
+
+        cluster[1].Call($"SETRANGE filler {Limit} x");
+
+        Assert.That(subscriber.Read(), Is.EqualTo("[message, __keyevent@0__:evicted, key]"));
+        Assert.That(cache.Read(), Does.Contain("invalidate, [key]"));
+        Assert.That(watcher.Pipeline("MULTI", "DEL filler", "EXEC")[^1], Is.EqualTo("nil"));
+    }
+
+    [Test]
+    public void AnEviction_ReachesRedisReplicasAsADeletion()
+    {
+        using SimulatedCluster cluster = Start("allkeys-random");
+        string effects = "";
+        Redis.Server.Engine.Effects.EffectStream.Of(cluster[2].Server.Context).EntryApplied +=
+            commands => effects = System.Text.Encoding.ASCII.GetString(commands);
+
+        cluster[1].Call($"SETRANGE filler {Limit} x");
+        cluster.RunFor(200);
+
+        Assert.That(effects, Is.EqualTo("*2\r\n$3\r\nDEL\r\n$6\r\nfiller\r\n"));
+    }
+
+    [Test]
+    public void AtTheLimit_TransactionsScriptsAndTokensAreAccepted()
+    {
+        using SimulatedCluster cluster = Start("allkeys-lru");
+        using SimulatedClient client = cluster[2].Connect();
+        Write(client, "cold", 200);
+
+        string[] replies = client.Pipeline([.. Enumerable.Range(0, 30).SelectMany(key => (string[])
+        [
+            "MULTI", $"SET a{key} {Value}", $"SET b{key} {Value}", $"SET c{key} {Value}", "EXEC",
+            $"RAFT.ONCE t{key} SET d{key} {Value}", $"EVAL \"return redis.call('set', KEYS[1], 1)\" 1 e{key}",
+        ])]);
+
+        Assert.That(replies, Has.None.Contains("OOM"));
+    }
+
+    [Test]
+    public void ObjectFreq_CountsTheReadsOfAllNodes_AndDecays()
+    {
+        using SimulatedCluster cluster = Start("allkeys-lfu", "--lfu-log-factor 0 --lfu-decay-time 0");
+        cluster[1].Call("SET key value");
+        foreach (SimulatedNode node in cluster.Nodes)
+        {
+            node.Connect().Pipeline("GET key", "GET key");
+            cluster.RunFor(300);
+        }
+
+        Assert.That(cluster.Nodes.Select(node => node.Call("OBJECT FREQ key")), Is.All.EqualTo("11"));
+        Assert.That(cluster[2].Call("EVAL \"return redis.call('object', 'freq', 'key')\" 0"), Is.EqualTo("11"));
+        Assert.That(cluster[2].Call("OBJECT IDLETIME key"), Does.StartWith("-ERR An LFU maxmemory policy is selected"));
+
+        cluster[1].Call("EVAL \"redis.call('restore', 'copy', 0, redis.call('dump', 'key'), 'freq', 100)\" 0");
+        Assert.That(cluster[1].Call("CONFIG SET lfu-decay-time 1"), Is.EqualTo("OK"));
+        foreach (SimulatedNode node in cluster.Nodes)
+            node.ClockSkew = TimeSpan.FromMinutes(10);
+        cluster.RunFor(200);
+        Assert.That(cluster[1].Call("CONFIG GET lfu-decay-time"), Is.EqualTo("[lfu-decay-time, 1]"));
+        Assert.That(cluster[1].Call("OBJECT FREQ copy"), Is.EqualTo("90"));
+    }
+
+    [Test]
+    public void ALowerLimit_IsReachedWithoutWrites_ButNotDuringAPause()
+    {
+        using SimulatedCluster cluster = Start("allkeys-lfu");
+        using SimulatedClient client = cluster[1].Connect();
+        Write(client, "cold", 150);
+
+        client.Pipeline("CLIENT PAUSE 1000 WRITE", "CONFIG SET maxmemory 50000");
+        cluster.RunFor(500);
+        Assert.That(client.Call("DBSIZE"), Is.EqualTo("150"));
+        cluster.RunFor(1000);
+
+        Assert.That(cluster[2].Server.Context.Budget.UsedBytes, Is.InRange(45_000, 50_000));
+    }
+
+    [Test]
+    public void NothingIsEvicted_WithoutMaxmemory_OrInAnOlderGroup([Values] bool isOld)
+    {
+        using SimulatedCluster cluster = new(new ClusterSettings
+        {
+            Memory = 8 * Limit,
+            Options = $"--maxmemory-policy allkeys-lru {(isOld ? $"--maxmemory {Limit}" : "")}",
+        });
+        cluster.VersionLimit = GroupVersion.Eviction - (isOld ? 1 : 0);
+        cluster.Form();
+        using SimulatedClient client = cluster[1].Connect();
+
+        int stored = Enumerable.Range(0, 220).Count(key => client.Call($"SET {key} {Value}") == "OK");
+
+        Assert.That(stored, Is.LessThan(220));
+        Assert.That(client.Call("DBSIZE"), Is.EqualTo($"{stored}"));
+    }
+
+    private static SimulatedCluster Start(string policy, string more = "") => SimulatedCluster.Start(
+        new ClusterSettings { Options = $"--maxmemory {Limit} --maxmemory-policy {policy} {more}" });
+
+    private static void Write(SimulatedClient client, string prefix, int count, string expiry = "EX 9000")
+    {
+        foreach (int[] keys in Enumerable.Range(0, count).Chunk(20))
+        {
+            Assert.That(client.Pipeline([.. keys.Select(key => $"SET {prefix}:{key} {Value} {expiry}")]),
+                Is.All.EqualTo("OK"));
+        }
+    }
+}

@@ -1,0 +1,118 @@
+using System.Buffers;
+using System.Buffers.Binary;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Store;
+
+/// <summary>
+/// Keeps each key's <see cref="KeyEntry.Usage"/> for an eviction policy. It is node-local advice, which no entry sees.
+/// </summary>
+/// <remarks>
+/// For LFU the 24 bits hold, as in Redis, the minute of the last access and a logarithmic counter
+/// (https://redis.io/docs/latest/develop/reference/eviction/#lfu-eviction). Otherwise they hold a time in seconds.
+/// <para>
+/// Every node sees every write, but only its own reads. It therefore reports the reads that change a key's usage to the
+/// others. A report is a series of database (4 bytes), key hash (4) and counter (1). Merging takes the maximum, so lost
+/// or repeated reports do no harm.
+/// </para>
+/// </remarks>
+internal sealed class KeyUsage(Databases databases, EvictionOrder order)
+{
+    public const int RecordLength = 9;
+
+    // A new key starts above 0, so that it has time to be read.
+    private const int InitialCount = 5;
+
+    // The counter of a hot key rarely changes. A node that has just started learns it from this share of the reads.
+    private const int RepeatEvery = 64;
+
+    // A stamp may come from a read, whose clock is ahead of cluster time.
+    private const int MaxSkewMinutes = 24 * 60;
+    private const int MaxReportBytes = 1 << 20;
+
+    private readonly DeterministicRandom _random = DeterministicRandom.From(databases.Now);
+    private readonly ArrayBufferWriter<byte> _report = new();
+
+    public EvictionOrder Order => order;
+
+    /// <summary>lfu-log-factor.</summary>
+    public long LogFactor { get; set; }
+
+    /// <summary>lfu-decay-time: the minutes in which a counter loses 1; 0 for never.</summary>
+    public long DecayMinutes { get; set; }
+
+    /// <summary>Called with the length of the report after each addition; null if reads are not reported.</summary>
+    public Action<int>? Reported { get; set; }
+
+    /// <summary>The usage of a new key.</summary>
+    public int Initial => order == EvictionOrder.Lfu ? WithCount(InitialCount) : databases.AccessSeconds;
+
+    private int Minute => (int)(Math.Max(databases.Now, databases.Clock) / 60_000) & ushort.MaxValue;
+
+    /// <summary>The LFU counter, after its decay.</summary>
+    public int CountOf(int usage)
+    {
+        int minutes = (Minute - (usage >> 8)) & ushort.MaxValue;
+        long decay = DecayMinutes == 0 || minutes > ushort.MaxValue - MaxSkewMinutes ? 0 : minutes / DecayMinutes;
+        return (int)Math.Max(0, (usage & byte.MaxValue) - decay);
+    }
+
+    public int WithCount(int count) => Minute << 8 | count;
+
+    /// <summary>Returns a key's usage after an access.</summary>
+    public int OnAccess(int usage, int database, uint hash, bool isWrite)
+    {
+        if (order == EvictionOrder.Lrm)
+            return isWrite ? databases.AccessSeconds : usage;
+        if (order != EvictionOrder.Lfu)
+        {
+            if (usage != databases.AccessSeconds)
+                Report(database, hash, 0);
+            return databases.AccessSeconds;
+        }
+
+        int count = CountOf(usage);
+        bool counts = count < byte.MaxValue && _random.Next((Math.Max(0, count - InitialCount) * LogFactor) + 1) == 0;
+        count += counts ? 1 : 0;
+        if (counts || _random.Next(RepeatEvery) == 0)
+            Report(database, hash, count);
+        return WithCount(count);
+    }
+
+    /// <summary>Returns the reads since the last call.</summary>
+    public byte[] TakeReport()
+    {
+        byte[] report = _report.WrittenSpan.ToArray();
+        _report.ResetWrittenCount();
+        return report;
+    }
+
+    /// <summary>Merges another node's report.</summary>
+    public void Merge(ReadOnlySpan<byte> report)
+    {
+        for (; report.Length >= RecordLength; report = report[RecordLength..])
+        {
+            uint hash = BinaryPrimitives.ReadUInt32LittleEndian(report[4..]);
+            Keyspace? keyspace = databases.Find(BinaryPrimitives.ReadInt32LittleEndian(report));
+            if (keyspace?.IndexOfHash(hash) is not (>= 0 and int index))
+                continue;
+            if (order == EvictionOrder.Lfu)
+                keyspace.SetUsageAt(index, WithCount(Math.Max(CountOf(keyspace.UsageAt(index)), report[8])));
+            else if (order == EvictionOrder.Lru)
+                keyspace.SetUsageAt(index, databases.AccessSeconds);
+        }
+    }
+
+    private void Report(int database, uint hash, int count)
+    {
+        // Only a read has a clock.
+        if (Reported is null || databases.Clock == 0 || _report.WrittenCount >= MaxReportBytes)
+            return;
+        Span<byte> record = _report.GetSpan(RecordLength);
+        BinaryPrimitives.WriteInt32LittleEndian(record, database);
+        BinaryPrimitives.WriteUInt32LittleEndian(record[4..], hash);
+        record[8] = (byte)count;
+        _report.Advance(RecordLength);
+        Reported(_report.WrittenCount);
+    }
+}

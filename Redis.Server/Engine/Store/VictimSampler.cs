@@ -1,0 +1,99 @@
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Store;
+
+/// <summary>
+/// Chooses keys to evict. Like Redis it looks at a few random keys for each victim, but for many victims at once, since
+/// they share a log entry. The choice depends on this node's <see cref="KeyUsage"/>, so only the leader makes it.
+/// </summary>
+/// <param name="databases">The keys.</param>
+/// <param name="mayEvict">Whether the group may delete a key now.</param>
+internal sealed class VictimSampler(Databases databases, Func<ReadOnlySpan<byte>, bool> mayEvict)
+{
+    // These bound the time for which one choice, and its entry, hold up the apply loop.
+    private const int MaxVictims = 8192;
+    private const int MaxSamples = 16 * MaxVictims;
+    private const int MaxNameBytes = 1 << 20;
+
+    private const int MinSamples = 64;
+    private const int TieBits = 20;
+
+    private readonly DeterministicRandom _random = DeterministicRandom.From(databases.Now);
+    private readonly List<Victim> _victims = [];
+    private long[] _worths = [];
+    private Victim[] _samples = [];
+
+    /// <summary>Returns keys of about <paramref name="bytes"/>, valid until the next entry or call.</summary>
+    public IReadOnlyList<Victim> Choose(long bytes, EvictionScope scope, EvictionOrder order, int samplesPerVictim)
+    {
+        _victims.Clear();
+        long candidates = databases.CountEvictable(scope);
+        if (candidates == 0)
+            return _victims;
+
+        // The average size is only a guess: a few large keys may hide many small ones.
+        long wanted = 1 + (bytes / Math.Max(1, databases.UsedMemory / databases.Count));
+        for (wanted = Math.Min(wanted, MaxVictims); ; wanted = Math.Min(4 * wanted, MaxVictims))
+        {
+            int count = (int)Math.Min(candidates, Math.Clamp(wanted * samplesPerVictim, MinSamples, MaxSamples));
+            Sample(count, candidates, scope, order);
+            bool hasSeenAll = count == candidates;
+            long freed = Take(count, hasSeenAll ? MaxVictims : Math.Max(wanted, count / samplesPerVictim), bytes);
+            if (freed >= bytes / 2 || hasSeenAll || wanted == MaxVictims)
+                return _victims;
+        }
+    }
+
+    /// <summary>Draws one key from each of <paramref name="count"/> equal parts, and sorts them by worth.</summary>
+    private void Sample(int count, long candidates, EvictionScope scope, EvictionOrder order)
+    {
+        if (_samples.Length < count)
+            (_samples, _worths) = (new Victim[count], new long[count]);
+
+        ReadOnlySpan<Keyspace> keyspaces = databases.Used;
+        long first = 0;
+        for (int i = 0; i < count; i++)
+        {
+            long from = i * candidates / count, position = from + _random.Next(((i + 1) * candidates / count) - from);
+            for (; position >= first + keyspaces[0].CountEvictable(scope); keyspaces = keyspaces[1..])
+                first += keyspaces[0].CountEvictable(scope);
+            Keyspace keyspace = keyspaces[0];
+            int index = (int)(position - first);
+            _samples[i] = new Victim(keyspace, scope == EvictionScope.Volatile ? keyspace.ExpiringAt(index) : index);
+        }
+
+        // A loop of its own lets the processor overlap the cache misses.
+        for (int i = 0; i < count; i++)
+            _worths[i] = (WorthOf(_samples[i], order) << TieBits) + _random.Next(1 << TieBits);
+        _worths.AsSpan(0, count).Sort(_samples.AsSpan(0, count));
+    }
+
+    private long Take(int samples, long most, long bytes)
+    {
+        _victims.Clear();
+        long freed = 0, nameBytes = 0;
+        for (int i = 0; i < samples && _victims.Count < most && freed < bytes && nameBytes < MaxNameBytes; i++)
+        {
+            (Keyspace keyspace, int index) = _samples[i];
+            ReadOnlySpan<byte> key = keyspace.KeyAt(index);
+            if (!mayEvict(key))
+                continue;
+            _victims.Add(_samples[i]);
+            freed += keyspace.CountedBytesAt(index);
+            nameBytes += key.Length;
+        }
+
+        return freed;
+    }
+
+    private long WorthOf(Victim key, EvictionOrder order) => order switch
+    {
+        EvictionOrder.Random => 0,
+        EvictionOrder.Ttl => Math.Clamp(key.Keyspace.ExpiryAt(key.Index) - databases.Now, 0, 1L << 40),
+        EvictionOrder.Lfu when databases.Frequencies is { } usage => usage.CountOf(key.Keyspace.UsageAt(key.Index)),
+        _ => -Databases.SecondsSince(key.Keyspace.UsageAt(key.Index), databases.Now),
+    };
+}
+
+/// <summary>A key, by its index in its database.</summary>
+internal readonly record struct Victim(Keyspace Keyspace, int Index);

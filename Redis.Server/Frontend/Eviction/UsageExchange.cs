@@ -1,0 +1,149 @@
+using Raft.Core;
+using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Peers;
+using Redis.Server.Frontend.Requests;
+
+namespace Redis.Server.Frontend.Eviction;
+
+/// <summary>
+/// Sets up the <see cref="KeyUsage"/> that the policy needs, and sends its reports to all other members. So reads at a
+/// follower count, and any member can take over as the leader. The request is <see cref="GroupClients"/>'s verb
+/// <c>USED report</c>. Reports for a member that fails or lags are dropped. Apply thread only, unless stated otherwise.
+/// </summary>
+internal sealed class UsageExchange
+{
+    // A longer report does not wait for the next tick, because a busy cache turns over within a few ticks.
+    private const int EagerBytes = 512 * KeyUsage.RecordLength;
+    private const int MaxQueuedBytes = 1 << 20;
+
+    private readonly CommandContext _context;
+    private readonly GroupClients _group;
+    private readonly ServerApplyLoop _applyLoop;
+    private readonly NodeClient _nodeClient;
+    private readonly ServerOptions _options;
+    private readonly Dictionary<int, Feed> _feeds = [];
+    private volatile bool _hasWork;
+    private bool _isSendPosted;
+
+    public UsageExchange(CommandContext context, GroupClients group, ServerApplyLoop applyLoop, NodeClient nodeClient,
+        ServerOptions options)
+    {
+        (_context, _group, _applyLoop, _nodeClient, _options) = (context, group, applyLoop, nodeClient, options);
+        Configure();
+        options.Table.Changed += _ => Configure();
+    }
+
+    /// <summary>Merges another member's report.</summary>
+    public LocalResult Receive(ReadOnlySpan<byte> report, RespWriter reply)
+    {
+        _context.Databases.Usage?.Merge(report);
+        reply.Ok();
+        return LocalResult.Replied;
+    }
+
+    /// <summary>Called at each tick of the Raft clock, on its thread.</summary>
+    public void OnTick()
+    {
+        if (!_hasWork)
+            return;
+
+        _hasWork = false;
+        _applyLoop.Post(Send);
+    }
+
+    private void Configure()
+    {
+        (EvictionSection options, Databases databases) = (_options.Data.Eviction, _context.Databases);
+        bool shares =
+            _options.Data.Evicts != EvictionScope.None && options.Order is EvictionOrder.Lru or EvictionOrder.Lfu;
+        bool tracks = shares || options.Order is EvictionOrder.Lfu or EvictionOrder.Lrm;
+        if (databases.Usage?.Order != (tracks ? options.Order : null))
+            databases.Track(tracks ? new KeyUsage(databases, options.Order) : null);
+
+        if (databases.Usage is { } usage)
+        {
+            (usage.LogFactor, usage.DecayMinutes) = (options.LogFactor, options.DecayMinutes);
+            usage.Reported = shares ? OnReported : null;
+        }
+
+        _hasWork |= _feeds.Count > 0;
+    }
+
+    private void OnReported(int bytes)
+    {
+        _hasWork = true;
+        if (bytes < EagerBytes || _isSendPosted)
+            return;
+
+        _isSendPosted = true;
+        _applyLoop.Post(Send);
+    }
+
+    private void Send()
+    {
+        _isSendPosted = false;
+        byte[] report = _context.Databases.Usage?.TakeReport() ?? [];
+        Member[] peers = _context.Databases.Usage?.Reported is null || _context.Version < GroupVersion.Eviction ? []
+            : [.. _group.Peers];
+        foreach (Feed gone in _feeds.Values.Where(feed => !feed.IsSending && !peers.Contains(feed.Member)).ToArray())
+            End(gone);
+
+        foreach (Member peer in peers)
+        {
+            Feed feed = _feeds.GetValueOrDefault(peer.Id) ?? (_feeds[peer.Id] = new Feed(peer));
+            if (feed.Queued.Count < MaxQueuedBytes)
+                feed.Queued.AddRange(report);
+            if (!feed.IsSending && feed.Queued.Count > 0)
+                _ = CallAsync(feed);
+        }
+    }
+
+    private async Task CallAsync(Feed feed)
+    {
+        byte[] request = _group.BuildRequest(feed.Member, [[.. "USED"u8], [.. feed.Queued]]);
+        feed.Queued.Clear();
+        feed.IsSending = true;
+        RespReply? reply = null;
+        try
+        {
+            await Platform.Yield(); // dialing must not hold up the apply thread
+            using CancellationTokenSource timeout = Platform.NewTimeout(_options.Raft.ConnectionTimeout);
+            feed.Connection ??= await _nodeClient.ConnectAsync(feed.Member.Address, login: null, timeout.Token)
+                .ConfigureAwait(false);
+            reply = await feed.Connection.CallAsync(request, timeout.Token).ConfigureAwait(false);
+        }
+        catch (IOException)
+        {
+            // The next report dials again.
+        }
+        finally
+        {
+            _applyLoop.Post(() =>
+            {
+                feed.IsSending = false;
+                _hasWork |= feed.Queued.Count > 0;
+                if (reply is not { IsError: false })
+                    End(feed);
+            });
+        }
+    }
+
+    private void End(Feed feed)
+    {
+        _feeds.Remove(feed.Member.Id);
+        feed.Connection?.Dispose();
+    }
+
+    /// <summary>The reports for one member. While a request is in flight, only its task uses the connection.</summary>
+    private sealed class Feed(Member member)
+    {
+        public Member Member => member;
+
+        public List<byte> Queued { get; } = [];
+
+        public bool IsSending { get; set; }
+
+        public RespClient? Connection { get; set; }
+    }
+}
