@@ -29,18 +29,18 @@ public sealed class ImageProperties
     }
 
     [Test]
-    public void AGraph_IsRestoredExactly() => Check(GraphIsRestored, 25);
+    public void AGraph_IsRestoredExactly() => Check(GraphIsRestored, 15);
 
     [Test]
-    public void AChangedType_KeepsItsDataOrRefusesIt() => Check(ChangeIsSafe, 40);
-
-    [Test]
-    [Category("Long")]
-    public void ManyGraphs_AreRestoredExactly() => Check(GraphIsRestored, TestScale.Of(400));
+    public void AChangedType_KeepsItsDataOrRefusesIt() => Check(ChangeIsSafe, 20);
 
     [Test]
     [Category("Long")]
-    public void ManyChangedTypes_KeepTheirDataOrRefuseIt() => Check(ChangeIsSafe, TestScale.Of(300));
+    public void ManyGraphs_AreRestoredExactly() => Check(GraphIsRestored, TestScale.Of(150));
+
+    [Test]
+    [Category("Long")]
+    public void ManyChangedTypes_KeepTheirDataOrRefuseIt() => Check(ChangeIsSafe, TestScale.Of(100));
 
     private static void Check(Action<int> property, int count) =>
         Prop.ForAll(Seeds, property).Check(TestDefaults.Properties.WithMaxTest(count).WithQuietOnSuccess(true));

@@ -100,7 +100,7 @@ public sealed class ImageTests
         [
             misplaced, nested, new Hashtable(), new WeakReference(key), Random.Shared, Task.CompletedTask,
             misplaced.Select(one => one.Count), new Lazy<int>(() => key.Count), new List<Action> { () => { } },
-            new SortedSet<int>(Comparer<int>.Create((a, b) => b - a)), new FsCheck.Rnd(1),
+            new SortedSet<int>(Comparer<int>.Create((a, b) => b - a)), new FsCheck.Rnd(1), Ranking.Outdated(),
         ];
         foreach (object value in values)
             Assert.That(() => Restore(new Holder<object>(value)), Refused(@"\[\]|\.Item"), value.GetType().Name);
@@ -206,6 +206,18 @@ public sealed class ImageTests
     }
 
     [Test]
+    public void AProgramCompiledForAnEarlierRelease_GetsJsonInObjectMembers()
+    {
+        Type type = typeof(Holder<object>);
+        ImageFormat earlier = new(Of(type, ImagePurpose.Value).Catalog, type, () => new LogLines())
+        {
+            HasUntypedObjects = true,
+        };
+        object? read = Of(type).Read(earlier.ToBytes(new Holder<object>(new Money(3))));
+        Assert.That(((JsonElement)((Holder<object>)read!).Item).GetRawText(), Is.EqualTo("""{"Cents":3}"""));
+    }
+
+    [Test]
     public void ACopy_SharesOnlyWhatCannotChange()
     {
         ImageFormat format = Of(typeof(object), ImagePurpose.Copy);
@@ -292,6 +304,21 @@ public sealed class ImageTests
         public string Show() =>
             $"{_upper}: {_changes} changes, view {Shapes.Join(_view)}, order {Shapes.Join(_order)}, "
             + $"sum {_sum.Value}, {_callbacks} callback";
+    }
+
+    private sealed class Ranking
+    {
+        private readonly int[] _scores = [1, 2, 3];
+        private readonly SortedSet<int> _players;
+
+        private Ranking() => _players = new(Comparer<int>.Create((a, b) => _scores[a] - _scores[b])) { 0, 1, 2 };
+
+        public static Ranking Outdated()
+        {
+            Ranking ranking = new();
+            ranking._scores[ranking._players.Min] = 9;
+            return ranking;
+        }
     }
 
     private sealed class Child

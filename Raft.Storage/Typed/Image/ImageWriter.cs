@@ -1,4 +1,5 @@
 using System.Collections;
+using System.Collections.Concurrent;
 using System.Runtime.Serialization;
 using System.Text.Encodings.Web;
 using System.Text.Json;
@@ -34,16 +35,15 @@ internal sealed class ImageWriter(ImageFormat format)
     private const int InlineDepth = 48;
     private const int MaxDepth = 400;
     private const int FlushBytes = 64 * 1024;
-    private const int MaxReusedObjects = 256;
 
     private readonly ShapeCatalog _catalog = format.Catalog;
+    private readonly IdentitySet _seen = new();
     private readonly HashSet<object> _shared = new(ReferenceEqualityComparer.Instance);
     private readonly Dictionary<object, int> _ids = new(ReferenceEqualityComparer.Instance);
     private readonly Queue<(object Value, ObjectShape Shape)> _deferred = new();
 
     // The objects being written that a reader can create only from their complete content.
     private readonly List<object> _open = [];
-    private HashSet<object> _seen = new(ReferenceEqualityComparer.Instance);
     private Utf8JsonWriter _json = null!;
     private (object? Holder, Slot? Slot) _member;
     private object? _root;
@@ -89,9 +89,6 @@ internal sealed class ImageWriter(ImageFormat format)
         (_isFirstPass, _skipsScalars, NeedsReadBack, HasMutableObjects) = (true, skipsScalars, false, false);
         _shared.Clear();
         WriteAll(json, root, place);
-        if (_seen.Count > MaxReusedObjects)
-            _seen = new HashSet<object>(ReferenceEqualityComparer.Instance);
-
         _seen.Clear();
     }
 
@@ -360,9 +357,9 @@ internal sealed class ImageWriter(ImageFormat format)
 
     private void WriteEntries(object value, CollectionShape shape, bool hasOpenKeys)
     {
-        IEnumerable<(object? Key, object? Value)> entries =
-            _skipsScalars && shape.Places.All(place => place.Shape is ScalarShape) ? [] : shape.Entries(value);
-        if (Detail != ImageDetail.Exact && shape.Type.Is(typeof(System.Collections.Concurrent.ConcurrentDictionary<,>)))
+        bool isSkipped = _skipsScalars && shape is { Key.Shape: ScalarShape, Value: null or { Shape: ScalarShape } };
+        IEnumerable<(object? Key, object? Value)> entries = isSkipped ? [] : shape.Entries(value);
+        if (Detail != ImageDetail.Exact && shape.Type.Is(typeof(ConcurrentDictionary<,>)))
             entries = entries.OrderBy(entry => entry.Key!.ToString(), StringComparer.Ordinal);
 
         if (shape is FrozenShape)
@@ -370,7 +367,7 @@ internal sealed class ImageWriter(ImageFormat format)
 
         // A constructor can only supply code that its object holds directly.
         _member.Holder = null;
-        bool keysCanChange = false;
+        bool orderCanChange = _isFirstPass && hasOpenKeys; // the comparer refers to other objects
         _json.WriteStartArray();
         foreach ((object? key, object? item) in entries)
         {
@@ -380,7 +377,7 @@ internal sealed class ImageWriter(ImageFormat format)
             int references = _openReferences;
             Write(key, shape.Key);
             hasOpenKeys |= references != _openReferences;
-            keysCanChange = keysCanChange || (_isFirstPass && shape.Comparer is not null && key is not null
+            orderCanChange = orderCanChange || (_isFirstPass && shape.Comparer is not null && key is not null
                 && shape.Key.Shape is not ScalarShape && !_catalog.Of(key.GetType()).IsDeeplyImmutable);
             if (shape.Value is not null)
             {
@@ -390,7 +387,7 @@ internal sealed class ImageWriter(ImageFormat format)
         }
 
         _json.WriteEndArray();
-        if (keysCanChange)
+        if (orderCanChange)
             shape.EnsureKeysAreInPlace(value);
 
         if (shape is FrozenShape)
