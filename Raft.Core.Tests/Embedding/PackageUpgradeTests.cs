@@ -1,4 +1,6 @@
 using System.Diagnostics;
+using System.Security.Cryptography;
+using System.Text;
 using Embedding;
 using NUnit.Framework;
 using Raft.Core.Tests.Packages;
@@ -8,13 +10,15 @@ using Raft.Storage.Node;
 namespace Raft.Core.Tests.Embedding;
 
 /// <summary>
-/// A counter that was compiled against an earlier release runs on today's assemblies without being compiled again. The
-/// release is built from the repository's history and kept for the next run.
+/// A counter that was compiled against an earlier release runs on today's assemblies without being compiled again,
+/// backups included. The release is built from the repository's history and kept for the next run.
 /// </summary>
 [Category("Long")]
-[TestFixture("238df452", "bytes", "Start the newer version")]
+[TestFixture("238df452", "bytes", "Start the newer version", Category = "Nightly")]
 [TestFixture("b567e63b", "typed", "Start the newer release")]
 [TestFixture("b567e63b", "dictionary", "Start the newer release", Category = "Nightly")]
+[TestFixture("3c98f16b", "typed", "Start the newer release")]
+[TestFixture("3c98f16b", "dictionary", "Start the newer release", Category = "Nightly")]
 public sealed class PackageUpgradeTests(string release, string kind, string refusal)
 {
     // The typed state has a cache, and snapshots are frequent, so that each release reads those of the other.
@@ -29,9 +33,18 @@ public sealed class PackageUpgradeTests(string release, string kind, string refu
         {
             Directory = $"node-{args[0].Split(':')[1]}", Address = args[0], Members = args, SnapshotInterval = 300,
         };
+        if (File.Exists("restore"))
+            await RaftNode.RestoreAsync(options, File.OpenRead("restore"));
+
         await using RaftNode<long> node = await RaftNode.StartAsync<long>(options, isTyped ? ledger : map);
         while (Console.ReadLine() is { } line)
         {
+            if (line.EndsWith(".backup"))
+            {
+                await using FileStream backup = File.Create(line);
+                await node.BackupAsync(backup);
+            }
+
             Guid id = Guid.NewGuid();
             if (long.TryParse(line, out long amount))
                 await (isTyped ? ledger.ProposeAsync(new(amount), id) : map.SetAsync($"{id}", amount));
@@ -84,11 +97,14 @@ public sealed class PackageUpgradeTests(string release, string kind, string refu
             counter.Start(node);
 
         AddAtEachNode();
+        AssertRestored(from: 0, by: current);
         (int, string)[] restarts = [(0, current), (1, current), (0, old), (0, current), (2, current)];
         foreach ((int node, string program) in restarts)
         {
             counter.Start(node, program);
             AddAtEachNode();
+            if (program == old)
+                AssertRestored(from: 1, by: old); // while a rollback is possible, it includes the backups
         }
 
         string metadata = Path.Combine(directory[$"node-{addresses[2].Split(':')[1]}"], MetadataFile.FileName);
@@ -99,6 +115,21 @@ public sealed class PackageUpgradeTests(string release, string kind, string refu
         Assert.That(output, Does.Contain(refusal));
         counter.Start(2, current);
         AddAtEachNode();
+        AssertRestored(from: 2, by: current);
+
+        void AssertRestored(int from, string by)
+        {
+            if (kind == "bytes")
+                return; // that release's example takes no backups
+
+            string target = Directory.CreateDirectory(directory[$"restored-{sum}"]).FullName;
+            counter.Ask(from, $"{sum}.backup", $"{sum}");
+            File.Move(directory[$"{sum}.backup"], Path.Combine(target, "restore"));
+            File.Copy(directory["kind"], Path.Combine(target, "kind"));
+            using CounterProcesses restored = new("dotnet", [by], TestCluster.FreeAddresses(1), target);
+            restored.Start(0);
+            restored.Ask(0, "1", $"{sum + 1}");
+        }
 
         void AddAtEachNode()
         {
@@ -152,7 +183,8 @@ public sealed class PackageUpgradeTests(string release, string kind, string refu
 
     private async Task<string> BuildPreviousAsync()
     {
-        string directory = Path.Combine(SourceTree.Root, "artifacts", "releases", $"{release}-counter");
+        string source = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(TypedProgram)))[..8];
+        string directory = Path.Combine(SourceTree.Root, "artifacts", "releases", $"{release}-counter-{source}");
         string program = Path.Combine(directory, "built", "counter.dll");
         if (File.Exists(program))
             return program;
