@@ -107,9 +107,13 @@ internal sealed class RunHistory
     public ClusterConfiguration Configuration =>
         ClusterConfiguration.Decode(Log.FindLast(entry => entry.Type == EntryType.Configuration).Payload.Span);
 
+    /// <summary>The group version that came with recovered data, and so has no entry.</summary>
+    public int InheritedVersion { get; set; }
+
     /// <summary>The entry that raised the group to a version. Rules that need the version hold only after it.</summary>
-    public long IndexOfVersion(int version) => 1 + Log.FindIndex(entry => entry.Type == EntryType.Application
-        && entry.Payload.Span is [EntryPayload.Version, byte raised, ..] && raised >= version);
+    public long IndexOfVersion(int version) => version <= InheritedVersion ? 0
+        : 1 + Log.FindIndex(entry => entry.Type == EntryType.Application
+            && entry.Payload.Span is [EntryPayload.Version, byte raised, ..] && raised >= version);
 
     /// <summary>The cluster time of the last entry that was committed at a moment.</summary>
     public long TimeAt(Moment moment) => Log[(int)moment.Committed - 1].Time;

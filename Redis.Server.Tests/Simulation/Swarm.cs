@@ -206,9 +206,14 @@ internal static class Swarm
         }
 
         if (history.Features.HasFlag(Features.Recovery))
+        {
             cluster[1].ReplaceDisk(history.ImportedFile = RecoverPredecessorOf(cluster));
+            history.InheritedVersion = cluster.VersionLimit;
+        }
         else if (history.Features.HasFlag(Features.Import))
+        {
             cluster[1].ReplaceDisk(history.ImportedFile = CreateRedisFile(history.Features));
+        }
     }
 
     private static string OptionsOf(Features feature, Features all, int seed) => feature switch
