@@ -15,6 +15,7 @@ internal static class Program
         ["node", string seed] => Show(NodeWorld.Play(NodeWorldSettings.Draw(Number(seed)), Console.Out)),
         ["show", string seed] => Replay(ScheduleGenerator.Generate(Number(seed))),
         ["replay", string file] => Replay(Schedule.Parse(File.ReadAllText(file))),
+        ["replay-nodes", string file] => Show(NodeSchedule.Parse(File.ReadAllText(file)).Run(Console.Out)),
         ["planted-list"] => PlantedBugRunner.CheckList(),
         ["planted", .. string[] numbers] => PlantedBugRunner.Run(numbers),
         ["counter", .. string[] addresses] => Run(global::Embedding.NetworkCounter.Main(addresses)),
@@ -52,7 +53,9 @@ internal static class Program
     private static int Usage()
     {
         Console.Error.WriteLine(
-            "usage: soak MINUTES | seeds FIRST COUNT | nodes FIRST COUNT | node SEED | show SEED | replay FILE | planted [NUMBER…] | planted-list | [sqlite-]counter ADDRESS… | configuration [--OPTION=VALUE…]");
+            "usage: soak MINUTES | seeds FIRST COUNT | nodes FIRST COUNT | node SEED | show SEED"
+            + " | replay[-nodes] FILE | planted [NUMBER…] | planted-list"
+            + " | [sqlite-]counter ADDRESS… | configuration [--OPTION=VALUE…]");
         return 2;
     }
 }

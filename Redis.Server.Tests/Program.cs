@@ -1,4 +1,5 @@
 using System.Globalization;
+using Redis.Server.Tests.Modules.Sharding;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests;
@@ -16,17 +17,22 @@ internal static class Program
                 return ServerSoak.Run(first, TimeSpan.FromSeconds(Number(seconds)), mostFailures, Console.Out) == 0
                     ? 0 : 1;
             case ["simulate-groups", string seconds, string seed]:
-                return Redis.Server.Tests.Modules.Sharding.ShardedScheduleTests.Soak(
+                return ShardedScheduleTests.Soak(
                     Number(seed), TimeSpan.FromSeconds(Number(seconds)), Console.Out) ? 0 : 1;
             case ["shrink", string source]:
                 Console.WriteLine(ServerSoak.Shrink(ScheduleOf(source)));
                 return 0;
             case ["replay", string source]:
                 return ServerSoak.Replay(ScheduleOf(source), Console.Out) ? 0 : 1;
+            case ["replay-groups", string file]:
+                SimulationException? failure =
+                    ShardedScheduleTests.FailureOf(ShardedSchedule.Parse(File.ReadAllText(file)), Console.WriteLine);
+                Console.WriteLine(failure is null ? "holds" : $"FAILS: {failure}");
+                return failure is null ? 0 : 1;
             default:
                 Console.Error.WriteLine(
                     "usage: simulate SECONDS [FIRST-SEED [FAILURES]] | shrink SEED|FILE | replay SEED|FILE"
-                    + " | simulate-groups SECONDS FIRST-SEED");
+                    + " | simulate-groups SECONDS FIRST-SEED | replay-groups FILE");
                 return 2;
         }
     }

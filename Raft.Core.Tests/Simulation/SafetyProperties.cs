@@ -1,22 +1,17 @@
-using FsCheck;
-using FsCheck.Fluent;
 using NUnit.Framework;
 
 namespace Raft.Core.Tests.Simulation;
 
 /// <summary>
-/// Raft's safety properties (Raft paper, figure 3) over the first generated schedules, each of which runs once for all
+/// Raft's safety properties (Raft paper, figure 3) over generated schedules, each of which runs once for all
 /// properties. This gives feedback within seconds after a change to the algorithm, and for each mutant in mutation
 /// testing. <see cref="SimulationProperties"/> finds deeper bugs.
 /// </summary>
 public sealed class SafetyProperties
 {
-    private const int Seeds = 100;
+    private const int Count = 100;
 
-    private readonly Schedule[] _schedules =
-        [.. Enumerable.Range(0, Seeds).Select(seed => ScheduleGenerator.Generate(seed))];
-
-    private readonly Dictionary<Schedule, Exception?> _failures = [];
+    private readonly Dictionary<string, Exception?> _failures = [];
 
     [Test]
     public void ElectionSafety() => Check(nameof(VoteRules.Persisting), nameof(VoteRules.Elected));
@@ -49,16 +44,13 @@ public sealed class SafetyProperties
 
     private void Check(Predicate<Exception> violates)
     {
-        int next = 0;
-        Arbitrary<Schedule> schedules = Arb.From(Gen.Fresh(() => _schedules[next++]), schedule => schedule.Shrink());
-        Property property = Prop.ForAll(schedules, schedule =>
-        {
-            if (!_failures.TryGetValue(schedule, out Exception? failure))
-                _failures[schedule] = failure = schedule.Run().Failure;
+        ScheduleGenerator.Property(RunOnce).Check(Count, counts: violates);
+        Assert.That(_failures, Has.Count.GreaterThanOrEqualTo(Count), "the schedules differ");
+    }
 
-            return (failure is null || !violates(failure)).Label($"{failure}");
-        });
-        FsCheck.Check.One(Config.QuickThrowOnFailure.WithMaxTest(Seeds).WithReplay(1, 1), property);
-        Assert.That(next, Is.EqualTo(Seeds), "every seed was checked");
+    private Exception? RunOnce(Schedule schedule)
+    {
+        string text = schedule.ToString();
+        return _failures.TryGetValue(text, out Exception? failure) ? failure : _failures[text] = schedule.Run().Failure;
     }
 }

@@ -1,16 +1,14 @@
 using System.Diagnostics;
-using FsCheck;
-using FsCheck.Fluent;
 using NUnit.Framework;
 
 namespace Raft.Core.Tests.Simulation;
 
 /// <summary>
-/// A cluster of one to seven servers stays safe under any faults, and is live after they end. The seeds are fixed so
-/// that the suite is repeatable; the Soak target tries new ones.
+/// A cluster of one to seven servers stays safe under any faults, and is live after they end.
 /// </summary>
 [Parallelizable(ParallelScope.All)]
 [Category("Long")]
+[Category(ScheduleProperty.Category)]
 public sealed class SimulationProperties
 {
     private const int Parts = 4;
@@ -26,11 +24,7 @@ public sealed class SimulationProperties
     [TestCase(3)]
     public void ClusterIsSafeUnderFaultsAndLiveAfterThem(int part)
     {
-        int next = part * PerPart;
-        Arbitrary<Schedule> arbitrary = Arb.From(Gen.Fresh(() => ScheduleGenerator.Generate(next++)), s => s.Shrink());
-        Property property = Prop.ForAll(arbitrary, schedule => Holds(part, schedule));
-        FsCheck.Check.One(Config.QuickThrowOnFailure.WithMaxTest(PerPart).WithReplay(1, 1), property);
-        Assert.That(next, Is.EqualTo((part + 1) * PerPart), "every seed was run once");
+        ScheduleGenerator.Property(schedule => Run(part, schedule)).Check(PerPart, part + 1);
         Assert.That(StepsOfPart[part], Is.GreaterThan(LeastStepsPerSeed * PerPart));
     }
 
@@ -42,11 +36,10 @@ public sealed class SimulationProperties
         TestContext.Out.WriteLine(report);
     }
 
-    private static Property Holds(int part, Schedule schedule)
+    private static Exception? Run(int part, Schedule schedule)
     {
         ScheduleOutcome outcome = schedule.Run();
         StepsOfPart[part] += outcome.Steps;
-        return (outcome.Failure is null).Label(
-            outcome.Failure is null ? "" : $"{outcome.Failure}\nAs a scenario:\n{schedule.ToScenario()}");
+        return outcome.Failure;
     }
 }

@@ -1,4 +1,5 @@
 using NUnit.Framework;
+using Raft.Core.Tests.Harness;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -7,8 +8,20 @@ public sealed class GeneratedScheduleTests
 {
     [Test]
     [Category("Long")]
-    public void FurtherSeedsBreakNoRule([Range(0, 2)] int part) =>
-        AssertSeedsHold(200 + (part * TestScale.Of(15)), TestScale.Of(15));
+    [Category(ScheduleProperty.Category)]
+    public void FurtherSchedulesBreakNoRule([Range(2, 4)] int part)
+    {
+        List<RunResult> results = [];
+        ServerProperties.Of(ServerProperties.WithSomeFeatures, Run).Check(TestScale.Of(15), part);
+
+        Assert.That(results.Select(result => result.Requests), Has.All.GreaterThan(100));
+
+        RunResult Run(ServerSchedule schedule)
+        {
+            results.Add(GeneratedRun.Run(schedule));
+            return results[^1];
+        }
+    }
 
     [Test]
     [Category("Long")]
@@ -77,16 +90,5 @@ public sealed class GeneratedScheduleTests
             shorter => needed.All(step => shorter.Steps.Any(kept => ReferenceEquals(kept, step))), maxRuns: 200);
 
         Assert.That(shrunk.Steps, Is.EqualTo(needed));
-    }
-
-    private static void AssertSeedsHold(int first, int count)
-    {
-        foreach (int seed in Enumerable.Range(first, count))
-        {
-            RunResult result = GeneratedRun.Run(ServerScheduleGenerator.Generate(seed));
-            Assert.That(
-                result.Failure, Is.Null, $"dotnet run -c Release --project Redis.Server.Tests -- shrink {seed}");
-            Assert.That(result.Requests, Is.GreaterThan(100));
-        }
     }
 }

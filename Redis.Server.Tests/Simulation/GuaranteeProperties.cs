@@ -1,25 +1,14 @@
-using FsCheck;
-using FsCheck.Fluent;
 using NUnit.Framework;
 
 namespace Redis.Server.Tests.Simulation;
 
 /// <summary>
-/// The server's guarantees over the first generated schedules, each of which runs once for all properties. A property
+/// The server's guarantees over a few generated schedules, each of which runs once for all properties. A property
 /// names the rules (<see cref="SimulationException.Rule"/>) that make it up.
 /// </summary>
 public sealed class GuaranteeProperties
 {
-    // Each attempt runs a whole cluster.
-    private const int ShrinkRuns = 40;
-
-    private readonly Dictionary<ServerSchedule, RunResult> _results = [];
-
-    private readonly ServerSchedule[] _schedules =
-    [
-        ServerScheduleGenerator.Generate(0), ServerScheduleGenerator.Generate(1, Features.All & ~Features.Groups),
-        ServerScheduleGenerator.Generate(2),
-    ];
+    private readonly Dictionary<string, RunResult> _results = [];
 
     [Test]
     public void RepliesAreLinearizable() => Check("wrong reply", "extra reply", "wrong database");
@@ -62,23 +51,22 @@ public sealed class GuaranteeProperties
     {
         Check(_ => true);
 
-        Assert.That(_schedules.Select(schedule => _results[schedule].Requests), Has.All.GreaterThan(100));
+        Assert.That(_results.Values.Select(result => result.Requests), Has.Exactly(3).Items.And.All.GreaterThan(100));
     }
 
     private void Check(params string[] rules) => Check(rule => rules.Contains(rule));
 
     private void Check(Predicate<string> counts)
     {
-        (int next, int shrinks) = (0, 0);
-        Arbitrary<ServerSchedule> schedules = Arb.From(
-            Gen.Fresh(() => _schedules[next++]), schedule => schedule.Shorter().TakeWhile(_ => shrinks++ < ShrinkRuns));
-        Property property = Prop.ForAll(schedules, schedule =>
-        {
-            if (!_results.TryGetValue(schedule, out RunResult? result))
-                _results[schedule] = result = GeneratedRun.Run(schedule);
+        ServerProperties.Of(ServerProperties.WithSomeFeatures, RunOnce).Check(2, part: 0, Violates);
+        ServerProperties.Of(ServerProperties.WithAllFeatures, RunOnce).Check(1, part: 1, Violates);
 
-            return (result.Failure is null || !counts(result.Failure.Rule)).Label($"{result.Failure}");
-        });
-        FsCheck.Check.One(Config.QuickThrowOnFailure.WithMaxTest(_schedules.Length).WithReplay(1, 1), property);
+        bool Violates(Exception failure) => counts(((SimulationException)failure).Rule);
+    }
+
+    private RunResult RunOnce(ServerSchedule schedule)
+    {
+        string text = schedule.ToString();
+        return _results.TryGetValue(text, out RunResult? result) ? result : _results[text] = GeneratedRun.Run(schedule);
     }
 }

@@ -8,6 +8,12 @@ namespace Raft.Core.Tests.Harness;
 /// </summary>
 internal sealed class NodeWorld : IDisposable
 {
+    /// <summary>The milliseconds since the start at which faults begin.</summary>
+    public const int FirstFault = 500;
+
+    /// <summary>The milliseconds since the start at which faults end.</summary>
+    public const int FaultyMilliseconds = 8000;
+
     private readonly PriorityQueue<Action, (long When, long Sequence)> _events = new();
     private long _sequence;
 
@@ -27,7 +33,10 @@ internal sealed class NodeWorld : IDisposable
         }
 
         if (settings.FaultInterval > 0)
-            After(500, Fail);
+            After(FirstFault, Fail);
+
+        foreach (NodeFault fault in settings.Faults)
+            After(fault.At, () => Inject(fault.Kind, this[fault.Node], fault.Other));
 
         if (settings.HasLongOutage)
             After(1000, () => Isolate(Nodes[Random.Next(Nodes.Length)], until: Now + settings.Timeout + 2000));
@@ -63,7 +72,7 @@ internal sealed class NodeWorld : IDisposable
             using NodeWorld world = new(settings, trace);
             try
             {
-                world.Run(8000);
+                world.Run(FaultyMilliseconds);
                 world.Finish();
             }
             catch (Exception exception)
@@ -132,30 +141,36 @@ internal sealed class NodeWorld : IDisposable
 
         SimulatedProcess node = Nodes[Random.Next(Nodes.Length)];
         int other = Random.Next(1, Nodes.Length + 1);
-        switch (Random.Next(10))
+        Inject(NodeFault.Kinds[Random.Next(NodeFault.Kinds.Count)], node, other);
+        After(Random.Next(1, 2 * Settings.FaultInterval), Fail);
+    }
+
+    private void Inject(NodeFaultKind kind, SimulatedProcess node, int other)
+    {
+        switch (kind)
         {
-            case 0:
+            case NodeFaultKind.Kill:
                 node.Crash(CrashKind.Killed);
                 break;
-            case 1:
+            case NodeFaultKind.TearWrites:
                 node.Crash(CrashKind.Torn);
                 break;
-            case 2:
+            case NodeFaultKind.CutPower:
                 node.CutPowerAt(Random.Next(1, 30));
                 break;
-            case 3:
+            case NodeFaultKind.FailDisk:
                 node.FailDiskAt(Random.Next(1, 30));
                 break;
-            case 4:
+            case NodeFaultKind.Pause:
                 node.Pause(Random.Next(20, 1500));
                 break;
-            case 5 or 6 when other != node.Id:
+            case NodeFaultKind.BreakLink when other != node.Id:
                 node.Links?.Break(other);
                 break;
-            case 7 when other != node.Id:
+            case NodeFaultKind.CutLink when other != node.Id:
                 Cut(node.Id, other);
                 break;
-            case 8:
+            case NodeFaultKind.Isolate:
                 foreach (SimulatedProcess lost in Nodes.Where(lost => lost != node))
                 {
                     Cut(node.Id, lost.Id);
@@ -167,8 +182,6 @@ internal sealed class NodeWorld : IDisposable
                 node.Do(member => member.Step(server => server.TransferLeadership(0)));
                 break;
         }
-
-        After(Random.Next(1, 2 * Settings.FaultInterval), Fail);
     }
 
     /// <summary>Keeps a node partitioned, although the end of another fault may reconnect it.</summary>
@@ -226,6 +239,9 @@ internal sealed class NodeWorld : IDisposable
 /// <summary>The parameters of one run. Probabilities are in permille.</summary>
 internal sealed record NodeWorldSettings(int Seed)
 {
+    /// <summary>The remainder of the seed by this number selects the kind of state machine.</summary>
+    public const int Kinds = 5;
+
     public int Nodes { get; init; } = 3;
 
     /// <summary>The callers' timeout in milliseconds.</summary>
@@ -247,7 +263,7 @@ internal sealed record NodeWorldSettings(int Seed)
     public int SlowSync { get; init; } = 20;
 
     /// <summary>Whether the state machines have databases of their own.</summary>
-    public bool IsDurable => Seed % 5 == 4;
+    public bool IsDurable => Seed % Kinds == 4;
 
     /// <summary>Whether the state machines have typed commands, state and timers.</summary>
     public bool IsTyped { get; init; }
@@ -263,6 +279,9 @@ internal sealed record NodeWorldSettings(int Seed)
 
     /// <summary>Milliseconds between two faults; 0: none.</summary>
     public int FaultInterval { get; init; } = 400;
+
+    /// <summary>Faults at fixed times, besides the random ones.</summary>
+    public IReadOnlyList<NodeFault> Faults { get; init; } = [];
 
     /// <summary>Whether a node is without a leader for longer than the callers' timeout.</summary>
     public bool HasLongOutage { get; init; }
@@ -282,7 +301,7 @@ internal sealed record NodeWorldSettings(int Seed)
         Random random = new(seed * 31);
         return new NodeWorldSettings(seed)
         {
-            IsTyped = seed % 5 == 3,
+            IsTyped = seed % Kinds == 3,
             Nodes = random.Next(5) switch { 0 => 5, 1 => 1, _ => 3 },
             SnapshotInterval = random.Next(3) switch { 0 => 1500, 1 => 6000, _ => 1_000_000 },
             MaxLatency = random.Next(3) switch { 0 => 1, 1 => 8, _ => 40 },

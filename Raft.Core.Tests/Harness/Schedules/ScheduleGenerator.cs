@@ -1,3 +1,6 @@
+using FsCheck;
+using FsCheck.Fluent;
+
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
@@ -24,6 +27,8 @@ internal sealed class ScheduleGenerator
     /// <summary>Permille of the other schedules that end by replacing voters.</summary>
     private const int Replacements = 500;
 
+    private static readonly int[] VoterCounts = [1, 2, 2, 3, 3, 3, 3, 4, 5, 5, 6, 7];
+
     private readonly SimulationRandom _random;
 
     /// <summary>A separate random stream for a schedule's ending, so that it does not change the other steps.</summary>
@@ -41,9 +46,20 @@ internal sealed class ScheduleGenerator
         _random = new SimulationRandom(seed, 'G');
         _end = new SimulationRandom(seed, 'E');
         _roles = new SimulationRandom(seed, 'L');
-        _settings = Settings(seed, voters == 0 ? _random.Pick(1, 2, 2, 3, 3, 3, 3, 4, 5, 5, 6, 7) : voters);
+        _settings = Settings(seed, voters == 0 ? _random.Pick(VoterCounts) : voters);
         ChooseActions();
     }
+
+    /// <summary>Schedules for FsCheck. They shrink to fewer steps, smaller numbers and simpler settings.</summary>
+    public static Arbitrary<Schedule> Arbitrary => Arb.From(
+        from seed in ScheduleProperty.Seeds from voters in Gen.Elements(VoterCounts) select Generate(seed, voters),
+        schedule => schedule.Shrink());
+
+    /// <summary>That these schedules break no rule.</summary>
+    public static ScheduleProperty<Schedule> Property(Func<Schedule, Exception?> run) => new(Arbitrary, run, "replay")
+    {
+        RuleOf = failure => (failure as SafetyViolationException)?.Check,
+    };
 
     /// <param name="seed">Determines the whole schedule.</param>
     /// <param name="voters">How many voters, or 0 to let the seed decide.</param>

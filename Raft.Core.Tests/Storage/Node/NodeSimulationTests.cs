@@ -11,23 +11,15 @@ namespace Raft.Core.Tests.Storage.Node;
 [Parallelizable(ParallelScope.All)]
 public sealed class NodeSimulationTests
 {
-    private static readonly int SeedsOfPart = TestScale.Of(10);
-
-    [TestCase(0)]
-    [TestCase(1)]
-    [TestCase(2)]
-    [TestCase(3)]
-    [TestCase(4)]
+    [Test]
     [Category("Long")]
-    public void NodesAreSafeAndLiveUnderFaults(int part)
-    {
-        for (int seed = part * SeedsOfPart; seed < (part + 1) * SeedsOfPart; seed++)
-            Assert.That(NodeWorld.Play(NodeWorldSettings.Draw(seed)), Is.Null, $"seed {seed}");
-    }
+    [Category(ScheduleProperty.Category)]
+    public void NodesAreSafeAndLiveUnderFaults([Range(0, NodeWorldSettings.Kinds - 1)] int kind) =>
+        NodeSchedule.Property(kind).Check(TestScale.Of(10), part: NodeWorldSettings.Kinds + kind);
 
     [Test]
-    public void NodesAreSafeAndLiveUnderFaults_WithTheFirstSeeds([Range(0, 5)] int seed) =>
-        Assert.That(NodeWorld.Play(NodeWorldSettings.Draw(seed)), Is.Null);
+    public void NodesAreSafeAndLiveUnderFaults_WithEachKindOfStateMachine(
+        [Range(0, NodeWorldSettings.Kinds - 1)] int kind) => NodeSchedule.Property(kind).Check(1, part: kind);
 
     [Test]
     public void WithoutFaultsRepliesAreNotDelayed() =>

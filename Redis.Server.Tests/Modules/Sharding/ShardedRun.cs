@@ -18,8 +18,6 @@ namespace Redis.Server.Tests.Modules.Sharding;
 /// </remarks>
 internal sealed class ShardedRun : IDisposable
 {
-    private const int Steps = 30;
-
     private static readonly string[] Keys = ["a", "b", "c", "d"];
     private static readonly int[] Slots = [.. Keys.Select(key => KeySlot.Of(Encoding.ASCII.GetBytes(key)))];
     private static readonly TimeSpan ClientTimeout = TimeSpan.FromSeconds(6);
@@ -27,7 +25,6 @@ internal sealed class ShardedRun : IDisposable
 
     private readonly SimulatedShards _shards;
     private readonly SimulatedCluster _cluster;
-    private readonly Random _random;
     private readonly byte[][] _snapshots;
 
     // The most advanced table that any node of each group has applied; null while the group is fenced.
@@ -36,6 +33,7 @@ internal sealed class ShardedRun : IDisposable
     private readonly int[] _losses = new int[Keys.Length];
     private readonly List<string> _users = [];
     private readonly List<string> _revoked = [];
+    private Random _random;
     private int _nextUser;
     private bool _isEnding;
 
@@ -65,20 +63,20 @@ internal sealed class ShardedRun : IDisposable
     private SimulatedNode AnyNode => _cluster.Nodes[_random.Next(_cluster.Nodes.Count)];
 
     /// <exception cref="SimulationException">A rule was broken.</exception>
-    public static Dictionary<string, int> Run(int seed, Action<string>? trace = null)
+    public static Dictionary<string, int> Run(ShardedSchedule schedule, Action<string>? trace = null)
     {
-        using ShardedRun run = new(seed, trace);
+        using ShardedRun run = new(schedule.Seed, trace);
         for (int key = 0; key < Keys.Length; key++)
             run.Increment(key, run.AnyNode, isAsking: false);
 
         run.ChangeUser();
         run.TryRevokedUser();
-        int removalStep = run._random.Next(Steps);
-        for (int step = 0; step < Steps; step++)
+        foreach (ShardedStep step in schedule.Steps)
         {
+            run._random = new Random(step.Seed);
             int group = run._random.Next(3);
             int other = (group + 1 + run._random.Next(2)) % 3;
-            if (step == removalStep)
+            if (step.RemovesGroup)
                 run.RemoveAndAddAgain(group, other);
             else
                 run.Disturb(group, other);
@@ -242,6 +240,9 @@ internal sealed class ShardedRun : IDisposable
         }
     }
 
+    private static string? CoordinatorOf(SimulatedNode node) =>
+        node.IsUp ? SimulatedShards.StateOf(node)?.Coordination.Position.Owner : null;
+
     private int GroupOf(SimulatedNode node) => (node.Id - 1) / _shards[0].Nodes.Count;
 
     /// <summary>
@@ -325,10 +326,13 @@ internal sealed class ShardedRun : IDisposable
             return;
         }
 
+        string? coordinator = CoordinatorOf(node);
         Send(node, [line], replies =>
         {
-            // A group that has left the cluster changes only its own users.
-            bool isAcknowledged = replies is [{ Kind: not '-' }] && !(_isRemovedAlone && GroupOf(node) == _removed);
+            // A group that has left the cluster changes only its own users. If it left as the coordinator, it does so
+            // for the changes that the others still relay to it, too: a limit that docs/sharding.md states.
+            bool isAcknowledged = replies is [{ Kind: not '-' }] && !(_isRemovedAlone && _removed is { } left
+                && (GroupOf(node) == left || new[] { coordinator, CoordinatorOf(node) }.Contains(_shards[left].Id)));
             if (isAcknowledged && action == 0)
                 _users.Add(user);
 

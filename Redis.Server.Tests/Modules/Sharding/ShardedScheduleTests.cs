@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using NUnit.Framework;
+using Raft.Core.Tests.Harness;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Modules.Sharding;
@@ -11,9 +12,23 @@ internal sealed class ShardedScheduleTests
     private const int Seeds = 9;
 
     [Test]
+    [Category(ScheduleProperty.Category)]
     public void GeneratedSchedulesBreakNoRule()
     {
-        Dictionary<string, int> counts = Sum(Enumerable.Range(1, Seeds).Select(seed => ShardedRun.Run(seed)));
+        ScheduleProperty<ShardedSchedule> property =
+            new(ShardedSchedule.Arbitrary, schedule => FailureOf(schedule), "replay-groups")
+            {
+                ShrinkRuns = 40,
+                RuleOf = failure => ((SimulationException)failure).Rule,
+            };
+        property.Check(TestScale.Of(3));
+    }
+
+    [Test]
+    public void TheFirstSeeds_BreakNoRule_AndReachEveryKindOfStep()
+    {
+        Dictionary<string, int> counts =
+            Sum(Enumerable.Range(1, Seeds).Select(seed => ShardedRun.Run(ShardedSchedule.Of(seed))));
 
         Assert.That(counts.Keys, Is.EquivalentTo([
             "writes", "revocations", "moves", "restores", "handovers", "takeovers", "removals",
@@ -34,7 +49,8 @@ internal sealed class ShardedScheduleTests
         {
             try
             {
-                runs.Add(ShardedRun.Run(seed, duration == TimeSpan.Zero ? output.WriteLine : null));
+                ShardedSchedule schedule = ShardedSchedule.Of(seed);
+                runs.Add(ShardedRun.Run(schedule, duration == TimeSpan.Zero ? output.WriteLine : null));
             }
             catch (SimulationException exception)
             {
@@ -45,6 +61,20 @@ internal sealed class ShardedScheduleTests
         output.WriteLine($"{runs.Count} of {seed - first} seeds from {first} hold: "
             + string.Join(", ", Sum(runs).Select(pair => $"{pair.Value} {pair.Key}")));
         return runs.Count == seed - first;
+    }
+
+    /// <summary>Runs a schedule, and returns the broken rule, if any.</summary>
+    public static SimulationException? FailureOf(ShardedSchedule schedule, Action<string>? trace = null)
+    {
+        try
+        {
+            ShardedRun.Run(schedule, trace);
+            return null;
+        }
+        catch (SimulationException exception)
+        {
+            return exception;
+        }
     }
 
     private static Dictionary<string, int> Sum(IEnumerable<Dictionary<string, int>> runs) => runs.SelectMany(run => run)
