@@ -101,10 +101,10 @@ public sealed class DiskBudget
             if (_files is not { Log: { } log, Snapshots: var snapshots })
                 return 0;
 
-            long forLog = Math.Min(snapshots.Size + Math.Min(_diskSize / 8, 4 * Reserve),
+            long forLog = Math.Min(snapshots.Size + Math.Min(_diskSize / 16, 4 * Reserve),
                 2 * Math.Min(_maxLogBytes(), long.MaxValue / 2));
-            long wanted = snapshots.Size + forLog - log.FileSize - snapshots.UnfinishedBytes;
-            return Math.Max(0, Math.Max(wanted, RequiredFreeBytes));
+            long wanted = snapshots.Size + forLog - log.FileSize - log.SpareBytes - snapshots.UnfinishedBytes;
+            return Math.Max(2 * Reserve, Math.Max(wanted, RequiredFreeBytes));
         }
     }
 

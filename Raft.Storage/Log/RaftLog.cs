@@ -99,6 +99,9 @@ public sealed class RaftLog : IRaftLog, IDisposable
     /// </summary>
     public long FileSize => _writer.LiveBytes;
 
+    /// <inheritdoc cref="SegmentSet.SpareBytes"/>
+    internal long SpareBytes => _segments.SpareBytes;
+
     /// <summary>
     /// The estimated free disk space once all appended entries are written, or <see cref="long.MaxValue"/> if unknown.
     /// It makes no system call; writes and <see cref="LookForRoom"/> refresh the estimate. Readable from any thread.

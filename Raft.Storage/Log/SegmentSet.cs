@@ -27,7 +27,7 @@ internal sealed class SegmentSet : IDisposable
     private readonly SortedList<uint, SegmentFile> _segments = [];
     private readonly Queue<string> _spares = new();
     private volatile SegmentFile[] _damaged = [];
-    private bool _hasSpares;
+    private volatile int _spareCount;
     private bool _hasUnsyncedSpares;
     private bool _isDisposed;
 
@@ -109,7 +109,10 @@ internal sealed class SegmentSet : IDisposable
     }
 
     /// <summary>Whether spare files exist although disk space is low. Readable from any thread.</summary>
-    public bool ShouldDeleteSpares => Volatile.Read(ref _hasSpares) && _freeSpace.IsLow;
+    public bool ShouldDeleteSpares => _spareCount > 0 && _freeSpace.IsLow;
+
+    /// <summary>The disk space of the spare files, each counted as a full segment. Readable from any thread.</summary>
+    public long SpareBytes => (long)_spareCount * _options.SegmentBytes;
 
     /// <summary>Removes the spare files.</summary>
     public void DeleteSpares()
@@ -119,7 +122,7 @@ internal sealed class SegmentSet : IDisposable
             while (!_isDisposed && _spares.TryDequeue(out string? spare))
                 _directory.Disk.Delete(spare);
 
-            _hasSpares = false;
+            _spareCount = 0;
             _freeSpace.Refresh();
         }
     }
@@ -151,6 +154,7 @@ internal sealed class SegmentSet : IDisposable
             SegmentFile created;
             if (_spares.TryDequeue(out string? spare))
             {
+                _spareCount = _spares.Count;
                 created = SegmentFile.Reuse(_directory, _options, sequence, spare);
             }
             else
@@ -215,7 +219,7 @@ internal sealed class SegmentSet : IDisposable
             string spare = old.File.Path + SegmentFile.SpareSuffix;
             _directory.Disk.Rename(old.File.Path, spare);
             _spares.Enqueue(spare);
-            _hasSpares = _hasUnsyncedSpares = true;
+            (_spareCount, _hasUnsyncedSpares) = (_spares.Count, true);
         }
         else
         {
