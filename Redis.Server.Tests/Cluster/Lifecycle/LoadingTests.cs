@@ -41,7 +41,7 @@ internal sealed class LoadingTests
                 ? info : null);
         Assert.That(await client.AskAsync("GET", "key:0"), Is.EqualTo("-LOADING Raft module is loading data"));
         Assert.That(await client.AskAsync("SET", "key:0", "1"), Is.EqualTo("-LOADING Raft module is loading data"));
-        Assert.That(await client.AskAsync("PING"), Is.EqualTo("+PONG"));
+        Assert.That(await client.AskAsync("PING"), Is.EqualTo("-LOADING Raft module is loading data"));
         Assert.That(await node.AskAsync("INFO", "replication"), Does.Contain("role:slave"), "clients come to a master");
         Assert.That(await node.AskAsync("ROLE"), Does.StartWith("[$slave, $, :0, $connect, "));
         Assert.That(await node.AskAsync("HELLO"), Does.Contain("$role, $replica"));
@@ -65,6 +65,7 @@ internal sealed class LoadingTests
         Assert.That(await client.AskAsync("CONFIG", "SET", "key-load-delay", "0"), Is.EqualTo("+OK"));
         await _cluster.LeaderAsync();
         Assert.That(await client.AskAsync("DBSIZE"), Is.EqualTo($":{Keys}"));
+        Assert.That(await client.AskAsync("PING"), Is.EqualTo("+PONG"));
         Assert.That(await PersistenceAsync(node),
             Does.Contain("loading:0").And.Contain($"rdb_last_load_keys_loaded:{Keys}").And.Not.Contain("loading_"));
     }

@@ -21,7 +21,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new Local("ping", -1, CommandFlags.Fast | CommandFlags.NoBarrier, AclCategories.Connection, _ => Ping)
-        { AllowsPipelining = true, IsAllowedToSubscribers = true },
+        { AllowsPipelining = true, IsAllowedToSubscribers = true, Role = LocalRole.Ping },
         new Local("echo", 2, Always, AclCategories.Connection,
             _ => (_, args, reply) => reply.BulkString(args[1])) { AllowsPipelining = true },
         new Local("select", 2, Always, AclCategories.Connection, self => self.Select)

@@ -69,6 +69,10 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         || node.Capacity.IsOutOfMemory || DataReplacement.Of(node.Engine).IsReadOnly
         || Scripts.Of(node.Engine).Monitor.BusyError is not null;
 
+    /// <summary>Whether data commands get LOADING. While a running node loads a snapshot, they wait at first.</summary>
+    private bool IsLoading => node.Status.State == NodeState.Loading
+        && !(node.Status.HasStarted && node.Submitter.ElectionPause.IsActive);
+
     /// <summary>The verdict: whether only permissions can keep a plain command from being staged as it is.</summary>
     private bool IsOrdinary => IsLoggedIn && !client.Session.User.IsDeleted && client.Lifecycle.MayBeginRequest
         && !IsRestricted && !_classifier.ChangesPlainCommands;
@@ -306,6 +310,10 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         {
             return NotInTransaction;
         }
+
+        // Health checks rely on this. A module's port, such as Sentinel's, has no data to load.
+        if (command is LocalCommand { Role: LocalRole.Ping } && IsLoading && client.Session.ModulePort is null)
+            return Refusal.Loading.Reply;
 
         if (node.Handlers.Find(command)?.Refusal?.Invoke(client) is { } refusal)
             return Encoding.ASCII.GetBytes($"-{refusal}\r\n");

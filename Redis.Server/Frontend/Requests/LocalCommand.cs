@@ -11,6 +11,7 @@ internal enum LocalRole
     Unblock,
     Wait,
     GetOptions,
+    Ping,
 }
 
 /// <summary>Executes a node-local command.</summary>
