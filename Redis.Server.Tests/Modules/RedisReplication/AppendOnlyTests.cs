@@ -78,6 +78,37 @@ internal sealed class AppendOnlyTests() : FreshCluster(0)
     }
 
     [Test]
+    public async Task ForFilesWithoutReliableTimestamps_AnExplicitAppendonlyDecides([Values("yes", "no")] string value)
+    {
+        WriteParts("SET key appended");
+        WriteDump(Path.Combine(Directory, "dump.rdb"), "key", "saved", DateTimeOffset.UtcNow.AddDays(-1));
+        using TestNode node = new(Directory, "--appendonly", value);
+        node.Start();
+        await node.ReadyAsync();
+        Assert.That(await node.AskAsync("RAFT.CLUSTER", "INIT"), Does.StartWith("+OK"));
+        Assert.That(await node.AskAsync("GET", "key"), Is.EqualTo(value == "yes" ? "$appended" : "$saved"));
+    }
+
+    /// <summary>Redis 7 moves the file into its folder unchanged, and lists it as the base.</summary>
+    [Test]
+    public async Task TheFileOfRedis6_IsLoaded_LongAfterItsLastRewrite([Values] bool wasUpgraded)
+    {
+        System.IO.Directory.CreateDirectory(Folder);
+        string file = Path.Combine(wasUpgraded ? Folder : Directory, "appendonly.aof");
+        if (wasUpgraded)
+            await File.WriteAllTextAsync($"{file}.manifest", "file appendonly.aof seq 1 type b\n");
+
+        WriteDump(file, "base", "1", DateTimeOffset.UtcNow.AddDays(-1));
+        await File.AppendAllBytesAsync(file, RespClient.Request(["SET", "key", "appended"]));
+        WriteDump(Path.Combine(Directory, "dump.rdb"), "key", "saved", Earlier);
+        File.SetLastWriteTimeUtc(Path.Combine(Directory, "dump.rdb"), Earlier);
+
+        TestNode node = await StartAsync();
+        Assert.That(await node.AskAsync("RAFT.CLUSTER", "INIT"), Does.StartWith("+OK"));
+        Assert.That(await node.AskAsync("MGET", "base", "key"), Is.EqualTo("[$1, $appended]"));
+    }
+
+    [Test]
     public async Task EverythingThatRedisWrote_IsLoaded([Values("yes", "no")] string preamble)
     {
         // Unless it always syncs, Redis defers writes during an fsync, and the files would lack the latest commands.

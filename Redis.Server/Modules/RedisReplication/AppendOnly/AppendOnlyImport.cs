@@ -8,7 +8,7 @@ namespace Redis.Server.Modules.RedisReplication;
 /// <summary>
 /// Bootstraps a cluster from the append-only file that a Redis has left in the data directory. The directory may hold
 /// an RDB file as well. Nothing there records whether that Redis ran with appendonly on, so the newer of the two files
-/// is loaded.
+/// is loaded. If copying has lost their times, an explicit appendonly decides, as it does for Redis.
 /// </summary>
 internal sealed class AppendOnlyImport(ServerOptions options, CommandContext context, ILogger logger) : IInitialData
 {
@@ -59,8 +59,18 @@ internal sealed class AppendOnlyImport(ServerOptions options, CommandContext con
     /// <exception cref="StorageException">The timestamps cannot be trusted.</exception>
     private bool IsNewer(AppendOnlyFiles files, string rdb)
     {
-        if (HasLostTimestamp(rdb) || files.Parts.Any(HasLostTimestamp))
+        // Only a pure RDB file is never written again. Before 7.0, Redis appended commands to the one that it had
+        // rewritten, and later releases keep such a file as their first base.
+        if (HasLostTimestamp(rdb)
+            || files.Parts.Any(part => part.EndsWith(".rdb", StringComparison.Ordinal) && HasLostTimestamp(part)))
         {
+            if (options.Table.Find("appendonly") is { IsConfigured: true, Text: var appendOnly })
+            {
+                logger.LogWarning("Of the two files with data, {Used} is loaded, because appendonly is {Value}",
+                    appendOnly == "yes" ? files.Name : rdb, appendOnly);
+                return appendOnly == "yes";
+            }
+
             throw new StorageException($"cannot tell whether '{files.Name}' or '{rdb}' is newer, "
                 + "because copying lost their timestamps. If CONFIG GET appendonly is 'no' on the old server, "
                 + "remove the first, otherwise the second; or copy both again with 'cp -a'");
