@@ -164,9 +164,11 @@ internal sealed class Node : INode
             {
                 created.Version = GroupVersion.Oldest;
                 created.State.SnapshotParts.Add(DataReplacement.Of(created));
-                created.State.SnapshotParts.Add(GroupOptionState.Of(created));
-                created.State.EntryKinds[EntryPayload.GroupOptions] = new EntryKind(GroupOptionState.Of(created).Apply);
                 created.State.EntryKinds[EntryPayload.Skip] = new EntryKind(static _ => { });
+                GroupOptionState groupOptions = GroupOptionState.Of(created);
+                created.State.SnapshotParts.Add(groupOptions);
+                created.State.EntryKinds[EntryPayload.GroupOptions] = new EntryKind(groupOptions.ApplyLegacy);
+                created.State.EntryKinds[EntryPayload.OptionChanges] = new EntryKind(groupOptions.Apply);
                 foreach (ServerModule module in ModuleList.All)
                     module.AddState(created);
 

@@ -1,6 +1,9 @@
 using NUnit.Framework;
+using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Modules.Backups;
 using Redis.Server.Replica;
+using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -101,6 +104,69 @@ internal sealed class GroupOptionTests
     }
 
     [Test]
+    public void TheFirstEdit_CountsAlsoAtAFollower()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        cluster[2].Options = "--timeout 90";
+        cluster[2].Restart();
+
+        AssertTimeout(cluster, 90);
+    }
+
+    [Test]
+    public void AValueSetBeforeAJoin_NeverReachesTheGroup()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        cluster[2].Call("CONFIG SET timeout 70");
+        SimulatedNode added = cluster.AddNode();
+        added.Arguments = ["--raft.bootstrap", ""];
+        added.Start();
+        cluster.RunUntil(() => added.IsUninitialized);
+        Assert.That(added.Connect().Pipeline("CONFIG SET timeout 5", $"RAFT.CLUSTER JOIN {cluster[1].Address}"),
+            Has.All.EqualTo("OK"));
+        cluster.RunFor(3000);
+        Assert.That(added.Call("CONFIG GET timeout"), Is.EqualTo("[timeout, 70]"));
+
+        added.Restart();
+        AssertTimeout(cluster, 70);
+    }
+
+    [Test]
+    public void ARestore_BringsBackTheChanges_ExceptThoseThatTheTargetHasMadeItself([Values(1, 3)] int nodes)
+    {
+        byte[] file;
+        using (SimulatedCluster lost = SimulatedCluster.Start())
+        {
+            lost[2].Call("CONFIG SET timeout 70 hash-max-listpack-entries 7");
+            lost[2].Compact();
+            lost.RunFor(1000);
+            file = lost[2].ReadSnapshot();
+        }
+
+        BackedUpGroup group = new(new string('b', 32), [RestoreRun.AllSlots], file.Length);
+        SimulatedStore store = new();
+        using MemoryStream input = new(file);
+        store.Put("backup", tar => BackupArchive.Write(tar, new(SimulatedTime.Start, [group]), [input]), _ => { });
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = nodes });
+        cluster[1].Call("CONFIG SET hash-max-listpack-entries 9");
+        using SimulatedTools tools = new(cluster);
+        RestoreRequest request = new([[SimulatedTools.AddressOf(cluster[1])]], NodeAccess.Plain, Replaces: true);
+        tools.Start(() =>
+        {
+            using RestoreRun run = new(request, new(request, cluster.Trace), SimulatedTools.Context, default);
+            run.Run(store, "backup");
+        });
+        Assert.That(tools.Wait(), tools.Failure);
+        cluster.RunFor(1000);
+        cluster[1].Restart();
+        cluster.RunFor(6000);
+
+        Assert.That(
+            Enumerable.Range(1, nodes).Select(id => cluster[id].Call("CONFIG GET timeout hash-max-listpack-e*")),
+            Has.All.EqualTo("[timeout, 70, hash-max-listpack-entries, 9]"));
+    }
+
+    [Test]
     public void AValueSetWithoutAMajority_AppliesAtOnce_AndSpreadsLater()
     {
         using SimulatedCluster cluster = SimulatedCluster.Start();
@@ -155,7 +221,8 @@ internal sealed class GroupOptionTests
         RdbExtras extras = new();
         extras.Add("raft-group-options", field);
 
-        Assert.Throws<FormatException>(() => new GroupOptionState().Restore(extras));
+        CommandContext context = new() { Table = new CommandTable(Array.Empty<Command>()) };
+        Assert.Throws<FormatException>(() => new GroupOptionState(context).Restore(extras));
     }
 
     private static void RestartAll(SimulatedCluster cluster, string options)

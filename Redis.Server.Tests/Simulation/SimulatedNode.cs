@@ -66,6 +66,9 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     /// <summary>Like <see cref="Options"/>, for arguments that are empty or contain blanks.</summary>
     public string[] Arguments { get; set; } = [];
 
+    /// <summary>A real configuration file for the next start; null for none.</summary>
+    public string? ConfigFile { get; set; }
+
     /// <summary>What backup-to stands for, from the next start.</summary>
     public SimulatedStore Store { get => field ?? cluster.Store; set; }
 
@@ -335,7 +338,9 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
             + $"--raft.election-timeout {election} "
             + $"--raft.request-timeout {election / 5} --raft.periodic-interval {election / 10} "
             + $"{cluster.Settings.Options} {cluster.Options} {Options}";
-        return ["--dir", EmptyDirectory, .. line.Split(' ', StringSplitOptions.RemoveEmptyEntries), .. Arguments];
+        return
+            [ConfigFile ?? "", "--dir", EmptyDirectory, .. line.Split(' ', StringSplitOptions.RemoveEmptyEntries),
+                .. Arguments];
     }
 
     /// <summary>What the process around a node does: it exits when the node ends.</summary>

@@ -4,17 +4,21 @@ using OptionValues = System.Collections.Immutable.ImmutableSortedDictionary<stri
 namespace Redis.Server.Replica;
 
 /// <summary>
-/// The replicated values of the options that hold for the whole group (<see cref="OptionFlags.Group"/>). A value of
-/// CONFIG SET overrides the leader's configuration. It lasts until a member starts with a changed configuration of that
-/// option, so that editing the files and restarting always has an effect. Apply thread only.
+/// The replicated values of the options that hold for the whole group (<see cref="OptionFlags.Group"/>). The last
+/// change of an option wins, whether by CONFIG SET or by a member's restart with an edited configuration. An option
+/// that was never changed follows the leader's configuration. Apply thread only.
 /// </summary>
 /// <remarks>
 /// A list of values is a count, then names and values, each with its length. An entry is the kind, a node id, whether
-/// that node leads, its configuration, its new overrides, and its defaults. The snapshot field is a format byte, the
-/// overrides, the number of configurations, and each of them after its node id.
+/// that node leads, its configuration, and its values of CONFIG SET. Then comes whether it has restarted with that
+/// configuration, or in a legacy entry its defaults. The snapshot field is a format byte, the overrides, the number of
+/// configurations, and each of them after its node id.
 /// </remarks>
-internal sealed class GroupOptionState : ISnapshotPart
+internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart
 {
+    /// <summary>The override of an option whose line was removed. Defaults may depend on the node's memory.</summary>
+    public const string OwnDefault = "\0";
+
     /// <summary>No member has this id. It stands for the latest leader that has announced its configuration.</summary>
     public const int Leader = 0;
 
@@ -28,14 +32,22 @@ internal sealed class GroupOptionState : ISnapshotPart
 
     public static OptionValues NoValues { get; } = OptionValues.Empty.WithComparers(StringComparer.Ordinal);
 
+    /// <summary>The last change of each option that has had one.</summary>
     public OptionValues Overrides { get; private set; } = NoValues;
 
-    public bool IsEmpty => _configurations.Count == 0;
+    public bool IsEmpty => _configurations.Count == 0 && Overrides.IsEmpty;
 
     public static GroupOptionState Of(CommandContext context) =>
-        context.State.Parts.Get(static _ => new GroupOptionState());
+        context.State.Parts.Get(static owner => new GroupOptionState(owner));
 
     public static byte[] BuildEntry(
+        int node, bool leads, OptionValues configuration, OptionValues overrides, bool isRestart) =>
+    [
+        EntryPayload.OptionChanges, .. Encode(node), leads ? (byte)1 : (byte)0, .. Encode(configuration),
+        .. Encode(overrides), isRestart ? (byte)1 : (byte)0,
+    ];
+
+    public static byte[] BuildLegacyEntry(
         int node, bool leads, OptionValues configuration, OptionValues overrides, OptionValues defaults) =>
     [
         EntryPayload.GroupOptions, .. Encode(node), leads ? (byte)1 : (byte)0, .. Encode(configuration),
@@ -45,7 +57,30 @@ internal sealed class GroupOptionState : ISnapshotPart
     /// <summary>The values other than defaults that a node has announced; null if it has not done so.</summary>
     public OptionValues? ConfigurationOf(int node) => _configurations.GetValueOrDefault(node);
 
+    /// <summary>A node that joins, or has rewritten its file, only records its configuration.</summary>
     public void Apply(ReadOnlySpan<byte> payload)
+    {
+        ByteReader reader = new(payload, 1);
+        (int node, bool leads) = (reader.Int(), reader.Byte() != 0);
+        OptionValues configuration = ReadValues(ref reader), added = ReadValues(ref reader);
+        if (reader.Byte() != 0)
+        {
+            // A node announces nothing while it has only defaults, is alone, or the group's version is too old. Its
+            // edit may then be older than the group's changes, so it replaces none of them.
+            OptionValues? previous = ConfigurationOf(node);
+            foreach (string name in configuration.Keys.Union((previous ?? NoValues).Keys))
+            {
+                string? value = configuration.GetValueOrDefault(name);
+                if (previous is null ? !Overrides.ContainsKey(name) : value != previous.GetValueOrDefault(name))
+                    Overrides = Overrides.SetItem(name, value ?? OwnDefault);
+            }
+        }
+
+        Record(node, leads, configuration, added);
+    }
+
+    /// <summary>Before <see cref="GroupVersion.OptionChanges"/> an edit only ends an override.</summary>
+    public void ApplyLegacy(ReadOnlySpan<byte> payload)
     {
         ByteReader reader = new(payload, 1);
         (int node, bool leads) = (reader.Int(), reader.Byte() != 0);
@@ -62,12 +97,7 @@ internal sealed class GroupOptionState : ISnapshotPart
             }
         }
 
-        Overrides = Overrides.SetItems(added);
-        _configurations[node] = configuration;
-        if (leads)
-            _configurations[Leader] = configuration;
-
-        Changed?.Invoke();
+        Record(node, leads, configuration, added);
     }
 
     public void Save(RdbExtras extras)
@@ -88,10 +118,7 @@ internal sealed class GroupOptionState : ISnapshotPart
         _configurations.Clear();
         if (extras.Find(Field) is { } bytes)
         {
-            ByteReader reader = new(bytes, 0);
-            if (reader.Byte() != Format)
-                throw new FormatException($"{Field} has an unknown format");
-
+            ByteReader reader = Open(bytes);
             Overrides = ReadValues(ref reader);
             for (int count = reader.Count(2 * sizeof(int)); count > 0; count--)
                 _configurations[reader.Int()] = ReadValues(ref reader);
@@ -99,6 +126,38 @@ internal sealed class GroupOptionState : ISnapshotPart
 
         Changed?.Invoke();
     }
+
+    /// <summary>Takes over the backup's changes. This group's own are later, and may be what lets it fit.</summary>
+    public void RestoreBackup(RdbExtras extras)
+    {
+        if (context.Version < GroupVersion.OptionChanges || extras.Find(Field) is not { } bytes)
+            return;
+
+        try
+        {
+            ByteReader reader = Open(bytes);
+            Overrides = ReadValues(ref reader).SetItems(Overrides);
+        }
+        catch (FormatException)
+        {
+            return; // of a later release; the keys are restored already, and an entry must not stop the node
+        }
+
+        Changed?.Invoke();
+    }
+
+    private void Record(int node, bool leads, OptionValues configuration, OptionValues added)
+    {
+        Overrides = Overrides.SetItems(added);
+        _configurations[node] = configuration;
+        if (leads)
+            _configurations[Leader] = configuration;
+
+        Changed?.Invoke();
+    }
+
+    private static ByteReader Open(byte[] field) => field is [Format, ..]
+        ? new ByteReader(field, 1) : throw new FormatException($"{Field} has an unknown format");
 
     private static OptionValues ReadValues(ref ByteReader reader)
     {

@@ -11,6 +11,7 @@ namespace Redis.Server.Replica;
 /// </summary>
 internal sealed class GroupOptions
 {
+    private readonly ServerOptions _options;
     private readonly OptionTable _table;
     private readonly CommandContext _context;
     private readonly GroupOptionState _state;
@@ -19,8 +20,14 @@ internal sealed class GroupOptions
     private readonly NodeIdentity _self;
     private readonly ILogger _logger;
 
-    // The values other than defaults that this node started with.
-    private OptionValues _configuration = GroupOptionState.NoValues;
+    // The values other than defaults that this node started with, and those that CONFIG REWRITE has left since. The
+    // group learns the second only after the first, because only the first can be an edit.
+    private readonly OptionValues _started;
+    private OptionValues _saved;
+    private bool _isStartAnnounced;
+
+    // The options that were set before the node became a member. A node that joins must not override its group.
+    private readonly HashSet<string> _early = [];
 
     // Values of CONFIG SET that are not known to be committed.
     private OptionValues _pending = GroupOptionState.NoValues;
@@ -32,15 +39,19 @@ internal sealed class GroupOptions
     private volatile bool _hasState;
 
     public GroupOptions(
-        OptionTable table, CommandContext context, Consensus consensus, SharedOptions dataOptions, NodeIdentity self,
-        ILogger logger)
+        ServerOptions options, CommandContext context, Consensus consensus, SharedOptions dataOptions,
+        NodeIdentity self, ILogger logger)
     {
-        (_table, _context, _consensus, _dataOptions) = (table, context, consensus, dataOptions);
-        (_self, _logger) = (self, logger);
+        (_table, _context, _consensus, _dataOptions) = (options.Table, context, consensus, dataOptions);
+        (_options, _self, _logger) = (options, self, logger);
         _state = GroupOptionState.Of(context);
         _state.Changed += Reconcile;
-        ReadConfiguration();
+        _saved = _started = ValuesOf(Options.Where(option => !option.IsDefault));
+        UpdateDue();
     }
+
+    /// <summary>Whether the node was a member when it started. Set before Raft's clock runs.</summary>
+    public bool IsRestart { get; set; }
 
     /// <summary>Whether <see cref="ProposeIfDue"/> has something to propose. Thread-safe.</summary>
     public bool IsDue => (Leads ? _isDueAsLeader : _isDueAsFollower) && CanPropose;
@@ -50,30 +61,42 @@ internal sealed class GroupOptions
     private bool CanPropose => _context.Version >= GroupVersion.GroupOptions && _consensus.State.Leader != 0
         && (_hasState || _consensus.Read(static (server, _) => server.Configuration.Members.Count > 1, false));
 
+    /// <summary>The configuration to announce next.</summary>
+    private OptionValues Configuration => _isStartAnnounced ? _saved : _started;
+
+    private bool IsRewriteWaiting => !Configuration.SequenceEqual(_saved);
+
     private IEnumerable<Option> Options => _table.All.Where(option => option.Has(OptionFlags.Group));
 
     /// <inheritdoc cref="INodeControl.ShareOptions"/>
     public bool Share(IEnumerable<Option> changed, Action done)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (!_table.IsMember)
-        {
-            ReadConfiguration(); // a node that joins must not override its group
-            return false;
-        }
-
         OptionValues values = ValuesOf(changed.Where(option => option.Has(OptionFlags.Group)));
-        if (values.IsEmpty)
+        OptionValues saved = _options.Configured?.Rewritten is { } rewritten
+            ? rewritten.RemoveRange(rewritten.Keys.Where(name => rewritten[name] == _table.Find(name)!.DefaultText))
+            : _saved;
+        if (values.IsEmpty && saved.SequenceEqual(_saved))
             return false;
 
-        _pending = _pending.SetItems(values);
-        _isDueAsLeader = _isDueAsFollower = true;
-        return CanPropose && Propose(isCommitted =>
+        (_pending, _saved) = (_pending.SetItems(values), saved);
+        if (_table.IsMember)
+            _early.ExceptWith(values.Keys);
+        else
+            _early.UnionWith(values.Keys);
+
+        UpdateDue();
+        return _table.IsMember && CanPropose && Propose(OnResolved);
+
+        void OnResolved(bool isCommitted)
         {
+            if (isCommitted && values.IsEmpty && !IsAnnouncedAs(_self.NodeId) && Propose(_ => done()))
+                return; // the first entry had the start's configuration
+
             // The leader proposes the encoding thresholds too, but the client's next write could overtake it.
-            if (!isCommitted || !_dataOptions.ProposeViaLeader(done))
+            if (!isCommitted || values.IsEmpty || !_dataOptions.ProposeViaLeader(done))
                 done();
-        });
+        }
     }
 
     /// <summary>Announces this node's configuration and pending values, unless the group has them.</summary>
@@ -87,24 +110,24 @@ internal sealed class GroupOptions
     private static OptionValues ValuesOf(IEnumerable<Option> options) =>
         GroupOptionState.NoValues.SetItems(options.Select(option => KeyValuePair.Create(option.Name, option.FullText)));
 
-    private void ReadConfiguration()
-    {
-        _configuration = ValuesOf(Options.Where(option => !option.IsDefault));
-        _isDueAsLeader = _isDueAsFollower = !_configuration.IsEmpty;
-    }
-
     private bool Propose(Action<bool> done)
     {
+        if (!Leads)
+            _pending = _pending.RemoveRange(_early);
+
+        _early.Clear();
         OptionValues proposed = _pending;
-        OptionValues defaults =
-            GroupOptionState.NoValues.SetItems(Options.Select(one => KeyValuePair.Create(one.Name, one.DefaultText)));
-        byte[] entry = GroupOptionState.BuildEntry(_self.NodeId, Leads, _configuration, proposed, defaults);
+        byte[] entry = _context.Version >= GroupVersion.OptionChanges
+            ? GroupOptionState.BuildEntry(_self.NodeId, Leads, Configuration, proposed, IsRestart && !_isStartAnnounced)
+            : GroupOptionState.BuildLegacyEntry(_self.NodeId, Leads, Configuration, proposed,
+                GroupOptionState.NoValues.SetItems(Options.Select(o => KeyValuePair.Create(o.Name, o.DefaultText))));
         bool isProposed = _consensus.ProposeViaLeader(entry, fate =>
         {
             _proposalsInFlight--;
             if (fate == ProposalFate.Committed)
             {
                 _pending = _pending.RemoveRange(proposed.Where(_pending.Contains).Select(pair => pair.Key));
+                _isStartAnnounced = true;
                 Reconcile();
             }
 
@@ -120,8 +143,7 @@ internal sealed class GroupOptions
         if (!_hasState)
             return;
 
-        _isDueAsFollower = !_pending.IsEmpty || !IsAnnouncedAs(_self.NodeId);
-        _isDueAsLeader = _isDueAsFollower || !IsAnnouncedAs(GroupOptionState.Leader);
+        UpdateDue();
         // maxmemory comes last, because a former maxmemory-policy may exclude it.
         foreach (Option option in Options.OrderBy(option => option.Name == "maxmemory"))
         {
@@ -140,7 +162,15 @@ internal sealed class GroupOptions
         }
     }
 
-    private bool IsAnnouncedAs(int node) => _state.ConfigurationOf(node)?.SequenceEqual(_configuration) == true;
+    private void UpdateDue()
+    {
+        _isDueAsFollower = !_pending.IsEmpty || IsRewriteWaiting || !IsAnnouncedAs(_self.NodeId);
+        _isDueAsLeader = _isDueAsFollower || !IsAnnouncedAs(GroupOptionState.Leader);
+    }
+
+    /// <summary>A group in which everybody has only defaults needs no announcements.</summary>
+    private bool IsAnnouncedAs(int node) =>
+        _hasState ? _state.ConfigurationOf(node)?.SequenceEqual(Configuration) == true : Configuration.IsEmpty;
 
     /// <summary>The value in effect; null for the default.</summary>
     private string? ValueOf(string name)
@@ -148,12 +178,16 @@ internal sealed class GroupOptions
         if (_pending.TryGetValue(name, out string? pending))
             return pending;
 
-        // A changed configuration applies from the start: it may be what lets the node load its data.
-        string? own = _configuration.GetValueOrDefault(name);
-        if (_state.ConfigurationOf(_self.NodeId) is { } announced && announced.GetValueOrDefault(name) != own)
+        // An edit applies from the start: it may be what lets the node load its data.
+        string? own = _started.GetValueOrDefault(name);
+        if (!_isStartAnnounced && _state.ConfigurationOf(_self.NodeId) is { } announced
+            && announced.GetValueOrDefault(name) != own)
+        {
             return own;
+        }
 
-        return _state.Overrides.GetValueOrDefault(name)
-            ?? (_state.ConfigurationOf(GroupOptionState.Leader) ?? _configuration).GetValueOrDefault(name);
+        string? value = _state.Overrides.GetValueOrDefault(name)
+            ?? (_state.ConfigurationOf(GroupOptionState.Leader) ?? _started).GetValueOrDefault(name);
+        return value == GroupOptionState.OwnDefault ? null : value;
     }
 }

@@ -69,7 +69,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         };
         Consensus.CreateReplica(settings, SnapshotFormat);
         SharedOptions = new SharedOptions(options, context, Consensus);
-        _groupOptions = new GroupOptions(options.Table, context, Consensus, SharedOptions, Self, _logger);
+        _groupOptions = new GroupOptions(options, context, Consensus, SharedOptions, Self, _logger);
         _upgrade = new GroupUpgrade(context, Consensus, Mesh, options);
         _memory = new MemoryAnnouncer(options, context, Consensus, Self, _logger);
         Consensus.Group.ProposedVersion = () => _upgrade.Proposed;
@@ -156,6 +156,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     {
         Replica.Ticked += Tick;
         Startup.Open(formsAlone);
+        _groupOptions.IsRestart = Startup.Files!.IsMember;
         Replica.StartClock();
     }
 

@@ -45,6 +45,9 @@ internal static class EntryPayload
     /// <summary>Keys to evict (<see cref="EvictionPayload"/>).</summary>
     public const byte Eviction = 61;
 
+    /// <summary>Like <see cref="GroupOptions"/>, but an edited configuration changes the group's values.</summary>
+    public const byte OptionChanges = 77;
+
     /// <summary>Wraps a payload with its caller's ACL rules (<see cref="CallerPayload"/>).</summary>
     public const byte OnBehalf = 17;
 

@@ -249,6 +249,9 @@ internal static class GroupVersion
     /// <summary>The options that decide what applications see have one value in the group.</summary>
     public const int GroupOptions = 5;
 
+    /// <summary>The last change of such an option wins, also if it is an edit or comes with a backup.</summary>
+    public const int OptionChanges = 6;
+
     /// <summary>A gap that the leader finds in the archive's files is recorded (RAFT.BACKUP MISSING).</summary>
     public const int ArchiveInspection = 5;
 

@@ -58,8 +58,8 @@ internal interface INodeControl
     void OverrideDataOptions(Func<DataOptions, DataOptions> change);
 
     /// <summary>
-    /// Replicates the group-wide options among those that CONFIG SET has set. Returns true if a proposal is under way,
-    /// whose end calls <paramref name="done"/>. Apply thread only.
+    /// Replicates the group-wide options among those that CONFIG SET has set, and what CONFIG REWRITE has saved.
+    /// Returns true if a proposal is under way, whose end calls <paramref name="done"/>. Apply thread only.
     /// </summary>
     bool ShareOptions(IEnumerable<Option> changed, Action done);
 

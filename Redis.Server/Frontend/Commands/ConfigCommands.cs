@@ -23,7 +23,9 @@ internal sealed class ConfigCommands(ServerOptions options, Databases databases,
             new Local("set", -4, Admin, AclCategories.None,
                 self => (client, args, reply) => self.Set(client, args, reply, mayWait: true))
             { InTransaction = self => (client, args, reply) => self.Set(client, args, reply, mayWait: false) },
-            new Local("rewrite", 2, Admin, AclCategories.None, self => self.Rewrite),
+            new Local("rewrite", 2, Admin, AclCategories.None,
+                self => (client, _, reply) => self.Rewrite(client, reply, mayWait: true))
+            { InTransaction = self => (client, _, reply) => self.Rewrite(client, reply, mayWait: false) },
             new Local("resetstat", 2, Admin, AclCategories.None, self => self.ResetStatistics),
             HelpSubcommand.Create("CONFIG"),
         ]),
@@ -57,7 +59,19 @@ internal sealed class ConfigCommands(ServerOptions options, Databases databases,
         if (options.Table.Set(pairs, client.IsAllowedBy(options.Security.ProtectedConfigs)) is { } refusal)
             return reply.Fail(ByteText.Encode(refusal));
 
-        bool isProposed = control.ShareOptions(pairs.Select(pair => options.Table.Find(pair.Name)!), () =>
+        List<Option> changed = pairs.ConvertAll(pair => options.Table.Find(pair.Name)!);
+        options.Configured?.OnSet(changed);
+        return Share(client, reply, changed, mayWait);
+    }
+
+    private LocalResult Rewrite(ClientConnection client, RespWriter reply, bool mayWait) =>
+        ConfigRewrite.Write(options, ConfiguredUsers.Lines(users, options.Security)) is { } refusal
+            ? reply.Fail(ByteText.Encode(refusal)) : Share(client, reply, [], mayWait);
+
+    /// <summary>Replies OK, if possible after the group has learned of the change.</summary>
+    private LocalResult Share(ClientConnection client, RespWriter reply, List<Option> changed, bool mayWait)
+    {
+        bool isProposed = control.ShareOptions(changed, () =>
         {
             if (mayWait)
                 client.Complete(static later => later.Ok());
@@ -67,19 +81,6 @@ internal sealed class ConfigCommands(ServerOptions options, Databases databases,
 
         reply.Ok();
         return LocalResult.Replied;
-    }
-
-    private void Rewrite(ClientConnection client, CommandArgs args, RespWriter reply)
-    {
-        if (ConfigRewrite.Write(options,
-            ConfiguredUsers.Lines(users, options.Security)) is { } refusal)
-        {
-            reply.Error(ByteText.Encode(refusal));
-        }
-        else
-        {
-            reply.Ok();
-        }
     }
 
     private void ResetStatistics(ClientConnection client, CommandArgs args, RespWriter reply)

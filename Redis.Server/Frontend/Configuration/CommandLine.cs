@@ -6,6 +6,9 @@ namespace Redis.Server.Frontend.Configuration;
 /// </summary>
 internal static class CommandLine
 {
+    /// <summary>The environment variable with lines that precede the file: the defaults of a container image.</summary>
+    public const string DefaultsVariable = "REDIS_RAFT_DEFAULTS";
+
     private const string Source = "the command line";
 
     /// <exception cref="ConfigurationException">An option is unknown or has an invalid value.</exception>
@@ -27,8 +30,9 @@ internal static class CommandLine
         ConfigurationErrors errors)
     {
         ServerOptions options = new(modules);
-        List<Directive> directives = [];
         ConfigReader reader = new();
+        List<Directive> directives =
+            [.. reader.ReadText(DefaultsVariable, Environment.GetEnvironmentVariable(DefaultsVariable) ?? "")];
         int first = 0;
         int last = arguments.Count;
         bool fromStandardInput = false;
@@ -52,10 +56,12 @@ internal static class CommandLine
             fromStandardInput = true;
             last--;
         }
-        if (fromStandardInput)
-            directives.AddRange(reader.ReadText("standard input", standardInput.ReadToEnd()));
+        string input = fromStandardInput ? standardInput.ReadToEnd() : "";
+        directives.AddRange(reader.ReadText("standard input", input));
         directives.AddRange(ParseDirectives([.. arguments.Take(last).Skip(first)]).SelectMany(reader.Resolve));
         DirectiveLoader.Load(options, directives, errors);
+        options.Configured = new ConfiguredValues(
+            options.Table, () => Parse(modules, arguments, new StringReader(input), new ConfigurationErrors()).Table);
         return options;
     }
 

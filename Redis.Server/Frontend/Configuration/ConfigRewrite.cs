@@ -2,7 +2,8 @@ namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// Implements CONFIG REWRITE. Comments, line order and unknown lines are preserved. Directives already in the file are
-/// updated to their current values; other options are appended unless they have their default value.
+/// updated to their current values; other options are appended unless they have their default value. An edit of a
+/// group-wide option that waits for a restart is preserved too (<see cref="ConfiguredValues"/>).
 /// </summary>
 internal static class ConfigRewrite
 {
@@ -19,7 +20,9 @@ internal static class ConfigRewrite
         try
         {
             string old = File.Exists(path) ? TextFile.ReadFile(path) : "";
-            AtomicFile.Write(path, ByteText.Encode(Rewrite(old, options.Table, userLines, writesDefaults)));
+            HashSet<Option> edits = options.Configured?.FindEdits() ?? [];
+            AtomicFile.Write(path, ByteText.Encode(Rewrite(old, options.Table, userLines, writesDefaults, edits)));
+            options.Configured?.OnRewritten(edits);
             return null;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
@@ -37,18 +40,19 @@ internal static class ConfigRewrite
     /// <param name="writesDefaults">
     /// Whether to also append options that have their default value (DEBUG CONFIG-REWRITE-FORCE-ALL).
     /// </param>
+    /// <param name="kept">The options whose lines stay as they are, or stay absent.</param>
     public static string Rewrite(string old, OptionTable table, IReadOnlyList<string>? userLines = null,
-        bool writesDefaults = false)
+        bool writesDefaults = false, IReadOnlySet<Option>? kept = null)
     {
         List<string> lines = [];
-        HashSet<Option> written = [];
+        HashSet<Option> written = [.. kept ?? Enumerable.Empty<Option>()];
         foreach (string line in TextFile.Lines(old.TrimEnd('\n', '\r')))
         {
             Directive directive = Parse(line);
             Option? option = directive.HasUnbalancedQuotes ? null : table.Find(directive.Name);
             if (userLines is not null && directive.Is("user"))
                 continue;
-            if (option is null)
+            if (option is null || kept?.Contains(option) == true)
                 lines.Add(line);
             else if (written.Add(option))
                 lines.AddRange(IsUpToDate(directive, option) ? [line] : option.FileLines);

@@ -243,6 +243,9 @@ internal sealed class ServerOptions(OptionTable table)
     /// <summary>The full path of the configuration file, which CONFIG REWRITE updates; null if there is none.</summary>
     public string? ConfigFile { get; set; }
 
+    /// <summary>What the configuration says about the group-wide options; null unless it was parsed.</summary>
+    public ConfiguredValues? Configured { get; set; }
+
     /// <summary>Resolves a path against the data directory, as Redis does for logfile, aclfile and others.</summary>
     public string ResolvePath(string relative) => Path.GetFullPath(relative, Directory);
 

@@ -177,6 +177,7 @@ internal sealed class DebugCommands
         }
         else
         {
+            _node.Control.ShareOptions([], static () => { });
             reply.Ok();
         }
     }

@@ -54,8 +54,9 @@ internal sealed class EntryText(string command, byte[] text)
     {
         EntryPayload.Tick => "(clock tick)",
         EntryPayload.Unblock or EntryPayload.Claim or EntryPayload.SessionEnded => "(blocked clients)",
-        EntryPayload.Options or EntryPayload.GroupOptions or EntryPayload.MemberMemory => "(options)",
         EntryPayload.Eviction => "(eviction)",
+        EntryPayload.Options or EntryPayload.GroupOptions or EntryPayload.OptionChanges
+            or EntryPayload.MemberMemory => "(options)",
         EntryPayload.ScriptAnswer => "(answer to a script)",
         EntryPayload.Subscribers => "(subscribers)",
         EntryPayload.Version => "(group version)",

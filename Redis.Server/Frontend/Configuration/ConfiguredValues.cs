@@ -1,0 +1,52 @@
+using OptionValues = System.Collections.Immutable.ImmutableSortedDictionary<string, string>;
+
+namespace Redis.Server.Frontend.Configuration;
+
+/// <summary>
+/// What the configuration (file and command line) says about the group-wide options, as far as this process has read
+/// or written it. A restart with other values changes the whole group, so CONFIG REWRITE must neither look like such an
+/// edit nor undo one that still waits for its restart.
+/// </summary>
+/// <param name="table">The options, just loaded.</param>
+/// <param name="reload">Reads the configuration as the next start would.</param>
+internal sealed class ConfiguredValues(OptionTable table, Func<OptionTable> reload)
+{
+    private readonly HashSet<Option> _setHere = [];
+    private OptionValues _known = ValuesOf(table);
+
+    /// <summary>The values after the last CONFIG REWRITE, without edits that wait; null before the first.</summary>
+    public OptionValues? Rewritten { get; private set; }
+
+    /// <summary>Records a CONFIG SET at this node, which the next rewrite saves even over an edit.</summary>
+    public void OnSet(IEnumerable<Option> options) => _setHere.UnionWith(options);
+
+    /// <summary>The options that were edited in the file, and whose lines a rewrite must keep.</summary>
+    public HashSet<Option> FindEdits() => TryReload() is not { } now ? []
+        : [.. table.All.Where(option => !_setHere.Contains(option)
+            && now.GetValueOrDefault(option.Name) != _known.GetValueOrDefault(option.Name))];
+
+    /// <param name="edits">The result of <see cref="FindEdits"/> before the file was written.</param>
+    public void OnRewritten(HashSet<Option> edits)
+    {
+        _setHere.Clear();
+        HashSet<string> names = [.. edits.Select(option => option.Name)];
+        Rewritten = _known =
+            (TryReload() ?? _known).RemoveRange(names).AddRange(_known.Where(pair => names.Contains(pair.Key)));
+    }
+
+    private static OptionValues ValuesOf(OptionTable table) => OptionValues.Empty.WithComparers(StringComparer.Ordinal)
+        .AddRange(table.All.Where(option => option.Has(OptionFlags.Group) && option.IsConfigured)
+            .Select(option => KeyValuePair.Create(option.Name, option.FullText)));
+
+    private OptionValues? TryReload()
+    {
+        try
+        {
+            return ValuesOf(reload());
+        }
+        catch (ConfigurationException)
+        {
+            return null; // the file is gone, or one that it includes
+        }
+    }
+}
