@@ -29,8 +29,11 @@ from_conda() { # folder package...
 }
 
 # Debian's redis-server is 7.0. The tests of the manual simulate machines with iproute2.
-retry from_debian redis-server redis-tools iproute2 openssl e2fsprogs shellcheck haproxy \
-    python3 python3-redis python3-celery python3-rq ruby-redis ruby-sidekiq &
+{
+    retry from_debian redis-server redis-tools iproute2 openssl e2fsprogs shellcheck haproxy buildah mmdebstrap \
+        python3 python3-redis python3-celery python3-rq ruby-redis ruby-sidekiq
+    retry "$(dirname "$0")/image.sh" base "$tools/images"
+} &
 retry timeout 300 npm install --no-audit --no-fund --prefix "$tools/node" ioredis redis bull bullmq bee-queue kue \
     socket.io socket.io-client @socket.io/redis-adapter @socket.io/redis-streams-adapter &
 # Debian 12 lacks these.

@@ -50,6 +50,7 @@ internal sealed class ContainerTests
     [TestCase("redis-server /etc/node.conf --hz 1", "", "/etc/node.conf --dir /data --hz 1")]
     [TestCase("redis-raft-server /etc/redis/config", "", "/etc/redis/config --dir /data")]
     [TestCase("redis-server", "", "--dir /data --protected-mode no")]
+    [TestCase("/usr/local/bin/valkey-server", "", "--dir /data --protected-mode no")]
     [TestCase("redis-raft-server status node1:6379", "node1:6379", "status node1:6379", "1")]
     [TestCase("redis-raft-server recover --dir /data", "", "recover --dir /data")]
     [TestCase("backup node1:6379 --to /b", "", "backup node1:6379 --to /b")]
@@ -142,15 +143,38 @@ internal sealed class ContainerTests
         Assert.That(output, Does.Contain($"no password for requirepass in {file}"));
     }
 
-    [TestCase("# protected-mode yes\n", "--dir /data --raft.standalone yes --protected-mode no")]
-    [TestCase("\uFEFFprotected-mode yes\r\ndir /elsewhere\r\n", "--raft.standalone yes")]
-    public async Task InPlaceOfRedis_TheFileOverridesTheImagesDefaults(string content, string options)
+    [TestCase("# protected-mode yes\ninclude /dev/null\n", "yes", "no yes .")]
+    [TestCase("\uFEFFprotected-mode yes\r\ndir other\r\nraft.standalone member\r\n", "yes", "yes member other")]
+    [TestCase("raft.standalone yes\n", "member", "no member .")]
+    public async Task InPlaceOfRedis_TheFileOverridesTheImagesDefaults(string content, string variable, string values)
     {
-        Fake("redis-raft-server", "echo \"$@\"");
+        Fake("redis-raft-server", "echo \"$@\"; echo \"$REDIS_RAFT_DEFAULTS\"");
+        string other = Directory.CreateDirectory(Path.Combine(_root, "other")).FullName;
         string file = Path.Combine(_root, "redis.conf");
-        await File.WriteAllTextAsync(file, content);
-        (_, string output) = await InstalledProgram.RunAsync(Shell(EntryPoint, file, ("RAFT_STANDALONE", "yes")));
-        Assert.That(output.Trim(), Is.EqualTo($"{file} {options}"));
+        await File.WriteAllTextAsync(file, content.Replace("other", other, StringComparison.Ordinal));
+        string[] lines = await StandaloneAsync(file, ("RAFT_STANDALONE", variable));
+
+        // The server reads the defaults before the file.
+        string both = Path.Combine(_root, "both.conf");
+        await File.WriteAllLinesAsync(both, [.. lines[1..], $"include {file}"]);
+        ServerOptions options = CommandLine.Parse(ModuleList.All, [both, .. lines[0].Split(' ')[1..]], TextReader.Null);
+        Assert.That($"{options.Table.Find("protected-mode")!.Text} {options.Table.Find("raft.standalone")!.Text} "
+            + Path.GetRelativePath(_root, options.Directory), Is.EqualTo(values));
+    }
+
+    /// <summary>A node's address and files show that such a variable was meant for it, as 0.4.0 allowed.</summary>
+    [Test]
+    public async Task InPlaceOfRedis_TheVariablesOfAnApplication_AreIgnored([Values] bool areMeant)
+    {
+        Fake("redis-raft-server", "echo \"$@\"; echo \"$REDIS_RAFT_DEFAULTS\"");
+        string other = Directory.CreateDirectory(Path.Combine(_root, "other")).FullName;
+        await File.WriteAllTextAsync(Path.Combine(other, areMeant ? "raft.meta" : "upload.png"), "");
+        string[] lines = await StandaloneAsync("valkey-server", ("RAFT_STANDALONE", "yes"), ("PORT", "3000"),
+            ("DATA_DIR", other), ("RAFT_ADDR", areMeant ? "redis1:3000" : "redis1:6379"));
+
+        using StringReader defaults = new(string.Join('\n', lines[1..]));
+        ServerOptions options = CommandLine.Parse(ModuleList.All, ["-", .. lines[0].Split(' ')], defaults);
+        Assert.That((options.Port, options.Directory), Is.EqualTo(areMeant ? (3000, other) : (6379, _root)));
     }
 
     [Test]
@@ -447,6 +471,13 @@ internal sealed class ContainerTests
 
     private async Task<int> HealthAsync(string question, TestNode node) =>
         (await InstalledProgram.RunAsync(Shell(HealthCheck, $"{question} {node.Port}"))).Code;
+
+    private async Task<string[]> StandaloneAsync(string arguments, params (string Name, string Value)[] environment)
+    {
+        ProcessStartInfo start = Shell(EntryPoint, arguments, environment);
+        start.WorkingDirectory = _root;
+        return (await InstalledProgram.RunAsync(start)).Output.Trim().Split('\n');
+    }
 
     private void Fake(string name, string body)
     {

@@ -12,15 +12,23 @@ COPY redis-raft-server entrypoint.sh health-check.sh /programs/
 RUN chmod 755 /programs/*
 
 FROM debian:bookworm-slim AS node
+# One user has the names that the images of Redis and Valkey use, and comes first because redis-tools would add its own.
+# /data takes any user, and root without capabilities.
 # hadolint ignore=DL3008
-RUN apt-get update \
-    && apt-get install -y --no-install-recommends libssl3 redis-tools \
+RUN for name in redis redis-raft valkey; do \
+        groupadd --system --non-unique --gid 999 $name \
+        && useradd --system --non-unique --uid 999 --gid 999 --no-create-home $name || exit; \
+    done \
+    && apt-get update \
+    && apt-get install -y --no-install-recommends libssl3 redis-tools tzdata \
     && rm -rf /var/lib/apt/lists/* \
-    && groupadd --system --gid 999 redis-raft \
-    && useradd --system --uid 999 --gid 999 --no-create-home redis-raft \
-    && mkdir /data /backup \
-    && chown redis-raft:redis-raft /data /backup \
-    && ln -s entrypoint.sh /usr/local/bin/redis-server
+    && install -d -o redis -g redis /backup \
+    && install -d -o redis -g redis -m 1777 /data /run/valkey \
+    && for name in docker-entrypoint.sh redis-server valkey-server; do ln -s entrypoint.sh /usr/local/bin/$name; done \
+    && for name in valkey-cli valkey-benchmark valkey-check-aof valkey-check-rdb; do \
+        ln -s entrypoint.sh /usr/local/bin/$name || exit; \
+    done \
+    && ln -s /usr/bin/redis-* /usr/local/bin/
 COPY --from=programs /programs/ /usr/local/bin/
 # No socket for debuggers and profilers, which needs a writable /tmp.
 ENV DOTNET_EnableDiagnostics=0

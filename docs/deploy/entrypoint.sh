@@ -4,49 +4,90 @@
 #
 # Options on the command line override these variables, and these override the configuration file:
 #   PORT                   the port, also of the health check
-#   RAFT_STANDALONE        raft.standalone
 #   REQUIREPASS            requirepass; or REQUIREPASS_FILE, a file with it
 #   RAFT_CLUSTER_PASSWORD  raft.cluster-password; or RAFT_CLUSTER_PASSWORD_FILE
 #   RAFT_ADDR              the address at which others reach the node
 # Where nothing says that address it is the host name, if that has a dot: then it was chosen (NODE.redisraft.internal). A
 # container's own name changes with each container.
 #
-# Protected mode is off, as in Redis's own images, so that the other nodes can connect. A configuration file must say
-# that itself, except with RAFT_STANDALONE.
+# Protected mode is off, so that the other nodes can connect. A configuration file must say that itself.
+# Subcommands that connect to nodes also get REDISCLI_ARGS, the options for TLS.
 #
-# Subcommands that connect to nodes also get REDISCLI_ARGS, the options for TLS. Started as root with RUN_AS, the server
-# and recover run as that user, who is given the data directory.
+# With RAFT_STANDALONE=yes or member it behaves like the images of Redis and Valkey: see docs/deployment.md.
 set -eu
 
-# The image links redis-server to this file.
-[ "${0##*/}" != redis-server ] || set -- redis-server "$@"
-data=${DATA_DIR:-/data}
+# The image links the names of Redis's and Valkey's programs to this file.
+linked=
+case ${0##*/} in
+    redis-server | valkey-server) linked=yes; set -- redis-server "$@" ;;
+    valkey-*)
+        # Redis's tools differ in the names of one variable and of the scheme in a URI.
+        [ -z "${VALKEYCLI_AUTH:-}" ] || export REDISCLI_AUTH="$VALKEYCLI_AUTH"
+        previous=
+        for word; do
+            shift
+            case "$previous $word" in '-u valkey://'* | '-u valkeys://'*) word=redis${word#valkey} ;; esac
+            set -- "$@" "$word"
+            previous=$word
+        done
+        exec "redis-${0##*valkey-}" "$@" ;;
+esac
 
-run_server() {
-    if [ -n "${RUN_AS:-}" ] && [ "$(id -u)" = 0 ]; then
-        # A read-only file in the directory, such as a mounted configuration, is no reason to stop.
-        find "$data" ! -user "$RUN_AS" -exec chown -h "$RUN_AS" {} + || true
-        exec setpriv --reuid "$RUN_AS" --regid "$(id -g "$RUN_AS")" --clear-groups redis-raft-server "$@"
-    fi
-    exec redis-raft-server "$@"
+data=${DATA_DIR:-/data} port=${PORT:-}
+if [ -n "${RAFT_STANDALONE:-}" ]; then
+    [ "$(umask)" != 0022 ] || umask 077
+    # The services of a compose file often share their variables, so PORT and DATA_DIR may be the application's. They
+    # count only if the node's address or files confirm them. Otherwise the data is in the working directory.
+    case ${RAFT_ADDR:-} in *":$port") ;; *) port= ;; esac
+    [ -e "$data/raft.meta" ] || data=$PWD
+fi
+
+as_user() { setpriv --reuid "$RUN_AS" --regid "$group" --clear-groups "$@"; }
+
+# Whether root is to become the user RUN_AS. It stays root without the capabilities for that, and if it was called as
+# redis-server, as from "sh -c", unless the node's files belong to that user.
+drops_privileges() {
+    [ -n "${RUN_AS:-}" ] && [ -z "${SKIP_DROP_PRIVS:-}" ] && [ "$(id -u)" = 0 ] || return 1
+    group=$(id -g "$RUN_AS") || exit 1
+    [ -z "$linked" ] || [ -n "$(find "$data/raft.meta" -user "$RUN_AS" 2>/dev/null)" ] || return 1
+    as_user true 2>/dev/null
 }
 
-# password_line OPTION VALUE FILE: prints a line of configuration, in hexadecimal so that no character needs quoting.
-password_line() {
+# A failure, as for a read-only mount, is no reason to stop: the server reports what it really needs.
+fix_permissions() {
+    [ "$data" = / ] || find "$data" ! -user "$RUN_AS" -exec chown -h "$RUN_AS" {} + || true
+    as_user test -w "$data" -a -x "$data" || chmod u+rwx "$data" || true
+    # The configuration is taken over only if it is unreadable, and alone in its directory.
+    if [ -f "$file" ] && ! as_user test -r "$file" && [ "$(ls -A "$(dirname "$file")")" = "${file##*/}" ]; then
+        { chown "$RUN_AS" "$(dirname "$file")" "$file" && chmod u+rX "$(dirname "$file")" "$file"; } || true
+    fi
+}
+
+run_server() {
+    drops_privileges || exec redis-raft-server "$@"
+    [ -n "${SKIP_FIX_PERMS:-}" ] || fix_permissions
+    set -- redis-raft-server "$@"
+    if setpriv --bounding-set=-all true 2>/dev/null; then set -- --bounding-set=-all "$@"; fi
+    exec setpriv --reuid "$RUN_AS" --regid "$group" --clear-groups --no-new-privs --inh-caps=-all "$@"
+}
+
+# config_line OPTION VALUE: prints a line of configuration, in hexadecimal so that no character needs quoting.
+config_line() { printf '%s "%s"\n' "$1" "$(printf %s "$2" | od -An -v -tx1 | tr -d ' \n' | sed 's/../\\x&/g')"; }
+
+password_line() { # option value file
     value=$2
     if [ -n "$3" ]; then
         # Without a byte-order mark and the line's end.
         value=$(LC_ALL=C sed "1s/^$(printf '\357\273\277')//" "$3" | tr -d '\r')
         [ -n "$value" ] || { echo "There is no password for $1 in $3." >&2; return 1; }
     fi
-    [ -n "$value" ] || return 0
-    printf '%s "%s"\n' "$1" "$(printf %s "$value" | od -An -v -tx1 | tr -d ' \n' | sed 's/../\\x&/g')"
+    [ -z "$value" ] || config_line "$1" "$value"
 }
 
 named=
-case "${1:-}" in
-    # redis-server: as in Redis's own image, and in stacks that were written for the RedisRaft module
-    redis-raft-server | redis-server) named=yes; shift ;;
+program=${1:-}
+case ${program#/usr/local/bin/} in
+    redis-raft-server | redis-server | valkey-server) named=yes; shift ;;
 esac
 
 case "${1:-} ${2:-}" in
@@ -83,19 +124,21 @@ case "$name" in
     *.*) export REDIS_RAFT_HOST="$name" ;;
 esac
 
-# Whether the configuration file, or one that it includes, may set this option.
-file_sets() { tr -d '\000' < "$file" | LC_ALL=C grep -aqiE "^[^#a-z]*($1|include)[[:space:]]"; }
-
-dir=$data
-if [ -z "$file" ]; then
-    set -- --protected-mode no "$@"
-elif [ -n "${RAFT_STANDALONE:-}" ]; then
-    # The file means what it did in Redis's image, whose working directory is /data too.
-    file_sets protected-mode || set -- --protected-mode no "$@"
-    if file_sets dir; then dir=; fi
+if [ -n "${RAFT_STANDALONE:-}" ]; then
+    # The server reads these before the configuration file, which therefore wins. No image sets another value than
+    # "yes", so that is the operator's choice.
+    REDIS_RAFT_DEFAULTS=$(printf 'raft.standalone yes\nprotected-mode no\n'; config_line dir "$data")
+    export REDIS_RAFT_DEFAULTS
+    [ "$RAFT_STANDALONE" = yes ] || set -- --raft.standalone "$RAFT_STANDALONE" "$@"
+    set -f
+    # shellcheck disable=SC2086
+    set -- "$@" ${VALKEY_EXTRA_FLAGS:-}
+    dir=
+else
+    [ -n "$file" ] || set -- --protected-mode no "$@"
+    dir=$data
 fi
-set -- ${file:+"$file"} ${dir:+--dir "$dir"} ${PORT:+--port "$PORT"} ${RAFT_ADDR:+--raft.addr "$RAFT_ADDR"} \
-    ${RAFT_STANDALONE:+--raft.standalone "$RAFT_STANDALONE"} "$@"
+set -- ${file:+"$file"} ${dir:+--dir "$dir"} ${port:+--port "$port"} ${RAFT_ADDR:+--raft.addr "$RAFT_ADDR"} "$@"
 
 # Passwords go through standard input, because every user of the machine can read a command line.
 clients=$(password_line requirepass "${REQUIREPASS:-}" "${REQUIREPASS_FILE:-}")

@@ -12,6 +12,8 @@ case "${1:-}" in
     alive | started | ready | can-stop) what=$1; shift ;;
     *) what=alive ;;
 esac
+# See entrypoint.sh.
+[ -z "${RAFT_STANDALONE:-}" ] || case ${RAFT_ADDR:-} in *":${PORT:-}") ;; *) PORT= ;; esac
 port=${1:-${PORT:-6379}}
 
 if [ "$what" = can-stop ]; then

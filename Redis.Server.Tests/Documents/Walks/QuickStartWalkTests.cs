@@ -50,7 +50,7 @@ internal sealed partial class QuickStartWalkTests
             Regex.Match(await File.ReadAllTextAsync(Path.Combine(deploy, "Dockerfile")), @"RAFT_STANDALONE=\w+").Value;
         using Machines machines = await Machines.StartAsync(3, i => $"10.0.0.{i}", i => [$"redis{i}"]);
         Task StartAsync(int machine, string command) => machines.LeaveRunningAsync(
-            machine, new Example($"env DATA_DIR=/var/lib/redis-raft {variable} {command}", ""));
+            machine, new Example($"env --chdir=/var/lib/redis-raft {variable} {command}", ""));
 
         await StartAsync(1, $"{CommandOf("services")} --dir /var/lib/redis-raft");
         await machines.ExpectAsync(1, "redis-cli SET count 1", "OK");
