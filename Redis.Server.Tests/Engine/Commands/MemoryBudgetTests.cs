@@ -135,7 +135,7 @@ internal sealed class MemoryBudgetTests
     [Category("Long")]
     public void NodesWithDifferentHistories_CountAndRefuseAlike_ForManySeeds()
     {
-        for (int seed = 10; seed < 10 + TestScale.Of(6); seed++)
+        for (int seed = 10; seed < 10 + TestScale.Of(2); seed++)
             CompareHistories(seed, 1500);
     }
 

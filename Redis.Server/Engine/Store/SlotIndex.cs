@@ -30,9 +30,6 @@ internal sealed class SlotIndex(KeyTable keys)
     /// <summary>Whether all keys are indexed.</summary>
     public bool IsComplete => _indexed == keys.Count;
 
-    /// <summary>The memory used by the index, in bytes.</summary>
-    public long MemoryBytes => (8L * KeySlot.Count) + (8L * ChunkSize * _chunks.Count);
-
     /// <summary>
     /// The number of keys in a slot once <see cref="IsComplete"/>, including expired ones not yet removed.
     /// </summary>
