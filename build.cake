@@ -68,96 +68,52 @@ Task("Benchmark")
     .IsDependentOn("Build")
     .Does(() => Benchmarks($"--filter {Argument("filter", "*")} --artifacts {artifacts}/benchmarks"));
 
-Task("Allocations")
-    .Description("Runs the microbenchmarks briefly, and fails if one crashes or allocates more than benchmarks/allocations.json; --record rewrites that file.")
+// A target that runs one command of the benchmark program, and forwards the listed options.
+void BenchmarkTask(string name, string command, string[] options, string description) => Task(name)
+    .Description(description)
     .IsDependentOn("Build")
-    .Does(() => Benchmarks($"allocations {PassedOn("record")}"));
+    .Does(() => Benchmarks($"{command} {PassedOn(options)}"));
 
-Task("ClusterBenchmark")
-    .Description("Measures three nodes against one fsyncing redis-server; --rounds=N, --quick, --wide, --tls, --open-loop, --baseline=SERVER, --etcd=PROGRAM, --recorded=FILE, --output=FILE; --draw=FILE draws the chart of earlier figures.")
-    .IsDependentOn("Build")
-    .Does(() => Benchmarks($"cluster {PassedOn("rounds", "quick", "wide", "tls", "open-loop", "baseline", "etcd", "recorded", "only", "output", "draw")}"));
-
-Task("RoundTrips")
-    .Description("Measures latency in round trips between nodes, beside etcd if it is installed; --link=MILLISECONDS, --nodes=5, --only=NAME, --quick, --etcd=PROGRAM, --server=SERVER.")
-    .IsDependentOn("Build")
-    .Does(() => Benchmarks($"round-trips {PassedOn("link", "nodes", "only", "quick", "etcd", "server")}"));
-
-Task("Workloads")
-    .Description("Measures the leader's processor time for scripts and common commands against redis-server; --rounds=N, --only=NAME, --quick, --baseline=SERVER, --server=SERVER.")
-    .IsDependentOn("Build")
-    .Does(() => Benchmarks($"workloads {PassedOn("rounds", "only", "quick", "baseline", "server")}"));
-
-Task("TokenBenchmark")
-    .Description("Measures how much longer writes take with a token (RAFT.ONCE); --rounds=N, --quick, --only=NAME.")
-    .IsDependentOn("Build")
-    .Does(() => Benchmarks($"tokens {PassedOn("rounds", "quick", "only")}"));
-
-Task("SubscriptionBenchmark")
-    .Description("Measures how long 10,000 subscriptions take to come and go; --rounds=N.")
-    .IsDependentOn("Build")
-    .Does(() => Benchmarks($"subscriptions {PassedOn("rounds")}"));
-
-Task("Budget")
-    .Description("Measures what one SET and one GET cost each process: processor time, system calls, allocations, bytes; --quick, --only=NAME.")
-    .IsDependentOn("Build")
-    .Does(() => Benchmarks($"budget {PassedOn("only", "quick")}"));
-
-Task("SocketBenchmark")
-    .Description("Compares the epoll loop with System.IO.Pipelines by processor time per request; --quick, --rounds=N, --only=NAME, --baseline=SERVER.")
-    .IsDependentOn("Build")
-    .Does(() => Benchmarks($"sockets {PassedOn("only", "quick", "rounds", "baseline")}"));
-
-Task("Endurance")
-    .Description("Measures the memory and GC pauses of three nodes under a mixed load; --minutes=N (60), --rate=N, --output=FILE.")
-    .IsDependentOn("Build")
-    .Does(() => Benchmarks($"endurance {PassedOn("minutes", "rate", "output")}"));
-
-Task("Growth")
-    .Description("Measures how throughput changes with nodes, clients, pipeline, value bytes and keys, beside redis-server; --only=NAME, --rounds=N, --output=DIR.")
-    .IsDependentOn("Build")
-    .Does(() => Benchmarks($"growth {PassedOn("only", "rounds", "output")}"));
-
-Task("EmbeddedBenchmark")
-    .Description("Measures the pauses of programs with a RaftNode under load, while they save snapshots and when the leader is killed; --values=N, --length=BYTES, --rate=N, --rounds=N, --election-timeout=MILLISECONDS, --in-place=false.")
-    .IsDependentOn("Build")
-    .Does(() => Benchmarks($"embedded {PassedOn("values", "length", "rate", "rounds", "election-timeout", "in-place")}"));
+BenchmarkTask("Allocations", "allocations", ["record"],
+    "Runs the microbenchmarks briefly, and fails if one crashes or allocates more than benchmarks/allocations.json; --record rewrites that file.");
+BenchmarkTask("ClusterBenchmark", "cluster", ["rounds", "quick", "wide", "tls", "open-loop", "baseline", "etcd", "recorded", "only", "output", "draw"],
+    "Measures three nodes against one fsyncing redis-server; --rounds=N, --quick, --wide, --tls, --open-loop, --baseline=SERVER, --etcd=PROGRAM, --recorded=FILE, --output=FILE; --draw=FILE draws the chart of earlier figures.");
+BenchmarkTask("RoundTrips", "round-trips", ["link", "nodes", "only", "quick", "etcd", "server"],
+    "Measures latency in round trips between nodes, beside etcd if it is installed; --link=MILLISECONDS, --nodes=5, --only=NAME, --quick, --etcd=PROGRAM, --server=SERVER.");
+BenchmarkTask("Workloads", "workloads", ["rounds", "only", "quick", "baseline", "server"],
+    "Measures the leader's processor time for scripts and common commands against redis-server; --rounds=N, --only=NAME, --quick, --baseline=SERVER, --server=SERVER.");
+BenchmarkTask("TokenBenchmark", "tokens", ["rounds", "quick", "only"],
+    "Measures how much longer writes take with a token (RAFT.ONCE); --rounds=N, --quick, --only=NAME.");
+BenchmarkTask("SubscriptionBenchmark", "subscriptions", ["rounds"],
+    "Measures how long 10,000 subscriptions take to come and go; --rounds=N.");
+BenchmarkTask("Budget", "budget", ["only", "quick"],
+    "Measures what one SET and one GET cost each process: processor time, system calls, allocations, bytes; --quick, --only=NAME.");
+BenchmarkTask("SocketBenchmark", "sockets", ["only", "quick", "rounds", "baseline"],
+    "Compares the epoll loop with System.IO.Pipelines by processor time per request; --quick, --rounds=N, --only=NAME, --baseline=SERVER.");
+BenchmarkTask("Endurance", "endurance", ["minutes", "rate", "output"],
+    "Measures the memory and GC pauses of three nodes under a mixed load; --minutes=N (60), --rate=N, --output=FILE.");
+BenchmarkTask("Growth", "growth", ["only", "rounds", "output"],
+    "Measures how throughput changes with nodes, clients, pipeline, value bytes and keys, beside redis-server; --only=NAME, --rounds=N, --output=DIR.");
+BenchmarkTask("EmbeddedBenchmark", "embedded", ["values", "length", "rate", "rounds", "election-timeout", "in-place"],
+    "Measures the pauses of programs with a RaftNode under load, while they save snapshots and when the leader is killed; --values=N, --length=BYTES, --rate=N, --rounds=N, --election-timeout=MILLISECONDS, --in-place=false.");
+BenchmarkTask("StorageBenchmark", "storage", ["keys", "rounds"],
+    "Measures snapshots under load, restarts and memory on three nodes; --keys=N, --rounds=N.");
+BenchmarkTask("LargeData", "large-data", ["gigabytes", "only"],
+    "Compares memory, pauses and bytes written with redis-server on large data; --gigabytes=N, --only=NAME.");
+BenchmarkTask("LargeCluster", "large-cluster", ["gigabytes"],
+    "Takes three large nodes through failover, catch-up, backup, expiry and a join; --gigabytes=N.");
+BenchmarkTask("EvictionBenchmark", "eviction", ["seconds", "rounds"],
+    "Compares the hit rates of LRU and LFU with redis-server's, and writes at maxmemory with those below it; --seconds=N, --rounds=N.");
+BenchmarkTask("MemoryBenchmark", "memory", ["only", "keys", "wait"],
+    "Measures the memory used by a million small values in one node and in redis-server; --only=NAME, --keys=N, --wait=SECONDS.");
+BenchmarkTask("StreamBenchmark", "streams", ["rounds", "requests", "entries"],
+    "Measures streams beside SET on three nodes, and the middle of a long stream; --rounds=N, --requests=N, --entries=N.");
 
 Task("LibraryBenchmark")
     .Description("Compares RaftNode with other Raft libraries, on Linux; --libraries=raft,dotnext,kommander, --rounds=N, --only=LOAD, --failover, --groups, --output=FILE; --verify checks with strace that writes wait for a follower's disk.")
     .Does(() => DotNetRun("benchmarks/LibraryBenchmark/LibraryBenchmark.csproj",
         PassedOn("libraries", "rounds", "milliseconds", "only", "failover", "groups", "verify", "output"),
         new DotNetRunSettings { Configuration = configuration }));
-
-Task("StorageBenchmark")
-    .Description("Measures snapshots under load, restarts and memory on three nodes; --keys=N, --rounds=N.")
-    .IsDependentOn("Build")
-    .Does(() => Benchmarks($"storage {PassedOn("keys", "rounds")}"));
-
-Task("LargeData")
-    .Description("Compares memory, pauses and bytes written with redis-server on large data; --gigabytes=N, --only=NAME.")
-    .IsDependentOn("Build")
-    .Does(() => Benchmarks($"large-data {PassedOn("gigabytes", "only")}"));
-
-Task("LargeCluster")
-    .Description("Takes three large nodes through failover, catch-up, backup, expiry and a join; --gigabytes=N.")
-    .IsDependentOn("Build")
-    .Does(() => Benchmarks($"large-cluster {PassedOn("gigabytes")}"));
-
-Task("EvictionBenchmark")
-    .Description("Compares the hit rates of LRU and LFU with redis-server's, and writes at maxmemory with those below it; --seconds=N, --rounds=N.")
-    .IsDependentOn("Build")
-    .Does(() => Benchmarks($"eviction {PassedOn("seconds", "rounds")}"));
-
-Task("MemoryBenchmark")
-    .Description("Measures the memory used by a million small values in one node and in redis-server; --only=NAME, --keys=N, --wait=SECONDS.")
-    .IsDependentOn("Build")
-    .Does(() => Benchmarks($"memory {PassedOn("only", "keys", "wait")}"));
-
-Task("StreamBenchmark")
-    .Description("Measures streams beside SET on three nodes, and the middle of a long stream; --rounds=N, --requests=N, --entries=N.")
-    .IsDependentOn("Build")
-    .Does(() => Benchmarks($"streams {PassedOn("rounds", "requests", "entries")}"));
 
 Task("KillLoop")
     .Description("Kills one node after the other with -9 under load with snapshots, --rounds=N (100) times; --replica: kills, every 30 seconds, the leader of a cluster that feeds a redis-server, for --minutes=N (60).")

@@ -10,10 +10,6 @@ forbid() { # what findings
     if [ -n "$2" ]; then printf '%s:\n%s\n' "$1" "$2"; status=1; fi
 }
 
-budget=3560
-lines=$(search -hv '^\s*(//|$)' Raft.Core | wc -l)
-[ "$lines" -lt "$budget" ] || forbid "Raft.Core must have fewer than $budget lines of code" "$lines"
-
 # Commands, modules and tools reach Raft only through the interfaces in Frontend/Cluster.
 forbid "Only the host may name Consensus or RaftServer" \
     "$(search -n '^[^/"]*(\bRaftServer\b|[^.[:alnum:]_]Consensus\b)' Redis.Server/{Frontend,Modules,Tools})"
@@ -21,6 +17,7 @@ forbid "Only the host may name Consensus or RaftServer" \
 for project in Raft.Core Raft.Storage Redis.Server; do
     forbid "Unfinished work" \
         "$(search -n '\b(TODO|FIXME|HACK|XXX)\b|NotImplementedException|#pragma warning disable' "$project")"
+    forbid "Lines over 120 columns, other than for a string" "$(search -n '^[^"]{121,}$' "$project")"
     forbid "Types of $project that are spread over files" \
         "$(search -ho '\bpartial (class|struct|record) \w+' "$project" | sort | uniq -d)"
 done

@@ -168,7 +168,7 @@ internal sealed partial class CommandLineExampleTests
         return unknown is null ? null : $"there is no option {unknown}";
     }
 
-    [GeneratedRegex("Task\\(\"(\\w+)\"\\)")]
+    [GeneratedRegex("Task\\(\"(\\w+)\"")]
     private static partial Regex Target();
 
     [GeneratedRegex(@"--target=(\w+)")]
