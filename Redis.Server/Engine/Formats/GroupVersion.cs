@@ -60,12 +60,6 @@ internal static class GroupVersion
     /// <summary>The length of the results that a script builds is limited.</summary>
     public const int ScriptResultLimit = 2;
 
-    /// <summary>
-    /// Scripts run in a metered Lua state: work is charged by what it costs, and garbage is collected at the same
-    /// points on all nodes. Their default limit is higher, and math.randomseed starts Redis's sequence.
-    /// </summary>
-    public const int ScriptCosts = 6;
-
     /// <summary>An entry can refuse a blocked command whose user has lost permission.</summary>
     public const int RefusedWaiters = 2;
 
@@ -137,15 +131,6 @@ internal static class GroupVersion
     /// </summary>
     public const int ProposalIds = 3;
 
-    /// <summary>A connection's consecutive writes share an entry (<see cref="Entries.PipelinePayload"/>).</summary>
-    public const int Pipelines = 5;
-
-    /// <summary>
-    /// Entries can be skipped (<see cref="Entries.EntryPayload.Skip"/>). All members must have announced this version,
-    /// but the group need not have reached it.
-    /// </summary>
-    public const int Skips = 6;
-
     /// <summary>
     /// Behavior that was corrected to match Redis 8.8 and Valkey 9.1: ACL rules for commands that this server lacks,
     /// options after FIELDS, HRANDFIELD, the lag of consumer groups, XADD IDMP and its replication, cjson's array
@@ -160,9 +145,6 @@ internal static class GroupVersion
     /// </summary>
     public const int OrderedMetadata = 4;
 
-    /// <summary>A group also counts as joining if it drops its last, migrating slots and imports others.</summary>
-    public const int FencedReturns = 5;
-
     /// <summary>
     /// Stricter RAFT.ONCE. The hash that detects a reused token covers all bytes of the request, and the user who runs
     /// a script. A script's error reply is stored if the script called any write command. Lowering once-retention also
@@ -174,12 +156,6 @@ internal static class GroupVersion
     /// Keys that follow option keywords are found by parsing the options (<see cref="Commands.Command.KeyParser"/>).
     /// </summary>
     public const int ParsedKeys = 4;
-
-    /// <summary>Memory is judged when an entry is applied (<see cref="Commands.MemoryBudget"/>).</summary>
-    public const int MemoryBudget = 6;
-
-    /// <summary>The leader evicts keys (<see cref="Entries.EvictionPayload"/>), and nodes share their reads.</summary>
-    public const int Eviction = 6;
 
     /// <summary>A write to a hash removes a bounded number of its expired fields.</summary>
     public const int BoundedFieldExpiry = 4;
@@ -211,14 +187,20 @@ internal static class GroupVersion
     /// <summary>The entry of a transaction carries its watched keys (<see cref="ReplicatedWatches"/>).</summary>
     public const int ReplicatedWatches = 4;
 
-    /// <summary>Watched keys are compared with the latest changes (<see cref="Store.RecentChanges"/>).</summary>
-    public const int RecentChanges = 5;
-
     /// <summary>Entries carry the user who sent the request, so that permissions are checked in log order.</summary>
     public const int OrderedRights = 4;
 
     /// <summary>Members exchange digests of their state (<see cref="Store.DigestView"/>).</summary>
     public const int Digests = 4;
+
+    /// <summary>A connection's consecutive writes share an entry (<see cref="Entries.PipelinePayload"/>).</summary>
+    public const int Pipelines = 5;
+
+    /// <summary>A group also counts as joining if it drops its last, migrating slots and imports others.</summary>
+    public const int FencedReturns = 5;
+
+    /// <summary>Watched keys are compared with the latest changes (<see cref="Store.RecentChanges"/>).</summary>
+    public const int RecentChanges = 5;
 
     /// <summary>The leader completes a full sync only after it has loaded the copy itself.</summary>
     public const int CheckedFullSyncs = 5;
@@ -230,7 +212,8 @@ internal static class GroupVersion
     public const int PermissionQueryArity = 5;
 
     /// <summary>
-    /// The same holds for OBJECT ENCODING and REFCOUNT, because a snapshot does not keep the encoding of a string.
+    /// <see cref="AgreedLocalReplies"/> covers OBJECT ENCODING and REFCOUNT too, because a snapshot does not keep the
+    /// encoding of a string.
     /// </summary>
     public const int AgreedEncodings = 5;
 
@@ -249,9 +232,6 @@ internal static class GroupVersion
     /// <summary>The options that decide what applications see have one value in the group.</summary>
     public const int GroupOptions = 5;
 
-    /// <summary>The last change of such an option wins, also if it is an edit or comes with a backup.</summary>
-    public const int OptionChanges = 6;
-
     /// <summary>A gap that the leader finds in the archive's files is recorded (RAFT.BACKUP MISSING).</summary>
     public const int ArchiveInspection = 5;
 
@@ -263,6 +243,27 @@ internal static class GroupVersion
     /// the entry that raises the version, and a field in snapshots. Both are written for it, and never read.
     /// </summary>
     public const int ScriptShortcuts = 5;
+
+    /// <summary>
+    /// Scripts run in a metered Lua state: work is charged by what it costs, and garbage is collected at the same
+    /// points on all nodes. Their default limit is higher, and math.randomseed starts Redis's sequence.
+    /// </summary>
+    public const int ScriptCosts = 6;
+
+    /// <summary>
+    /// Entries can be skipped (<see cref="Entries.EntryPayload.Skip"/>). All members must have announced this version,
+    /// but the group need not have reached it.
+    /// </summary>
+    public const int Skips = 6;
+
+    /// <summary>Memory is judged when an entry is applied (<see cref="Commands.MemoryBudget"/>).</summary>
+    public const int MemoryBudget = 6;
+
+    /// <summary>The leader evicts keys (<see cref="Entries.EvictionPayload"/>), and nodes share their reads.</summary>
+    public const int Eviction = 6;
+
+    /// <summary>The last change of such an option wins, also if it is an edit or comes with a backup.</summary>
+    public const int OptionChanges = 6;
 
     /// <summary>The highest version that this release (0.5.0) supports.</summary>
     public const int Newest = 6;
