@@ -4,7 +4,7 @@ namespace Raft.Core;
 /// The follower's side of AppendEntries (Raft paper, figure 2). An entry is acknowledged only once it is durable. The
 /// leader's commit index is adopted only as far as this log is verified to match the leader's.
 /// </summary>
-internal sealed class FollowerAppend(RaftState state)
+internal sealed class FollowerAppend(RaftState state, long runId)
 {
     // The term to which the following fields belong. They are reset in a new term.
     private long _term;
@@ -21,6 +21,9 @@ internal sealed class FollowerAppend(RaftState state)
 
     // Whether an acknowledgement waits for the log to be synced.
     private bool _isReplyPending;
+
+    /// <summary>Without lease reads, this server votes as soon as the leader's connection closes.</summary>
+    private TimeSpan Lease => state.Options.LeaseReads ? state.Options.ElectionTimeout : TimeSpan.Zero;
 
     public void Receive(int from, in AppendRequest request)
     {
@@ -140,9 +143,12 @@ internal sealed class FollowerAppend(RaftState state)
             new AppendReply(state.Term, Success: true, _acknowledged, EntryId.None, _round, state.StoreId)
             {
                 IsQuiet = state.QuietFor > TimeSpan.Zero,
+                Lease = Lease,
+                RunId = runId,
             });
     }
 
     private void Reject(int to, long previous, EntryId hint) =>
-        state.Callbacks.Send(to, new AppendReply(state.Term, Success: false, previous, hint, Round, state.StoreId));
+        state.Callbacks.Send(
+            to, new AppendReply(state.Term, Success: false, previous, hint, Round, state.StoreId) { Lease = Lease });
 }

@@ -4,7 +4,7 @@ namespace Raft.Core;
 /// The rules by which a follower commits before its leader. If the two form a majority, the leader announces what it
 /// has synced, and the follower commits that once it has synced it too. This is the leader's own commit rule, evaluated
 /// one message earlier. A client may then have seen any announced entry, so every read index covers
-/// <see cref="Leadership.Announced"/>.
+/// <see cref="Leadership.Announced"/>, until the followers have reported that they are not ahead.
 /// </summary>
 internal static class FollowerCommit
 {
@@ -20,7 +20,27 @@ internal static class FollowerCommit
         Leadership leadership = state.Leadership!;
         peer.Announced = IndexFor(state, peer, last);
         leadership.Announced = Math.Max(leadership.Announced, peer.Announced);
+        peer.HighestAnnounced = Math.Max(peer.HighestAnnounced, peer.Announced);
         return peer.Announced;
+    }
+
+    /// <summary>
+    /// On the leader: whether the commit index covers all that any member had committed when a round began. A read
+    /// that arrived before then need not wait for announced entries, which may be on a slow link or disk.
+    /// </summary>
+    public static bool IsCommitIndexCurrent(RaftState state, long round)
+    {
+        // A pending change of the members may have removed a peer that got an announcement.
+        if (state.Committed < Math.Max(state.Leadership!.FirstIndex, state.Configurations.LatestIndex))
+            return false;
+
+        foreach (Peer peer in state.Leadership.Peers)
+        {
+            if (peer.MayHaveCommittedBeyond(state.Committed, round))
+                return false;
+        }
+
+        return true;
     }
 
     /// <summary>On a follower: commits what is durable both here and on the leader.</summary>

@@ -8,8 +8,9 @@ namespace Raft.Core;
 /// </summary>
 internal sealed class FollowerReads(RaftState state)
 {
-    // Batches of reads that have their read index: the batch's highest read id, and the index that it waits for.
-    private readonly RingBuffer<(long ReadId, long Index)> _confirmed = new();
+    // Batches of reads that have their read index: the batch's highest read id, the index that it waits for, and the
+    // request that was answered.
+    private readonly RingBuffer<(long ReadId, long Index, long RequestId)> _confirmed = new();
 
     // The unanswered requests, oldest first: each one's id, and the highest read id that it covers.
     private readonly RingBuffer<(long Id, long ReadId)> _requests = new();
@@ -34,6 +35,9 @@ internal sealed class FollowerReads(RaftState state)
 
     /// <summary>The depth of the link to the leader (see <see cref="Pipelining"/>).</summary>
     public int Depth { get; set; }
+
+    /// <summary>The id of the next request. It is positive, and differs between the runs of a server.</summary>
+    public long NextRequestId => _requestId + 1;
 
     private bool HasPending => _lastRegistered > _lastConfirmed || _confirmed.Count > 0;
 
@@ -89,9 +93,12 @@ internal sealed class FollowerReads(RaftState state)
             while (_requests.Count > 0 && _requests[0].Id <= reply.ReadId)
                 _lastConfirmed = _requests.Take().ReadId;
 
-            _confirmed.Add((_lastConfirmed, reply.Index));
+            _confirmed.Add((_lastConfirmed, reply.Index, reply.ReadId));
             RequestReadIndex();
         }
+
+        if (reply.ReadId <= _requestId && from == state.Leader && reply.Term == state.Term && reply.Index >= 0)
+            LowerIndexes(reply);
     }
 
     /// <summary>Releases the reads whose read index has been passed to the state machine.</summary>
@@ -112,6 +119,13 @@ internal sealed class FollowerReads(RaftState state)
         Depth = 0;
         _lastSent = _lastConfirmed = _lastRegistered;
         return any;
+    }
+
+    /// <summary>The leader replies again if it finds that the reads need not wait for announced entries.</summary>
+    private void LowerIndexes(in ReadIndexReply reply)
+    {
+        for (int i = 0; i < _confirmed.Count && _confirmed[i].RequestId <= reply.ReadId; i++)
+            _confirmed[i].Index = Math.Min(_confirmed[i].Index, reply.Index);
     }
 
     private void Send()

@@ -13,8 +13,12 @@ internal sealed class LeaderReads(RaftState state)
     private readonly RingBuffer<Batch> _local = new();
     private readonly RingBuffer<Batch> _remote = new();
 
+    // Followers' reads that were given an announced index. A round may show that the commit index is enough for them.
+    private readonly RingBuffer<Batch> _provisional = new();
+
     /// <summary>Whether to begin a round now: reads want one, and need not wait for an earlier one.</summary>
-    public bool NeedsRound => (IsWaiting(_local) || IsWaiting(_remote)) && state.Leadership is { MayBeginRound: true };
+    public bool NeedsRound => (IsWaiting(_local) || IsWaiting(_remote) || IsWaiting(_provisional))
+        && state.Leadership is { MayBeginRound: true };
 
     /// <summary>Registers this server's own reads, with ids up to <paramref name="readId"/>.</summary>
     public void Register(long readId)
@@ -65,6 +69,8 @@ internal sealed class LeaderReads(RaftState state)
             // leader together are a majority. So no later leader can have committed anything before those reads, and no
             // heartbeat round is needed.
             Reply(batch);
+            if (leadership.Announced > state.Committed)
+                _provisional.Add(batch);
         }
         else
         {
@@ -77,6 +83,7 @@ internal sealed class LeaderReads(RaftState state)
     {
         Join(_local, round);
         Join(_remote, round);
+        Join(_provisional, round);
     }
 
     /// <summary>Answers the followers whose reads are confirmed.</summary>
@@ -84,6 +91,16 @@ internal sealed class LeaderReads(RaftState state)
     {
         while (_remote.Count > 0 && _remote[0].Round <= state.Leadership!.ConfirmedRound)
             Reply(_remote.Take());
+
+        while (_provisional.Count > 0 && IndexOf(_provisional[0]) <= state.Committed)
+        {
+            Batch batch = _provisional.Take();
+            if (batch.Index > state.Committed)
+            {
+                state.Callbacks.Send(batch.NodeId, new ReadIndexReply(state.Term, batch.ReadId, state.Committed));
+                state.Leadership!.Find(batch.NodeId)?.AwaitsCommitIndex = true;
+            }
+        }
     }
 
     /// <summary>
@@ -92,7 +109,7 @@ internal sealed class LeaderReads(RaftState state)
     public void Release()
     {
         while (_local.Count > 0 && _local[0].Round <= state.Leadership!.ConfirmedRound
-            && _local[0].Index <= state.Delivered)
+            && IndexOf(_local[0]) <= state.Delivered)
         {
             state.Callbacks.ReadReady(_local.Take().ReadId);
         }
@@ -119,8 +136,14 @@ internal sealed class LeaderReads(RaftState state)
         bool any = _local.Count > 0;
         _local.Clear();
         _remote.Clear();
+        _provisional.Clear();
         return any;
     }
+
+    /// <summary>The read index, without the announced entries that no follower had committed.</summary>
+    private long IndexOf(in Batch batch) =>
+        batch.Index > state.Committed && FollowerCommit.IsCommitIndexCurrent(state, batch.NextRound)
+            ? state.Committed : batch.Index;
 
     private void Reply(in Batch batch)
     {
@@ -148,19 +171,21 @@ internal sealed class LeaderReads(RaftState state)
         leadership.Reads++;
         long index = Math.Max(state.Committed, leadership.FirstIndex);
         // A follower may already have committed the announced entries, and answered its clients.
-        return new Batch(nodeId, readId, Math.Max(index, leadership.Announced), state.Log.Last.Index, NoRoundYet);
+        return new Batch(
+            nodeId, readId, Math.Max(index, leadership.Announced), state.Log.Last.Index, NoRoundYet,
+            leadership.Round + 1);
     }
 
     /// <summary>
     /// Whether the lease is valid (thesis, section 6.4.1). After a majority has answered a round, those voters grant no
-    /// vote for an election timeout, counted from the start of the round. No other leader can be elected during that
-    /// time, unless this leader starts a leadership transfer.
+    /// vote for their own election timeouts, counted from the start of the round. No other leader can be elected during
+    /// that time, unless this leader starts a leadership transfer.
     /// </summary>
     private bool HasLease(Leadership leadership) =>
         state.Options.LeaseReads
         && !leadership.LeaseRevoked
         && leadership.ConfirmedRoundBegan is { } began
-        && state.Now - began < state.Options.ElectionTimeout - state.Options.LeaseMargin;
+        && state.Now - began < leadership.LeaseDuration(state.Options.ElectionTimeout) - state.Options.LeaseMargin;
 
     /// <summary>Reads that share a read index and a round.</summary>
     /// <param name="NodeId">The server that requested them.</param>
@@ -168,5 +193,7 @@ internal sealed class LeaderReads(RaftState state)
     /// <param name="Index">The read index.</param>
     /// <param name="LastProposed">The last entry of the log when they were requested.</param>
     /// <param name="Round">The round that confirms them.</param>
-    private readonly record struct Batch(int NodeId, long ReadId, long Index, long LastProposed, long Round);
+    /// <param name="NextRound">The first round that begins after their arrival.</param>
+    private readonly record struct Batch(
+        int NodeId, long ReadId, long Index, long LastProposed, long Round, long NextRound);
 }

@@ -98,6 +98,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         if (Leadership.Find(from) is not { } peer || !AcceptReply(peer, reply.Term, reply.Round, reply.StoreId))
             return;
 
+        peer.OnReport(reply);
         if (reply.Success)
             OnAcknowledged(peer, reply.Match, reply.Round);
         else
@@ -186,6 +187,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         foreach (Peer peer in Leadership.Peers)
         {
             if (peer.SentCommitIndex < peer.ReadIndex && peer.ReadIndex <= state.Committed)
+                SendCommitIndex(peer);
+            else if (peer.AwaitsCommitIndex)
                 SendCommitIndex(peer);
         }
     }

@@ -212,6 +212,15 @@ internal sealed class Leadership
         ConfirmedRound > 0 && Round - ConfirmedRound < RememberedRounds
             ? _roundBegan[ConfirmedRound % RememberedRounds] : null;
 
+    /// <summary>For how long after the confirmed round began a majority has promised to elect nobody else.</summary>
+    public TimeSpan LeaseDuration(TimeSpan own)
+    {
+        foreach (Peer peer in _peers)
+            peer.Lease = peer.Lease.Round < ConfirmedRound ? default : peer.Lease;
+
+        return new TimeSpan(Math.Min(own.Ticks, QuorumValue(own.Ticks, static peer => peer.Lease.Duration.Ticks)));
+    }
+
     /// <summary>The highest index that is durable on a majority of the voters, which may include the leader.</summary>
     public long QuorumMatch(long ownSynced) => QuorumValue(ownSynced, static peer => peer.Match);
 

@@ -70,6 +70,18 @@ public readonly record struct AppendReply(long Term, bool Success, long Match, E
 {
     /// <summary>Whether the follower accepts <see cref="AppendRequest.QuietFor"/>. Set only on success.</summary>
     public bool IsQuiet { get; init; }
+
+    /// <summary>
+    /// For how long after receiving <see cref="Round"/> the follower helps to elect no other leader, or zero if it
+    /// makes no such promise. If a transport omits it, <see cref="RaftOptions.LeaseReads"/> saves no round.
+    /// </summary>
+    public TimeSpan Lease { get; init; }
+
+    /// <summary>
+    /// A random number that changes when the follower restarts, or 0. If a transport omits it, a read waits until all
+    /// entries of <see cref="AppendRequest.Announced"/> are committed.
+    /// </summary>
+    public long RunId { get; init; }
 }
 
 /// <summary>Identifies a snapshot by content: equal ids mean equal bytes, whichever server sends them.</summary>

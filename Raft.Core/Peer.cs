@@ -31,6 +31,12 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     // The round in which the peer was asked to quiesce; 0 if it was not asked.
     private long _quiescenceRound;
 
+    // The run of the peer that acknowledged last, the latest round in an acknowledgement that named its run, and the
+    // highest announcement that another run may have received.
+    private long _runId;
+    private long _reportedRound;
+    private long _announcedToEarlierRun;
+
     public int Id { get; } = member.Id;
 
     public bool IsVoter { get; private set; } = member.IsVoter;
@@ -118,6 +124,12 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// <summary>The <see cref="AppendRequest.Announced"/> of the last request to the peer.</summary>
     public long Announced { get; set; }
 
+    /// <summary>The highest index that the peer was allowed to commit in this term.</summary>
+    public long HighestAnnounced { get; set; }
+
+    /// <summary>The latest round that the peer answered with an <see cref="AppendReply"/>, and its promise.</summary>
+    public (long Round, TimeSpan Duration) Lease { get; set; }
+
     /// <summary>The number of unacknowledged requests that carry entries.</summary>
     public int InFlight => _inFlight.Count;
 
@@ -178,6 +190,29 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
         IsDisconnected = false;
         AnsweredRound = Math.Max(AnsweredRound, round);
     }
+
+    /// <summary>Records what a reply says about the peer's lease and its early commits.</summary>
+    public void OnReport(in AppendReply reply)
+    {
+        if (reply.Round >= Lease.Round)
+            Lease = (reply.Round, reply.Lease);
+
+        if (!reply.Success || reply.RunId == 0)
+            return;
+
+        if (reply.RunId != _runId)
+            (_runId, _announcedToEarlierRun) = (reply.RunId, HighestAnnounced);
+
+        _reportedRound = Math.Max(_reportedRound, reply.Round);
+    }
+
+    /// <summary>
+    /// Whether the peer may have committed beyond the leader's commit index before a round began. An acknowledgement in
+    /// that round disproves it, because it covers all that its sender has committed early. A restarted peer, however,
+    /// has forgotten what it committed.
+    /// </summary>
+    public bool MayHaveCommittedBeyond(long committed, long round) =>
+        (_reportedRound >= round ? _announcedToEarlierRun : HighestAnnounced) > committed;
 
     public void Disconnect()
     {

@@ -111,9 +111,10 @@ public sealed record RaftOptions
     /// <summary>
     /// Lets the leader serve reads without a heartbeat round while it holds a lease (thesis, section 6.4.1). The leader
     /// gets the lease when a majority answers a round. Counted from the start of that round, the lease lasts for the
-    /// election timeout minus <see cref="LeaseMargin"/>. All servers must agree on this option and on the election
-    /// timeout. The host must call <see cref="RaftServer.Periodic"/> between receiving a read and requesting it. Reads
-    /// can be stale if clocks drift by more than the margin. Default false.
+    /// shortest election timeout of that majority minus <see cref="LeaseMargin"/>. A server without this option grants
+    /// no lease. To turn it off or to lower the election timeout, stop the server for its previous election timeout.
+    /// The host must call <see cref="RaftServer.Periodic"/> between receiving a read and requesting it. Reads can be
+    /// stale if clocks drift by more than the margin. Default false.
     /// </summary>
     public bool LeaseReads { get; init; }
 

@@ -56,10 +56,10 @@ public sealed class RaftServer
         _state = new RaftState(nodeId, options, log, callbacks, random, restart);
         _election = new Election(_state);
         _replication = new LeaderReplication(_state, new SnapshotSender(_state), new WitnessReplication(_state));
-        _append = new FollowerAppend(_state);
+        _followerReads = new FollowerReads(_state);
+        _append = new FollowerAppend(_state, runId: _followerReads.NextRequestId);
         _snapshots = new SnapshotReceiver(_state, _append);
         _leaderReads = new LeaderReads(_state);
-        _followerReads = new FollowerReads(_state);
         _feed = new StateMachineFeed(_state, _leaderReads, _followerReads);
         _membership = new Membership(_state);
         _transfer = new LeadershipTransfer(_state);

@@ -5,6 +5,8 @@ namespace Raft.Core.Tests.Core;
 /// <summary>What a leader announces, and what a follower commits because of it.</summary>
 public sealed class AnnouncementTests
 {
+    private const long Run = 7;
+
     private static readonly AppendRequest Announcement =
         new(2, 2, new EntryId(1, 1), 1, 0, new[] { LoneServer.Entry(2, 2) }) { Announced = 2 };
 
@@ -72,7 +74,35 @@ public sealed class AnnouncementTests
         leader.Server.Receive(3, new ReadIndexRequest(2, 1));
 
         Assert.That(leader.Sent.OfType<ReadIndexReply>().Single().Index, Is.EqualTo(3));
-        Assert.That(leader.Take<AppendRequest>().Single().Announced, Is.EqualTo(3));
+        Assert.That(leader.Take<AppendRequest>().Select(request => request.Announced), Is.EqualTo([3, 3]));
+    }
+
+    [TestCase(2, Run, true, TestName = "The follower with the announcement lacks the entry")]
+    [TestCase(3, Run, false, TestName = "Another follower lacks the entry")]
+    [TestCase(2, Run + 1, false, TestName = "The follower has restarted since the announcement")]
+    [TestCase(2, 0, false, TestName = "The follower has an earlier release")]
+    public void ARead_WaitsOnlyForWhatAFollowerMayHaveCommitted(int from, long run, bool isReleased)
+    {
+        LoneServer leader = SyncProposal(isForwarded: true);
+        leader.Server.RequestRead(1);
+        leader.Server.Replicate();
+        long round = leader.Take<AppendRequest>()[^1].Round;
+        leader.Server.Receive(from, new AppendReply(2, true, 2, default, round, from) { RunId = run });
+
+        Assert.That(leader.ReadsReady, Is.EqualTo(isReleased ? 1 : 0));
+    }
+
+    [Test]
+    public void AFollowersRead_GetsALowerIndex_OnceNoFollowerIsAhead()
+    {
+        LoneServer leader = SyncProposal(isForwarded: true);
+        leader.Server.Receive(2, new ReadIndexRequest(2, 1));
+        long round = leader.Take<AppendRequest>()[^1].Round;
+        leader.Server.Receive(2, new AppendReply(2, true, 2, default, round - 1, 2) { RunId = Run });
+        Assert.That(leader.Take<ReadIndexReply>(), Is.Empty, "the acknowledgement may be older than the read");
+
+        leader.Server.Receive(2, new AppendReply(2, true, 2, default, round, 2) { RunId = Run });
+        Assert.That(leader.Take<ReadIndexReply>(), Is.EqualTo([new ReadIndexReply(2, 1, 2)]));
     }
 
     [Test]
@@ -81,7 +111,7 @@ public sealed class AnnouncementTests
         LoneServer leader = SyncProposal(isForwarded: true);
         leader.Server.Options = leader.Server.Options with { LeaseReads = true };
         long round = leader.Server.BeginRound();
-        leader.Server.Receive(3, new AppendReply(2, true, 2, default, round, 3));
+        leader.Server.Receive(3, new AppendReply(2, true, 2, default, round, 3) { Lease = TimeSpan.MaxValue });
 
         leader.Server.RequestRead(1);
         Assert.That(leader.ReadsReady, Is.Zero);
@@ -97,7 +127,7 @@ public sealed class AnnouncementTests
         leader.BecomeLeader();
         leader.Sync();
         for (int id = 2; id <= 3; id++)
-            leader.Server.Receive(id, new AppendReply(2, true, 2, default, 0, id));
+            leader.Server.Receive(id, new AppendReply(2, true, 2, default, 0, id) { RunId = Run });
 
         leader.Server.Propose(default, out _);
         if (isForwarded)

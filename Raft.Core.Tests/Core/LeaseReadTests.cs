@@ -27,6 +27,39 @@ public sealed class LeaseReadTests
         Assert.That(leader.ReadsReady, Is.EqualTo(3), "a round that began after it confirms the read, too");
     }
 
+    [TestCase(400, 149, true)]
+    [TestCase(400, 150, false)]
+    [TestCase(0, 0, false)]
+    [TestCase(5000, 750, false)]
+    public void LeaseLastsNoLongerThanTheVoterPromised(int promised, int elapsed, bool isValid)
+    {
+        LoneServer leader = Leader(isConfirmed: false);
+        leader.Server.Periodic(leader.Server.Options.HeartbeatInterval);
+        Answer(leader, promised * Instant);
+        leader.Server.Periodic(elapsed * Instant);
+        Read(leader, 1);
+        Assert.That(leader.ReadsReady, Is.EqualTo(isValid ? 1 : 0));
+    }
+
+    [Test]
+    public void PromiseForAnEarlierRoundDoesNotCount()
+    {
+        LoneServer leader = Leader();
+        long round = leader.Server.BeginRound();
+        leader.Server.Receive(3, new AppendReply(leader.Server.Term, true, leader.Last.Index, default, round, 3));
+        Read(leader, 1);
+        Assert.That(leader.ReadsReady, Is.Zero);
+    }
+
+    [Test]
+    public void FollowerPromisesItsOwnTimeoutOnlyWithLeases([Values] bool hasLeases)
+    {
+        LoneServer follower = new(2, 0);
+        follower.Server.Options = new RaftOptions { LeaseReads = hasLeases, ElectionTimeout = 700 * Instant };
+        follower.Append(2, new EntryId(1, 1), 1);
+        Assert.That(follower.TakeReply<AppendReply>().Lease, Is.EqualTo(hasLeases ? 700 * Instant : TimeSpan.Zero));
+    }
+
     [Test]
     public void WithoutLeasesEveryReadNeedsARound()
     {
@@ -139,9 +172,12 @@ public sealed class LeaseReadTests
     }
 
     /// <summary>Node 2 acknowledges the latest round that it was sent.</summary>
-    private static void Answer(LoneServer leader)
+    private static void Answer(LoneServer leader, TimeSpan? lease = null)
     {
         long round = leader.Take<AppendRequest>().Select(request => request.Round).DefaultIfEmpty().Max();
-        leader.Server.Receive(2, new AppendReply(leader.Server.Term, true, leader.Last.Index, default, round, 2));
+        leader.Server.Receive(2, new AppendReply(leader.Server.Term, true, leader.Last.Index, default, round, 2)
+        {
+            Lease = lease ?? leader.Server.Options.ElectionTimeout,
+        });
     }
 }

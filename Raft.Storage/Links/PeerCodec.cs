@@ -154,14 +154,20 @@ internal static class PeerCodec
         return (head, tail);
     }
 
-    /// <summary>Writes an append reply, followed by the sender's wall clock and status flags.</summary>
+    /// <summary>
+    /// Writes an append reply, followed by the sender's wall clock and status flags. The run id and the lease come
+    /// last, unless both are zero.
+    /// </summary>
     public static void Write(IFrameQueue queue, in AppendReply message, long time, PeerStatusFlags flags) =>
-        queue.Append(HeaderSize + 8 + 1 + 8 + 16 + 8 + 8 + 8 + 8, (Message: message, Time: time, Status: (long)flags),
-            static (span, in m) =>
-            Begin(span, PeerFrame.AppendReply).Put(m.Message.Term)
-                .Put(Flags(m.Message.Success, m.Message.Success && m.Message.IsQuiet))
-                .Put(m.Message.Match).Put(m.Message.Hint)
-                .Put(m.Message.Round).Put(m.Message.StoreId).Put(m.Time).Put(m.Status).End());
+        queue.Append(HeaderSize + 8 + 1 + 8 + 16 + 8 + 8 + 8 + 8 + (HasTail(message) ? 8 + 8 : 0),
+            (Message: message, Time: time, Status: (long)flags), static (span, in m) =>
+            {
+                ByteWriter writer = Begin(span, PeerFrame.AppendReply).Put(m.Message.Term)
+                    .Put(Flags(m.Message.Success, m.Message.Success && m.Message.IsQuiet))
+                    .Put(m.Message.Match).Put(m.Message.Hint)
+                    .Put(m.Message.Round).Put(m.Message.StoreId).Put(m.Time).Put(m.Status);
+                (HasTail(m.Message) ? writer.Put(m.Message.RunId).Put(m.Message.Lease.Ticks) : writer).End();
+            });
 
     public static void Write(IFrameQueue queue, in SnapshotRequest message)
     {
@@ -260,9 +266,13 @@ internal static class PeerCodec
     public static AppendReply ReadAppendReply(ref ByteReader reader)
     {
         (long term, byte flags) = (reader.Long(), reader.Byte());
-        return new AppendReply(
-            term, flags != 0, reader.Long(), reader.Id(), reader.Long(), reader.Long())
-        { IsQuiet = (flags & 2) != 0 };
+        return new AppendReply(term, flags != 0, reader.Long(), reader.Id(), reader.Long(), reader.Long())
+        {
+            IsQuiet = (flags & 2) != 0,
+            // The wall clock and the status flags, which are not read here, precede these fields.
+            RunId = reader.PeekLongAt(2 * sizeof(long)),
+            Lease = new TimeSpan(reader.PeekLongAt(3 * sizeof(long))),
+        };
     }
 
     public static SnapshotRequest ReadSnapshotRequest(ref ByteReader reader) => new(
@@ -315,6 +325,8 @@ internal static class PeerCodec
         writer = tail.Length > AppendTailSize ? writer.Put(m.QuietFor.Ticks) : writer;
         (m.Announced > 0 ? writer.Put(m.Announced) : writer).End();
     }
+
+    private static bool HasTail(in AppendReply m) => m.RunId != 0 || m.Lease != TimeSpan.Zero;
 
     private static ReadOnlySpan<byte> LastPayload(in AppendRequest message) =>
         message.Entries.IsEmpty ? default : message.Entries.Span[^1].Payload.Span;
