@@ -164,6 +164,53 @@ internal sealed class ReservationTests
         Assert.That(_cluster[3].Call(read), Is.EqualTo(expected));
     }
 
+    [TestCase("EXPIREAT jobs 9000000000", "0 jobs [a] 9000000000")]
+    [TestCase("EXPIREAT jobs 9000000000 XX", "0 jobs [a] -1")]
+    [TestCase("EXPIREAT jobs 9000000000, EXPIREAT jobs 8000000000 GT", "0 jobs [a] 9000000000")]
+    [TestCase("EXPIREAT jobs 9000000000, PERSIST jobs", "0 jobs [a] -1")]
+    [TestCase("EXPIRE jobs -1, PERSIST jobs, RPUSH jobs b", "0 jobs [b] -1")]
+    [TestCase("RPUSH jobs b, PEXPIRE jobs 1", "")]
+    [TestCase("RPUSH jobs b, RENAME jobs batch", "0 batch [a, b] -1")]
+    [TestCase("RPUSH jobs b, RENAMENX jobs batch, LPOP batch, MOVE batch 1", "1 batch [a] -1")]
+    [TestCase("RENAME jobs batch", "0 jobs [a] -1")]
+    [TestCase("RPUSH new b, RENAME new jobs", "0 jobs [b] -1")]
+    [TestCase("RPUSH new 1, SORT new STORE jobs, DEL new", "0 jobs [1] -1")]
+    [TestCase("SELECT 1, RPUSH new b, COPY new jobs DB 0 REPLACE, DEL new", "0 jobs [b] -1")]
+    [TestCase("SELECT 1, RPUSH jobs b, SELECT 0, MOVE jobs 1", "0 jobs [a] -1; 1 jobs [b] -1")]
+    [TestCase("SWAPDB 0 1, FLUSHDB", "1 jobs [a] -1")]
+    [TestCase("SWAPDB 0 1, SELECT 1, FLUSHDB", "")]
+    [TestCase("DEL jobs", "")]
+    [TestCase("MULTI, UNLINK jobs, RPUSH jobs b, EXEC", "0 jobs [b] -1")]
+    public void AReservedElement_FollowsItsKey_AlsoThroughASnapshot(string meanwhile, string expected)
+    {
+        Start();
+        ReserveAtSilentNode(Pop, "RPUSH jobs a");
+        _cluster[1].Connect().Pipeline(meanwhile.Split(", "));
+        _cluster[3].Compact();
+        _cluster[3].Restart();
+        AwaitNoWaiters();
+
+        SimulatedClient reader = _cluster[3].Connect();
+        IEnumerable<string> lists =
+            from database in Enumerable.Range(0, 2)
+            from key in (string[])["batch", "jobs"]
+            let replies = reader.Pipeline($"SELECT {database}", $"LRANGE {key} 0 -1", $"EXPIRETIME {key}")
+            where replies[1] != "[]"
+            select $"{database} {key} {replies[1]} {replies[2]}";
+        Assert.That(string.Join("; ", lists), Is.EqualTo(expected));
+    }
+
+    [Test]
+    public void AGroupOfAnEarlierVersion_PutsBackUnderTheOldName()
+    {
+        _cluster = new SimulatedCluster(new ClusterSettings()) { VersionLimit = GroupVersion.Reservations };
+        _cluster.Form();
+        ReserveAtSilentNode(Pop, "RPUSH jobs a");
+        _cluster[1].Connect().Pipeline("DEL jobs", "SWAPDB 0 1");
+        AwaitNoWaiters();
+        Assert.That(_cluster[1].Call(Range), Is.EqualTo("[a]"));
+    }
+
     [Test]
     public void AStreamEntry_BecomesPending_IfItsGroupHasReadOn()
     {

@@ -355,6 +355,6 @@ internal sealed class BlockingCommands
     {
         _clients.Reservations.Remove(reservation);
         foreach (TakenElements taken in reservation.Taken)
-            taken.PutBack(_context, reservation.Waiter.Database);
+            taken.PutBack(_context);
     }
 }

@@ -83,9 +83,13 @@ internal sealed class CommandContext
     /// </summary>
     public void Run(Command command, in CommandArgs args)
     {
+        long changes = Databases.ChangedKeys;
         if (Step.Effects is { } effects && Step.IsApplying)
             effects.Run(command, args);
         else
             command.Handler!(this, args);
+
+        if (Databases.ChangedKeys != changes && command.IsWrite)
+            ReservedKeys.Of(this)?.OnChangedBy(command, args);
     }
 }

@@ -13,11 +13,11 @@ internal static class ElementReturn
     /// ordinary write. They are dropped if their key has expired or has another type by now, as they would have been
     /// had they stayed.
     /// </summary>
-    public static void PutBack(this TakenElements taken, CommandContext context, int database)
+    public static void PutBack(this TakenElements taken, CommandContext context)
     {
         (int selected, RespWriter reply) = (context.Keyspace.Number, context.Reply);
         using RespWriter ignored = context.Reply = new RespWriter();
-        context.Select(database);
+        context.Select(taken.Database);
         if (taken.Source == ElementSource.ConsumerGroup)
             RewindGroup(taken, context);
         else
@@ -39,7 +39,7 @@ internal static class ElementReturn
     private static void Push(TakenElements taken, CommandContext context)
     {
         bool restoresExpiry = taken.Expiry >= 0 && context.Keyspace.Peek(taken.Key).IsNone;
-        if (restoresExpiry && taken.Expiry <= context.Now)
+        if (taken.HasExpiredAt(context.Now) && (restoresExpiry || context.Version >= GroupVersion.ReservedKeys))
             return;
 
         // NX keeps the score of a member that was added again meanwhile.

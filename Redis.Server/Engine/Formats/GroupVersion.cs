@@ -238,6 +238,9 @@ internal static class GroupVersion
     /// <summary>What a blocked command pops is put back unless the client's node claims it.</summary>
     public const int Reservations = 5;
 
+    /// <summary>Reserved elements follow their key (<see cref="Commands.ReservedKeys"/>).</summary>
+    public const int ReservedKeys = 6;
+
     /// <summary>
     /// Common library functions take fewer Lua instructions (Shortcuts.lua). Release 0.4.0 also wants a third byte in
     /// the entry that raises the version, and a field in snapshots. Both are written for it, and never read.

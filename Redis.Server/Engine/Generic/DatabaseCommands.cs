@@ -60,6 +60,7 @@ internal static class DatabaseCommands
         to.Set(target, copy);
         if (expiry >= 0)
             to.SetExpiry(target, expiry);
+        ReservedKeys.Of(context)?.OnDeleted(database, target);
         to.SignalModified(target, EventClass.Generic, "copy_to"u8);
         to.NotifyReplaced(target, replaced, value.Type);
         context.Reply.Integer(1);
@@ -81,6 +82,9 @@ internal static class DatabaseCommands
             context.Reply.Error(Errors.SameObject);
             return;
         }
+
+        if (ReservedKeys.Of(context) is { } reserved && to.Peek(key).IsNone)
+            reserved.OnMoved(key, database, key);
 
         RedisValue value = from.FindForWrite(key);
         if (value.IsNone || !to.FindForWrite(key).IsNone)
@@ -114,6 +118,8 @@ internal static class DatabaseCommands
 
         if (first != second)
             context.Databases[(int)first].Swap(context.Databases[(int)second]);
+
+        ReservedKeys.Of(context)?.OnSwapped((int)first, (int)second);
         context.Reply.Ok();
     }
 

@@ -58,6 +58,7 @@ internal static class ExpireCommands
 
     public static void Persist(CommandContext context, CommandArgs args)
     {
+        ReservedKeys.Of(context)?.OnExpirySet(args[1], at: -1);
         bool persisted = !context.Keyspace.FindForWrite(args[1]).IsNone && context.Keyspace.ClearExpiry(args[1]);
         if (persisted)
             context.Keyspace.SignalModified(args[1], EventClass.Generic, "persist"u8);
@@ -91,6 +92,9 @@ internal static class ExpireCommands
         at = (isSeconds ? at * 1000 : at) + baseTime;
         ReadOnlySpan<byte> key = args[1];
         Keyspace keyspace = context.Keyspace;
+        if (ReservedKeys.Of(context) is { } reserved)
+            SetExpiryOfReserved(reserved, keyspace, key, condition, Math.Max(at, 0));
+
         if (keyspace.FindForWrite(key).IsNone || !IsConditionMet(condition, keyspace.ExpiryOf(key), at))
         {
             context.Reply.Integer(0);
@@ -112,6 +116,14 @@ internal static class ExpireCommands
         }
 
         context.Reply.Integer(1);
+    }
+
+    /// <summary>The condition refers to the key, or to the reserved elements if they are all that it has.</summary>
+    private static void SetExpiryOfReserved(
+        ReservedKeys reserved, Keyspace keyspace, ReadOnlySpan<byte> key, Condition condition, long at)
+    {
+        long? ofKey = keyspace.Peek(key).IsNone ? null : keyspace.ExpiryOf(key);
+        reserved.OnExpirySet(key, at, current => IsConditionMet(condition, ofKey ?? current, at));
     }
 
     /// <summary>

@@ -44,6 +44,7 @@ internal static class KeyCommands
         int removed = 0;
         for (int i = 1; i < args.Count; i++)
         {
+            ReservedKeys.Of(context)?.OnDeleted(context.Keyspace.Number, args[i]);
             if (!context.Keyspace.Remove(args[i], isLazy))
                 continue;
             context.Keyspace.SignalModified(args[i], EventClass.Generic, "del"u8);
@@ -133,6 +134,10 @@ internal static class KeyCommands
             keyspace.Set(target, value);
             if (expiry >= 0)
                 keyspace.SetExpiry(target, expiry);
+            if (!onlyIfAbsent)
+                ReservedKeys.Of(context)?.OnDeleted(keyspace.Number, target);
+
+            ReservedKeys.Of(context)?.OnMoved(source, keyspace.Number, target);
             keyspace.SignalModified(source, EventClass.Generic, "rename_from"u8);
             keyspace.SignalModified(target, EventClass.Generic, "rename_to"u8);
             keyspace.NotifyReplaced(target, replaced, value.Type);

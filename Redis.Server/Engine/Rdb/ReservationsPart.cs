@@ -10,7 +10,7 @@ namespace Redis.Server.Engine.Rdb;
 internal sealed class ReservationsPart(CommandContext context) : ISnapshotPart
 {
     private const string Field = "raft-reservations";
-    private const byte Format = 1;
+    private const byte FirstFormat = 1, FormatWithDatabases = 2;
 
     private Reservations Reservations => context.Databases.Blocked.Reservations;
 
@@ -20,13 +20,17 @@ internal sealed class ReservationsPart(CommandContext context) : ISnapshotPart
             return;
 
         ByteBuilder writer = new();
-        writer.Put(Format);
+        byte format = context.Version >= GroupVersion.ReservedKeys ? FormatWithDatabases : FirstFormat;
+        writer.Put(format);
         foreach (Reservation reservation in Reservations.NewestFirst())
         {
             WriteWaiter(writer, reservation.Waiter);
             writer.PutWord(reservation.TokenReply).Put(reservation.Taken.Count);
             foreach (TakenElements taken in reservation.Taken)
             {
+                if (format == FormatWithDatabases)
+                    writer.Put(taken.Database);
+
                 writer.Put((byte)taken.Source).PutWord(taken.Key).Put(taken.Expiry).PutWords(taken.Words);
             }
         }
@@ -48,7 +52,7 @@ internal sealed class ReservationsPart(CommandContext context) : ISnapshotPart
             return; // older members ignore the field
 
         foreach (Reservation reservation in Read(extras))
-            reservation.Taken.ForEach(taken => taken.PutBack(context, reservation.Waiter.Database));
+            reservation.Taken.ForEach(taken => taken.PutBack(context));
     }
 
     private static List<Reservation> Read(RdbExtras extras)
@@ -58,7 +62,8 @@ internal sealed class ReservationsPart(CommandContext context) : ISnapshotPart
             return reservations;
 
         ByteReader reader = new(bytes, 0);
-        if (reader.Byte() != Format)
+        byte format = reader.Byte();
+        if (format is not (FirstFormat or FormatWithDatabases))
             throw new FormatException("the reserved elements have an unknown format");
 
         while (!reader.IsAtEnd)
@@ -66,8 +71,9 @@ internal sealed class ReservationsPart(CommandContext context) : ISnapshotPart
             Reservation reservation = new(ReadWaiter(ref reader)) { TokenReply = reader.Word() };
             for (int left = reader.Count(itemSize: 1); left > 0; left--)
             {
+                int database = format == FormatWithDatabases ? reader.Int() : reservation.Waiter.Database;
                 reservation.Taken.Add(new TakenElements(
-                    (ElementSource)reader.Byte(), reader.Word(), reader.Long(), reader.Words()));
+                    (ElementSource)reader.Byte(), database, reader.Word(), reader.Long(), reader.Words()));
             }
 
             reservations.Add(reservation);

@@ -68,12 +68,27 @@ internal sealed class Reservations
     }
 
     /// <summary>Nothing is put back into a flushed database. The reservations can still be claimed.</summary>
-    public void OnFlushing(int database)
+    public void OnFlushing(int database) => Update(taken => taken.Database == database ? null : taken);
+
+    /// <summary>Replaces the record of all that may be put back. What becomes null is never put back.</summary>
+    public void Update(Func<TakenElements, TakenElements?> change) => Update(database: null, key: default, change);
+
+    /// <summary>Does so for one key, or for all if the database is null.</summary>
+    public void Update(int? database, ReadOnlySpan<byte> key, Func<TakenElements, TakenElements?> change)
     {
         foreach (Reservation reservation in _byWaiter.Values)
         {
-            if (reservation.Waiter.Database == database)
-                reservation.Taken.Clear();
+            for (int i = reservation.Taken.Count - 1; i >= 0; i--)
+            {
+                TakenElements taken = reservation.Taken[i];
+                if (database is not null && (taken.Database != database || !key.SequenceEqual(taken.Key)))
+                    continue;
+
+                if (change(taken) is { } changed)
+                    reservation.Taken[i] = changed;
+                else
+                    reservation.Taken.RemoveAt(i);
+            }
         }
     }
 }

@@ -15,14 +15,17 @@ internal enum ElementSource : byte
 
 /// <summary>The elements that a <see cref="Reservation"/> has taken from one key.</summary>
 /// <param name="Source">Where they were.</param>
-/// <param name="Key">The key.</param>
-/// <param name="Expiry">The expiry that the key had, or -1.</param>
+/// <param name="Database">The database that the key is in now.</param>
+/// <param name="Key">The key's present name.</param>
+/// <param name="Expiry">The expiry that the key has, or would have with the elements; or -1.</param>
 /// <param name="Words">
 /// For a list, the elements in the order of their pops. For a sorted set, pairs of score and member. For a consumer
 /// group: its name, the consumer, the group's previous id and read count, and the ids that were read.
 /// </param>
-internal sealed record TakenElements(ElementSource Source, byte[] Key, long Expiry, List<byte[]> Words)
+internal sealed record TakenElements(ElementSource Source, int Database, byte[] Key, long Expiry, List<byte[]> Words)
 {
+    public bool HasExpiredAt(long now) => Expiry >= 0 && Expiry <= now;
+
     /// <summary>Records the elements that are about to be popped from a list.</summary>
     public static TakenElements OfList(
         Keyspace keyspace, ReadOnlySpan<byte> key, QuickList list, ListEnd end, int count)
@@ -33,7 +36,7 @@ internal sealed record TakenElements(ElementSource Source, byte[] Key, long Expi
             elements.Add(at.Element.ToArray());
 
         ElementSource source = isHead ? ElementSource.ListHead : ElementSource.ListTail;
-        return new TakenElements(source, key.ToArray(), keyspace.ExpiryOf(key), elements);
+        return new TakenElements(source, keyspace.Number, key.ToArray(), keyspace.ExpiryOf(key), elements);
     }
 
     /// <summary>Records the members that are about to be popped from a sorted set.</summary>
@@ -48,19 +51,20 @@ internal sealed record TakenElements(ElementSource Source, byte[] Key, long Expi
             pairs.Add(first.Member.ToArray());
         }
 
-        return new TakenElements(ElementSource.SortedSet, key.ToArray(), keyspace.ExpiryOf(key), pairs);
+        return new(ElementSource.SortedSet, keyspace.Number, key.ToArray(), keyspace.ExpiryOf(key), pairs);
     }
 
     /// <summary>Records the entries that XREADGROUP NOACK is about to read.</summary>
     public static TakenElements OfGroup(
-        ReadOnlySpan<byte> key, StreamValue stream, StreamGroup group, StreamConsumer consumer, long maxCount)
+        Keyspace keyspace, ReadOnlySpan<byte> key, StreamValue stream, StreamGroup group, StreamConsumer consumer,
+        long maxCount)
     {
         List<byte[]> words =
             [group.Name.ToArray(), consumer.Name.ToArray(), Word(group.LastDeliveredId), Word(group.EntriesRead)];
         for (StreamCursor at = stream.UndeliveredTo(group); maxCount > 0 && at.MoveNext(); maxCount--)
             words.Add(Word(at.Id));
 
-        return new TakenElements(ElementSource.ConsumerGroup, key.ToArray(), Expiry: -1, words);
+        return new TakenElements(ElementSource.ConsumerGroup, keyspace.Number, key.ToArray(), Expiry: -1, words);
     }
 
     public static byte[] Word(string text) => Encoding.ASCII.GetBytes(text);

@@ -38,7 +38,10 @@ internal static class StreamDelivery
         }
 
         if (read.IsNoAck && context.State.Waiting.Reserving is { } reservation)
-            reservation.Taken.Add(TakenElements.OfGroup(key, stream, group, consumer, read.MaxCount - count));
+        {
+            reservation.Taken.Add(
+                TakenElements.OfGroup(context.Keyspace, key, stream, group, consumer, read.MaxCount - count));
+        }
 
         do
         {

@@ -1,0 +1,61 @@
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
+
+namespace Redis.Server.Engine.Commands;
+
+/// <summary>
+/// Makes reserved elements follow their key, so that they are put back where they would be had they stayed. A key whose
+/// last element is reserved is absent, and a command replies accordingly, but still has its effect on the elements.
+/// </summary>
+internal readonly struct ReservedKeys(CommandContext context)
+{
+    /// <summary>The reserved keys; null if there are none, or the group does not follow them yet.</summary>
+    public static ReservedKeys? Of(CommandContext context) =>
+        context.Databases.Blocked.Reservations.Count > 0 && context.Version >= GroupVersion.ReservedKeys
+            ? new ReservedKeys(context) : null;
+
+    private Reservations Reservations => context.Databases.Blocked.Reservations;
+
+    public void OnDeleted(int database, ReadOnlySpan<byte> key) => Reservations.Update(database, key, static _ => null);
+
+    /// <summary>Called after a command has changed data: what it overwrites loses its reserved elements too.</summary>
+    public void OnChangedBy(Command command, CommandArgs args)
+    {
+        // These commands report their targets themselves, which may be in another database or get reserved elements.
+        if (command.Name is "rename" or "copy" || !MayStoreCollection(command))
+            return;
+
+        List<KeyPosition> keys = [];
+        KeyFinder.TryFind(command, args, keys);
+        foreach (KeyPosition key in keys)
+        {
+            if ((key.Flags & (KeyFlags.Overwrite | KeyFlags.Insert)) == KeyFlags.Overwrite)
+                OnDeleted(context.Keyspace.Number, args[key.Position]);
+        }
+    }
+
+    /// <summary>A key of the selected database has a new name or database.</summary>
+    public void OnMoved(ReadOnlySpan<byte> key, int database, ReadOnlySpan<byte> name)
+    {
+        byte[] target = name.ToArray();
+        Reservations.Update(context.Keyspace.Number, key, taken => taken with { Database = database, Key = target });
+    }
+
+    public void OnSwapped(int first, int second) => Reservations.Update(taken =>
+        taken with { Database = taken.Database == first ? second : taken.Database == second ? first : taken.Database });
+
+    /// <summary>Sets the expiry of a key in the selected database, or removes it with -1.</summary>
+    /// <param name="key">The key.</param>
+    /// <param name="at">The new expiry.</param>
+    /// <param name="mayReplace">Judges the present expiry; null to accept any.</param>
+    public void OnExpirySet(ReadOnlySpan<byte> key, long at, Predicate<long>? mayReplace = null)
+    {
+        long now = context.Now;
+        Reservations.Update(context.Keyspace.Number, key, taken => taken.HasExpiredAt(now) ? null
+            : mayReplace?.Invoke(taken.Expiry) == false ? taken : taken with { Expiry = at });
+    }
+
+    /// <summary>Nothing can be put back into a string anyway, so the common commands need no search.</summary>
+    private static bool MayStoreCollection(Command command) =>
+        !command.Has(CommandFlags.Fast) && (command.Categories & AclCategories.String) == 0;
+}
