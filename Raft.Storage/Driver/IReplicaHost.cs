@@ -79,6 +79,16 @@ public interface IReplicaHost<TWaiter> : IReplicaHost
     /// </summary>
     bool IsWithdrawn(in TWaiter waiter) => false;
 
+    /// <summary>
+    /// Whether a proposal goes on waiting although its timeout has passed or its leader is lost, because giving up
+    /// would lose something. The replica may ask repeatedly. The condition of <see cref="SurvivesLeaderChange"/>
+    /// applies. An installed snapshot or a stop can still leave the outcome unknown.
+    /// </summary>
+    /// <param name="waiter">Identifies the proposal.</param>
+    /// <param name="payload">Its payload, without a <see cref="ProposalHeader"/>.</param>
+    /// <param name="mayCommit">False if no leader has it, so that it would be refused.</param>
+    bool AwaitsOutcome(in TWaiter waiter, ReadOnlySpan<byte> payload, bool mayCommit) => false;
+
     /// <summary>Delivers the next committed entry, of any type.</summary>
     /// <param name="entry">The entry, without its <see cref="ProposalHeader"/>.</param>
     /// <param name="id">

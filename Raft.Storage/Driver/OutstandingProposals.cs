@@ -59,6 +59,9 @@ internal sealed class OutstandingProposals<T>
     /// <summary>How many proposals have left the queue.</summary>
     public long Completed { get; private set; }
 
+    /// <summary>How many of the oldest proposals have stayed in the queue beyond their timeout.</summary>
+    public int Overdue { get; private set; }
+
     /// <summary>Whether some proposals are not sent yet, or have to be sent again.</summary>
     public bool AnyUnsent => _waiting.Count > 0;
 
@@ -240,22 +243,42 @@ internal sealed class OutstandingProposals<T>
         return taken;
     }
 
-    /// <summary>Removes the oldest proposal, whatever its outcome.</summary>
-    /// <param name="waiter">The proposal's waiter.</param>
-    /// <param name="mayCommit">Whether it was sent, and may still take effect.</param>
-    public bool TryAbandon(out T waiter, out bool mayCommit)
+    /// <summary>Removes the oldest proposals, whatever their outcome, except those that are to wait on.</summary>
+    /// <param name="count">How many proposals to consider.</param>
+    /// <param name="waitsOn">Is given a proposal, and whether it was sent and may still take effect.</param>
+    /// <returns>The waiters of the removed proposals, in order.</returns>
+    public List<(T Waiter, bool MayCommit)> Abandon(int count, Func<OutstandingProposal<T>, bool, bool> waitsOn)
     {
-        mayCommit = MayOldestCommit;
-        bool any = Count > 0;
-        waiter = any ? TakeOldest() : default!;
-        return any;
+        List<(T Waiter, bool MayCommit)> abandoned = [];
+        int seen = 0;
+        foreach (Queue<OutstandingProposal<T>> queue in (Queue<OutstandingProposal<T>>[])[_sent, _waiting])
+        {
+            for (int left = queue.Count; left > 0; left--)
+            {
+                OutstandingProposal<T> next = queue.Dequeue();
+                bool mayCommit = MayCommit(next);
+                if (seen++ >= count || waitsOn(next, mayCommit))
+                {
+                    queue.Enqueue(next);
+                    continue;
+                }
+
+                Forget(next);
+                abandoned.Add((next.Waiter, mayCommit));
+            }
+        }
+
+        Overdue = Math.Min(count, seen) - abandoned.Count;
+        return abandoned;
     }
 
     private OutstandingProposal<T> Oldest => _sent.Count > 0 ? _sent.Peek() : _waiting.Peek();
 
-    /// <summary>Whether a leader may have received the oldest proposal, so that it can still be committed.</summary>
-    private bool MayOldestCommit =>
-        Count > 0 && _sentInTerm != 0 && (Oldest.Sequence > 0 || Oldest.Entry != EntryId.None);
+    private bool MayOldestCommit => Count > 0 && MayCommit(Oldest);
+
+    /// <summary>Whether a leader may have received a proposal, so that it can still be committed.</summary>
+    private bool MayCommit(in OutstandingProposal<T> proposal) =>
+        _sentInTerm != 0 && (proposal.Sequence > 0 || proposal.Entry != EntryId.None);
 
     private static bool MayBeCovered(in OutstandingProposal<T> proposal, EntryId last, long applied) =>
         proposal.Sequence > 0 ? proposal.Sequence <= applied
@@ -273,6 +296,7 @@ internal sealed class OutstandingProposals<T>
         PayloadBlock.Release(proposal.Payload);
         Bytes -= proposal.Payload.Length;
         Completed++;
+        Overdue = Math.Max(0, Overdue - 1);
         Invariant.Check(Count > 0 ? Bytes >= 0 : Bytes == 0, "a proposal's bytes are released once");
         if (Count == 0)
             _sentInTerm = 0;

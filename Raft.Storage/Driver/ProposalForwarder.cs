@@ -185,7 +185,7 @@ internal sealed class ProposalForwarder<TWaiter>(
         if (_reachesLeader)
             _leaderSeenAt = now;
         else if (!ExpectsLeader && !WaitsThroughOutages)
-            FailAll();
+            Abandon(_proposals.Count, mayWaitOn: true);
 
         _progressAt = _hasProgressed ? now : _progressAt;
         _silenceLimit = _hasProgressed || !HasProposals ? InitialSilenceLimit : _silenceLimit;
@@ -206,17 +206,17 @@ internal sealed class ProposalForwarder<TWaiter>(
     public bool Expire(TimeSpan timeout, bool isPaused, long uncommittedBytes)
     {
         Affinity.Require(ThreadRole.Consensus);
-        long completed = _proposals.Completed;
-        long expired = _stall.Sample(
-            completed, completed + _proposals.Count, timeout, isPaused, uncommittedBytes + _proposals.OldestLength);
+        long completed = _proposals.Completed + _proposals.Overdue;
+        long expired = _stall.Sample(completed, _proposals.Completed + _proposals.Count, timeout, isPaused,
+            uncommittedBytes + _proposals.OldestLength);
         if (expired > completed)
-            FailAll(expired);
+            Abandon((int)(expired - _proposals.Completed), mayWaitOn: true);
 
         return expired > completed;
     }
 
     /// <summary>Fails all proposals. The outcome of those that a leader may have received is unknown.</summary>
-    public void FailAll() => FailAll(through: long.MaxValue);
+    public void FailAll() => Abandon(_proposals.Count, mayWaitOn: false);
 
     /// <summary>
     /// Fails the proposals that an installed snapshot may already include. This member never applies their entries, so
@@ -241,13 +241,15 @@ internal sealed class ProposalForwarder<TWaiter>(
             Lose(waiter);
     }
 
-    /// <summary>
-    /// Fails proposals, oldest first, until <paramref name="through"/> proposals in total have left the queue.
-    /// </summary>
-    private void FailAll(long through)
+    /// <summary>Fails the oldest proposals, except those whose outcome the host awaits, if it may.</summary>
+    private void Abandon(int count, bool mayWaitOn)
     {
-        _lane?.Dispose();
-        while (_proposals.Completed < through && _proposals.TryAbandon(out TWaiter waiter, out bool mayHappen))
+        List<(TWaiter Waiter, bool MayCommit)> abandoned = _proposals.Abandon(count, (proposal, mayCommit) =>
+            mayWaitOn && host.AwaitsOutcome(proposal.Waiter, header.Unwrap(proposal.Payload.Span), mayCommit));
+        if (_proposals.Overdue == 0)
+            _lane?.Dispose();
+
+        foreach ((TWaiter waiter, bool mayHappen) in abandoned)
         {
             if (mayHappen)
                 Lose(waiter);

@@ -46,6 +46,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     private readonly StallTimer _commitStall;
     private readonly PeerRoundTrips _roundTrips;
     private long _resolved; // how many waiters of _pending were resolved or have timed out
+    private int _overdue; // how many of the oldest waiters of _pending wait on beyond their timeout
     private long _delivered; // the last entry that the host got; 0 after a snapshot, which may be older
     private long _timeouts;
     private ReplicaFiles? _files;
@@ -331,6 +332,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         while (_pending.TryResolve(entry.Id, out TWaiter pending, out ProposalFate fate))
         {
             _resolved++;
+            _overdue = Math.Max(0, _overdue - 1);
             if (fate == ProposalFate.Committed)
                 (waiter, hasWaiter) = (pending, true);
             else
@@ -551,17 +553,47 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         TimeSpan timeout = _host.RequestTimeout;
         long bytes = server.WaitingBytes;
         // The waiters of _pending are numbered from 1. The result is the number of the last one that has timed out.
-        long expired = _commitStall.Sample(_resolved, _resolved + _pending.Count, timeout, _isApplyLagging, bytes);
-        bool hasExpired = expired > _resolved;
-        for (; _resolved < expired && _pending.TryAbandon(out TWaiter late); _resolved++)
-            _host.OnLost(late, ProposalFate.Unknown);
+        long completed = _resolved + _overdue;
+        long expired = _commitStall.Sample(completed, _resolved + _pending.Count, timeout, _isApplyLagging, bytes);
+        bool hasExpired = expired > completed;
+        if (hasExpired)
+            AbandonPending((int)(expired - _resolved));
 
         // The proposals in Forwarding were made after those in _pending, so they must not time out first.
-        hasExpired |= Forwarding.Expire(timeout, isPaused: _isApplyLagging || _pending.Count > 0, bytes);
+        hasExpired |= Forwarding.Expire(timeout, isPaused: _isApplyLagging || _pending.Count > _overdue, bytes);
         hasExpired |= Reads.Expire(timeout, isPaused: _isApplyLagging);
         if (hasExpired)
             Volatile.Write(ref _timeouts, _timeouts + 1);
     }
+
+    /// <summary>Fails the oldest appended proposals, except those whose outcome the host awaits.</summary>
+    private void AbandonPending(int count)
+    {
+        List<(EntryId Id, TWaiter Waiter)> all = [];
+        while (_pending.TryAbandon(out EntryId id, out TWaiter waiter))
+            all.Add((id, waiter));
+
+        _overdue = 0;
+        foreach ((int place, (EntryId id, TWaiter waiter)) in all.Index())
+        {
+            if (place >= count || AwaitsOutcome(waiter, FindEntry(id)))
+            {
+                _pending.Add(id, waiter);
+                _overdue += place < count ? 1 : 0;
+            }
+            else
+            {
+                _resolved++;
+                _host.OnLost(waiter, ProposalFate.Unknown);
+            }
+        }
+    }
+
+    private bool AwaitsOutcome(in TWaiter waiter, LogEntry? entry) => entry is { Type: EntryType.Application } proposed
+        && _host.AwaitsOutcome(waiter, _header.Unwrap(proposed.Payload.Span), mayCommit: true);
+
+    private LogEntry? FindEntry(EntryId id) => _files!.Log!.Last.Index >= id.Index
+        && _files.Log.Slice(id.Index, 1, long.MaxValue).Span[0] is var entry && entry.Id == id ? entry : null;
 
     private void SendHeldHeartbeats()
     {
@@ -579,17 +611,13 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     {
         _readQuorum.Reset();
         _commitNotifier.Reset();
+        _overdue = 0;
         while (_pending.TryAbandon(out EntryId id, out TWaiter waiter))
         {
-            if (_host.SurvivesLeaderChange(waiter) && _files!.Log!.Last.Index >= id.Index
-                && _files.Log.Slice(id.Index, 1, long.MaxValue).Span[0] is var entry && entry.Id == id)
-            {
+            if (FindEntry(id) is { } entry && (_host.SurvivesLeaderChange(waiter) || AwaitsOutcome(waiter, entry)))
                 Forwarding.AddAppended(id, entry.Payload.Span, waiter);
-            }
             else
-            {
                 _host.OnLost(waiter, ProposalFate.Unknown);
-            }
         }
     }
 

@@ -60,13 +60,30 @@ internal sealed class ProposalDeduplicationTests
         OutstandingProposals<string> named = new();
         named.Add(new byte[] { 0 }, "first");
         long late = named.MarkSent(term: 5);
-        named.TryAbandon(out _, out _);
+        named.Abandon(1, static (_, _) => false);
         named.Add(new byte[] { 0 }, "second");
         long number = named.MarkSent(term: 5);
 
         Assert.That(named.TryResolve(new EntryId(5, 10), late, out _), Is.False);
         Assert.That(named.TryResolve(new EntryId(5, 11), number, out string waiter));
         Assert.That(waiter, Is.EqualTo("second"));
+    }
+
+    [Test]
+    public void AProposalThatWaitsOn_KeepsItsPlaceAmongThoseThatRemain()
+    {
+        OutstandingProposals<string> named = new();
+        foreach (string name in (string[])["set", "pop", "unsent", "recent"])
+            named.Add(new byte[] { 0 }, name);
+
+        named.MarkSent(term: 5);
+        long pop = named.MarkSent(term: 5);
+
+        Assert.That(named.Abandon(3, static (proposal, _) => proposal.Waiter == "pop"),
+            Is.EqualTo([("set", true), ("unsent", false)]));
+        Assert.That((named.Count, named.Overdue), Is.EqualTo((2, 1)));
+        Assert.That(named.TryResolve(new EntryId(5, 10), pop, out string waiter) ? waiter : null, Is.EqualTo("pop"));
+        Assert.That((named.Count, named.Overdue), Is.EqualTo((1, 0)));
     }
 
     private sealed record Entry(EntryId Id, int Member, long Number, int Value);
