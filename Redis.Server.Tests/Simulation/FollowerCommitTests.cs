@@ -50,6 +50,44 @@ public sealed class FollowerCommitTests
     }
 
     [Test]
+    public void AWriteThatNoFollowerHasSynced_DelaysNoRead([Range(1, 3)] int reader, [Values] bool isLinkNarrow)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(
+            new ClusterSettings { LinkDelay = TimeSpan.FromMilliseconds(OneWay), LongAppendBytes = 100_000 });
+        cluster[1].Call("SET small 1");
+        for (int follower = 2; follower <= 3; follower++)
+        {
+            cluster.Network.Throttle(1, follower, isLinkNarrow ? 500_000 : 0);
+            cluster[follower].SyncDelay = TimeSpan.FromMilliseconds(isLinkNarrow ? 0 : 900);
+        }
+
+        SimulatedClient writer = cluster[2].Connect();
+        writer.Send(new Request("SET", "large", new string('v', isLinkNarrow ? 1_500_000 : 1)));
+        cluster.RunUntil(() => cluster[1].Server.Host.Group.MayTrailFollower);
+        TimeSpan began = cluster.Now;
+
+        Assert.That(cluster[reader].Call("MGET small large"), Is.EqualTo("[1, nil]"));
+        Assert.That((cluster.Now - began).TotalMilliseconds, Is.LessThan((reader == 1 ? 2.5 : 4.5) * OneWay));
+        Assert.That(writer.Read(), Is.EqualTo("OK"));
+    }
+
+    [TestCase("--raft.election-timeout 1000")]
+    [TestCase("--raft.quorum-reads yes")]
+    public void ALeadersLease_EndsBeforeFollowersWithOtherOptionsElect(string ofFollowers)
+    {
+        using SimulatedCluster cluster = new(new ClusterSettings { Options = "--raft.quorum-reads lease" });
+        cluster[1].Options = "--raft.election-timeout 15000";
+        cluster[2].Options = cluster[3].Options = ofFollowers;
+        cluster.Form();
+        cluster[1].Call("SET k old");
+        cluster.Network.Partition(1);
+        cluster.RunUntil(() => cluster.CurrentLeader != cluster[1]);
+        Assert.That(cluster.Leader.Call("SET k new"), Is.EqualTo("OK"));
+
+        Assert.That(cluster[1].Call("GET k"), Does.StartWith("-"));
+    }
+
+    [Test]
     public void ALeaderThatJustGaveUpQuorumReads_SeesTheWrite()
     {
         using SimulatedCluster cluster = StartApart();

@@ -11,6 +11,7 @@ internal sealed class SimulatedNetwork
     private readonly Dictionary<int, Listener> _listeners = [];
     private readonly HashSet<(int From, int To)> _cuts = [];
     private readonly Dictionary<(int From, int To), TimeSpan> _delays = [];
+    private readonly Dictionary<(int From, int To), int> _rates = [];
     private readonly List<SimulatedSocket> _sockets = [];
     private int _port;
 
@@ -39,6 +40,12 @@ internal sealed class SimulatedNetwork
     /// <summary>Adds to the latency in one direction until <see cref="Heal"/>.</summary>
     public void Delay(int from, int to, TimeSpan delay) => _delays[(from, to)] = delay;
 
+    /// <summary>Limits the bandwidth of each connection in one direction until <see cref="Heal"/>.</summary>
+    public void Throttle(int from, int to, int bytesPerSecond) => _rates[(from, to)] = bytesPerSecond;
+
+    /// <summary>The bytes per second of a connection; 0 if there is no limit.</summary>
+    public int RateOf(int from, int to) => _rates.Count > 0 ? _rates.GetValueOrDefault((from, to)) : 0;
+
     /// <summary>
     /// Holds back what a node sends on its present connections to another, until <see cref="Heal"/>. It then arrives,
     /// even if the sender was killed meanwhile. New connections are not affected.
@@ -48,11 +55,12 @@ internal sealed class SimulatedNetwork
     /// <summary>Resets the connections between two nodes.</summary>
     public void Reset(int from, int to) => Between(from, to).ForEach(socket => socket.Reset(Latency(from, to)));
 
-    /// <summary>Ends all cuts, delays and holds.</summary>
+    /// <summary>Ends all cuts, delays, limits and holds.</summary>
     public void Heal()
     {
         _cuts.Clear();
         _delays.Clear();
+        _rates.Clear();
         foreach (SimulatedSocket socket in _sockets)
         {
             socket.IsHeld = false;

@@ -19,11 +19,13 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
     // Sent from this end and not arrived yet. An empty segment is the end of the stream.
     private readonly Queue<(byte[] Bytes, TimeSpan At)> _inFlight = [];
     private readonly Queue<byte[]> _received = [];
+    private readonly List<(long Total, TimeSpan At)> _reads = [];
     private ManualResetValueTaskSourceCore<int> _receive;
     private Memory<byte>? _receiveBuffer;
     private TaskCompletionSource? _windowOpened;
     private TimeSpan _silenceLimit = Timeout.InfiniteTimeSpan;
     private TimeSpan _lastArrival;
+    private TimeSpan _busyUntil; // when a link of limited bandwidth has taken all that was sent
     private int _offset;
     private long _unread;
     private bool _hasSentEnd;
@@ -56,6 +58,10 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
 
     /// <summary>Bytes sent from this end.</summary>
     public long BytesSent { get; private set; }
+
+    /// <summary>When a node had read its client's stream up to an offset; null if it never has.</summary>
+    public TimeSpan? ReadAt(long offset) =>
+        _reads.FindIndex(read => read.Total >= offset) is >= 0 and int index ? _reads[index].At : null;
 
     // These pipes continue inline, wherever the simulator completes a receive or a send.
     public override PipeReader Input => field ??= CreateInput(new DelegateStream(ReceiveAsync, SendSegmentAsync));
@@ -99,7 +105,12 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
 
         _unread += bytes.Length;
         BytesSent += bytes.Length;
-        Transmit(bytes.ToArray());
+        int rate = _cluster.Network.RateOf(NodeId, Peer.NodeId);
+        if (rate == 0)
+            Transmit(bytes.ToArray());
+        else
+            TransmitSlowly(bytes, rate);
+
         if (_unread <= _cluster.Settings.WindowBytes || Process is null)
             return ValueTask.CompletedTask;
 
@@ -204,9 +215,21 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
 
     private TimeSpan Latency() => _cluster.Network.Latency(NodeId, Peer.NodeId);
 
-    private void Transmit(byte[] segment)
+    /// <summary>The receiver sees progress every 20 ms.</summary>
+    private void TransmitSlowly(ReadOnlyMemory<byte> bytes, int rate)
     {
-        _lastArrival = new TimeSpan(Math.Max(_lastArrival.Ticks, (_cluster.Now + Latency()).Ticks));
+        for (int at = 0, size = Math.Max(1, rate / 50); at < bytes.Length; at += size)
+        {
+            byte[] segment = bytes.Slice(at, Math.Min(size, bytes.Length - at)).ToArray();
+            _busyUntil = (_busyUntil > _cluster.Now ? _busyUntil : _cluster.Now)
+                + TimeSpan.FromSeconds((double)segment.Length / rate);
+            Transmit(segment, queued: _busyUntil - _cluster.Now);
+        }
+    }
+
+    private void Transmit(byte[] segment, TimeSpan queued = default)
+    {
+        _lastArrival = new TimeSpan(Math.Max(_lastArrival.Ticks, (_cluster.Now + queued + Latency()).Ticks));
         _inFlight.Enqueue((segment, _lastArrival));
         _cluster.Scheduler.After(_lastArrival - _cluster.Now, null, _arrive);
     }
@@ -262,6 +285,9 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
         }
 
         Peer._unread -= count;
+        if (Peer.Process is null)
+            _reads.Add((Peer.BytesSent - Peer._unread, _cluster.Now));
+
         if (Peer._windowOpened is not null)
             Peer.WakeLater();
 
