@@ -6,7 +6,6 @@ namespace Redis.Server.Tests.Simulation;
 internal sealed class BlockedClientCleanupTests
 {
     private const string ShortTimeout = "--raft.proxy-response-timeout 2000";
-    private const string OutcomeUnknown = "-TIMEOUT not committed yet";
 
     private static readonly Job[] Jobs =
     [
@@ -98,12 +97,17 @@ internal sealed class BlockedClientCleanupTests
     }
 
     [Test]
-    public void A_command_answered_with_an_error_is_removed_once_it_commits([ValueSource(nameof(Jobs))] Job job)
+    public void A_command_whose_client_gave_up_is_removed_once_it_commits([ValueSource(nameof(Jobs))] Job job)
     {
         Start(ShortTimeout);
         _cluster[2].Pause();
         _cluster[3].Pause();
-        Assert.That(_cluster[1].Connect().Call(job.Wait), Is.EqualTo(OutcomeUnknown));
+        SimulatedClient worker = _cluster[1].Connect();
+        worker.Send(job.Wait);
+        _cluster.RunFor(3000);
+        Assert.That(worker.Available, Is.Zero);
+        worker.Dispose();
+        _cluster.RunFor(3000);
 
         _cluster[2].Pause(false);
         _cluster[3].Pause(false);
@@ -132,7 +136,7 @@ internal sealed class BlockedClientCleanupTests
     }
 
     [Test]
-    public void A_waiter_that_arrives_in_a_snapshot_after_its_client_got_an_error_is_removed()
+    public void A_waiter_that_arrives_in_a_snapshot_after_its_client_was_disconnected_is_removed()
     {
         Start();
         _cluster.Network.Cut(1, 2);
@@ -144,7 +148,8 @@ internal sealed class BlockedClientCleanupTests
         _cluster.Network.Heal();
         _cluster.RunUntil(() => Waiters(2) == 1);
 
-        Assert.That(worker.Read(), Is.EqualTo(OutcomeUnknown));
+        _cluster.RunUntil(() => worker.IsClosed);
+        Assert.That(worker.Available, Is.Zero);
         _cluster.RunFor(50);
         _cluster[1].Call(List.Push);
         AssertJobStays(List, at: 1);
@@ -211,14 +216,16 @@ internal sealed class BlockedClientCleanupTests
     }
 
     [Test]
-    public void A_blocked_command_ends_without_a_majority_and_takes_nothing_afterwards(
+    public void A_client_that_leaves_without_a_majority_takes_nothing_afterwards(
         [Values("BLPOP jobs 1", "BLPOP jobs 0")] string command, [Values(1, 2)] int node)
     {
         Start(ShortTimeout);
         SimulatedClient worker = Block(node, List with { Wait = command });
         SimulatedNode[] others = [.. _cluster.Nodes.Where(other => other.Id != node)];
         Array.ForEach(others, other => other.Crash());
-        Assert.That(worker.Read(TimeSpan.FromSeconds(6)), Is.EqualTo(OutcomeUnknown));
+        _cluster.RunFor(4000);
+        Assert.That(worker.Available, Is.Zero);
+        worker.Dispose();
         Assert.That(_cluster[node].Call("RAFT.HEALTH"), Does.Contain("unready"));
 
         Array.ForEach(others, other => other.Start());
@@ -227,12 +234,12 @@ internal sealed class BlockedClientCleanupTests
     }
 
     [Test]
-    public void A_blocked_command_ends_when_the_leader_cannot_commit_its_timeout()
+    public void A_blocked_command_times_out_once_the_leader_can_commit_that()
     {
         Start(ShortTimeout);
         SimulatedClient worker = Block(1, List with { Wait = "BLPOP jobs 1" });
-        _cluster[2].SyncDelay = _cluster[3].SyncDelay = TimeSpan.FromMinutes(1);
-        Assert.That(worker.Read(TimeSpan.FromSeconds(6)), Is.EqualTo(OutcomeUnknown));
+        _cluster[2].SyncDelay = _cluster[3].SyncDelay = TimeSpan.FromSeconds(6);
+        Assert.That(worker.Read(), Is.EqualTo("nil"));
     }
 
     [Test]

@@ -51,8 +51,10 @@ internal sealed class ForwardedWriteTests
         cluster.Network.Cut(2, 1);
         SimulatedClient client = cluster[2].Connect();
         client.Send(command);
+        TimeSpan deadline = cluster.Now + TimeSpan.FromSeconds(3);
 
-        Assert.That(client.Read(TimeSpan.FromSeconds(3)), Does.StartWith("-"));
+        cluster.RunUntil(() => client.Available > 0 || cluster.Now >= deadline);
+        Assert.That(client.Available > 0 ? client.Read() : "waits", Does.StartWith(command[0] == 'B' ? "waits" : "-"));
         cluster.RunFor(500);
         Assert.That(cluster[2].Call("RAFT.HEALTH"), Does.StartWith("follower unready"));
         cluster.Network.Heal();

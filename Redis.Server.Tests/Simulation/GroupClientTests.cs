@@ -118,7 +118,7 @@ internal sealed class GroupClientTests
     }
 
     [Test]
-    public void IfInvalidationsCannotBeDelivered_TrackingEnds_AndThenTheCacheIsFlushed([Values] bool crashes)
+    public void IfInvalidationsCannotBeDelivered_TheCacheIsFlushed_UntilAfterTrackingEnds([Values] bool crashes)
     {
         Track();
         _cluster.RunFor(50);
@@ -128,7 +128,32 @@ internal sealed class GroupClientTests
             _cluster.Network.Cut(3, 2);
 
         Assert.That(_target.Read(TimeSpan.FromSeconds(10)), Is.EqualTo("[invalidate, nil]"));
-        Assert.That(_caller.IsClosed);
+        _cluster.RunUntil(() => _caller.IsClosed);
+        int flushes = _target.Available;
+        _cluster.RunUntil(() => _target.Available > flushes, TimeSpan.FromSeconds(10));
+    }
+
+    [Test]
+    public void ASlowNode_EndsNoTrackingConnection(
+        [Values("pause", "freeze", "stall")] string cause, [Values(2, 3)] int node)
+    {
+        Track();
+        _cluster.RunFor(50);
+        if (cause == "pause")
+            _cluster[node].Call("CLIENT PAUSE 9000 ALL");
+
+        _cluster[node].Pause(cause == "freeze");
+        _cluster[node].StallApply(cause == "stall");
+        _cluster.RunFor(9000);
+        _cluster[node].Pause(false);
+        _cluster[node].StallApply(false);
+        _cluster.RunFor(2000);
+        while (_target.Available > 0)
+            Assert.That(_target.Read(), Is.EqualTo("[invalidate, nil]"));
+
+        Assert.That(_caller.Call("GET k"), Is.EqualTo("nil"));
+        _cluster[1].Call("SET k v");
+        Assert.That((_target.Read(), _caller.IsClosed), Is.EqualTo(("[invalidate, [k]]", false)));
     }
 
     [Test]

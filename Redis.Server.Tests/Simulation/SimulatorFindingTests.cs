@@ -10,7 +10,7 @@ namespace Redis.Server.Tests.Simulation;
 public sealed class SimulatorFindingTests
 {
     [Test]
-    public void AScriptThatLosesItsMajority_LetsNoClientWaitBeyondTheDeadline([Values(1, 60_000)] int busyThreshold)
+    public void AScriptThatLosesItsMajority_LetsOnlyWorkersWaitBeyondTheDeadline([Values(1, 60_000)] int busyThreshold)
     {
         using SimulatedCluster cluster = SimulatedCluster.Start(
             new() { Options = $"--raft.proxy-response-timeout 2000 --busy-reply-threshold {busyThreshold}" });
@@ -29,14 +29,16 @@ public sealed class SimulatorFindingTests
 
         cluster.RunFor(2500);
 
-        SimulatedClient[] waiting = [caller, writer, worker];
+        SimulatedClient[] waiting = [caller, writer];
+        Assert.That((worker.Available, worker.IsClosed), Is.EqualTo((0, false)));
         Assert.That(waiting.Select(client => client.Read(TimeSpan.Zero)), Has.All.StartsWith("-TIMEOUT not committed"));
         Assert.That(waiting.Append(subscriber).Select(client => client.IsClosed), Has.All.True);
         Assert.That(reader.Read(TimeSpan.Zero), Does.StartWith("-BUSY"));
 
         cluster.Network.Heal();
         cluster.RunFor(5000);
-        Assert.That(reader.Pipeline("GET n", "RPUSH jobs a", "LLEN jobs"), Is.EqualTo((string[])["2", "1", "1"]));
+        Assert.That(reader.Pipeline("GET n", "RPUSH jobs a"), Is.EqualTo((string[])["2", "1"]));
+        Assert.That(worker.Read(), Is.EqualTo("[jobs, a]"));
     }
 
     [Test]

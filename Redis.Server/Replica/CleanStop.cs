@@ -52,7 +52,8 @@ internal sealed class CleanStop(
             if (Elapsed() > options.ElectionTimeout)
                 drain.CloseIdle(onlyHeldBack: true); // they need not wait for the slow ones
 
-            return Elapsed() < limit && CanCommit;
+            // On a busy machine, links are down for a moment while the others go on and commit this node's pops.
+            return Elapsed() < limit && (CanCommit || (drain.MayLoseElements && !IsStuck));
         }).ConfigureAwait(false);
         if (!isDrained && Elapsed() >= limit)
             logger.LogWarning("Some clients have not received all their replies within shutdown-timeout");

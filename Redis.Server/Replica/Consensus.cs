@@ -20,6 +20,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     private readonly ProxyCounters _counters;
     private readonly ModuleHooks _hooks;
     private readonly RaftSection _options;
+    private readonly DestructiveReads _destructiveReads;
     private RaftTracing _tracing = null!;
     private RequestSubmitter _submitter = null!;
 
@@ -40,6 +41,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         Clock = new ClusterClock(() => Replica.Clocks.MajorityTime, Platform.Time.Milliseconds);
         Self = new NodeIdentity(options, () => Replica.Files, () => Group!.Version);
         Group = new GroupView(this, _context, nodeStatus, _options);
+        _destructiveReads = new DestructiveReads(_context.Table);
         ElectionPause = new ElectionPause(_options);
         Backpressure = new WriteBackpressure(() => _options.ProxyResponseTimeout, Platform.Time,
             _options.QueueBytes ?? Math.Min(WriteBackpressure.MaxHighWatermark, HeapBudget.QueueBytes));
@@ -287,6 +289,20 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     bool IReplicaHost<RaftWaiter>.IsWithdrawn(in RaftWaiter waiter) =>
         waiter is { Queue.Lifecycle.IsGone: true, Request.MayBlock: true }
             or { Queue.Lifecycle.State: ConnectionState.Killed };
+
+    /// <summary>
+    /// Giving up would lose the elements of a pop or a claim, and the place of a subscription. A blocking command also
+    /// waits for a leader, unless the node that relays it can try another.
+    /// </summary>
+    bool IReplicaHost<RaftWaiter>.AwaitsOutcome(in RaftWaiter waiter, ReadOnlySpan<byte> payload, bool mayCommit) =>
+        Group.SupportsProposalIds && waiter switch
+        {
+            { Queue: null } => mayCommit && payload is [EntryPayload.Claim or EntryPayload.Subscribers, ..],
+            { Queue.Lifecycle.IsGone: true } => false,
+            { Request.MayBlock: true, Queue: var queue } =>
+                mayCommit || !(queue.Blocking.IsWithdrawn || queue.Client.IsProxied),
+            _ => mayCommit && _destructiveReads.AreIn(payload),
+        };
 
     void IReplicaHost<RaftWaiter>.OnCommitted(in LogEntry entry, ProposalId id, in RaftWaiter waiter) =>
         ApplyLoop.Add(new Work(WorkKind.Apply, waiter.Queue, waiter.Number, entry,

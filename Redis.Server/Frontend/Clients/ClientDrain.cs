@@ -10,6 +10,10 @@ internal sealed class ClientDrain(ServerApplyLoop applyLoop, ClientRegistry clie
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(2);
 
+    /// <summary>Whether a stop would lose an element, as of the last check of <see cref="StopAsync"/>.</summary>
+    public bool MayLoseElements { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); } =
+        true;
+
     private IEnumerable<RequestQueue> Queues =>
         clients.All.Where(static client => !client.IsReplica).Select(static client => client.Requests)
             .Concat(clients.Relayed);
@@ -42,6 +46,8 @@ internal sealed class ClientDrain(ServerApplyLoop applyLoop, ClientRegistry clie
                 if (queue.Head is { State: RequestState.Relayed, MayBlock: true })
                     hooks.Router?.Unblock(queue, UnblockReason.TimedOut);
             }
+
+            MayLoseElements = applyLoop.Blocked.Reconciler.IsClaiming || Queues.Any(AwaitsElement);
 
             // A deferred command, such as WAIT or SHUTDOWN itself, has nothing to lose.
             return Queues.All(static queue => queue.Output.IsClosed || (!queue.IsSubmitting
@@ -77,6 +83,17 @@ internal sealed class ClientDrain(ServerApplyLoop applyLoop, ClientRegistry clie
             if (client.Requests.InFlight == 0 && (client.IsPaused || !onlyHeldBack))
                 client.ApplySide.CloseAfterPending();
         }
+    }
+
+    private static bool AwaitsElement(RequestQueue queue)
+    {
+        for (long number = queue.LastAnswered + 1; number <= queue.LastPublished && !queue.Lifecycle.IsGone; number++)
+        {
+            if (queue[number] is { State: RequestState.Proposed } request && DestructiveReads.MayInclude(request))
+                return true;
+        }
+
+        return false;
     }
 
     private static bool GetsOnlyReplies(ClientConnection client) =>

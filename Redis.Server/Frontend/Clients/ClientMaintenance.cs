@@ -33,6 +33,7 @@ internal sealed class ClientMaintenance(
         sampleRates();
         eviction.Run();
         subscriptions.OnTick();
+        clients.Order.OnTick(options.Raft.ProxyResponseTimeout);
         role.OnTick();
         if (++_ticks % TicksPerSecond == 0)
             CloseIdleAndSlow();

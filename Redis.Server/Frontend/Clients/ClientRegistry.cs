@@ -37,6 +37,8 @@ internal sealed class ClientRegistry(string seed)
 
     public ClientPause Pause { get; } = new();
 
+    public ArrivalOrder Order { get; } = new();
+
     public bool IsStopping { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
     /// <summary>The tick count until which the node expects to be removed.</summary>
@@ -78,6 +80,10 @@ internal sealed class ClientRegistry(string seed)
     public IEnumerable<ClientConnection> All => _clients.Values.OrderBy(client => client.Session.Id);
 
     public IEnumerable<ClientConnection> InAnyOrder => _clients.Values;
+
+    /// <summary>The hosts of the connections that have sent a blocking command.</summary>
+    public HashSet<string> HostsOfWorkers() =>
+        [.. _clients.Values.Where(static client => client.HasBlocked).Select(static client => client.Host)];
 
     public ClientConnection? Find(long id) => _clients.GetValueOrDefault(id);
 

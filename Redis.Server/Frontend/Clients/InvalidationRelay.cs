@@ -11,9 +11,9 @@ namespace Redis.Server.Frontend.Clients;
 /// invalidations over one connection for each such member (a feed). Apply thread only, unless stated otherwise.
 /// </summary>
 /// <remarks>
-/// A lost invalidation would leave a cache stale for ever, so both ends act when a feed fails. The sender closes the
-/// tracking connections. The receiver, which misses the feed's heartbeats, then tells the targets to flush their
-/// caches.
+/// A lost invalidation would leave a cache stale for ever, so both ends act. While the receiver misses the feed's
+/// heartbeats, it repeatedly tells the targets to flush their caches. The sender waits for a slow receiver, and closes
+/// the tracking connections only if the feed breaks or stays stuck for a minute.
 /// <para>
 /// A request is <c>INVALIDATE feed-id is-first</c>, followed by any number of <c>target count key…</c>. A count of 0
 /// only announces the target. A negative count invalidates everything, and gives the tracking client's RESP version.
@@ -26,6 +26,9 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
     private const long MaxQueuedBytes = 64 * 1024 * 1024;
     private const int WordOverhead = 32;
     private const int HeartbeatsPerTimeout = 4;
+
+    // Not an option, because the receiver relies on the sender's value.
+    private const long MaxSilenceMilliseconds = 60_000;
 
     private readonly Dictionary<int, Feed> _feeds = [];
     private readonly Dictionary<long, Source> _sources = [];
@@ -57,7 +60,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         }
 
         source ??= _sources[id] = new Source();
-        source.HeardAt = Platform.TickCount;
+        source.HeardAt = source.CurrentAt = Platform.TickCount;
         for (int at = 2; at < args.Count;)
         {
             if (at + 2 > args.Count || !Numbers.TryParseInteger(args[at++], out long target)
@@ -98,11 +101,14 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         foreach (Feed feed in _feeds.Values)
             SendSoon(feed);
 
-        // By this time the sender has closed the tracking connections, so nothing is cached through them afterwards.
-        long silentSince = Platform.TickCount - (2 * TimeoutMilliseconds);
-        foreach ((long id, Source source) in _sources.Where(one => one.Value.HeardAt < silentSince).ToArray())
+        long now = Platform.TickCount, silentSince = now - (2 * TimeoutMilliseconds);
+        foreach ((long id, Source source) in _sources.Where(one => one.Value.CurrentAt < silentSince).ToArray())
         {
-            _sources.Remove(id);
+            // By this time the sender has closed the tracking connections, so nothing is cached through them later.
+            if (source.HeardAt < silentSince - MaxSilenceMilliseconds)
+                _sources.Remove(id);
+
+            source.CurrentAt = now;
             foreach (ClientConnection client in source.Targets.Select(clients.Find).OfType<ClientConnection>())
                 invalidations.SendRedirected(client.ApplySide, keys: null, client.ApplySide.ProtocolVersion);
         }
@@ -154,10 +160,17 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         try
         {
             await Platform.Yield(); // dialing must not hold up the apply thread
-            using CancellationTokenSource timeout = Platform.NewTimeout(options.ConnectionTimeout);
+            using CancellationTokenSource timeout =
+                Platform.NewTimeout(TimeSpan.FromMilliseconds(MaxSilenceMilliseconds));
             feed.Connection ??= await nodeClient.ConnectAsync(feed.Member.Address, login: null, timeout.Token)
                 .ConfigureAwait(false);
             reply = await feed.Connection.CallAsync(request, timeout.Token).ConfigureAwait(false);
+            while (reply.IsError && reply.Text.StartsWith("BUSY", StringComparison.Ordinal)
+                && !timeout.IsCancellationRequested)
+            {
+                await Platform.Delay(options.ReconnectInterval).ConfigureAwait(false);
+                reply = await feed.Connection.CallAsync(request, timeout.Token).ConfigureAwait(false);
+            }
         }
         catch (IOException)
         {
@@ -228,5 +241,8 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         public HashSet<long> Targets { get; } = [];
 
         public long HeardAt { get; set; }
+
+        /// <summary>When the targets' caches were last known to be current, or were flushed.</summary>
+        public long CurrentAt { get; set; }
     }
 }

@@ -10,11 +10,16 @@ namespace Redis.Server.Frontend.Clients;
 /// </summary>
 internal sealed class LocalClient(ConnectionContext node, ClientConnection connection) : IRequester, ISubscriber
 {
+    private static readonly Refusal[] Outages =
+        [Refusal.NoLeader, Refusal.InDoubt, Refusal.NotRelayed, Refusal.Overloaded, Refusal.Transferring];
+
     private readonly OutputLimitTracker _outputLimitTracker = new();
 
     public string Address => connection.Session.Address;
 
     public string Name => connection.Session.Name;
+
+    public string Host => connection.Host;
 
     public string UserName => connection.Session.User.Name;
 
@@ -69,6 +74,9 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         RequestBytes = frame.Length;
         ArgumentBytes = args.TotalLength;
         LocalResult result = Run(request.Command!, args, reply);
+        if (request.Command is LocalCommand { Role: LocalRole.Observe })
+            node.Clients.Order.EndChanges(connection.Place, request.Number); // writes do not wait for other nodes
+
         RequestBytes = 0;
         ArgumentBytes = 0;
 
@@ -144,6 +152,12 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         if (Requests.Head is { State: RequestState.Confirming })
             node.ApplyLoop.Add(Work.Advance(Requests));
 
+        if (Requests.Head is { MayBlock: true } || (Requests.Head is { Command: not (null or ScriptCommand) } head
+            && DestructiveReads.MayInclude(head)))
+        {
+            return; // it waits for its outcome, as in any outage
+        }
+
         bool waits = Requests.Head is { WasRelayed: true }
             or { State: not (RequestState.Confirming or RequestState.Ready or RequestState.Resolved) };
         if (!Requests.Lifecycle.SendsReplies || !(waits || Subscriptions.Total > 0 || Requests.Tracking is not null))
@@ -162,8 +176,15 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         if (!Requests.Lifecycle.SendsReplies)
             return; // the script's own reply was begun before, so it is not muted
 
-        // A MOVED or ASK reply may need a different port for this client.
+        // Workers take an error in reply to a blocking command as fatal, but all of them survive a lost connection.
         Refusal? refusal = reply.Head is [(byte)'-', ..] ? Refusal.Parse(reply.Head) : null;
+        if (refusal is not null && Requests.Head is { MayBlock: true } && Array.Exists(Outages, refusal.Is))
+        {
+            connection.End(EndReason.GroupUnreachable);
+            return;
+        }
+
+        // A MOVED or ASK reply may need a different port for this client.
         if (refusal is not null && ClientPorts.RewriteRedirect(refusal, connection) is { } corrected)
             connection.Output.Append(corrected);
         else

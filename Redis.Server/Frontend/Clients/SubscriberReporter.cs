@@ -89,7 +89,10 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
 
     /// <summary>Proposes a report, if one is needed and possible now. Returns whether it did.</summary>
     /// <param name="isAwaited">Whether clients wait for the entry, so that it is needed even without a change.</param>
-    /// <param name="done">Called with true directly after the report has taken effect, or else with false.</param>
+    /// <param name="done">
+    /// Called with true directly after the report's entry, or else with false. If the leader had dropped this node's
+    /// counts, they are right only after the next report, but no message is missed.
+    /// </param>
     public bool TryReport(bool isAwaited, Action<bool> done)
     {
         Affinity.Require(ThreadRole.Apply);
@@ -102,7 +105,7 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
             _changed.RemoveWhere(topic => CountOf(topic) == _proposed.GetValueOrDefault(topic));
 
         bool isNeeded = _isInSync ? _changed.Count > 0 : !channels.IsEmpty || replicated.LastOf(node) is not null;
-        if (!(isNeeded || isAwaited) || group.State.Leader == 0 || nodeStatus.State != NodeState.Up)
+        if (!(isAwaited || (isNeeded && group.State.Leader != 0)) || nodeStatus.State != NodeState.Up)
             return false;
 
         ReportId id = _last = new ReportId(node, proposer.Session, _last.Number + 1);
@@ -116,12 +119,12 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
 
         byte[] payload =
             SubscribersPayload.Build(_isInSync ? ReportKind.Changes : ReportKind.Complete, id, TakeChanges());
-        _isInSync = proposer.ProposeViaLeader(payload, _ =>
+        _isInSync = proposer.ProposeQueued(payload, fate =>
         {
             _inFlight--;
             bool isAccepted = replicated.LastOf(node) == id;
             _isInSync &= isAccepted || _lastComplete > id.Number;
-            done(isAccepted);
+            done(fate == ProposalFate.Committed);
         });
         _inFlight += _isInSync ? 1 : 0;
         return _isInSync;

@@ -22,7 +22,8 @@ internal sealed class SubscriptionChange(ClientConnection client, Action<RespWri
     /// <summary>Whether one of the requests subscribes. The others also succeed without a leader.</summary>
     public bool Subscribes { get; set; }
 
-    public long Deadline { get; set; }
+    /// <summary>The tick count at which the wait began.</summary>
+    public long Since { get; set; }
 
     /// <summary>The reply to the requests that subscribe, if the wait has failed.</summary>
     public byte[]? Refusal { get; set; }
@@ -37,6 +38,11 @@ internal sealed class SubscriptionChange(ClientConnection client, Action<RespWri
 /// </summary>
 internal sealed class SubscriptionBarrier
 {
+    // A subscription whose entry is only slow waits this many timeouts, because many clients ignore its error.
+    private const int TimeoutsWithLeader = 3;
+
+    private readonly ClientRegistry _clients;
+    private readonly ElectionPause _pause;
     private readonly IGroupView _group;
     private readonly IReadBarrier _readBarrier;
     private readonly ServerApplyLoop _applyLoop;
@@ -58,10 +64,10 @@ internal sealed class SubscriptionBarrier
 
     public SubscriptionBarrier(IGroupView group, IProposer proposer, IReadBarrier readBarrier,
         ServerApplyLoop applyLoop, NodeStatus nodeStatus, CommandContext context, Channels channels,
-        RaftSection options)
+        ClientRegistry clients, ElectionPause pause, RaftSection options)
     {
         (_group, _readBarrier, _applyLoop, _nodeStatus) = (group, readBarrier, applyLoop, nodeStatus);
-        (_channels, _options) = (channels, options);
+        (_channels, _clients, _pause, _options) = (channels, clients, pause, options);
         Reporter = new SubscriberReporter(group, proposer, nodeStatus, _channels, SubscriberCounts.Of(context),
             options);
         context.State.VersionRaised += SubmitSoon;
@@ -91,7 +97,7 @@ internal sealed class SubscriptionBarrier
     public void Add(SubscriptionChange change)
     {
         Affinity.Require(ThreadRole.Apply);
-        change.Deadline = Platform.TickCount + (long)_options.ProxyResponseTimeout.TotalMilliseconds;
+        change.Since = Platform.TickCount;
         Reporter.AddIntents(change.Client.ApplySide, change.Intents);
         _pending.Add(change);
         _waiting.Add(change);
@@ -105,7 +111,7 @@ internal sealed class SubscriptionBarrier
         // The subscribers of a node that is cut off get no messages. Disconnecting them lets them try another node.
         bool missesMessages = !_channels.IsEmpty && (!_group.ReachesLeader || _nodeStatus.IsDiverged);
         if (_cutOffTimer.HasExpired(missesMessages ? 1 : 0, _options.ProxyResponseTimeout))
-            _applyLoop.Post(_channels.DisconnectAll);
+            _applyLoop.Post(DisconnectSubscribers);
 
         if (!_isTickPosted && (_isAnyPending || !Reporter.IsIdle))
         {
@@ -114,17 +120,30 @@ internal sealed class SubscriptionBarrier
         }
     }
 
+    /// <summary>
+    /// A worker's subscriber stays, and stalls like its blocking command. Celery reopens all its connections when one
+    /// ends, and exits at the first error that they get.
+    /// </summary>
+    private void DisconnectSubscribers()
+    {
+        HashSet<string> spared = _nodeStatus.IsDiverged ? [] : _clients.HostsOfWorkers();
+        _channels.DisconnectAll(except: subscriber => subscriber is LocalClient client && spared.Contains(client.Host));
+    }
+
     private void Reconcile()
     {
         _isTickPosted = false;
         _hasFailed = false;
-        long now = Platform.TickCount;
+        bool isSlow = _group.ReachesLeader && _nodeStatus.State == NodeState.Up;
+        Refusal refusal = isSlow ? Refusal.Overloaded : Refusal.NoLeader;
+        long overdue = Platform.TickCount
+            - ((long)_options.ProxyResponseTimeout.TotalMilliseconds * (isSlow ? TimeoutsWithLeader : 1));
         foreach (SubscriptionChange change in _pending.ToArray())
         {
             if (change.Client.Lifecycle.HasInputEnded)
                 Finish(change, refusal: []);
-            else if (now >= change.Deadline || !(change.Subscribes || HasLeader))
-                Finish(change, _group.RefusalFor(Need.Leader) ?? Refusal.NoLeader.Reply);
+            else if (change.Since <= overdue || !(change.Subscribes || HasLeader || _pause.IsActive))
+                Finish(change, _group.RefusalFor(Need.LeaderOrProxy) ?? refusal.Reply);
         }
 
         _waiting.RemoveAll(change => !_pending.Contains(change));
@@ -145,18 +164,20 @@ internal sealed class SubscriptionBarrier
     private void Submit()
     {
         _isSubmitPosted = false;
-        if (_hasFailed)
-            return;
-
-        // A read barrier does not suffice if the group version has been raised by the time that it passes.
         List<SubscriptionChange> batch = _waiting;
-        bool isSubmitted = Reporter.IsSupported
-            ? Reporter.TryReport(isAwaited: batch.Count > 0, isAccepted => OnEnded(batch, isAccepted))
-            : batch.Count > 0
-                && _readBarrier.TryBegin(isCaughtUp => OnEnded(batch, isCaughtUp && !Reporter.IsSupported));
+        bool isSubmitted = !_hasFailed && TrySubmit(batch);
         if (isSubmitted)
             _waiting = [];
+
+        // Later writes now follow the entry. Without a leader they must get their error.
+        foreach (SubscriptionChange change in isSubmitted || !HasLeader ? batch : [])
+            _clients.Order.EndChanges(change.Client.Place, change.Through);
     }
+
+    /// <summary>A read barrier does not suffice if the group version is raised before it passes.</summary>
+    private bool TrySubmit(List<SubscriptionChange> batch) => Reporter.IsSupported
+        ? Reporter.TryReport(isAwaited: batch.Count > 0, isCommitted => OnEnded(batch, isCommitted))
+        : batch.Count > 0 && _readBarrier.TryBegin(isCaughtUp => OnEnded(batch, isCaughtUp && !Reporter.IsSupported));
 
     private void OnEnded(List<SubscriptionChange> batch, bool hasPassed)
     {

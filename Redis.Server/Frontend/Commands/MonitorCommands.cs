@@ -12,6 +12,8 @@ internal sealed class MonitorCommands(CommandMeter meter)
             "monitor", 1, CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale,
             AclCategories.None, self => self.StartMonitoring)
         {
+            Role = LocalRole.Observe,
+
             // EXEC needs one reply per command.
             InTransaction = _ => (_, _, reply) => reply.Error("ERR MONITOR isn't allowed for DENY BLOCKING client"u8),
         },

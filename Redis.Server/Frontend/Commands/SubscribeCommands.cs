@@ -91,7 +91,7 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
             reply.Error("OOM the names of this node's subscriptions would exceed 128 MB"u8);
         else if (passed.Refusal is { } failure)
             reply.Raw(failure);
-        else if (RecheckPermissions(client, names, kind) is { } error)
+        else if (RecheckPermissions(client) is { } error)
             reply.Error(error);
         else
             WriteUnmuted(client, reply, () => Subscribe(client, names, reply, kind));
@@ -149,7 +149,7 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
     /// Checks the permissions again just before subscribing, and returns an error or null. The permissions may have
     /// changed while the node caught up, and they are not checked when each message is delivered.
     /// </summary>
-    private string? RecheckPermissions(ClientConnection client, byte[][] names, SubscriptionKind kind)
+    private string? RecheckPermissions(ClientConnection client)
     {
         // This node may have admitted the client without a password because it had not yet applied the entry that set
         // the password.
@@ -157,11 +157,18 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
             return "NOAUTH Authentication required.";
 
         AclRights rights = client.Session.User.Rights;
-        if (Array.Find(names, name => !rights.AllowsChannel(name, kind == SubscriptionKind.Pattern)) is not { } denied)
+        if (rights.IsUnrestricted)
             return null;
 
-        client.ApplySide.OnDenied(AclReason.Channel, AclContext.TopLevel, AclText.Decode(denied));
-        return "NOPERM No permissions to access a channel";
+        ClientRequest request = client.Requests.Head!;
+        RequestParser parser = new() { MaxBulkLength = int.MaxValue };
+        parser.Parse(request.Payload.Span, out _);
+        CommandArgs args = parser.Args(request.Payload.Span);
+        if (rights.Check(request.Command!, args) is not { IsDenied: true } denial)
+            return null;
+
+        client.ApplySide.OnDenied(denial.Reason, AclContext.TopLevel, denial.Object(request.Command!, args));
+        return denial.Reply(client.Session.User.Name, request.Command!);
     }
 
     /// <summary>Handles an unsubscribe command.</summary>

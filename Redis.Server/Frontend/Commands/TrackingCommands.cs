@@ -16,7 +16,7 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
     /// <summary>The command table's rows for these subcommands of CLIENT.</summary>
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        GroupClients.Row<TrackingCommands>("tracking", -3, Flags, self => self.Track),
+        GroupClients.Row<TrackingCommands>("tracking", -3, Flags, self => self.Track, LocalRole.Observe),
         new Local("caching", 3, Flags, AclCategories.Connection, _ => Cache),
         new Local("getredir", 2, Flags, AclCategories.Connection,
             _ => (client, _, reply) => reply.Integer(client.Requests.Tracking?.Redirect ?? -1)),

@@ -63,7 +63,8 @@ internal sealed class NodeFrontend : IDisposable
 
         ReportedRole role = new(options, context, channels, group, applyLoop, nodeStatus, clients, hooks);
         SubscriptionBarrier barrier = new(group, proposer, readBarrier, applyLoop, nodeStatus, context, channels,
-            options.Raft);
+            clients, submitter.ElectionPause, options.Raft);
+        clients.Order.IsAnyPauseActive = () => clients.Pause.Kind != PauseKind.None || submitter.ElectionPause.IsActive;
         GroupClients groupClients = new(group, applyLoop, nodeClient, clients, options.Raft);
         _relay = new InvalidationRelay(applyLoop, nodeClient, groupClients, clients, invalidations, options.Raft);
         _evictor = new Evictor(context, group, proposer, applyLoop, clients.Pause, options.Data.Eviction);

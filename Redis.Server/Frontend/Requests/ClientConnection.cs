@@ -20,6 +20,9 @@ internal enum WaitReason : byte
     /// <summary>CLIENT PAUSE, or an election.</summary>
     Pause,
 
+    /// <summary>Requests of other connections have arrived earlier (<see cref="ArrivalOrder"/>).</summary>
+    Turn,
+
     /// <summary>The client has to read its replies.</summary>
     Output,
 
@@ -58,6 +61,7 @@ internal sealed class ClientConnection
         Session = session;
         ApplySide = new LocalClient(node, this);
         Requests = new RequestQueue(ApplySide, Output);
+        Place = new ArrivalOrder.Place(Requests);
         Transaction = new TransactionQueue(node.Clients.CountQueued);
     }
 
@@ -67,6 +71,14 @@ internal sealed class ClientConnection
     public RequestQueue Requests { get; }
 
     public ClientSocket Socket { get; }
+
+    public ArrivalOrder.Place Place { get; }
+
+    /// <summary>The client's address without its port.</summary>
+    public string Host => Session.Address[..Math.Max(0, Session.Address.LastIndexOf(':'))];
+
+    /// <summary>Whether the client has ever sent a blocking command.</summary>
+    public bool HasBlocked { get; set; }
 
     public ConnectionLifecycle Lifecycle => Requests.Lifecycle;
 
@@ -126,7 +138,7 @@ internal sealed class ClientConnection
     /// </summary>
     private bool MayTimeOut =>
         (Requests.InFlight == 0 || Requests.IsBackedUp) && !ApplySide.ReceivesPushes && !IsReplica
-            && WaitsFor is not (WaitReason.Barrier or WaitReason.Pause or WaitReason.Capacity)
+            && WaitsFor is not (WaitReason.Barrier or WaitReason.Pause or WaitReason.Turn or WaitReason.Capacity)
             && !Requests.IsFlushPending;
 
     /// <summary>
@@ -200,6 +212,7 @@ internal sealed class ClientConnection
     public void OnAnswered()
     {
         Affinity.Require(ThreadRole.Apply);
+        _node.Clients.Order.EndChanges(Place, Requests.LastAnswered);
         if (Volatile.Read(ref _timedRequest) is > 0 and long timed && Requests.LastAnswered >= timed)
         {
             _node.Meter.ReplyLatency.End(_timedSince);

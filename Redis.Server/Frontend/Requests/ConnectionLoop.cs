@@ -61,6 +61,7 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
             if (!isOrderly)
                 client.End(EndReason.Disconnected);
 
+            node.Clients.Order.Leave(client.Place);
             client.OnInputEnded();
             _ = ReleaseAsync();
 
@@ -97,6 +98,7 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
 
             if (Lifecycle.State >= ConnectionState.Closing)
             {
+                node.Clients.Order.Leave(client.Place);
                 await client.DrainAsync(continuesInline: false).ConfigureAwait(false);
                 return true;
             }
@@ -117,6 +119,7 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
 
             if (client.Output.QueuedBytes > Responder.MaxUnsentBytes)
             {
+                node.Clients.Order.Leave(client.Place);
                 client.WaitsFor = WaitReason.Output;
                 await ReceiveUntilAsync(client.Output.WaitUntilEmptyAsync()).ConfigureAwait(false);
                 (client.WaitsFor, needsInput) = (WaitReason.None, false);
@@ -124,6 +127,7 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
 
             if (_pipeline.AddsToBacklog && WaitForCapacityAsync() is { IsCompleted: false } capacity)
             {
+                node.Clients.Order.Leave(client.Place);
                 client.WaitsFor = WaitReason.Capacity;
                 await capacity.ConfigureAwait(false); // without reading
                 client.WaitsFor = WaitReason.None;
@@ -153,6 +157,8 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
             await ReceiveUntilAsync(_pipeline.BeginBarrier()).ConfigureAwait(false);
         else if (client.WaitsFor == WaitReason.Pause)
             await WaitForEndOfPauseAsync().ConfigureAwait(false);
+        else if (client.WaitsFor == WaitReason.Turn)
+            await ReceiveUntilAsync(node.Clients.Order.WaitForTurnAsync(client.Place)).ConfigureAwait(false);
 
         client.WaitsFor = WaitReason.None;
     }

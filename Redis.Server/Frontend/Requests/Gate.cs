@@ -150,6 +150,10 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
             return false;
         }
 
+        // A pause concerns this node's clients, and not those of the member that asks.
+        if (command.Name == "raft.node" && args.Is(1, "clients"u8))
+            return false;
+
         if (node.Submitter.ElectionPause.IsActive && NeedsLeader(command, args))
             return true;
 
@@ -160,6 +164,28 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
             PauseKind.Write => command.MayWrite
                 && !(command is ScriptCommand script && script.IsDeclaredReadOnly(Scripts.Of(node.Engine), args)),
             _ => false,
+        };
+    }
+
+    public Ordering OrderingOf(Command? command, CommandArgs args)
+    {
+        if (command?.Name == RaftPrefix)
+            command = client.Commands.Lookup(args.From(SkipRaftPrefixes(client, args, 0)));
+
+        if (command is null || client.Session.ModulePort is not null || NeedsAuth(command))
+            return Ordering.None;
+
+        if (client.Transaction.IsOpen)
+        {
+            return TransactionControl.IsExec(command) && client.Transaction.IsHeldByWritePause
+                ? Ordering.Write : Ordering.None;
+        }
+
+        return command switch
+        {
+            LocalCommand { Subscription: not null } or LocalCommand { Role: LocalRole.Observe } => Ordering.Observer,
+            not LocalCommand when command.MayWrite || command == OnceCommand.Row => Ordering.Write,
+            _ => Ordering.None,
         };
     }
 
@@ -277,6 +303,10 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
                     return true;
             }
         }
+
+        // A client that gets pushes takes the reply to PING as proof that it has those of all acknowledged writes.
+        if (command.Name == "ping" && client is { Session.ModulePort: null, Transaction.IsOpen: false })
+            return client.Requests.Tracking is not null || client.ApplySide.Subscriptions.Total > 0;
 
         return command is LocalCommand { ReadsReplicatedState: true };
     }
@@ -447,8 +477,12 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         if (client.Transaction.IsOpen)
             return TransactionControl.IsExec(command) && (client.Transaction.AccessesData || args.Count > 1);
 
-        // Of the node-local commands, only the WAIT commands need a leader, and only if this node does not forward
-        // requests. A data command needs a leader unless it is a read after READONLY.
+        // A subscription has a position in the log, and must not overtake the writes that wait.
+        if (command is LocalCommand { Subscription: not null })
+            return client.Session.ModulePort is null;
+
+        // Of the other node-local commands, only the WAIT commands need a leader, and only if this node does not
+        // forward requests. A data command needs a leader unless it is a read after READONLY.
         return command is LocalCommand local ? local.Role == LocalRole.Wait && !node.Group.ForwardsRequests
             : command.EntersLog || !client.Requests.AllowsFollowerReads;
     }

@@ -12,6 +12,7 @@ internal enum LocalRole
     Wait,
     GetOptions,
     Ping,
+    Observe,
 }
 
 /// <summary>Executes a node-local command.</summary>

@@ -7,7 +7,7 @@ namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// One connection's Raft read barrier for requests that this node decides without the log: logins, permission errors,
-/// administrative commands and subscriptions. Such a request waits until this node has applied every acknowledged ACL
+/// and commands about the node, such as INFO. Such a request waits until this node has applied every acknowledged ACL
 /// change; otherwise a lagging node could accept an old password. Network thread only.
 /// </summary>
 /// <remarks>
@@ -38,7 +38,7 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
             return IsClientLogin(args);
 
         // Requests from other nodes are exempt. PeerUser is set on a connection that has logged in as a node.
-        return (command.Has(CommandFlags.Admin) || command.Has(CommandFlags.PubSub)) && session.PeerUser is null
+        return RevealsOrChangesMore(command) && session.PeerUser is null
             && command != PeerHandshake.Row && !IsClusterUser(session.User);
     }
 
@@ -66,6 +66,15 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
+
+    /// <summary>
+    /// Whether a command concerns more than its own connection. A subscription is checked again at its position in the
+    /// log, and a health check must not wait.
+    /// </summary>
+    private static bool RevealsOrChangesMore(LocalCommand command) => command.Subscription is null
+        && (command.Has(CommandFlags.Admin) || command.Role == LocalRole.Observe
+            || ((command.Categories & (AclCategories.Connection | AclCategories.Transaction)) == 0
+                && command.Name != "raft.health"));
 
     /// <summary>
     /// Whether AUTH or HELLO has credentials other than those of raft.cluster-user, the account with which nodes log in

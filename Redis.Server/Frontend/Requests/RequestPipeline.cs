@@ -40,6 +40,9 @@ internal sealed class RequestPipeline
     private long _bytesAnswered;
     private bool _batchHasWrite;
 
+    // Whether the request that ended the batch stays queued in the order of arrival.
+    private bool _keepsPlace;
+
     // The number of the latest request that changes subscriptions (see HoldBackAllButSubscriptions).
     private long _lastSubscription;
 
@@ -87,19 +90,17 @@ internal sealed class RequestPipeline
     public bool SubmitBatch()
     {
         using Affinity.Scope role = Affinity.Enter(ThreadRole.Network);
-        _batchHasWrite = false;
+        _batchHasWrite = _keepsPlace = false;
         bool needsInput = StageBatch();
-        if (_requests.StagedCount == 0)
-            return needsInput;
+        if (_requests.StagedCount > 0)
+            Submit();
 
-        if (_node.Meter.ReplyLatency.IsDue)
-            _client.BeginTiming(_requests[_requests.LastStaged]);
-
-        _requests.LoginRefusal = _node.Logins.RefusalOf(_client.Session);
-        if (_route is { IsRemote: true })
-            _route.Submit();
-        else
-            _node.Submitter.Submit(_requests);
+        // Others must not wait while this connection waits for its own replies.
+        if (_client.Place.IsQueued && (!_keepsPlace || IsWindowFull))
+        {
+            _node.Clients.Order.Leave(_client.Place);
+            _client.WaitsFor = _client.WaitsFor == WaitReason.Turn ? WaitReason.Replies : _client.WaitsFor;
+        }
 
         return needsInput;
     }
@@ -131,7 +132,7 @@ internal sealed class RequestPipeline
             return;
         }
 
-        Stage(RequestKind.Write, command, bytes).MayBlock = true;
+        Stage(RequestKind.Write, command, bytes).MayBlock = _client.HasBlocked = true;
         DrainAfterThis();
     }
 
@@ -171,6 +172,18 @@ internal sealed class RequestPipeline
 
     /// <summary>Begins the barrier that the next request waits for. It covers all input received so far.</summary>
     public Task BeginBarrier() => _gate.Barrier.WaitAsync(_bytesParsed + _socket.Length);
+
+    private void Submit()
+    {
+        if (_node.Meter.ReplyLatency.IsDue)
+            _client.BeginTiming(_requests[_requests.LastStaged]);
+
+        _requests.LoginRefusal = _node.Logins.RefusalOf(_client.Session);
+        if (_route is { IsRemote: true })
+            _route.Submit();
+        else
+            _node.Submitter.Submit(_requests);
+    }
 
     private bool StageBatch()
     {
@@ -244,7 +257,8 @@ internal sealed class RequestPipeline
 
     /// <summary>Whether a request may have to wait: for routing, for an earlier request, or for a pause.</summary>
     private bool MayHoldRequests() =>
-        _route is not null || Math.Max(_writesWaitFor, _lastSubscription) > _requests.LastAnswered || IsAnyPauseActive;
+        _route is not null || Math.Max(_writesWaitFor, _lastSubscription) > _requests.LastAnswered || IsAnyPauseActive
+        || _node.Clients.Order.IsBusy;
 
     private bool IsAnyPauseActive =>
         _node.Clients.Pause.Kind != PauseKind.None || _node.Submitter.ElectionPause.IsActive;
@@ -255,14 +269,32 @@ internal sealed class RequestPipeline
     /// </summary>
     private bool TryStage(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame, long endInInput)
     {
-        _client.WaitsFor = ReasonToWait(command, args);
-        if (_client.WaitsFor != WaitReason.None)
+        (ArrivalOrder order, ArrivalOrder.Place place) = (_node.Clients.Order, _client.Place);
+        Ordering ordering = _gate.OrderingOf(command, args);
+        WaitReason reason = ReasonToWait(command, args);
+        bool mayBeOvertaking = order.IsBusy && (ordering != Ordering.None || place.IsQueued);
+        if (reason == WaitReason.Pause)
+            order.Hold(place, isParked: true);
+        else if (reason == WaitReason.None && mayBeOvertaking && !order.TryPass(place, ordering))
+            reason = WaitReason.Turn;
+
+        (_client.WaitsFor, _keepsPlace) = (reason, reason is WaitReason.Pause or WaitReason.Turn);
+        if (reason != WaitReason.None)
             return false;
 
         _gate.Barrier.SetRequestEnd(endInInput);
         _gate.Stage(command, args, frame);
         if (_client.WaitsFor == WaitReason.Barrier)
+        {
+            _keepsPlace = ordering == Ordering.Observer;
+            if (_keepsPlace)
+                order.Hold(place, isParked: false);
+
             return false;
+        }
+
+        if (ordering == Ordering.Observer)
+            order.BeginChange(place, _requests.LastStaged);
 
         if (_route is { MustDrainAfter: true })
             DrainAfterThis();

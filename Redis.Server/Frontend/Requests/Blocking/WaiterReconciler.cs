@@ -28,10 +28,6 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
     private readonly HashSet<EntryPosition> _beingClaimed = [];
     // Measures how long the leader has been unreachable.
     private readonly StallTimer _noLeaderTimer = new(Platform.Time);
-    // Measures how long the first overdue waiter has stayed blocked past its timeout.
-    private readonly StallTimer _overdueTimer = new(Platform.Time);
-    // When each waiter of this node's clients times out, by the monotonic clock.
-    private Dictionary<EntryPosition, long> _dueAt = [];
     private bool _isConfirming;
     private bool _hasSuspendedOrphans;
     private bool _isClaimPosted;
@@ -58,7 +54,9 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
         _nextCheck = now + Interval;
         applyLoop.Post(() =>
         {
-            AbandonStalledWaits(isCutOff);
+            if (isCutOff)
+                ReleaseDepartedClients();
+
             Reconcile();
             RemoveWaitersOfSilentNodes();
         });
@@ -190,28 +188,12 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
     }
 
     /// <summary>
-    /// Only a log entry can end a blocked command, so without a working leader clients would wait forever. This method
-    /// sends a blocked client an error in two cases: this node has no leader, or the client's command is still blocked
-    /// after its timeout. Either condition must have lasted for raft.proxy-response-timeout. The client can then try
-    /// another node.
+    /// Only a log entry can end a blocked command, so a client waits through an outage, as at a Redis that stalls. One
+    /// that has left must not keep its connection for so long.
     /// </summary>
-    private void AbandonStalledWaits(bool isCutOff)
+    private void ReleaseDepartedClients()
     {
-        // Timeouts are measured by the monotonic clock, since this node's wall clock may differ from the leader's.
-        long now = Platform.Time.Milliseconds();
-        Dictionary<EntryPosition, long> dueAt = [];
-        foreach ((EntryPosition id, _) in Requests.Clients)
-        {
-            if ((Blocked.Find(id) ?? Blocked.Reservations.Find(id)?.Waiter) is { Deadline: < long.MaxValue } waiter)
-                dueAt[id] = _dueAt.GetValueOrDefault(id, now + (waiter.Deadline - applyLoop.ClusterTime));
-        }
-
-        _dueAt = dueAt;
-        EntryPosition[] overdue = [.. dueAt.Where(wait => wait.Value < now).Select(static wait => wait.Key).Order()];
-        bool hasStalled = _overdueTimer.HasExpired(overdue.FirstOrDefault().Index, options.ProxyResponseTimeout);
-        EntryPosition[] abandoned = isCutOff ? [.. Requests.Clients.Select(static wait => wait.Key)]
-            : hasStalled ? overdue : [];
-        foreach (EntryPosition id in abandoned)
+        foreach ((EntryPosition id, _) in Requests.Clients.Where(static wait => wait.Value.Lifecycle.IsGone).ToArray())
             Requests.Abandon(id);
     }
 

@@ -28,7 +28,8 @@ internal readonly record struct ProxyCandidate(
 /// A relayed request in flight. It has one sequence number in the session, and another among all requests of its
 /// client. <c>SentAt</c> is a tick count, and <c>MayWait</c> marks a blocking command.
 /// </summary>
-internal readonly record struct ProxiedCall(long SessionNumber, long QueueNumber, long SentAt, bool MayWait);
+internal readonly record struct ProxiedCall(
+    long SessionNumber, long QueueNumber, long SentAt, bool MayWait, bool MayTake);
 
 /// <summary>
 /// One client's requests on one link. A session ends with its link and its id is never reused, so a late reply cannot
@@ -86,5 +87,9 @@ internal sealed class ProxySession(long id, RequestQueue queue)
     }
 
     public void AddCall(long streamNumber, bool mayWait) =>
-        Calls.Enqueue(new ProxiedCall(++_sent, streamNumber, Platform.TickCount, mayWait));
+        Calls.Enqueue(new ProxiedCall(++_sent, streamNumber, Platform.TickCount, mayWait,
+            MayTake: !mayWait && DestructiveReads.MayInclude(Queue[streamNumber])));
+
+    /// <summary>Whether giving up on the calls could lose an element that a connected client would get.</summary>
+    public bool AwaitsOutcome => !Queue.Lifecycle.IsGone && Calls.Any(static call => call.MayTake);
 }

@@ -1,0 +1,186 @@
+using NUnit.Framework;
+using Redis.Server.Tests.Harness;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>What reaches a node first takes effect first, also on different connections.</summary>
+internal sealed class ArrivalOrderTests
+{
+    private static readonly string[] Circumstances = ["healthy", "pause", "election", "lost leader", "slow link"];
+
+    private SimulatedCluster _cluster = null!;
+
+    [TearDown]
+    public void Stop() => _cluster.Dispose();
+
+    [Test]
+    public void AWrite_FollowsAnEarlierChangeOfWhatAClientObserves(
+        [ValueSource(nameof(Circumstances))] string circumstance, [Values(1, 2)] int node, [Values] bool hasUser)
+    {
+        (string Observe, string Write, string Message)[] pairs =
+        [
+            ("SUBSCRIBE a", "PUBLISH a m", "[message, a, m]"),
+            ("PSUBSCRIBE b*", "EVAL \"return redis.call('publish', 'b', 'm')\" 0", "[pmessage, b*, b, m]"),
+            ("SSUBSCRIBE c", "RAFT.ONCE token SPUBLISH c m", "[smessage, c, m]"),
+            ("SUBSCRIBE __keyspace@0__:d", "INCR d", "[message, __keyspace@0__:d, incrby]"),
+            ("CLIENT TRACKING ON BCAST PREFIX e", "INCR e", "[invalidate, [e]]"),
+        ];
+        Start();
+        SimulatedClient[] observers = [.. pairs.Select(_ => Connect(node, hasUser))];
+        SimulatedClient[] writers = [.. pairs.Select(_ => Connect(node, hasUser))];
+        Arrange(circumstance, node);
+        for (int i = 0; i < pairs.Length; i++)
+            SendInOrder((observers[i], pairs[i].Observe), (writers[i], pairs[i].Write));
+
+        Recover(circumstance);
+        for (int i = 0; i < pairs.Length; i++)
+        {
+            observers[i].Read();
+            string message = observers[i].Read();
+            if (message == "[invalidate, nil]")
+                message = observers[i].Read(); // a node that loses its leader first has caches flushed
+
+            Assert.That((writers[i].Read(), message), Is.EqualTo(("1", pairs[i].Message)));
+        }
+    }
+
+    [Test]
+    public void ASubscriber_GetsExactlyTheMessagesBetweenItsRequests(
+        [ValueSource(nameof(Circumstances))] string circumstance, [Values(1, 2)] int node)
+    {
+        Start();
+        SimulatedClient leaving = Connect(node), joining = Connect(node);
+        SimulatedClient[] publishers = [Connect(node), Connect(node), Connect(node)];
+        leaving.Call("SUBSCRIBE news");
+        Arrange(circumstance, node);
+        SendInOrder((publishers[0], "PUBLISH news 0"), (leaving, "UNSUBSCRIBE"), (publishers[1], "PUBLISH news 1"),
+            (joining, "SUBSCRIBE news"), (publishers[2], "PUBLISH news 2"));
+        Recover(circumstance);
+
+        Assert.That(publishers.Select(publisher => publisher.Read()).ToArray(), Is.EqualTo(["1", "0", "1"]));
+        Assert.That(new[] { leaving.Read(), leaving.Read(), joining.Read(), joining.Read() }, Is.EqualTo(
+            ["[message, news, 0]", "[unsubscribe, news, 0]", "[subscribe, news, 1]", "[message, news, 2]"]));
+    }
+
+    [Test]
+    public void PausedWrites_RunInOrder_AndHoldUpNoSubscription()
+    {
+        Start();
+        SimulatedClient[] writers = [.. Enumerable.Range(0, 20).Select(_ => Connect(2))];
+        _cluster[2].Call("CLIENT PAUSE 500 WRITE");
+        SendInOrder([.. writers.Reverse().Select((writer, i) => (writer, $"RPUSH list {i}"))]);
+        SimulatedClient subscriber = Connect(2);
+        subscriber.Send("SUBSCRIBE news");
+
+        Assert.That(subscriber.Read(TimeSpan.FromMilliseconds(50)), Is.EqualTo("[subscribe, news, 1]"));
+        Assert.That(writers.Reverse().Select(writer => writer.Read()).ToArray(),
+            Is.EqualTo(Enumerable.Range(1, 20).Select(length => $"{length}")));
+    }
+
+    [Test]
+    public void ASubscriptionBehindAWaitOrUnreadReplies_HoldsUpNoWrite([Values] bool isBlocked)
+    {
+        Start();
+        SimulatedClient slow = Connect(2), writer = Connect(2);
+        slow.Call("SETRANGE big 900000 v");
+        slow.PauseReading();
+        slow.Send([.. isBlocked ? ["BLPOP idle 0"] : Enumerable.Repeat("GET big", 42), "SUBSCRIBE news"]);
+        _cluster.RunFor(50);
+        writer.Send("SET k v");
+
+        Assert.That(writer.Read(TimeSpan.FromMilliseconds(150)), Is.EqualTo("OK"));
+    }
+
+    [TestCase(12, "[subscribe, news, 1]")]
+    [TestCase(60, "-TRYAGAIN")]
+    public void ASubscriptionBehindALargeValue_Waits_AndIsNotRedirected(int seconds, string reply)
+    {
+        const int size = 1_200_000;
+        Start();
+        _cluster.Network.Throttle(1, 2, size / seconds);
+        _cluster[1].Connect().Send(new Request("SET", "large", new string('v', size)));
+        _cluster.RunFor(100);
+
+        Assert.That(_cluster[2].Call("SUBSCRIBE news"), Does.StartWith(reply));
+    }
+
+    [TestCase("CLIENT TRACKING ON", "SET k v", "[invalidate, [k]]")]
+    [TestCase("CLIENT TRACKING ON BCAST", "SET k v", "[invalidate, [k]]")]
+    [TestCase("SUBSCRIBE news", "PUBLISH news m", "[message, news, m]")]
+    public void APing_FollowsThePushesOfAcknowledgedWrites(string observe, string write, string push)
+    {
+        Start();
+        SimulatedClient observer = Connect(2);
+        observer.Pipeline(observe, "GET k");
+        _cluster.Network.Delay(1, 2, TimeSpan.FromMilliseconds(50));
+        _cluster[1].Call(write);
+
+        Assert.That(observer.Pipeline("PING"), Is.EqualTo([push]));
+    }
+
+    [Test]
+    public void ARevokedUser_LosesLocalCommandsAtOnce(
+        [Values("INFO", "CLIENT TRACKING ON", "SUBSCRIBE news", "ROLE", "CLUSTER NODES")] string command)
+    {
+        Start();
+        SimulatedClient client = Connect(2, hasUser: true);
+        _cluster.Network.Delay(1, 2, TimeSpan.FromMilliseconds(50));
+        _cluster[1].Call("ACL SETUSER app -@all");
+
+        Assert.That(client.Call(command), Does.StartWith("-NOPERM"));
+    }
+
+    private void Start()
+    {
+        _cluster = SimulatedCluster.Start(new ClusterSettings
+        {
+            NetworkLatency = TimeSpan.Zero,
+            LongAppendBytes = 1_000_000,
+            Options = "--notify-keyspace-events K$",
+        });
+        _cluster[1].Call("ACL SETUSER app on >secret ~* &* +@all");
+    }
+
+    private SimulatedClient Connect(int node, bool hasUser = false)
+    {
+        SimulatedClient client = _cluster[node].Connect();
+        client.Call(hasUser ? "HELLO 3 AUTH app secret" : "HELLO 3");
+        return client;
+    }
+
+    private void Arrange(string circumstance, int node)
+    {
+        if (circumstance == "pause")
+        {
+            _cluster[node].Call("CLIENT PAUSE 100 ALL");
+        }
+        else if (circumstance == "slow link")
+        {
+            _cluster.Network.Delay(node, node == 1 ? 2 : 1, TimeSpan.FromMilliseconds(100));
+        }
+        else if (circumstance != "healthy")
+        {
+            _cluster.Network.Partition(1);
+            _cluster.Network.Partition(2);
+            _cluster.RunUntil(() => circumstance == "lost leader" || !_cluster[node].KnowsLeader);
+        }
+    }
+
+    private void Recover(string circumstance)
+    {
+        if (circumstance is "election" or "lost leader")
+        {
+            _cluster.RunFor(2500);
+            _cluster.Network.Heal();
+        }
+    }
+
+    private void SendInOrder(params (SimulatedClient Client, string Line)[] requests)
+    {
+        foreach ((SimulatedClient client, string line) in requests)
+        {
+            client.Send(line);
+            _cluster.RunFor(TimeSpan.FromMicroseconds(1));
+        }
+    }
+}

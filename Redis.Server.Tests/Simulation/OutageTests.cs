@@ -1,0 +1,166 @@
+using NUnit.Framework;
+using Redis.Server.Tests.Modules.Sharding;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>An outage that outlasts every timeout looks like a Redis that stalls to those who take or wait.</summary>
+internal sealed class OutageTests
+{
+    private const string ShortTimeout = "--raft.proxy-response-timeout 1500";
+    private const int Outage = 6000;
+
+    private SimulatedCluster _cluster = null!;
+
+    [TearDown]
+    public void Stop() => _cluster.Dispose();
+
+    [Test]
+    public void ACommandThatRemovesWhatItReturns_GetsItsOutcome_WhileOtherWritesTimeOut(
+        [Values("leader", "follower", "no proxy", "slow disks")] string place)
+    {
+        (string Fill, string Take)[] jobs =
+        [
+            ("RPUSH k# job", "LPOP k#"), ("RPUSH k# job", "BRPOP k# 1"), ("RPUSH k# job", "LMPOP 1 k# LEFT"),
+            ("RPUSH k# job", "RPOPLPUSH k# to"), ("SADD k# job", "SPOP k#"), ("ZADD k# 1 job", "ZPOPMAX k#"),
+            ("ZADD k# 1 job", "ZMPOP 1 k# MIN"), ("SET k# job", "GETDEL k#"), ("SET k# job", "GETSET k# 0"),
+            ("SET k# job", "SET k# 0 GET"), ("HSET k# f job", "HGETDEL k# FIELDS 1 f"),
+            ("XGROUP CREATE k# g 0 MKSTREAM; XADD k# * f job", "XREADGROUP GROUP g c NOACK STREAMS k# >"),
+            ("RPUSH k# job", "EVAL \"return redis.call('lpop', KEYS[1])\" 1 k#"),
+            ("RPUSH k# job", "MULTI; RPOP k#; EXEC"), ("RPUSH k# job", "DEL other; LPOP k#"),
+        ];
+        Start(place == "no proxy" ? "--raft.follower-proxy no" : "");
+        SimulatedNode node = _cluster[place == "follower" ? 2 : 1];
+        _cluster[1].Connect().Pipeline([.. jobs.SelectMany((job, i) => LinesOf(job.Fill, i))]);
+        SimulatedClient[] workers = [.. jobs.Select(_ => node.Connect())];
+        SimulatedClient before = node.Connect(), after = node.Connect();
+        before.Send("SET before 1");
+        foreach ((int i, SimulatedClient worker) in workers.Index())
+            worker.Send(LinesOf(jobs[i].Take, i));
+
+        after.Send("RAFT.ONCE token LPOP idle");
+        if (place == "slow disks")
+            _cluster[2].SyncDelay = _cluster[3].SyncDelay = TimeSpan.FromMilliseconds(Outage + 500);
+        else
+            Isolate();
+
+        _cluster.RunFor(Outage);
+        Assert.That(new[] { before.Read(TimeSpan.Zero), after.Read(TimeSpan.Zero) }, Has.All.StartsWith("-TIMEOUT"));
+        _cluster[2].SyncDelay = _cluster[3].SyncDelay = TimeSpan.Zero;
+        _cluster.Network.Heal();
+
+        foreach ((int i, SimulatedClient worker) in workers.Index())
+            Assert.That(LinesOf(jobs[i].Take, i).Select(_ => worker.Read()).ToArray()[^1], Does.Contain("job"));
+
+        static string[] LinesOf(string text, int i) => text.Replace("#", $"{i}", StringComparison.Ordinal).Split("; ");
+    }
+
+    [Test]
+    public void ABlockingCommand_WaitsThroughTheOutage_WheneverItArrives(
+        [Values(-100, 0, 2500, 5000)] int arrival, [Values(1, 2)] int node)
+    {
+        Start();
+        SimulatedClient worker = _cluster[node].Connect(), leaving = _cluster[node].Connect();
+        _cluster.Scheduler.After(TimeSpan.FromMilliseconds(100), null, Isolate);
+        _cluster.RunFor(100 + arrival);
+        leaving.Send("BRPOP jobs 0");
+        worker.Send("BRPOP jobs 0");
+        _cluster.RunFor(Outage - arrival);
+        leaving.Dispose();
+        _cluster.RunFor(2000);
+
+        Assert.That((worker.Available, worker.IsClosed), Is.EqualTo((0, false)));
+        Assert.That(_cluster[node].Call("INFO clients"), Does.Contain("connected_clients:2\r"));
+        _cluster.Network.Heal();
+        Assert.That(_cluster.Leader.Call("LPUSH jobs a"), Is.EqualTo("1"));
+        Assert.That(worker.Read(), Is.EqualTo("[jobs, a]"));
+    }
+
+    [Test]
+    public void AClaimThatCommitsAfterTheOutage_StillDeliversItsElement()
+    {
+        Start();
+        SimulatedClient worker = _cluster[1].Connect();
+        worker.Send("BRPOP jobs 1");
+        _cluster.RunFor(50);
+        _cluster[1].Connect().Send("LPUSH jobs a");
+        _cluster.RunUntil(() => _cluster[1].Server.Host.ApplyLoop.Blocked.Reconciler.IsClaiming);
+        Isolate();
+        _cluster.RunFor(Outage);
+        _cluster.Network.Heal();
+
+        Assert.That(worker.Read(), Is.EqualTo("[jobs, a]"));
+    }
+
+    [Test]
+    public void ASubscriber_IsSentAway_UnlessItsHostRunsAWorker([Values] bool hasWorker)
+    {
+        Start();
+        SimulatedClient subscriber = _cluster[2].Connect(), other = _cluster[2].Connect();
+        subscriber.Call("SUBSCRIBE control");
+        other.Call(hasWorker ? "BRPOP jobs 0.01" : "RPOP jobs");
+        Isolate();
+        _cluster.RunFor(Outage);
+
+        Assert.That(subscriber.IsClosed, Is.EqualTo(!hasWorker));
+    }
+
+    [Test]
+    public void ABlockingCommand_ThatCannotWait_EndsItsConnectionWithoutAnError()
+    {
+        Start("--raft.follower-proxy no");
+        Isolate();
+        _cluster.RunFor(3000);
+        SimulatedClient worker = _cluster[2].Connect();
+        worker.Send("PING", "BRPOP jobs 0", "PING");
+        _cluster.RunUntil(() => worker.IsClosed);
+
+        Assert.That((worker.Read(), worker.Available), Is.EqualTo(("PONG", 0)));
+    }
+
+    [Test]
+    public void ARelayedPop_GetsItsOutcome()
+    {
+        SimulatedShards shards = new(new ClusterSettings { Options = ShortTimeout }, "0:16000", "16001:16383");
+        _cluster = shards.Cluster;
+        shards.LinkAll();
+        SimulatedClient worker = _cluster[5].Connect();
+        worker.Call("RPUSH jobs a");
+        _cluster[2].Pause();
+        _cluster[3].Pause();
+        worker.Send("RPOP jobs");
+        _cluster.RunFor(Outage);
+        _cluster[2].Pause(false);
+        _cluster[3].Pause(false);
+
+        Assert.That(worker.Read(), Is.EqualTo("a"));
+    }
+
+    /// <summary>On an overloaded machine, links are replaced because their replies are late.</summary>
+    [Test]
+    public void ACleanStop_WaitsForAPopInFlight_WhileItsLinksAreDown([Values("RPOP jobs", "BRPOP jobs 0")] string pop)
+    {
+        _cluster = SimulatedCluster.Start();
+        _cluster[1].Call("RPUSH jobs a");
+        SimulatedClient worker = _cluster[2].Connect();
+        _cluster.Network.Cut(1, 2);
+        worker.Send(pop);
+        _cluster.RunFor(50);
+        _cluster.Network.Partition(2);
+        _cluster.Network.Reset(2, 1);
+        _cluster.Network.Reset(2, 3);
+        _cluster[2].Stop();
+        _cluster.RunFor(3000);
+        _cluster.Network.Heal();
+
+        Assert.That(worker.Read(), Does.Match(@"^(a|\[jobs, a\])$"));
+    }
+
+    private void Start(string options = "") =>
+        _cluster = SimulatedCluster.Start(new ClusterSettings { Options = $"{ShortTimeout} {options}".Trim() });
+
+    private void Isolate()
+    {
+        _cluster.Network.Partition(1);
+        _cluster.Network.Partition(2);
+    }
+}
