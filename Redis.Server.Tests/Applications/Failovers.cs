@@ -30,6 +30,9 @@ internal abstract class Failovers(int kills, params string[] options)
     /// <summary>Whether the nodes are stopped cleanly in turn, behind a round-robin HAProxy, and not killed.</summary>
     protected virtual bool IsRollingRestart => false;
 
+    /// <summary>If not zero, nothing is killed: the nodes other than the clients' freeze for this long.</summary>
+    protected virtual TimeSpan Outage => TimeSpan.Zero;
+
     [OneTimeSetUp]
     public async Task RunAsync()
     {
@@ -44,6 +47,13 @@ internal abstract class Failovers(int kills, params string[] options)
         {
             for (int i = 0; i < _kills; i++)
             {
+                if (Outage > TimeSpan.Zero)
+                {
+                    await FreezeAsync([.. cluster.Nodes.Where(node => node.Port != balancer.Target)]);
+                    await Task.WhenAll(courses.Select(course => course.GoOnAsync()));
+                    continue;
+                }
+
                 TestNode leader = await cluster.LeaderAsync();
                 if (SparesClientNode && balancer.Target == leader.Port)
                 {
@@ -106,6 +116,13 @@ internal abstract class Failovers(int kills, params string[] options)
         TestContext.Out.WriteLine(
             $"{name}: nothing done for {gaps[gaps.Length / 2]:0.0} s, at most {gaps[^1]:0.0} s; {course.Lost} lost; "
             + $"in turn {string.Join(' ', course.Gaps.Select(gap => $"{gap.TotalSeconds:0.0}"))}");
+    }
+
+    private async Task FreezeAsync(TestNode[] nodes)
+    {
+        Array.ForEach(nodes, node => node.Process.Stop());
+        await Task.Delay(Outage);
+        Array.ForEach(nodes, node => node.Process.Continue());
     }
 
     private bool IsChosen(string name) =>

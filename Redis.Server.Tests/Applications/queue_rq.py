@@ -1,4 +1,4 @@
-"""RQ with a worker; both find their master through Sentinels. Arguments: their ports."""
+"""RQ with a worker; both connect alike. Arguments: the Sentinels' ports, or the one of a node."""
 import os
 import subprocess
 import sys
@@ -7,6 +7,7 @@ import threading
 from lines import done, missing, serve
 
 try:
+    from redis import Redis
     from redis.sentinel import Sentinel
     from rq import Queue
 except ImportError:
@@ -16,7 +17,11 @@ PORTS = "SENTINEL_PORTS"  # the worker reads its settings from this file
 
 if len(sys.argv) > 1 and __name__ == "__main__":
     os.environ[PORTS] = " ".join(sys.argv[1:])
-SENTINEL = {"INSTANCES": [("127.0.0.1", int(port)) for port in os.environ[PORTS].split()]}
+ADDRESSES = [("127.0.0.1", int(port)) for port in os.environ[PORTS].split()]
+if len(ADDRESSES) > 1:
+    SENTINEL = {"INSTANCES": ADDRESSES}
+else:
+    REDIS_HOST, REDIS_PORT = ADDRESSES[0]
 
 
 def walk(number):
@@ -33,6 +38,6 @@ def supervise():
 
 
 if __name__ == "__main__":
-    queue = Queue(connection=Sentinel(SENTINEL["INSTANCES"]).master_for("mymaster"))
+    queue = Queue(connection=Sentinel(ADDRESSES).master_for("mymaster") if len(ADDRESSES) > 1 else Redis(*ADDRESSES[0]))
     threading.Thread(target=supervise, daemon=True).start()
     serve(lambda number: queue.enqueue("queue_rq.walk", number, result_ttl=0))

@@ -18,10 +18,12 @@ internal sealed class ClientHistory
         Connection.Ended = () =>
         {
             ClosedAt = now(node).Time;
+            HasEndedWithNode = node is not { IsUp: true, IsStopping: false } || node.Server != server;
+            SnapshotsAtEnd = now(node).Snapshots;
 
             // Subscribers are dismissed after a snapshot, and the connections of a deleted user are closed.
-            if (node is { IsUp: true, IsStopping: false } && node.Server == server && name[0] == Workload.General
-                && !MayBeKilled && !HasTimedOutBehindScript && !KnowsRole)
+            if (!HasEndedWithNode && name[0] == Workload.General && !MayBeKilled && !HasTimedOutBehindScript
+                && !KnowsRole && DismissedWhile is null)
             {
                 throw new SimulationException("connection closed", $"n{node.Id} closed {name} without cause");
             }
@@ -44,6 +46,23 @@ internal sealed class ClientHistory
 
     /// <summary>Whether the client closed the connection, rather than its node.</summary>
     public bool HasLeft { get; private set; }
+
+    /// <summary>Whether the connection ended because its node did.</summary>
+    public bool HasEndedWithNode { get; private set; }
+
+    /// <summary>As <see cref="Moment.Snapshots"/>, when the node ended the connection.</summary>
+    public long? SnapshotsAtEnd { get; private set; }
+
+    /// <summary>The blocking command that a running node has answered by ending the connection, if any.</summary>
+    public Operation? DismissedWhile => SnapshotsAtEnd is not null && !HasEndedWithNode
+        && Pending?.Command?.Has(CommandFlags.Blocking) == true ? Pending : null;
+
+    /// <summary>Whether its node may know it as a worker, and so keeps the subscribers of its host.</summary>
+    public bool IsWorker => Connection.Socket is { Peer.IsClosed: false }
+        && Operations.Exists(one => one.Command?.Has(CommandFlags.Blocking) == true);
+
+    /// <summary>Whether an unanswered request has no deadline during an outage. Others may share its entry.</summary>
+    public bool AwaitsOutcome => Operations.Skip(_answered).Any(one => one.AwaitsOutcome);
 
     /// <summary>Whether an operator has named it in CLIENT KILL.</summary>
     public bool MayBeKilled { get; set; }

@@ -169,6 +169,7 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
             "isolate" => () => cluster.Network.Partition([.. words.Select(word => NodeOf(word).Id)]),
             "cut" => () => cluster.Network.Cut(node.Id, Other()),
             "delay" => () => cluster.Network.Delay(node.Id, Other(), Milliseconds(words[2])),
+            "throttle" => () => cluster.Network.Throttle(node.Id, Other(), Number(words[2])),
             "hold" => () => cluster.Network.Hold(node.Id, Other()),
             "reset" => () => cluster.Network.Reset(node.Id, Other()),
             "reconnect" => cluster.Network.Heal,

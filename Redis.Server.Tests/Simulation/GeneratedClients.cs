@@ -79,6 +79,7 @@ internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory hist
             {
                 client.Operations.Add(operation);
                 operation.Request.WriteTo(_segment);
+                operation.EndOffset = client.Connection.Socket!.BytesSent + _segment.Length;
                 RequestsSent++;
             }
         }

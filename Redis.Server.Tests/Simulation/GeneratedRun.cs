@@ -219,10 +219,15 @@ internal sealed class GeneratedRun : IDisposable
     /// <summary>A subscriber waits for messages as others do for replies, so the same deadline applies.</summary>
     private void CheckContact(ClientHistory client)
     {
-        if (client.Node.KnowsLeader || !client.Node.IsUp || client.IsReadingPaused || _faults.IsStalled(client.Node))
+        if (client.Node.KnowsLeader || !client.Node.IsUp || client.IsReadingPaused || _faults.IsStalled(client.Node)
+            || _history.Clients.Exists(one => one.Node == client.Node && one.IsWorker))
+        {
             _inContactAt.Remove(client);
+        }
         else if (!_inContactAt.TryAdd(client, _cluster.Now) && _cluster.Now - _inContactAt[client] > ReplyDeadline)
+        {
             throw new SimulationException("messages", $"{client.Subscription} stays at a node without a leader");
+        }
     }
 
     private void CheckNoFalseDamage()
@@ -419,7 +424,7 @@ internal sealed class GeneratedRun : IDisposable
                 CheckContact(client);
 
             if (client.IsReadingPaused || _faults.IsStalled(client.Node)
-                || client.Pending is not { MayBlockForever: false })
+                || client.Pending is not { MayBlockForever: false } || (_disturbedAt == now && client.AwaitsOutcome))
             {
                 client.ProgressAt = now;
             }

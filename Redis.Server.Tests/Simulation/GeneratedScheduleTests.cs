@@ -36,6 +36,24 @@ public sealed class GeneratedScheduleTests
     }
 
     [Test]
+    [Category("Long")]
+    public void OutagesAndSlowLinks_LoseNoJobOrMessage([Range(0, 9)] int seed)
+    {
+        List<ServerStep> steps = [];
+        Races races = new(new Random(seed), GeneratedRun.SettingsOf(seed), line => steps.Add(ServerStep.Parse(line)));
+        for (int episode = 0; episode < 3; episode++)
+        {
+            races.PublishAfterSubscribe();
+            races.JobsThroughOutage();
+            races.PublishAfterSubscribe();
+        }
+
+        races.LargeValueOnNarrowLinks();
+        ServerSchedule schedule = new(seed, steps) { Features = seed % 2 == 0 ? Features.TinyLimits : Features.None };
+        Assert.That(GeneratedRun.Run(schedule).Failure, Is.Null);
+    }
+
+    [Test]
     public void WritesJustBeforeExec_DecideItExactly([Range(0, 3)] int seed)
     {
         List<ServerStep> steps = [];

@@ -92,8 +92,24 @@ internal sealed class HistoryChecker
 
     private void CheckError(Operation operation)
     {
+        if (operation == operation.Client.DismissedWhile && operation.Client.ClosedAt < _history.FirstFaultAt
+            && !operation.Client.MayBeKilled && operation.Client.Name[0] == Workload.General
+            && !(operation.Client.Node.ScriptOverdueAt >= operation.Sent.Time))
+        {
+            throw new SimulationException("connection closed", $"{operation} before any fault");
+        }
+
         if (operation.Reply is not { } reply)
             return;
+
+        if (reply.Raw.AsSpan().StartsWith("-MOVED"u8) && !_history.Features.HasFlag(Features.Groups))
+            throw new SimulationException("redirected", $"{operation} although its node forwards requests");
+
+        if (operation.MayBlockForever && (reply.Raw.AsSpan().StartsWith("-TIMEOUT"u8)
+            || reply.Raw.AsSpan().StartsWith("-CLUSTERDOWN No"u8)))
+        {
+            throw new SimulationException("needless error", $"{operation}: a blocked client waits or is disconnected");
+        }
 
         // A BUSY node does not answer another's question about its clients.
         bool mayMeetBusyNode = operation.Name == "client" && _history.Features.HasFlag(Features.BusyScripts);
@@ -238,18 +254,29 @@ internal sealed class HistoryChecker
     }
 
     /// <summary>
+    /// Whether a node owes a subscription the order of arrival before a write. It does not for one that is pipelined
+    /// after a login, or that has waited beyond the timeout.
+    /// </summary>
+    private bool ArrivedAfter(Operation subscribe, Operation write) =>
+        write.Client.Node == subscribe.Client.Node && write.ArrivedAt > subscribe.ArrivedAt && !write.SharesEntries
+        && subscribe.Client.Operations.TakeWhile(one => one != subscribe)
+            .All(one => one.Answered.Time <= subscribe.Sent.Time)
+        && subscribe.Answered.Time - subscribe.Sent.Time < GeneratedRun.ResponseTimeout * 0.8
+        && !Precedes(subscribe, GroupVersion.SubscriberCounts);
+
+    /// <summary>
     /// A subscriber receives the published messages in log order, from its subscription on, without a gap.
     /// </summary>
     private void CheckSubscribers(string publish, params string[] kinds)
     {
-        List<(int Index, string Message)> published =
+        List<(int Index, string Message, Operation Request)> published =
         [
             .. from entry in _replay.Requests.Index()
                from request in entry.Item.Index()
                where request.Item?.Name == publish && request.Item.Inner.Args[1].AsSpan().SequenceEqual("news"u8)
                    && request.Item.Outcomes.Exists(one =>
                        one.Index == entry.Index && one.Ordinal == request.Index && TookEffect(request.Item, one))
-               select (entry.Index, Encoding.Latin1.GetString(request.Item!.Inner.Args[2])),
+               select (entry.Index, Encoding.Latin1.GetString(request.Item!.Inner.Args[2]), request.Item),
         ];
         foreach (ClientHistory client in _history.Clients)
         {
@@ -257,6 +284,9 @@ internal sealed class HistoryChecker
                 continue;
 
             int due = published.Count(one => one.Index <= subscribe.Answered.Committed);
+            if (published.FindIndex(one => ArrivedAfter(subscribe, one.Request)) is >= 0 and int later)
+                due = Math.Min(due, later);
+
             int start = client.Messages.Count == 0
                 ? due : published.FindIndex(one => one.Message == client.Messages[0]);
             int end = _history.OpenWhenSettled.Contains(client)

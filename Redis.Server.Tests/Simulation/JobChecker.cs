@@ -90,15 +90,20 @@ internal sealed class JobChecker : IKeyspaceObserver
         if (wasGone && pop.Outcomes[^1].RepliedAt > pop.Outcomes[^1].Index && push.Outcomes[0].Index > _reservesAfter)
             return false;
 
-        // A forced compaction is a failure for a node that therefore gets the pop's entry inside a snapshot.
-        if (pop.Reply is { } reply && Replies.IsUnknown(reply.Raw) && pop.Sent.Snapshots != pop.Answered.Snapshots
-            && _history.ForcedCompactions.Exists(at => at >= pop.Sent.Time && at <= pop.Answered.Time))
+        // A node that gets the pop's entry inside a snapshot, or abandons a script for one, never learns the reply.
+        long? snapshots = pop.Reply is null ? worker.SnapshotsAtEnd : pop.Answered.Snapshots;
+        if (snapshots is not null && (snapshots != pop.Sent.Snapshots || snapshots < 0) && !worker.HasEndedWithNode
+            && (pop.Reply is null || Replies.IsUnknown(pop.Reply.Raw)))
         {
             return true;
         }
 
+        // However long an outage lasts, a worker that stays connected to a node that stays up gets its job.
+        if (pop.Reply is null && (worker.HasLeft || worker.MayBeKilled || worker.HasPausedReading))
+            return true;
+
         TimeSpan? end = pop.Reply is null ? worker.ClosedAt : pop.Answered.Time;
-        return ((worker.HasLeft || worker.MayBeKilled || worker.HasPausedReading) && pop.Reply is null)
-            || _history.Failures.Exists(failure => failure.From <= end && failure.To >= pop.Sent.Time - RecoveryTime);
+        return (worker.HasEndedWithNode || _history.Features.HasFlag(Features.Groups))
+            && _history.Failures.Exists(failure => failure.From <= end && failure.To >= pop.Sent.Time - RecoveryTime);
     }
 }

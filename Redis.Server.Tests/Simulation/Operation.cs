@@ -1,4 +1,5 @@
 using Redis.Server.Engine.Commands;
+using Redis.Server.Frontend.Requests;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -47,6 +48,16 @@ internal sealed class Operation(ClientHistory client, Request request, Command? 
     public string Name => command?.Container?.Name ?? command?.Name ?? "";
 
     public Moment Sent => sent;
+
+    /// <summary>Where it ends in the connection's stream.</summary>
+    public long EndOffset { get; set; }
+
+    /// <summary>When its node had read all of it; null if it never has.</summary>
+    public TimeSpan? ArrivedAt => client.Connection.Socket?.Peer.ReadAt(EndOffset);
+
+    /// <summary>Whether it waits through an outage, because it blocks or may take an element.</summary>
+    public bool AwaitsOutcome => command is not null
+        && (command.Has(CommandFlags.Blocking) || Name is "exec" or "set" || DestructiveReads.Includes(command));
 
     public Moment Answered { get; set; }
 

@@ -181,6 +181,69 @@ internal sealed class Races(Random random, ClusterSettings settings, Action<stri
         add($"run {4 * Election}");
     }
 
+    /// <summary>Workers pop just as the majority goes away, for longer than every timeout.</summary>
+    public void JobsThroughOutage()
+    {
+        string node = $"{random.Next(settings.Nodes) + 1}", queue = $"{JobChecker.QueuePrefix}{++_counter}";
+        Connect("leader");
+        for (int push = random.Next(6); push > 0; push--)
+            Send(Client, $"RPUSH {queue} job{++_counter}");
+
+        add($"run {10 * RoundTrip}");
+        for (int worker = 1, outageAt = random.Next(1, 5); worker <= 4; worker++)
+        {
+            for (int other = 1; other <= settings.Nodes && worker == outageAt; other++)
+                add($"isolate {other}");
+
+            add($"connect {Client}{worker} {(random.Next(2) == 0 ? "leader" : node)}");
+            Send($"{Client}{worker}",
+                random.Next(2) == 0 ? $"LMPOP 2 {queue} idle{++_counter} LEFT" : $"BLPOP {queue} idle{++_counter} 0");
+            Send(Client, $"RPUSH {queue} job{++_counter}");
+            add($"run {random.Next(2 * RoundTrip)}");
+        }
+
+        add($"run {random.Next(15, 35) * Election}");
+    }
+
+    /// <summary>A message follows a subscription at one node, where both may wait for a pause or a leader.</summary>
+    public void PublishAfterSubscribe()
+    {
+        string node = $"{random.Next(settings.Nodes) + 1}";
+        Connect(node);
+        add($"run {10 * RoundTrip}");
+        string[] delays =
+            ["heal", "heal", $"inspect {node} CLIENT PAUSE 50 ALL", "isolate leader", $"delay {node} leader 40"];
+        add(delays[random.Next(delays.Length)]);
+        add($"run {random.Next(3) switch { 0 => 0, 1 => 2 * RoundTrip, _ => random.Next(2 * Election) }}");
+        for (int subscriber = 0; subscriber < 4; subscriber++)
+        {
+            add($"connect {Workload.Subscriber}0{subscriber + 1} {node}");
+            add($"run {random.Next(RoundTrip / 2)}");
+            Send(Client, $"PUBLISH news m{++_counter}", $"SPUBLISH news m{_counter}");
+        }
+
+        add($"run {2 * Election}");
+    }
+
+    /// <summary>A value takes seconds to cross narrow links, while other clients read and subscribe.</summary>
+    public void LargeValueOnNarrowLinks()
+    {
+        int rate = 20_000 << random.Next(3);
+        Connect(random.Next(2) == 0 ? "leader" : "f1");
+        add($"connect {Other} {random.Next(settings.Nodes) + 1}");
+        for (int follower = 1; follower < settings.Nodes; follower++)
+            add(random.Next(5) > 0 ? $"throttle leader f{follower} {rate}" : $"throttle f{follower} leader {rate}");
+
+        Send(Client, $"SET lv {++_counter}{new string('v', random.Next(rate, 2 * rate))}");
+        add($"run {random.Next(Election)}");
+        add($"connect {Workload.Subscriber}01 f1");
+        for (int read = 0; read < 10; read++)
+        {
+            Send(Other, random.Next(2) == 0 ? "GET w1" : "STRLEN lv");
+            add($"run {Election}");
+        }
+    }
+
     private void Connect(string node)
     {
         add("heal");

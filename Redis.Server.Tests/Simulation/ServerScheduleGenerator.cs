@@ -66,6 +66,7 @@ internal sealed class ServerScheduleGenerator
             LoseLeader, LoseLeader, InstallSnapshot, InstallSnapshot, LateFrames, Lag, LoseMajority, Disks, Restart,
             Links, Settings, ReplaceNode, () => Add($"transfer {Follower()}"),
             _races.SnapshotUnderClient, _races.ReadThatNeedsAnEntry, _races.WaitWithoutMajority, _races.NearMisses,
+            _races.JobsThroughOutage, _races.PublishAfterSubscribe, _races.LargeValueOnNarrowLinks,
         ];
         Action[] chosen = [.. Enumerable.Range(0, _random.Next(1, 5)).Select(_ => Pick(episodes))];
         if (chosen.Length == 1)

@@ -1,0 +1,29 @@
+using NUnit.Framework;
+
+namespace Redis.Server.Tests.Applications;
+
+/// <summary>Applications whose node stays up while the majority is away for a minute.</summary>
+[TestFixture]
+[Category("Long")]
+[Category("Nightly")]
+internal sealed class LongOutageTests() : Failovers(kills: 1)
+{
+    protected override TimeSpan Outage => TimeSpan.FromMinutes(1);
+
+    protected override IReadOnlyDictionary<string, Starter> Applications { get; } = new Dictionary<string, Starter>
+    {
+        ["Celery"] = Script("python3", "queue-celery.py"),
+        ["Sidekiq"] = Script("ruby", "sentinel.rb", "sidekiq"),
+        ["BullMQ"] = Script("node", "queue.js", "bullmq"),
+        ["RQ"] = Script("python3", "queue_rq.py"),
+        ["StackExchange.Redis"] = (nodes, _) => DotNetApplications.WriteAndHearAsync(nodes),
+    };
+
+    [TestCase("Celery", 0)]
+    [TestCase("BullMQ", 0)]
+    // These may have a job in hand whose next request fails, or give up on their own pop after a few seconds.
+    [TestCase("Sidekiq", 1)]
+    [TestCase("RQ", 1)]
+    [TestCase("StackExchange.Redis", int.MaxValue)] // its subscriber misses messages while it reconnects
+    public Task ContinuesAfterwards(string application, int mayLose) => CheckAsync(application, mayLose);
+}
