@@ -29,9 +29,10 @@ internal sealed class LoginLatencyTests
     [TearDown]
     public void Stop() => _cluster.Dispose();
 
+    // INFO, ROLE and CLIENT TRACKING take a round trip each, in case the user has just lost them.
     [TestCase("AUTH app secret;SELECT 1", false, 2)]
-    [TestCase($"AUTH app secret;HELLO 3;CLIENT SETNAME a;{Library};SELECT 1;INFO;PING", false, 2)]
-    [TestCase($"HELLO 3 AUTH app secret SETNAME a;{Library};CLIENT ID;CLIENT TRACKING ON;ROLE", false, 2)]
+    [TestCase($"AUTH app secret;HELLO 3;CLIENT SETNAME a;{Library};SELECT 1;INFO;PING", false, 3)]
+    [TestCase($"HELLO 3 AUTH app secret SETNAME a;{Library};CLIENT ID;CLIENT TRACKING ON;ROLE", false, 4)]
     [TestCase($"HELLO 3 AUTH app secret;AUTH app secret;{Library};CONFIG GET timeout;CLUSTER NODES;ECHO a", true, 2)]
     [TestCase($"HELLO 3;CLIENT SETNAME a;{Library};SELECT 1", false, 1)]
     [TestCase($"HELLO 3;CLIENT SETNAME a;{Library};SELECT 1", true, 1)]
