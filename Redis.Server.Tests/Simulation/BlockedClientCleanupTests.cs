@@ -223,10 +223,11 @@ internal sealed class BlockedClientCleanupTests
         SimulatedClient worker = Block(node, List with { Wait = command });
         SimulatedNode[] others = [.. _cluster.Nodes.Where(other => other.Id != node)];
         Array.ForEach(others, other => other.Crash());
+        _cluster.RunUntil(() => !_cluster[node].KnowsLeader);
+        Assert.That(_cluster[node].Call("RAFT.HEALTH"), Does.Contain("unready"));
         _cluster.RunFor(4000);
         Assert.That(worker.Available, Is.Zero);
         worker.Dispose();
-        Assert.That(_cluster[node].Call("RAFT.HEALTH"), Does.Contain("unready"));
 
         Array.ForEach(others, other => other.Start());
         Assert.That(_cluster.Leader.Call(List.Push), Is.EqualTo("1"));

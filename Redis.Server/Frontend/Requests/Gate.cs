@@ -305,8 +305,11 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         }
 
         // A client that gets pushes takes the reply to PING as proof that it has those of all acknowledged writes.
-        if (command.Name == "ping" && client is { Session.ModulePort: null, Transaction.IsOpen: false })
+        if (command is LocalCommand { Role: LocalRole.Ping } && client.Session.ModulePort is null
+            && !client.Transaction.IsOpen)
+        {
             return client.Requests.Tracking is not null || client.ApplySide.Subscriptions.Total > 0;
+        }
 
         return command is LocalCommand { ReadsReplicatedState: true };
     }
