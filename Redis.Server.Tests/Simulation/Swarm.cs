@@ -143,7 +143,7 @@ internal static class Swarm
 
         // Several groups are rarer, because they rule out databases, most transactions and REPLICAOF.
         return Each.Where(one => random.Next(one == Features.Groups ? 250 : 100) < percent)
-            .Aggregate(Features.None, (all, one) => all | one) & ~Features.FatalEntries;
+            .Aggregate(Features.None, (all, one) => all | one);
     }
 
     /// <summary>Leaves out what the simulated operators can do only with a single group.</summary>
