@@ -11,8 +11,7 @@ namespace Redis.Server.Frontend.Commands;
 /// </summary>
 internal sealed class HeldCommand(IGroupView group, NodeStatus nodeStatus, EntryHolds holds, ServerApplyLoop applyLoop)
 {
-    private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti
-        | CommandFlags.Loading | CommandFlags.Stale | CommandFlags.AllowBusy;
+    private const CommandFlags Flags = RaftCommands.Flags | CommandFlags.AllowBusy;
 
     private const string NotHeld = "ERR this node is not held";
 
