@@ -46,6 +46,7 @@ public sealed class HostContractTests
         ["AllowPromotion"] = s => s.AllowPromotion(3),
         ["RequireSnapshot"] = s => s.RequireSnapshot("wrong"),
         ["SendSnapshot"] = s => s.SendSnapshot(3),
+        ["HoldAt"] = s => s.HoldAt(5),
         ["TransferLeadership"] = s => s.TransferLeadership(3),
         ["Campaign"] = s => s.Campaign(),
         ["CompactLog"] = s => s.CompactLog(1),

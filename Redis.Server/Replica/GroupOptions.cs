@@ -144,8 +144,7 @@ internal sealed class GroupOptions
             return;
 
         UpdateDue();
-        // maxmemory comes last, because a former maxmemory-policy may exclude it.
-        foreach (Option option in Options.OrderBy(option => option.Name == "maxmemory"))
+        foreach (Option option in Options)
         {
             string before = option.FullText, value = ValueOf(option.Name) ?? option.DefaultText;
             if (value == before)
