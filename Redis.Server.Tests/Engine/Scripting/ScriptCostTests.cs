@@ -36,6 +36,7 @@ internal sealed class ScriptCostTests
     [TestCase("local c = {} for i = 1, 1500 do c = setmetatable({}, {__newindex = c}) end", "c.x = nil")]
     [TestCase("for i = 1, 9999 do t[i] = nil end", "next(t)")]
     [TestCase("for i = 1, 9999 do t[i] = nil end", "for _ in pairs(t) do end")]
+    [TestCase("for i = 1, 9999 do t[i] = nil end local step = pairs(t)", "step(t)")]
     [TestCase("for i = 1, 9999 do t[i] = nil end", "pcall(cmsgpack.pack, t)")]
     [TestCase("t.a = 1 local k = 0", "k = k - 1 t[k] = 1 t[k] = nil")]
     [TestCase("local c = {} for i = 1, 3000 do c[2^40 + i / 8 + 1 / 32] = i end", "local x = c[2^40 + 0.0625]")]
@@ -88,8 +89,23 @@ internal sealed class ScriptCostTests
         Assert.That(CostPerRound(setup, body), Is.GreaterThan(600));
     }
 
+    [Test]
+    public void KeysThatCollide_AreChargedWhileTheyAreDecoded()
+    {
+        static double CostOf(string key) => CostPerRound(
+            $"local c = {{}} for i = 1, 2000 do c[{key}] = i end local packed = cmsgpack.pack(c)",
+            "cmsgpack.unpack(packed)");
+        Assert.That(CostOf("2^40 + i / 8 + 1 / 32"), Is.GreaterThan(5 * CostOf("i + 1 / 32")));
+    }
+
     /// <summary>A body that Redis runs in 0.1 µs or less may run 20 million times, and so on.</summary>
     [TestCase("", "local x = t[round % 100]", 30)]
+    [TestCase("", "local x = round % 7", 16)]
+    [TestCase("", "local x = round % 2^32", 16)]
+    [TestCase("", "local x = round ^ 2", 28)]
+    [TestCase("", "local x = select('#', 1, 2)", 20)]
+    [TestCase("", "local x = select(2, 1, 2)", 30)]
+    [TestCase("local text = s:sub(1, 20) local function f(c) return c end", "text:gsub('.', f)", 1700)]
     [TestCase("", "local x = s == s, s < 'b'", 10)]
     [TestCase("t[s] = 1", "local x = t[s]", 10)]
     [TestCase("", "local x = s:byte(round)", 40)]
@@ -134,6 +150,7 @@ internal sealed class ScriptCostTests
     [TestCase("setmetatable(t, {__call = t}) error(select(2, coroutine.resume(coroutine.create(function() t() end))))",
         "attempt to call")]
     [TestCase("setmetatable(t, {__call = t}) while true do pcall(t) end", "script-max-instructions")]
+    [TestCase("setmetatable(t, {__mod = function(a, b) return a % b end}) return t % 1", "stack overflow")]
     [TestCase("setmetatable(t, {__index = t}) return t.x", "chain too long")]
     [TestCase("setmetatable(t, {__index = function(_, k) return t[k] end}) return t.x", "stack overflow")]
     [TestCase("local function f() return 1 + f() end f()", "stack overflow")]

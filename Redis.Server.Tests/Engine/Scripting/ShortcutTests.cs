@@ -28,7 +28,7 @@ internal sealed class ShortcutTests
             "string.format", "table.concat", "table.insert", "function(a, b) return a + b, a - b, a * b, a / b end",
             "bit.tobit", "bit.bnot", "bit.bswap", "bit.band", "bit.bor", "bit.bxor", "bit.lshift", "bit.rshift",
             "bit.arshift", "bit.rol", "bit.ror", "math.sqrt", "math.fmod", "string.len", "string.byte", "string.char",
-            "table.remove")]
+            "table.remove", "select")]
         string function)
     {
         string script = $$$"""
@@ -63,6 +63,44 @@ internal sealed class ShortcutTests
         string[] fast = Run();
         node.Version = GroupVersion.ScriptShortcuts - 1;
         Assert.That(fast, Has.Length.GreaterThan(700).And.EqualTo(Run()));
+    }
+
+    [Test]
+    public void Gsub_WithAFunctionOrATable_AnswersAsThePrelude()
+    {
+        const string Script = """
+            local results = {}
+            local replacements = {function(...) return table.concat({...}, '+') end, function() end, string.upper,
+              function() return 1 / 3, 2 end, function() return {} end, function() return true end, math.floor,
+              function() error('own') end, {a = 'A', [''] = '-', [2] = 2.5, b = false}, string, '%0%0'}
+            local function try(...) local text, count = string.gsub(...) return text, count end
+            for _, text in ipairs{'', 'a', 'ab ba', ' a  b ', 12} do
+              for _, pattern in ipairs{'', '.', 'a*', '%a+', '(a)(b?)', '()', '^a', 'b$', '$', '%f[%a]', '[', '(a'} do
+                for _, replacement in ipairs(replacements) do
+                  results[#results + 1] = cmsgpack.pack(pcall(try, text, pattern, replacement))
+                    .. cmsgpack.pack(pcall(string.gsub, text, pattern, replacement, #results % 4 - 1))
+                end
+              end
+            end
+            return results
+            """;
+        using LocalExecutor node = new();
+        string[] Run() => [.. node.Run("EVAL", Script, "0").Elements.Select(result => result.AsString)];
+        string[] fast = Run();
+        node.Version = GroupVersion.ScriptCosts - 1;
+        Assert.That(fast, Has.Length.EqualTo(660));
+        Assert.That(fast, Is.EqualTo(Run()));
+    }
+
+    [TestCase("2^32, -2^2, 2^-2, 2^3^2, (2^3)^2, 10^0.3, 0^0, 9^999, 7 % 2^2, 2^3 % 5, 2^3 .. 2^4, ({5})[1^1]")]
+    [TestCase("2\n^\n3, 2^3\n, 2^2^nil")]
+    public void APowerOfLiterals_HasTheValueOfItsCall(string values)
+    {
+        using LocalExecutor node = new();
+        string Run() => node.Run("EVAL", $"return cmsgpack.pack({values})", "0").AsString;
+        string folded = Run();
+        node.Version = GroupVersion.ScriptCosts - 1;
+        Assert.That(folded, Is.EqualTo(Run()));
     }
 
     [TestCase("local x = redis.call('incr')")]

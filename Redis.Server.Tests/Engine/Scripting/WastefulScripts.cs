@@ -81,6 +81,7 @@ internal sealed class WastefulScripts(Random random, int size)
         "for i = 1, 300 do kept[s] = s == s:lower() or s < 'some' end",
         $"do local big = s for i = 1, {random.Next(1, 8)} do big = big .. big end note(#big) end",
         "note(s:find('%d+')) note(s:gsub('%s', '_', 9)) note(s:sub(1, 99):gmatch('%a+')())",
+        "note(s:sub(1, 99):gsub('%a', {e = 3})) for i = 1, 500 do kept.sum = select(2, i, i ^ 2) % 2^8 end",
         "note(string.format('%q %5.2f %x', s:sub(1, 99), #s / 7, #s))",
         "note(select(2, pcall(cjson.encode, doc)))", "note(cmsgpack.pack(doc))",
         "list(cmsgpack.unpack(cmsgpack.pack(doc)))",

@@ -469,14 +469,14 @@ internal sealed class ScriptEngine : IDisposable
     }
 
     /// <summary>Translates Lua 5.1 source and compiles it. Pushes the chunk on success, nothing on failure.</summary>
-    private static bool TryLoad(LuaThread lua, string code, string chunk, string name, int environment,
+    private bool TryLoad(LuaThread lua, string code, string chunk, string name, int environment,
         bool isPortable, out string error)
     {
         error = "";
         string translated;
         try
         {
-            translated = Translator.Translate(code, chunk, isPortable);
+            translated = Translator.Translate(code, chunk, isPortable, foldsPowers: IsMetered);
         }
         catch (LuaSyntaxException exception)
         {
@@ -631,8 +631,12 @@ internal sealed class ScriptEngine : IDisposable
         lua.PushReference(complete);
         lua.PushReference(_globals[2]);
         lua.PushReference(_globals[1]);
-        if (_machine.Run(2, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
+        lua.PushReference(_instantiatePortable);
+        lua.NewTable();
+        Add(lua, new StringLibrary(_machine).Functions.Where(row => row.Name is "match_at"), isDirect: true);
+        if (_machine.Run(4, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
             throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
+        _machine.TakeOperators(lua);
 
         // This comes last, because objects that are created after a switch have no fixed addresses.
         SwitchTo(GroupVersion.ScriptCosts);

@@ -35,6 +35,9 @@ internal sealed class Emitter
     /// <summary>Appends generated text to the current line.</summary>
     public void Append(string text) => _text.Append(text);
 
+    /// <summary>Takes back the end of the current line, in which nothing may have been inserted.</summary>
+    public void RemoveFrom(int position) => _text.Length = position;
+
     /// <summary>Inserts text at <paramref name="position"/>, before any text that was inserted there earlier.</summary>
     public void InsertAt(int position, string text) => _inserts.Add((position, -_inserts.Count, text));
 

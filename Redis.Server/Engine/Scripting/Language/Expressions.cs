@@ -1,3 +1,5 @@
+using Redis.Server.Engine.Arithmetic;
+
 namespace Redis.Server.Engine.Scripting.Language;
 
 /// <summary>
@@ -11,7 +13,8 @@ namespace Redis.Server.Engine.Scripting.Language;
 /// Whether '^' becomes a call to this server's own power function. If false, it stays an operator and uses the C
 /// library.
 /// </param>
-internal sealed class Expressions(TokenReader tokens, Translator statements, bool isPortable)
+/// <param name="foldsPowers">Whether a portable '^' of two literals, such as 2^32, becomes its result.</param>
+internal sealed class Expressions(TokenReader tokens, Translator statements, bool isPortable, bool foldsPowers)
 {
     private const int UnaryPriority = 8;
 
@@ -158,7 +161,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
     private LuaOperand Parse(int limit)
     {
         tokens.Enter();
-        int start = Output.PositionOn(tokens.Current.Line);
+        int line = tokens.Current.Line, start = Output.PositionOn(line);
         LuaOperand left = ParseUnary(start);
         while (tokens.Current.Kind == TokenKind.Symbol
             && Priorities.TryGetValue(tokens.Current.Text, out (int Left, int Right) priority) && priority.Left > limit)
@@ -166,8 +169,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
             bool isConcat = tokens.Current.Is("..");
             if (tokens.Current.Is("%") || (isPortable && tokens.Current.Is("^")))
             {
-                ParseOperatorAsCall(left, priority.Right);
-                left = new LuaOperand(OperandKind.Other, start);
+                left = ParseOperatorAsCall(left, line, priority.Right);
                 continue;
             }
 
@@ -210,7 +212,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
             case TokenKind.Number:
                 Output.Write(Emitter.Float(token.Number), token.Line);
                 tokens.Advance();
-                return new LuaOperand(OperandKind.Number, start);
+                return new LuaOperand(OperandKind.Number, start) { Literal = token.Number };
             case TokenKind.String:
                 CopyString();
                 return new LuaOperand(OperandKind.String, start);
@@ -376,14 +378,23 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
     /// the first value of b if b is a call that returns several. The outer parentheses prevent a tail call, which would
     /// lose the source location.
     /// </summary>
-    private void ParseOperatorAsCall(in LuaOperand left, int limit)
+    private LuaOperand ParseOperatorAsCall(in LuaOperand left, int line, int limit)
     {
-        string function = tokens.Current.Is("%") ? Translator.ModuloFunction : Translator.PowerFunction;
-        Output.InsertAt(left.Start, $"({function}(");
+        bool isPower = tokens.Current.Is("^");
         Output.Write(",", tokens.Current.Line);
         tokens.Advance();
         LuaOperand right = Parse(limit);
+        if (isPower && foldsPowers && line == tokens.LastLine && left.Literal is { } x && right.Literal is { } y)
+        {
+            double power = PortableExponentials.Pow(x, y);
+            Output.RemoveFrom(left.Start);
+            Output.Write(Emitter.Float(power), line);
+            return left with { Literal = power };
+        }
+
+        Output.InsertAt(left.Start, $"({(isPower ? Translator.PowerFunction : Translator.ModuloFunction)}(");
         Output.Append($",{Emitter.Quote(left.Name)},{Emitter.Quote(right.Name)}))");
+        return new LuaOperand(OperandKind.Other, left.Start);
     }
 
     private void ConvertForConcat(in LuaOperand operand)

@@ -19,5 +19,8 @@ internal enum OperandKind
 /// <param name="IsSourceFunction">Whether it is a function that the script defines, or a call to one.</param>
 internal readonly record struct LuaOperand(OperandKind Kind, int Start, string Name = "", bool IsSourceFunction = false)
 {
+    /// <summary>The value of a number literal, which is never negative; otherwise null.</summary>
+    public double? Literal { get; init; }
+
     public bool IsAssignable => Kind is OperandKind.Name or OperandKind.Field;
 }

@@ -32,8 +32,8 @@ internal sealed class Translator
 
     private readonly Expressions _expressions;
 
-    private Translator(string source, string chunk, bool isPortable) =>
-        _expressions = new Expressions(new TokenReader(new Lexer(source, chunk)), this, isPortable);
+    private Translator(string source, string chunk, bool isPortable, bool foldsPowers) =>
+        _expressions = new Expressions(new TokenReader(new Lexer(source, chunk)), this, isPortable, foldsPowers);
 
     private TokenReader Tokens => _expressions.Tokens;
 
@@ -48,10 +48,11 @@ internal sealed class Translator
     /// <param name="source">The Lua 5.1 source, decoded as Latin-1.</param>
     /// <param name="chunk">The chunk name for error messages.</param>
     /// <param name="isPortable">Whether '^' calls <see cref="PowerFunction"/> instead of the C library.</param>
+    /// <param name="foldsPowers">Whether that call is made now if both operands are literals.</param>
     /// <exception cref="LuaSyntaxException">The source is not valid Lua 5.1.</exception>
-    public static string Translate(string source, string chunk, bool isPortable)
+    public static string Translate(string source, string chunk, bool isPortable, bool foldsPowers)
     {
-        Translator translator = new(source, chunk, isPortable);
+        Translator translator = new(source, chunk, isPortable, foldsPowers);
         Emitter output = translator.Output;
         output.Append($"local {ConcatFunction},{BoundFunction},{GeneratedPrefix}a,{ReturnFunction},{ModuloFunction}");
         output.Append($"{(isPortable ? "," + PowerFunction : "")}=... return function(...)");

@@ -88,7 +88,7 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
                 lua.Push(Peek() == '"' ? ReadString("object key string") : throw Unexpected("object key string"));
                 Skip(':', "colon");
                 PushValue(depth + 1);
-                lua.SetRaw(-3);
+                machine.SetEntry(lua);
             }
 
             _rest = _rest[1..];

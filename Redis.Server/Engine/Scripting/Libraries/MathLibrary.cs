@@ -38,7 +38,7 @@ internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> 
         Periodic("sin", PortableTrigonometry.Sin), Periodic("cos", PortableTrigonometry.Cos),
         Periodic("tan", PortableTrigonometry.Tan), Unary("asin", PortableTrigonometry.Asin),
         Unary("acos", PortableTrigonometry.Acos), Unary("atan", PortableTrigonometry.Atan),
-        Binary("atan2", PortableTrigonometry.Atan2), Binary("pow", PortableExponentials.Pow),
+        Binary("atan2", PortableTrigonometry.Atan2), ("pow", Power),
         Binary("ldexp", static (x, e) => Math.ScaleB(x, (int)Math.Clamp(LuaNumbers.Truncate(e), -5000, 5000))),
         ("number_text", NumberText), ("format_float", FormatFloat),
     ];
@@ -108,12 +108,20 @@ internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> 
         return !text.IsEmpty;
     }
 
-    // The next four functions do not validate their arguments, because their wrappers in Prelude.lua have done so.
+    // The next five functions do not validate their arguments, because their wrappers in Prelude.lua have done so.
     private (string, LuaFunction) Unary(string name, Func<double, double> function) =>
         (name, lua => ReturnComputed(lua, function(lua.Number(1))));
 
     private (string, LuaFunction) Binary(string name, Func<double, double, double> function) =>
         (name, lua => ReturnComputed(lua, function(lua.Number(1), lua.Number(2))));
+
+    private int Power(LuaThread lua)
+    {
+        double x = lua.Number(1), y = lua.Number(2);
+        machine.Spend(y == 2 || (x == 2 && double.IsInteger(y)) ? 0 : FunctionCost); // these need no logarithm
+        lua.Push(PortableExponentials.Pow(x, y));
+        return 1;
+    }
 
     private int NumberText(LuaThread lua)
     {

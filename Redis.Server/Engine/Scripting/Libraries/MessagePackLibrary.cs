@@ -348,7 +348,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
             if (!isValidKey)
                 throw new LuaErrorException("Bad data format in input.");
             PushNext(lua, data, ref position, depth + 1);
-            lua.SetRaw(-3);
+            machine.SetEntry(lua);
         }
     }
 }

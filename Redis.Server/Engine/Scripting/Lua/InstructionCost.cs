@@ -91,14 +91,22 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
                 Order(registers[a], registers[b]);
                 break;
             case Operation.Call or Operation.TailCall:
-                Call(registers + a, hasTwoArguments: b > 2);
+                Call(registers + a, arguments: b - 1);
                 break;
             case Operation.BeginIteration or Operation.Iterate:
                 _cost += IterationCost;
-                Call(registers + a, hasTwoArguments: true);
+                Call(registers + a, arguments: 2);
                 break;
         }
 
+        return _cost;
+    }
+
+    /// <summary>The cost of finding a key among those that collide with it.</summary>
+    public long OfLookup(LuaTable* table, LuaSlot key)
+    {
+        _cost = 0;
+        Find(table, key);
         return _cost;
     }
 
@@ -140,7 +148,8 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
         _cost += table->ArraySize / ScannedSlots + table->NodeCount * 2;
     }
 
-    private void Call(LuaSlot* function, bool hasTwoArguments)
+    /// <summary>The number of arguments is negative if it varies. The hook does not show it then.</summary>
+    private void Call(LuaSlot* function, int arguments)
     {
         // Each link of a chain of __call moves all arguments, and adds one.
         LuaSlot handler = *function;
@@ -151,7 +160,9 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
         }
 
         nint code = function->NativeCode;
-        if (code == 0 || !hasTwoArguments)
+        if (code == internals.Next && arguments == 1 && function[1].Type == LuaType.Table)
+            Advance(function[1].Table, default);
+        if (code == 0 || arguments < 2)
             return;
         if (code == internals.RawEqual)
             AreEqual(function[1], function[2]);

@@ -21,6 +21,8 @@ internal sealed unsafe class LuaInternals
     /// <exception cref="PlatformNotSupportedException">The state does not have the expected layout.</exception>
     public LuaInternals(LuaThread lua)
     {
+        if (!LuaObjects.MatchLibrary(lua))
+            throw HashSeed.Unexpected();
         int top = lua.Top;
         (IndexName, NewIndexName, CallName) = (Push("__index"u8), Push("__newindex"u8), Push("__call"u8));
         long* fields = (long*)lua.State->Global;

@@ -356,11 +356,29 @@ internal sealed unsafe class LuaMachine : IDisposable
             throw Stopped();
     }
 
+    /// <summary>Pops a value and a key into the table below them, and charges for keys that collide.</summary>
+    /// <exception cref="LuaErrorException">The script must stop.</exception>
+    public void SetEntry(LuaThread lua)
+    {
+        const int FreeNodes = 64;
+        LuaTable* table = lua.State->At(-3)->Table;
+        if (_meter is not null && table->NodeCount > FreeNodes)
+            Spend(_meter.CostOfLookup(table, *lua.State->At(-2)));
+        lua.SetRaw(-3);
+    }
+
     /// <summary>Prepares the new coroutine in the first argument for being metered, and returns it.</summary>
     public int Adopt(LuaThread lua)
     {
         _meter!.OnNewCoroutine(LuaInternals.CoroutineOf(*lua.State->At(1)));
         return 1;
+    }
+
+    /// <summary>Pops the prelude's functions for '%' and '^' (<see cref="WorkMeter.Operators"/>).</summary>
+    public void TakeOperators(LuaThread lua)
+    {
+        _meter!.Operators = (lua.State->At(-2)->Bits, lua.State->At(-1)->Bits);
+        lua.Pop(2);
     }
 
     private static LuaErrorException Stopped() => new("the script is stopped");

@@ -3,7 +3,39 @@ using System.Runtime.InteropServices;
 
 namespace Redis.Server.Engine.Scripting.Lua;
 
-/// <summary>A table, as laid out in lobject.h of Lua 5.4 (64-bit), like the other types of this file.</summary>
+/// <summary>Checks the types of this file, which are laid out as in lobject.h of Lua 5.4 (64-bit).</summary>
+internal static unsafe class LuaObjects
+{
+    /// <summary>Lets Lua create one object of each type, and looks for their contents. Needs the libraries.</summary>
+    public static bool MatchLibrary(LuaThread lua)
+    {
+        ReadOnlySpan<byte> code = """
+            local t, long = {1, 2, 3, [2.5] = 7}, "longer than the forty bytes of an interned string"
+            return setmetatable(t, {[long] = 1}), function(_, _, _) return t, 0.5 end, long, coroutine.wrap(next)
+            """u8;
+        LuaThread thread = new(LuaApi.lua_newthread(lua.Handle));
+        int results;
+        bool matches = LuaMachine.Load(thread, code, "=layout")
+            && LuaApi.lua_resume(thread.Handle, lua.Handle, 0, &results) == LuaApi.Ok && Match(thread.State->At(1));
+        lua.Pop();
+        return matches;
+    }
+
+    private static bool Match(LuaSlot* values)
+    {
+        LuaTable* table = values[0].Table;
+        LuaClosure* closure = (LuaClosure*)values[1].Bits;
+        LuaText* text = (LuaText*)values[2].Bits;
+        return *table is { ArraySize: 3, NodeCount: 1 } && table->LastFree == table->Nodes + 1
+            && table->Array[2].Bits == 3 && *table->Nodes is { Key.Float: 2.5, Value.Bits: 7, Next: 0 }
+            && table->Metatable->Nodes->Key.Bits == values[2].Bits
+            && text->HasHash == 1 && text->Hash == HashSeed.Hash(values[2].Text, 0)
+            && closure->Prototype->Registers == 5 && closure->Prototype->Constants->Float == 0.5
+            && LuaClosure.Upvalue(closure, 0).Table == table && LuaInternals.CoroutineOf(values[3]) != null;
+    }
+}
+
+/// <summary>A table.</summary>
 [StructLayout(LayoutKind.Explicit)]
 internal readonly unsafe struct LuaTable
 {

@@ -130,6 +130,12 @@ internal sealed unsafe class WorkMeter : IDisposable
     /// <summary>While set, new blocks do not count, because their number depends on earlier scripts.</summary>
     public bool IsCompiling { get; set; }
 
+    /// <summary>
+    /// The addresses of the functions that stand for '%' and '^', which are single instructions in Redis. Their own
+    /// instructions count a third: more would stop scripts that are short in Redis, and less prolong endless ones.
+    /// </summary>
+    public (long Modulo, long Power) Operators { get; set; }
+
     // Garbage may take a quarter more than the limit.
     private long Ceiling => _memoryLimit + _memoryLimit / 4;
 
@@ -226,7 +232,9 @@ internal sealed unsafe class WorkMeter : IDisposable
         _internals.HideCallHandlers(false);
         int executed = thread->HookInterval;
         long cost = IsStopping ? 0 : _costs.OfNext(thread);
-        if (!TrySpend(executed + HookCost + Math.Min(cost * executed, Math.Max(cost, MaxEstimate))))
+        long function = thread->Call->Function->Bits;
+        int charged = function == Operators.Modulo || function == Operators.Power ? executed / 3 : executed;
+        if (!TrySpend(charged + HookCost + Math.Min(cost * executed, Math.Max(cost, MaxEstimate))))
             return false;
 
         _closeFor -= executed;
@@ -248,6 +256,9 @@ internal sealed unsafe class WorkMeter : IDisposable
     /// </summary>
     public void OnNewCoroutine(LuaStack* thread) =>
         thread->HookCountdown = Draw(thread->HookInterval = CurrentInterval);
+
+    /// <inheritdoc cref="InstructionCost.OfLookup"/>
+    public long CostOfLookup(LuaTable* table, LuaSlot key) => _costs.OfLookup(table, key);
 
     public void Dispose() => _self.Dispose();
 
