@@ -27,6 +27,7 @@ internal sealed class OutageTests
             ("XGROUP CREATE k# g 0 MKSTREAM; XADD k# * f job", "XREADGROUP GROUP g c NOACK STREAMS k# >"),
             ("RPUSH k# job", "EVAL \"return redis.call('lpop', KEYS[1])\" 1 k#"),
             ("RPUSH k# job", "MULTI; RPOP k#; EXEC"), ("RPUSH k# job", "DEL other; LPOP k#"),
+            ("RPUSH k# job", "MULTI; CONFIG SET slowlog-max-len 5; RPOP k#; EXEC"),
         ];
         Start(place == "no proxy" ? "--raft.follower-proxy no" : "");
         SimulatedNode node = _cluster[place == "follower" ? 2 : 1];

@@ -35,5 +35,5 @@ internal sealed class DestructiveReads(CommandTable table)
     }
 
     private static bool IsSetGet(Command command, CommandArgs args) =>
-        command.Name == "set" && (command.KeyFlagsOf!(args) & KeyFlags.Access) != 0;
+        command.FullName == "set" && (command.KeyFlagsOf!(args) & KeyFlags.Access) != 0;
 }
