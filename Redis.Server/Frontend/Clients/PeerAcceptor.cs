@@ -42,7 +42,8 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
     public bool TryAnswerLogin(
         ClientConnection client, Command? command, CommandArgs args, ReadOnlySpan<byte> following)
     {
-        if (command is not { Name: "auth" } || args.Count != 3 || client.Session.ModulePort is not null
+        if (command is not LocalCommand { Role: LocalRole.Auth } || args.Count != 3
+            || client.Session.ModulePort is not null
             || !args[1].SequenceEqual(ByteText.Encode(options.Raft.ClusterUser)))
         {
             return false;

@@ -31,8 +31,8 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
             Handler = DatabaseCommands.Select,
             Traits = CommandTraits.SelectsDatabase,
         },
-        new Local("auth", -2, NoAuth, AclCategories.Connection, self => self.Auth),
-        new Local("hello", -1, NoAuth, AclCategories.Connection, self => self.Hello),
+        new Local("auth", -2, NoAuth, AclCategories.Connection, self => self.Auth) { Role = LocalRole.Auth },
+        new Local("hello", -1, NoAuth, AclCategories.Connection, self => self.Hello) { Role = LocalRole.Hello },
         new Local("reset", 1, NoAuth, AclCategories.Connection, self => self.Reset)
         {
             IsAllowedToSubscribers = true,

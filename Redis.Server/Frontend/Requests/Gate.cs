@@ -150,8 +150,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
             return false;
         }
 
-        // A pause concerns this node's clients, and not those of the member that asks.
-        if (command.Name == "raft.node" && args.Is(1, "clients"u8))
+        if (command is LocalCommand { IgnoresPauseIf: { } ignoresPause } && ignoresPause(args))
             return false;
 
         if (node.Submitter.ElectionPause.IsActive && NeedsLeader(command, args))

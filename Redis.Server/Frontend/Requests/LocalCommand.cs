@@ -6,12 +6,16 @@ namespace Redis.Server.Frontend.Requests;
 internal enum LocalRole
 {
     None,
+    Auth,
+    Hello,
     SetUser,
     DeleteUser,
     Unblock,
     Wait,
     GetOptions,
     Ping,
+
+    /// <summary>It changes which writes its client observes (<see cref="Ordering.Observer"/>).</summary>
     Observe,
 }
 
@@ -36,6 +40,9 @@ internal abstract class LocalCommand(
 
     /// <summary>Whether the reply comes from replicated state, so that a follower must see those writes too.</summary>
     public bool ReadsReplicatedState { get; init; }
+
+    /// <summary>Selects the calls that no pause holds back; null if there are none.</summary>
+    public CallPredicate? IgnoresPauseIf { get; init; }
 
     public abstract bool RunsInScripts { get; }
 

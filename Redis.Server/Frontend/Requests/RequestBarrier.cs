@@ -34,8 +34,8 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
     public bool IsDecidedLocally(LocalCommand command, CommandArgs args, ClientSession session)
     {
         Affinity.Require(ThreadRole.Network);
-        if (command.Name is "auth" or "hello")
-            return IsClientLogin(args);
+        if (command.Role is LocalRole.Auth or LocalRole.Hello)
+            return IsClientLogin(args, isHello: command.Role == LocalRole.Hello);
 
         // Requests from other nodes are exempt. PeerUser is set on a connection that has logged in as a node.
         return RevealsOrChangesMore(command) && session.PeerUser is null
@@ -69,23 +69,22 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
 
     /// <summary>
     /// Whether a command concerns more than its own connection. A subscription is checked again at its position in the
-    /// log, and a health check must not wait.
+    /// log.
     /// </summary>
     private static bool RevealsOrChangesMore(LocalCommand command) => command.Subscription is null
         && (command.Has(CommandFlags.Admin) || command.Role == LocalRole.Observe
-            || ((command.Categories & (AclCategories.Connection | AclCategories.Transaction)) == 0
-                && command.Name != "raft.health"));
+            || (command.Categories & (AclCategories.Connection | AclCategories.Transaction)) == 0);
 
     /// <summary>
     /// Whether AUTH or HELLO has credentials other than those of raft.cluster-user, the account with which nodes log in
     /// to each other. A peer's login must not wait, because the barrier itself needs the connections between peers.
     /// </summary>
-    private bool IsClientLogin(CommandArgs args)
+    private bool IsClientLogin(CommandArgs args, bool isHello)
     {
         // Find the index of the user name in "HELLO version ... AUTH user password" or "AUTH [user] password". It is 0
         // for AUTH without a user name.
-        int userIndex = args.Is(0, "hello"u8) ? 3 : args.Count - 2;
-        if (args.Is(0, "hello"u8))
+        int userIndex = isHello ? 3 : args.Count - 2;
+        if (isHello)
         {
             while (userIndex + 1 < args.Count && !args.Is(userIndex - 1, "auth"u8))
                 userIndex++;

@@ -18,7 +18,13 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
     private static readonly string[] DrainRequest = ["RAFT.NODE", "DRAIN"];
 
     public static IReadOnlyList<Command> Rows { get; } =
-        [new LocalCommand<MemberCommands>("raft.node", -2, RaftCommands.Flags, AclCategories.None, self => self.Node)];
+    [
+        new LocalCommand<MemberCommands>("raft.node", -2, RaftCommands.Flags, AclCategories.None, self => self.Node)
+        {
+            // A pause concerns this node's clients, and not those of the member that asks.
+            IgnoresPauseIf = static args => args.Is(1, "clients"u8),
+        },
+    ];
 
     /// <summary>Passes a request to the cluster's membership, and replies to the client when it is settled.</summary>
     /// <returns>False, because the reply comes later.</returns>
