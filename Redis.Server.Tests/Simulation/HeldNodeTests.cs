@@ -94,6 +94,61 @@ internal sealed class HeldNodeTests
     }
 
     [Test]
+    public void AHeldNode_AnswersAUserAtOnce_AndStops([Values] bool leads)
+    {
+        Start("--requirepass secret " + Swarm.NodeUserOptions("nodes-secret"), setsUp: false);
+        using SimulatedClient sender = _cluster.Leader.Connect();
+        sender.Pipeline("AUTH secret", "ACL SETUSER ops on >pw ~* &* +@all");
+        sender.Send("SET fatal:throw x");
+        RestartUntilHeld([.. Nodes]);
+        _cluster.RunUntil(() => Nodes.All(one => one.AppliedIndex == one.Held!.Index - 1));
+        SimulatedNode node = leads ? _cluster.Leader : _cluster.Followers[0];
+
+        using SimulatedClient client = node.Connect();
+        using (Assert.EnterMultipleScope())
+        {
+            foreach (string line in (string[])
+            [
+                "AUTH ops pw", "HELLO 2 AUTH ops pw", "PING", "INFO", "INFO keyspace", "RAFT.HELD SHOW", "CLIENT LIST",
+                "CONFIG GET maxmemory", "CONFIG SET maxmemory 100mb", "ACL USERS", "ROLE",
+            ])
+            {
+                Assert.That(CallAtOnce(line), Does.Not.StartWith("-"), line);
+            }
+
+            foreach (string line in (string[])
+                ["BLPOP queue 1", "LPOP queue", "PUBLISH news x", "RAFT.ONCE token SET a 1", "ACL SETUSER other"])
+            {
+                Assert.That(CallAtOnce(line), Does.StartWith("-HELD "), line);
+            }
+        }
+
+        client.Send("SHUTDOWN");
+        _cluster.RunUntil(() => !node.IsUp, TimeSpan.FromSeconds(5));
+
+        string CallAtOnce(string line)
+        {
+            TimeSpan sent = _cluster.Now;
+            string reply = client.Call(line);
+            Assert.That(_cluster.Now - sent, Is.LessThan(TimeSpan.FromSeconds(1)), line);
+            return reply;
+        }
+    }
+
+    [Test]
+    public void AnOptionThatIsSetAtAHeldNode_ReachesTheGroupAfterTheSkip()
+    {
+        Start();
+        long index = HoldAll("SET fatal:throw x");
+        _cluster.RunUntil(() => Nodes.All(node => node.AppliedIndex == index - 1));
+        Assert.That(_cluster.Followers[0].Call("CONFIG SET maxmemory 100000000"), Is.EqualTo("OK"));
+
+        Skip(index);
+        AssertAllServe(without: "fatal:throw");
+        Assert.That(Nodes.Select(node => node.Server.Context.Options.MaxMemory), Is.All.EqualTo(100_000_000));
+    }
+
+    [Test]
     public void AnEntryOfAnEarlierGroupVersion_IsSkipped_AndTheVersionRisesAfterwards()
     {
         _cluster = new SimulatedCluster(new ClusterSettings { Options = FatalEntries.Options });

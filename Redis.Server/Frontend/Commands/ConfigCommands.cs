@@ -10,7 +10,7 @@ namespace Redis.Server.Frontend.Commands;
 
 /// <summary>CONFIG. It concerns this node only, except for the options with <see cref="OptionFlags.Group"/>.</summary>
 internal sealed class ConfigCommands(ServerOptions options, Databases databases, INodeControl control,
-    UserDirectory users, ClientRegistry clients, CommandMeter meter)
+    UserDirectory users, ClientRegistry clients, CommandMeter meter, NodeStatus nodeStatus)
 {
     private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.Loading |
         CommandFlags.Stale;
@@ -71,6 +71,7 @@ internal sealed class ConfigCommands(ServerOptions options, Databases databases,
     /// <summary>Replies OK, if possible after the group has learned of the change.</summary>
     private LocalResult Share(ClientConnection client, RespWriter reply, List<Option> changed, bool mayWait)
     {
+        mayWait &= nodeStatus.Held is null; // a held node does not get as far as the entry
         bool isProposed = control.ShareOptions(changed, () =>
         {
             if (mayWait)

@@ -106,7 +106,7 @@ internal sealed class NodeFrontend : IDisposable
             new PubSubCommands(context, channels, group),
             new ServerCommands(scripts, group, control, role, info, replicationInfo, requestShutdown),
             new SaveCommands(group, control.Snapshots),
-            new ConfigCommands(options, databases, control, users, clients, meter),
+            new ConfigCommands(options, databases, control, users, clients, meter, nodeStatus),
             new SlowLogCommands(meter),
             new LatencyCommands(options, commands, meter),
             new HotKeysCommands(meter, hooks),
