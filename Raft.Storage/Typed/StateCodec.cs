@@ -1,5 +1,6 @@
 using System.Numerics;
 using System.Runtime.Serialization;
+using System.Text.Json;
 using Microsoft.Extensions.Logging;
 using Raft.Storage.Node;
 
@@ -35,9 +36,13 @@ internal sealed class StateCodec<TState>(
     /// <summary>Why the initial state, or any state of its type, cannot be stored; null if it can.</summary>
     public string? InitialLoss { get; private set; }
 
-    // Both are null for a custom serializer.
+    // These three are null for a custom serializer.
     private LegacyFormat? Legacy =>
         field ??= _json?.Extend(typeof(TState), _initial is null ? current() : ReadInitial());
+
+    // A program that was compiled for an earlier release has always ignored unknown members, and must still start.
+    private LegacyFormat? LegacyReader => field ??= _json?.Extend(
+        typeof(TState), _initial is null ? current() : ReadInitial(), isStrict: !_json.IsEarlierProgram(owner));
 
     private ImageFormat? Image => field ??= _json is null ? null : CreateImage(_json);
 
@@ -105,11 +110,17 @@ internal sealed class StateCodec<TState>(
         using StreamSlice state = new(snapshot, snapshot.Position, snapshot.Length - snapshot.Position);
         try
         {
-            return isImage ? (TState)Image!.Read(state)! : (Legacy ?? serializer).Deserialize<TState>(state);
+            return isImage ? (TState)Image!.Read(state)! : (LegacyReader ?? serializer).Deserialize<TState>(state);
         }
         catch (SerializationException exception) when (isImage)
         {
             throw new SerializationException($"This build cannot read the snapshot. {exception.Message}", exception);
+        }
+        catch (JsonException exception) when (_json is not null)
+        {
+            throw new SerializationException(
+                $"This build cannot read the snapshot. {exception.Message} If a member was renamed, give the new one "
+                + "the old name in [JsonPropertyName]. To drop it, keep a [JsonIgnore] field so named.", exception);
         }
     }
 

@@ -1,6 +1,3 @@
-using System.Diagnostics.CodeAnalysis;
-using System.Reflection;
-using System.Runtime.CompilerServices;
 using System.Runtime.Serialization;
 using Microsoft.Extensions.Logging;
 using Raft.Storage.Node;
@@ -26,7 +23,8 @@ internal sealed class ValueCodec<T>(IRaftSerializer serializer, Type owner, Func
     public ImageFormat? Image => field ??= _json is null ? null
         : new ImageFormat(_json.Describe(typeof(T), owner, ImagePurpose.Value), typeof(T), logger)
         {
-            HasUntypedObjects = IsCompiledForJsonElements(),
+            // Such a program may cast to JsonElement, and would stop all nodes if it got the original type.
+            HasUntypedObjects = _json.IsEarlierProgram(owner),
         };
 
     /// <summary>The serializer as release 0.4.0 used it; null for a custom one.</summary>
@@ -105,17 +103,4 @@ internal sealed class ValueCodec<T>(IRaftSerializer serializer, Type owner, Func
 
     public T Decode(ReadOnlyMemory<byte> bytes) =>
         IsImage(bytes.Span) ? (T)Image!.Read(bytes.Span[1..])! : (Legacy ?? serializer).FromBytes<T>(bytes);
-
-    /// <summary>
-    /// Up to release 0.4.0 a member of type object arrived as a JsonElement. A program that was compiled for such a
-    /// release may cast to that, and would stop all nodes if it got the original type.
-    /// </summary>
-    [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "A trimmed program was compiled for this one.")]
-    private bool IsCompiledForJsonElements()
-    {
-        Assembly library = typeof(ImageFormat).Assembly;
-        return RuntimeFeature.IsDynamicCodeSupported
-            && (owner.Assembly == library ? Assembly.GetEntryAssembly() : owner.Assembly)?.GetReferencedAssemblies()
-                .Any(used => used.Name == library.GetName().Name && used.Version < new Version(0, 5)) == true;
-    }
 }

@@ -2,6 +2,8 @@ using System.Collections;
 using System.Collections.Frozen;
 using System.Collections.Immutable;
 using System.Collections.ObjectModel;
+using System.Collections.Specialized;
+using System.Dynamic;
 using System.Net;
 using System.Runtime.CompilerServices;
 using System.Runtime.Serialization;
@@ -57,6 +59,81 @@ public sealed class ImageTests
     }
 
     [Test]
+    public void UntypedCollections_KeepTheirOrderAfterRemovals()
+    {
+        IDictionary[] maps =
+            [new Hashtable(), new SortedList(), new OrderedDictionary(), new ListDictionary(), new HybridDictionary()];
+        foreach (IDictionary map in maps)
+        {
+            Change(map, 0);
+            IDictionary restored = Restore<object>(map) as IDictionary ?? throw new InvalidCastException();
+            Assert.That(Change(restored, 100), Is.EqualTo(Change(map, 100)), map.GetType().Name);
+        }
+
+        Assert.That(Restore(new NameValueCollection { { "a", "1" }, { "A", "2" } })["a"], Is.EqualTo("1,2"));
+        Assert.That(Restore(new StringDictionary { ["a"] = "1" })["A"], Is.EqualTo("1"));
+
+        static string Change(IDictionary map, int first)
+        {
+            for (int i = first; i < first + 40; i++)
+            {
+                map[i * i * 17] = i;
+                map.Remove((i - (i % 3)) * (i - 2) * 17);
+                map.Remove(i / 2 * (i / 2) * 17);
+            }
+
+            return Shapes.Join(map.Keys.Cast<int>().Select(key => (key, map[key])));
+        }
+    }
+
+    [Test]
+    public void AHashtableFromAnotherProcess_FindsItsKeys()
+    {
+        string image = Encoding.UTF8.GetString(Write(new Hashtable { ["old"] = 1 }, typeof(Hashtable)).ToArray());
+        object? read = Of(typeof(Hashtable)).Read(Encoding.UTF8.GetBytes(image.Replace("old", "new")));
+        Assert.That(((Hashtable)read!)["new"], Is.EqualTo(1));
+    }
+
+    [Test]
+    public void AnExpandoObject_KeepsThePlaceOfARemovedMember()
+    {
+        IDictionary<string, object?> members = new ExpandoObject();
+        (members["a"], members["b"]) = (1, 2L);
+        members.Remove("a");
+        IDictionary<string, object?> restored = Restore(members);
+        Assert.That(restored.Values, Is.EqualTo(new[] { 2L }));
+        (members["a"], restored["a"]) = (3, 3);
+        Assert.That(restored.ToArray(), Is.EqualTo(members.ToArray()));
+    }
+
+    [Test]
+    public void AnException_KeepsAllButItsStackTrace()
+    {
+        Exception thrown = Assert.Catch(() => ArgumentOutOfRangeException.ThrowIfNegative(-1, "amount"))!;
+        thrown.Data["order"] = 7;
+        Exception restored = Restore<Exception>(new AggregateException("failed", thrown)).InnerException!;
+        Assert.That((restored.GetType(), restored.Message, restored.HResult, restored.Data["order"]),
+            Is.EqualTo((thrown.GetType(), thrown.Message, thrown.HResult, 7)));
+    }
+
+    [Test]
+    public void AComparerThatWrapsALambda_GetsItAgainOrIsRefused()
+    {
+        Descending restored = Restore(new Descending { Items = { 1 } });
+        restored.Items.Add(2);
+        Assert.That(restored.Items.ToArray(), Is.EqualTo(new[] { 2, 1 }));
+        Assert.That(() => Restore(new SortedSet<int>(new ByKey(number => -number))), Refused("lambda"));
+    }
+
+    [Test]
+    public void FrameworkClassesWithPlainFields_AreRestored()
+    {
+        Assert.That(Restore(ImmutableArray.Create(4).ToBuilder()).Single(), Is.EqualTo(4));
+        Assert.That(Restore(new SortedDictionary<int, int> { [4] = 5 }.Keys).Single(), Is.EqualTo(4));
+        Assert.That(Restore(new DnsEndPoint("host", 1)), Is.EqualTo(new DnsEndPoint("host", 1)));
+    }
+
+    [Test]
     public void AnImage_IsReadableJson() => Assert.That(
         Encoding.UTF8.GetString(Write(new Vector(1, 2), typeof(Vector)).ToArray()), Is.EqualTo("""[{"X":1,"Y":2}]"""));
 
@@ -98,7 +175,7 @@ public sealed class ImageTests
 
         object[] values =
         [
-            misplaced, nested, new Hashtable(), new WeakReference(key), Random.Shared, Task.CompletedTask,
+            misplaced, nested, new Hashtable { [key] = 1 }, new WeakReference(key), Random.Shared, Task.CompletedTask,
             misplaced.Select(one => one.Count), new Lazy<int>(() => key.Count), new List<Action> { () => { } },
             new SortedSet<int>(Comparer<int>.Create((a, b) => b - a)), new FsCheck.Rnd(1), Ranking.Outdated(),
         ];
@@ -261,6 +338,16 @@ public sealed class ImageTests
     private sealed record Counter
     {
         public int Count { get; set; }
+    }
+
+    private sealed class ByKey(Func<int, int> key) : IComparer<int>
+    {
+        public int Compare(int x, int y) => key(x).CompareTo(key(y));
+    }
+
+    private sealed class Descending
+    {
+        public SortedSet<int> Items { get; } = new(new ByKey(number => -number));
     }
 
     private sealed class Keyed : KeyedCollection<int, string>

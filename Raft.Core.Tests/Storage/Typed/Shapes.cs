@@ -374,8 +374,8 @@ internal static partial class Shapes
 
     internal sealed class Unstorable : IShape
     {
-        private readonly List<Exception> _failures = [];
-        public void Add(int number) => _failures.Add(new FormatException());
+        private readonly List<WeakReference> _failures = [];
+        public void Add(int number) => _failures.Add(new WeakReference(this));
         public string Show() => Join(_failures);
     }
 

@@ -48,7 +48,7 @@ public sealed class TypedSafetyTests
         RaftDictionary<(Figure, object)> map = new();
         await using RaftNode<long> node = await StartAsync(map);
         await map.SetAsync("k", (new Circle(5), 1));
-        Assert.That(() => map.SetAsync("k", (new Figure(), new FormatException())), Refused("Item2: FormatException"));
+        Assert.That(() => map.SetAsync("k", (new Figure(), new Unstorable())), Refused("Item2.Cause: Weak"));
         Assert.That((await map.GetAsync("k"))!.Value, Is.EqualTo((new Circle(5), 1)));
     }
 
@@ -74,9 +74,9 @@ public sealed class TypedSafetyTests
     [Test]
     public async Task ACommandThatWouldChange_IsRefusedAlsoForATimer()
     {
-        TypedMachine<int, object, int> machine = new(0, (self, _) => self.Schedule(new FormatException()));
+        TypedMachine<int, object, int> machine = new(0, (self, _) => self.Schedule(new Unstorable()));
         await using RaftNode<int> node = await StartAsync(machine);
-        Assert.That(() => machine.ProposeAsync(new FormatException()), Refused("The value cannot be stored"));
+        Assert.That(() => machine.ProposeAsync(new Unstorable()), Refused("The value cannot be stored"));
         Assert.That(() => machine.ProposeAsync(1), Refused("timer 'soon'"));
     }
 
@@ -173,14 +173,14 @@ public sealed class TypedSafetyTests
     {
         TypedMachine<object, int, int> machine = new(0, (self, number) =>
         {
-            self.Current = number > 0 ? new FormatException($"{number}") : 0;
+            self.Current = number > 0 ? new Unstorable($"{number}") : 0;
             return number;
         });
         await using (RaftNode<int> first = await StartAsync(machine))
         {
             await machine.ProposeAsync(5);
             await Log.SeenAsync("would not restore the state");
-            Assert.That(await first.Member.Replica.Snapshots.TakeAsync(keepsTail: false), Does.Contain("Format"));
+            Assert.That(await first.Member.Replica.Snapshots.TakeAsync(keepsTail: false), Does.Contain("Cause"));
             Assert.That(() => first.BackupAsync(Stream.Null), Throws.InstanceOf<IOException>());
             Assert.That(await HealthAsync(first), Is.EqualTo(HealthStatus.Degraded));
         }
@@ -220,7 +220,7 @@ public sealed class TypedSafetyTests
     [Test]
     public async Task AResultThatCannotBeStored_FailsOnlyTheRetry()
     {
-        TypedMachine<int, int, object> machine = new(0, (self, _) => new FormatException($"{++self.Current}"));
+        TypedMachine<int, int, object> machine = new(0, (self, _) => new Unstorable($"{++self.Current}"));
         await using RaftNode<object> node = await StartUpgradedAsync(machine);
         Guid token = Guid.NewGuid();
         Assert.That(await machine.ProposeAsync(0, token), Has.Message.EqualTo("1"));
@@ -551,5 +551,11 @@ public sealed class TypedSafetyTests
         private static readonly string[] DefaultRoles = ["reader"];
 
         public string[] Roles { get; } = DefaultRoles;
+    }
+
+    private sealed class Unstorable(string message = "")
+    {
+        public string Message => message;
+        public WeakReference Cause { get; } = new(null);
     }
 }

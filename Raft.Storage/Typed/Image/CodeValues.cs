@@ -1,4 +1,3 @@
-using System.Collections;
 using System.Reflection;
 
 namespace Raft.Storage.Typed;
@@ -43,7 +42,7 @@ internal static class CodeValues
     public static List<object?>? KeyOf(object code, ShapeCatalog catalog)
     {
         List<object?> key = [];
-        return code is IComparer or IEqualityComparer && Add(code, 0) ? key : null;
+        return catalog.Of(code.GetType()) is CodeShape && Add(code, 0) ? key : null;
 
         bool Add(object? value, int depth)
         {

@@ -2,7 +2,9 @@ using System.Collections;
 using System.Collections.Frozen;
 using System.Collections.Immutable;
 using System.Collections.ObjectModel;
+using System.Collections.Specialized;
 using System.Diagnostics.CodeAnalysis;
+using System.Dynamic;
 using System.Globalization;
 using System.Net;
 using System.Numerics;
@@ -38,7 +40,9 @@ internal static class FrameworkTypes
         typeof(KeyedCollection<,>), typeof(ObservableCollection<>), typeof(ReadOnlyCollection<>),
         typeof(ReadOnlyDictionary<,>), typeof(ReadOnlySet<>), typeof(ReadOnlyObservableCollection<>),
         typeof(Dictionary<,>.KeyCollection), typeof(Dictionary<,>.ValueCollection), typeof(StrongBox<>),
-        typeof(Random),
+        typeof(Random), typeof(SortedList), typeof(Comparer), typeof(CollectionBase), typeof(DictionaryBase),
+        typeof(SortedDictionary<,>.KeyCollection), typeof(SortedDictionary<,>.ValueCollection),
+        typeof(ImmutableArray<>.Builder), typeof(DnsEndPoint),
     ];
 
     // Their instances have internal classes, whose names must not be stored.
@@ -59,7 +63,7 @@ internal static class FrameworkTypes
     {
         typeof(object), typeof(LinkedList<>), typeof(Stack), typeof(ObservableCollection<>), typeof(FrozenSet),
         typeof(System.Collections.Concurrent.ConcurrentBag<>), typeof(BigInteger), typeof(Uri), typeof(IPAddress),
-        typeof(Regex), typeof(JsonNode),
+        typeof(Regex), typeof(JsonNode), typeof(ExpandoObject), typeof(NameValueCollection),
     }.Select(type => type.Assembly);
 
     /// <summary>The public type that stands for a runtime type.</summary>
@@ -69,7 +73,9 @@ internal static class FrameworkTypes
     /// <summary>Whether the fields that a framework type declares can be stored.</summary>
     public static bool HasPlainFields(Type type) => type.IsValueType ? !ValidInOneProcess.Contains(type.Definition())
         : ByFields.Contains(type.Definition()) || type.IsAssignableTo(typeof(ITuple))
-            || type.DeclaringType == typeof(ObservableCollection<>)
+            || type.DeclaringType == typeof(ObservableCollection<>) || type.DeclaringType == typeof(SortedList)
+            || type.IsAssignableTo(typeof(Exception)) || type.Namespace == typeof(NameValueCollection).Namespace
+            || (type.DeclaringType ?? type).FullName == "System.Collections.ListDictionaryInternal" // Exception.Data
             || (type.DeclaringType == typeof(Random) && !type.Name.StartsWith("ThreadSafe", StringComparison.Ordinal));
 
     /// <summary>The instances that the framework shares, by the names of their public members.</summary>
@@ -120,6 +126,7 @@ internal static class FrameworkTypes
                 culture => culture.IsReadOnly ? culture.Name : throw new NotSupportedException(
                     "This culture can be changed. Use CultureInfo.GetCultureInfo."),
                 CultureInfo.GetCultureInfo)
+            ?? Text<CompareInfo>(order => order.Name, CompareInfo.GetCompareInfo)
             ?? Text<TimeZoneInfo>(zone => zone.ToSerializedString(), TimeZoneInfo.FromSerializedString)
             ?? Text<Type>(named => catalog.Names.NameOf(named, typeof(object)),
                 name => catalog.Names.Resolve(name, typeof(object)))
@@ -135,6 +142,10 @@ internal static class FrameworkTypes
                 parts => new BitArray((byte[])parts[1]!) { Length = (int)parts[0]! }, canChange: true)
             ?? Exactly<MemoryStream>([typeof(byte[]), typeof(long)], stream => [stream.ToArray(), stream.Position],
                 parts => StreamOf((byte[])parts[0]!, (long)parts[1]!), canChange: true)
+            ?? Exactly<Hashtable>(
+                UntypedMaps.HashtableParts, UntypedMaps.Split, UntypedMaps.JoinHashtable, canChange: true)
+            ?? Exactly<ExpandoObject>(
+                UntypedMaps.ExpandoParts, UntypedMaps.Split, UntypedMaps.JoinExpando, canChange: true)
             ?? Exactly<StringComparer>([typeof(string), typeof(CompareOptions)],
                 comparer => StringComparer.IsWellKnownCultureAwareComparer(
                     comparer, out CompareInfo? culture, out CompareOptions options)

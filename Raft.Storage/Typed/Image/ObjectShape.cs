@@ -1,6 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
 using System.Runtime.CompilerServices;
+using System.Runtime.Serialization;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
@@ -36,6 +37,17 @@ internal sealed class ObjectShape : Shape
         typeof(ManualResetEventSlim), typeof(WaitHandle),
     ];
 
+    // These measure or control the work of one process. Names keep unused ones out of a trimmed program.
+    private static readonly HashSet<string> ProcessTools =
+    [
+        "System.Diagnostics.Stopwatch", "System.Diagnostics.ActivitySource", "System.Diagnostics.Metrics.Meter",
+        "System.Diagnostics.Metrics.Instrument", "System.Threading.Timer", "System.Threading.ITimer",
+        "System.Threading.PeriodicTimer", "System.Timers.Timer", "System.Threading.Thread",
+        "System.Threading.CancellationTokenSource", "System.Threading.CancellationToken",
+        "System.Threading.CancellationTokenRegistration", "System.Threading.Tasks.TaskCompletionSource",
+        "System.Threading.Tasks.TaskCompletionSource`1",
+    ];
+
     private readonly Dictionary<string, int> _indexes = [];
     private bool? _needsConstructor;
 
@@ -53,7 +65,9 @@ internal sealed class ObjectShape : Shape
         bool isCopy = catalog.Purpose == ImagePurpose.Copy;
         FieldInfo[] ignored = [.. all.Where(IsIgnored)];
         FieldInfo[] omitted = isCopy ? []
-            : [.. all.Where(one => IsLeftOut(one.FieldType)).Union(ignored.Except(ExposedBySetters(all, ignored)))];
+            : [.. all.Where(one => IsLeftOut(one.FieldType) || IsProcessTool(one.FieldType))
+                .Union(all.Where(catalog.StaysLeftOut))
+                .Union(ignored.Except(ExposedBySetters(all, ignored)))];
         FieldInfo[] stored = [.. all.Except(omitted)];
         Slots = Array.ConvertAll(stored, one => new Slot(catalog, one, UniqueName(one, stored)));
         IndexNames(levels);
@@ -106,9 +120,17 @@ internal sealed class ObjectShape : Shape
     /// <summary>Finds the slot of a stored name, or <see cref="Dropped"/>.</summary>
     public bool TryFind(string name, out int index) => _indexes.TryGetValue(name, out index);
 
-    // These fields of a linked list serve only its enumerators and the BinaryFormatter.
-    private static bool IsData(FieldInfo field) =>
-        !(field.Name is "version" or "_siInfo" && field.DeclaringType!.Is(typeof(LinkedList<>)));
+    // A Task<T> holds a value, and so is not among them.
+    private static bool IsProcessTool(Type type) => type == typeof(Task) || (type.IsFramework()
+        && (Nullable.GetUnderlyingType(type) ?? type).SelfAndBases()
+            .Any(level => ProcessTools.Contains(level.Definition().FullName ?? "")));
+
+    // The other fields of an exception describe the stack of one process. Those of collections serve only enumerators
+    // and the BinaryFormatter.
+    private static bool IsData(FieldInfo field) => field.DeclaringType == typeof(Exception)
+        ? field.Name is "_message" or "_innerException" or "_data" or "_helpURL" or "_source" or "_HResult"
+        : !(field.Name == "version" && field.DeclaringType!.Is(typeof(LinkedList<>)))
+            && !(field.FieldType == typeof(SerializationInfo) && field.DeclaringType!.IsFramework());
 
     // Release 0.4.0 stored a private field as "#name", which programs have declared in order to rename one.
     private static string NameOf(FieldInfo field) =>

@@ -39,6 +39,9 @@ internal sealed class ShapeCatalog(
 
     public JsonSerializerOptions Json => json;
 
+    /// <summary>Whether the program was compiled for release 0.4.0 or earlier.</summary>
+    public bool IsForEarlierProgram { get; init; }
+
     public TypeNames Names { get; } = new(json, root, owner);
 
     /// <summary>
@@ -95,7 +98,27 @@ internal sealed class ShapeCatalog(
             .Invoke(null, [json, converter])!);
     }
 
+    /// <summary>
+    /// Whether release 0.4.0 left out a field that an image would refuse. A program that was compiled for that release
+    /// has not marked the field, and must keep its snapshots.
+    /// </summary>
+    public bool StaysLeftOut(FieldInfo field)
+    {
+        // The shapes of the framework's types never ask this in turn, so it does not recurse.
+        Type type = field.FieldType.Is(typeof(Lazy<>)) ? field.FieldType.GenericTypeArguments[0] : field.FieldType;
+        return IsForEarlierProgram && !field.DeclaringType!.IsFramework() && field.IsInfrastructure()
+            && type.IsFramework() && !type.IsArray && !type.IsIn("System.Collections") && Of(type) is RefusedShape;
+    }
+
     private static bool IsProgramsOwn(Type? converter) => converter?.Assembly != typeof(JsonConverter).Assembly;
+
+    /// <summary>Whether the program's comparer needs a delegate, which no initializer can give it.</summary>
+    private static bool IsLambdaComparer(Type type) => type is { IsClass: true, IsAbstract: false }
+        && !type.IsFramework() && type.GetInterfaces().Any(
+            contract => contract.Is(typeof(IComparer<>)) || contract.Is(typeof(IEqualityComparer<>)))
+        && type.GetConstructors(TypeFacts.Declared).Any(constructor => constructor.GetParameters()
+            .Any(parameter => parameter.ParameterType.IsAssignableTo(typeof(Delegate))))
+        && type.GetConstructor(TypeFacts.Declared, []) is null;
 
     private Shape Create(Type type)
     {
@@ -129,7 +152,7 @@ internal sealed class ShapeCatalog(
         if (ScalarShape.For(type) is { } scalar)
             return scalar;
 
-        if (type.Is(typeof(Comparer<>)) || type.Is(typeof(EqualityComparer<>)))
+        if (type.Is(typeof(Comparer<>)) || type.Is(typeof(EqualityComparer<>)) || IsLambdaComparer(type))
             return new CodeShape(type);
 
         if (!seesAllFields && type != typeof(byte[]))
@@ -150,6 +173,10 @@ internal sealed class ShapeCatalog(
 
         if (type.IsDefined(typeof(InlineArrayAttribute)) || type.IsDefined(typeof(UnsafeValueTypeAttribute)))
             return FrameworkTypes.BytesOf(this, type);
+
+        // A copy shares an exception, which so keeps its stack trace.
+        if (purpose == ImagePurpose.Copy && type.IsAssignableTo(typeof(Exception)))
+            return new RefusedShape(type, "is not copied.");
 
         foreach (Type level in type.SelfAndBases().Where(level => level.IsFramework()))
         {

@@ -1,3 +1,6 @@
+using System.Diagnostics.CodeAnalysis;
+using System.Reflection;
+using System.Runtime.CompilerServices;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 
@@ -46,12 +49,29 @@ internal sealed class JsonRaftSerializer : IRaftSerializer
     /// <summary>Whether to act as a native program that hides its fields; set by tests.</summary>
     public bool HidesFields { get; init; }
 
+    /// <summary>Whether to act as a program that was compiled for release 0.4.0; set by tests.</summary>
+    public bool ActsAsEarlierProgram { get; init; }
+
+    /// <summary>Whether the class of a state machine was compiled for release 0.4.0 or earlier.</summary>
+    [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "A trimmed program was compiled for this one.")]
+    public bool IsEarlierProgram(Type owner)
+    {
+        Assembly library = typeof(ImageFormat).Assembly;
+        return ActsAsEarlierProgram || (RuntimeFeature.IsDynamicCodeSupported
+            && (owner.Assembly == library ? Assembly.GetEntryAssembly() : owner.Assembly)?.GetReferencedAssemblies()
+                .Any(used => used.Name == library.GetName().Name && used.Version < new Version(0, 5)) == true);
+    }
+
     /// <summary>Creates the shapes for images of a type. They use only the converters of these options.</summary>
     public ShapeCatalog Describe(Type type, Type owner, ImagePurpose purpose) =>
-        new(_options, type, owner, purpose, !HidesFields && ShapeCatalog.ShowsAllFields);
+        new(_options, type, owner, purpose, !HidesFields && ShapeCatalog.ShowsAllFields)
+        {
+            IsForEarlierProgram = IsEarlierProgram(owner),
+        };
 
     /// <summary>Creates the serializer that release 0.4.0 made of these options.</summary>
-    public LegacyFormat Extend(Type type, object? initial) => new(_options, type, initial);
+    public LegacyFormat Extend(Type type, object? initial, bool isStrict = false) =>
+        new(_options, type, initial, isStrict);
 
     public void Serialize<T>(Stream destination, T value) =>
         JsonSerializer.Serialize(destination, value, TypeInfo<T>());

@@ -1,6 +1,7 @@
 using System.Collections;
 using System.Collections.Concurrent;
 using System.Collections.Immutable;
+using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
 using System.Text.Json;
 using System.Text.Json.Serialization;
@@ -23,15 +24,16 @@ internal sealed class JsonContract
     private static Stack<Slot[]>? _reading;
 
     private readonly TypeShapes _shapes;
+    private readonly bool _isStrict;
 
     // The sets and dictionaries of the initial state, by the member that holds them.
     private readonly Dictionary<(Type Owner, string Member), CollectionKind?> _initialKinds = [];
     private readonly CollectionKind? _rootKind;
     private readonly ConcurrentDictionary<Type, object?> _prototypes = new();
 
-    public JsonContract(TypeShapes shapes, object? initial)
+    public JsonContract(TypeShapes shapes, object? initial, bool isStrict)
     {
-        _shapes = shapes;
+        (_shapes, _isStrict) = (shapes, isStrict);
         _rootKind = CollectionAccess.KindOf(initial);
         LearnKinds(initial, new HashSet<object>(ReferenceEqualityComparer.Instance));
         Options = new JsonSerializerOptions(shapes.Options)
@@ -158,6 +160,12 @@ internal sealed class JsonContract
 
         MemberShape[] members = [.. shape.Members.Where(member => member.Kind == MemberKind.Stored
             ? MayNeedAdjusting(member) : member.Kind is not (MemberKind.Unstored or MemberKind.Index))];
+        if (_isStrict && !json.Type.IsFramework() && !json.Properties.Any(property => property.IsExtensionData))
+        {
+            json.UnmappedMemberHandling ??= JsonUnmappedMemberHandling.Disallow;
+            members = [.. FormerMembers(json, shape, members), .. members];
+        }
+
         if (members.Length == 0)
             return;
 
@@ -179,6 +187,45 @@ internal sealed class JsonContract
             (_reading ??= []).Push(slots);
         };
         json.OnDeserialized = owner => Complete(owner, members, _reading!.Pop(), callback);
+    }
+
+    /// <summary>
+    /// The other names under which an earlier build may have stored a field: it was renamed, or the inferences for that
+    /// build were different. The names of fields with [JsonIgnore] become properties that are skipped.
+    /// </summary>
+    [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = TypeFacts.Trimmed)]
+    private static List<MemberShape> FormerMembers(JsonTypeInfo json, TypeShape shape, MemberShape[] members)
+    {
+        List<MemberShape> former = [];
+        HashSet<string> taken = new(
+            json.Properties.Select(property => property.Name).Concat(members.Select(member => member.JsonName)),
+            json.Options.PropertyNameCaseInsensitive ? StringComparer.OrdinalIgnoreCase : StringComparer.Ordinal);
+        IEnumerable<FieldInfo> removed = json.Type.SelfAndBases()
+            .SelectMany(level => level.GetFields(TypeFacts.Declared | BindingFlags.Static))
+            .Where(ObjectShape.IsIgnored);
+        foreach (FieldInfo field in json.Type.AllFields().Except(removed).Concat(removed))
+        {
+            string? declared = field.Attribute<JsonPropertyNameAttribute>()?.Name.TrimStart('#');
+            bool isRemoved = ObjectShape.IsIgnored(field);
+            if (!isRemoved && declared is null && shape.Members.Any(
+                member => member.Field == field && member.Kind is MemberKind.Stored or MemberKind.Restored))
+            {
+                continue;
+            }
+
+            string name = declared ?? field.SourceName();
+            string[] names = [$"#{name}", name, json.Options.PropertyNamingPolicy?.ConvertName(name) ?? name];
+            foreach (MemberShape member in names.Where(taken.Add)
+                .Select(one => TypeShapes.Describe(field, MemberKind.Added) with { JsonName = one }))
+            {
+                if (isRemoved)
+                    AddProperty(json, member);
+                else
+                    former.Add(member);
+            }
+        }
+
+        return former;
     }
 
     /// <summary>The kind that the member's initializer has chosen, or else its kind in the initial state.</summary>

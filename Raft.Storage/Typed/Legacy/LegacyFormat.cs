@@ -18,7 +18,8 @@ internal sealed class LegacyFormat : IRaftSerializer
     /// <param name="json">The program's options.</param>
     /// <param name="type">The type of the state, command, result or value.</param>
     /// <param name="initial">The initial state, whose comparers a restored state gets.</param>
-    public LegacyFormat(JsonSerializerOptions json, Type type, object? initial = null)
+    /// <param name="isStrict">Whether it only reads, and refuses data that this build has no member for.</param>
+    public LegacyFormat(JsonSerializerOptions json, Type type, object? initial = null, bool isStrict = false)
     {
         _type = type;
         JsonSerializerOptions options = Extend(json, includesFields: true);
@@ -34,7 +35,7 @@ internal sealed class LegacyFormat : IRaftSerializer
 
         // PublishAot also clears IsDynamicCodeSupported during development.
         Shapes = new TypeShapes(type, options, json.IncludeFields, RuntimeFeature.IsDynamicCodeSupported);
-        _contract = new JsonContract(Shapes, initial);
+        _contract = new JsonContract(Shapes, initial, isStrict);
     }
 
     private TypeShapes Shapes { get; }

@@ -79,7 +79,7 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
         || field.Declaration().IsDefined(typeof(JsonIgnoreAttribute)) || field.IsHashCode();
 
     // The prefix keeps the name apart from those of properties and constructor parameters.
-    private static MemberShape Describe(FieldInfo field, MemberKind kind) =>
+    public static MemberShape Describe(FieldInfo field, MemberKind kind) =>
         new(field.SourceName(), $"#{field.SourceName()}", field.FieldType, kind, field.GetValue)
         {
             Field = field,
