@@ -308,7 +308,7 @@ public sealed class ImageTests
         Assert.That((copy.Text, copy.Note), Is.EqualTo(("10.0.0.1", "ignored")));
     }
 
-    private static Constraint Refused(string pattern) =>
+    private static RegexConstraint Refused(string pattern) =>
         Throws.InstanceOf<SerializationException>().With.Message.Match(pattern);
 
     private readonly record struct Vector(int X, int Y);
