@@ -1,4 +1,6 @@
+using System.Buffers.Binary;
 using NUnit.Framework;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Cluster.Lifecycle;
@@ -61,14 +63,16 @@ internal sealed class SnapshotDeliveryTests
         await _cluster.AddAsync(3);
         await _cluster.FormAsync();
         TestNode follower = await _cluster.FollowerAsync();
-        await follower.AskAsync("EVAL", "for i = 1, 2000 do redis.call('SET', i, string.rep('x', 200)) end "
-            + "for i = 1, 1999 do redis.call('DEL', i) end", "0");
+        await follower.AskAsync("SET", "key", "value");
         await _cluster.SettledAsync();
         Assert.That(await follower.AskAsync("RAFT.DEBUG", "COMPACT"), Is.EqualTo("+OK"));
         byte[] first = Snapshot(follower);
 
-        // The file tells how much memory was used, and that is less once the keys were loaded anew.
+        // Another release would have written another version into the file for the same entry.
         await follower.TerminateAsync();
+        first[first.AsSpan().IndexOf("redis-ver"u8) + "redis-ver"u8.Length + 1] = (byte)'7';
+        BinaryPrimitives.WriteUInt64LittleEndian(first.AsSpan(^8), Crc64.Update(0, first.AsSpan(..^8)));
+        await File.WriteAllBytesAsync(Path.Combine(follower.Directory, "dump.rdb"), first);
         follower.Start();
         await follower.ReadyAsync();
         await _cluster.SettledAsync();
