@@ -215,7 +215,8 @@ internal static class FrameworkTypes
         {
             MethodInfo toArray = type.GetMethod("ToArray")!;
             return new PartsShape(type, Places(catalog, toArray.ReturnType), value => [toArray.Invoke(value, null)],
-                type.GetConstructor([toArray.ReturnType])!.Invoke) { CanChange = true };
+                type.GetConstructor([toArray.ReturnType])!.Invoke)
+            { CanChange = true };
         }
 
         return null;

@@ -21,7 +21,8 @@ internal sealed class AclCommands(CommandTable commands, UserDirectory users)
     public static LocalCommand SetUser { get; } =
         new Local("setuser", -3, Admin, AclCategories.None, self => self.Set)
         {
-            Role = LocalRole.SetUser, Traits = CommandTraits.SetsUser,
+            Role = LocalRole.SetUser,
+            Traits = CommandTraits.SetsUser,
         };
 
     public static LocalCommand DelUser { get; } =

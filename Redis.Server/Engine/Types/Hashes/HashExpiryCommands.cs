@@ -52,8 +52,10 @@ internal static class HashExpiryCommands
             FieldBlock.WithOptionsFirst(handler, 1),
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update))
         {
-            Effect = EffectForm.FieldExpiries, DeniesOomBefore = GroupVersion.Redis88Details,
-        Traits = CommandTraits.MayGrow, };
+            Effect = EffectForm.FieldExpiries,
+            DeniesOomBefore = GroupVersion.Redis88Details,
+            Traits = CommandTraits.MayGrow,
+        };
 
     private static void HExpire(CommandContext context, CommandArgs args) => Expire(context, args, context.Now, 1000);
 
