@@ -142,7 +142,15 @@ internal sealed class ReleasedArchiveTests
     private string StorageProgram(string beforeGet)
     {
         string path = Path.Combine(_target.Root, "program");
-        File.WriteAllText(path, $"#!/bin/sh\ncd '{Store}'\n[ $1 = get ] || exec ls\n{beforeGet}\nexec cat \"$2\"\n");
+        File.WriteAllText(path, $"""
+            #!/bin/sh
+            PATH=$PATH:/usr/bin:/bin
+            cd '{Store}'
+            [ $1 = get ] || exec ls
+            {beforeGet}
+            exec cat "$2"
+
+            """.ReplaceLineEndings("\n"));
         if (!OperatingSystem.IsWindows())
             File.SetUnixFileMode(path, UnixFileMode.UserRead | UnixFileMode.UserExecute);
 
