@@ -146,8 +146,8 @@ internal static class NodeMetrics
         metrics.Meter.CreateObservableGauge("raft.held.index",
             IEnumerable<Measurement<long>> () => node.Status.Held is { } held
                 ? [new(held.Index, new("command", held.Command), new KeyValuePair<string, object?>("user", held.User))]
-                : [],
-            null, "The entry at which this node is held, if it is");
+                : [new(0)],
+            null, "The entry at which this node is held, or 0");
         metrics.Gauge("raft.access.differs", "1 while another node has different users or passwords for clients",
             () => node.Status.AccessWarning.Length > 0 ? 1 : 0);
         metrics.Meter.CreateObservableGauge("tls.certificate.left.seconds",
