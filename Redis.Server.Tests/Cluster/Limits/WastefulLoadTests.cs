@@ -28,12 +28,15 @@ internal sealed class WastefulLoadTests
             Assert.That(refused.Sum(), Is.Positive, "the limit was never met");
 
             TestNode follower = await cluster.FollowerAsync(), leader = await cluster.LeaderAsync();
+
+            // A comparison that begins while a member is down would wait five election timeouts for it.
+            Assert.That(await leader.AskAsync("CONFIG", "SET", "raft.digest-interval", "0"), Is.EqualTo("+OK"));
+            await AssertEqualDigestsAsync(leader);
             Assert.That(await follower.TerminateAsync(), Is.Zero, follower.Output);
             follower.Start(cluster.Variables);
             await follower.ReadyAsync();
             await cluster.SettledAsync();
-            await Eventually.TrueAsync("equal digests",
-                async () => (await leader.AskAsync("RAFT.COMPARE")).Contains("equal", StringComparison.Ordinal));
+            await AssertEqualDigestsAsync(leader);
             Assert.That(cluster.Nodes.Select(node => node.Output), Has.None.Contains("diverged"));
             Assert.That(await follower.AskAsync("FLUSHALL"), Is.EqualTo("+OK"));
         }
@@ -43,6 +46,9 @@ internal sealed class WastefulLoadTests
             throw;
         }
     }
+
+    private static Task AssertEqualDigestsAsync(TestNode leader) => Eventually.TrueAsync("equal digests",
+        async () => (await leader.AskAsync("RAFT.COMPARE")).Contains("equal", StringComparison.Ordinal));
 
     /// <summary>Returns how many requests got OOM.</summary>
     private static async Task<int> LoadAsync(TestNode node, int seed, TimeSpan duration)
