@@ -3,6 +3,7 @@ using System.Collections.Frozen;
 using System.Collections.Immutable;
 using System.Collections.ObjectModel;
 using System.Collections.Specialized;
+using System.Diagnostics.CodeAnalysis;
 using System.Dynamic;
 using System.Net;
 using System.Runtime.CompilerServices;
@@ -308,7 +309,8 @@ public sealed class ImageTests
         Assert.That((copy.Text, copy.Note), Is.EqualTo(("10.0.0.1", "ignored")));
     }
 
-    private static RegexConstraint Refused(string pattern) =>
+    [SuppressMessage("Performance", "CA1859", Justification = "NUnit2024 would take it for a constraint on strings.")]
+    private static Constraint Refused(string pattern) =>
         Throws.InstanceOf<SerializationException>().With.Message.Match(pattern);
 
     private readonly record struct Vector(int X, int Y);
