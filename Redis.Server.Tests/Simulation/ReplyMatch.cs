@@ -49,8 +49,13 @@ internal static class ReplyMatch
 
     private static bool IsAlike(Operation operation, Reply reply, Reply? expected) => expected is not null
         && (reply.Raw.AsSpan().SequenceEqual(expected.Raw)
+            || (operation.Name == "object" && (IsOfOtherPolicy(reply, expected) || IsOfOtherPolicy(expected, reply)))
             || (NodeDependent.Contains(operation.Name) && reply.Kind == expected.Kind && reply.Kind != '-'
                 && operation.Token is null && reply.IsNull == expected.IsNull
                 && (reply.Kind != ':' || (reply.Text[0] == '-') == (expected.Text[0] == '-'))
                 && (reply.Elements.Length == expected.Elements.Length || operation.Name == "xpending")));
+
+    // A node tracks either frequencies or idle times, by its eviction policy. The oracle has no policy.
+    private static bool IsOfOtherPolicy(Reply tracked, Reply refused) =>
+        tracked.Kind == ':' && refused.Raw.AsSpan().StartsWith("-ERR An LFU maxmemory policy is"u8);
 }
