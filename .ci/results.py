@@ -1,10 +1,11 @@
-"""Reads the NUnit results of the two test runs of .ci/run: the default tests with only the SDK, and the rest.
+"""Reads the NUnit results of .ci/run: the default tests with only the SDK, the rest, and the new schedules.
 
-results.py remaining DEFAULT_DIR          prints the selection of tests for the second run
-results.py report DEFAULT_DIR REST_DIR    prints the summary, and fails on a failure or an unexpected skip
+results.py remaining DEFAULT_DIR        prints the selection of tests for the second run
+results.py report DEFAULT_DIR DIR...    prints the summary, and fails on a failure or an unexpected skip
 """
 import sys
 from collections import Counter
+from functools import reduce
 from pathlib import Path
 from xml.etree import ElementTree
 
@@ -32,7 +33,8 @@ def repeated_classes(cases):
 
 def remaining(default):
     classes = sorted(repeated_classes(read(default, ".//test-case")))
-    print(f"cat != Nightly and ({' or '.join(['cat == Long'] + [f'class == {name}' for name in classes])})")
+    wanted = " or ".join(["cat == Long"] + [f"class == {name}" for name in classes])
+    print(f"cat != Nightly and cat != Schedules and ({wanted})")  # .ci/run gives Schedules a run of their own
 
 
 def merge(first, second):
@@ -44,9 +46,9 @@ def merge(first, second):
             + [case for case in second if case.get("fullname") not in failed])
 
 
-def report(default, rest):
+def report(default, *later):
     problems, seconds = [], Counter()
-    for directory in (default, rest):
+    for directory in (default, *later):
         assemblies = read(directory, ".//test-suite[@type='Assembly']")
         passed = {suite.get("name") for suite in assemblies if suite.get("passed") != "0"}
         problems += [f"No test of {project} passed in {directory}." for project in PROJECTS
@@ -58,7 +60,7 @@ def report(default, rest):
 
     lines = (HERE / "expected-skips.txt").read_text(encoding="utf-8-sig").splitlines()
     expected = {line.partition(":")[0] for line in lines if not line.startswith("#")}
-    cases = merge(read(default, ".//test-case"), read(rest, ".//test-case"))
+    cases = reduce(merge, (read(directory, ".//test-case") for directory in (default, *later)))
     for case in cases:
         if case.get("result") == "Failed":
             problems.append(f"Failed: {case.get('fullname')}\n{case.findtext('failure/message', '')[:1000]}")

@@ -15,7 +15,7 @@ namespace Raft.Core.Tests.Embedding;
 /// </summary>
 [Category("Long")]
 [TestFixture("238df452", "bytes", "Start the newer version", Category = "Nightly")]
-[TestFixture("b567e63b", "typed", "Start the newer release")]
+[TestFixture("b567e63b", "typed", "Start the newer release", Category = "Nightly")]
 [TestFixture("b567e63b", "dictionary", "Start the newer release", Category = "Nightly")]
 [TestFixture("3c98f16b", "typed", "Start the newer release")]
 [TestFixture("3c98f16b", "dictionary", "Start the newer release", Category = "Nightly")]

@@ -49,6 +49,7 @@ public sealed class LibraryPackageTests
     }
 
     [Test]
+    [Category("Nightly")]
     public async Task The_election_moves_the_work_when_the_leader_is_killed()
     {
         string[] command = ["dotnet", await BuildAsync("election", "web", await ReadExampleAsync("LeaderElection"))];

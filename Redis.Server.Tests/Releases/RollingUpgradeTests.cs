@@ -10,7 +10,7 @@ namespace Redis.Server.Tests.Releases;
 /// </summary>
 [Category("Long")]
 [TestFixture("238df452", 3, Category = "Nightly")]
-[TestFixture("b567e63b", 4)]
+[TestFixture("b567e63b", 4, Category = "Nightly")]
 [TestFixture("3c98f16b", 5)]
 internal sealed class RollingUpgradeTests(string release, int version) : RollingUpgrade(release)
 {

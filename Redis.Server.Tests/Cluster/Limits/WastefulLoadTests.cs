@@ -5,6 +5,7 @@ namespace Redis.Server.Tests.Cluster.Limits;
 
 /// <summary>No request ends a node. TEST_SCALE=75 makes this run for ten minutes.</summary>
 [Category("Long")]
+[Category("Nightly")]
 [NonParallelizable]
 internal sealed class WastefulLoadTests
 {

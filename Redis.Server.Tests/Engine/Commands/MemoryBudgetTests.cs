@@ -133,6 +133,7 @@ internal sealed class MemoryBudgetTests
 
     [Test]
     [Category("Long")]
+    [Category("Nightly")]
     public void NodesWithDifferentHistories_CountAndRefuseAlike_ForManySeeds()
     {
         for (int seed = 10; seed < 10 + TestScale.Of(2); seed++)

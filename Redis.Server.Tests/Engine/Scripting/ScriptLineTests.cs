@@ -21,6 +21,7 @@ internal sealed class ScriptLineTests
 
     [Test]
     [Category("Long")]
+    [Category("Nightly")]
     public void TheModeOfOldLogs_AnswersAsRedis70() => Compare(ReferenceRedis.Live(OracleRelease.Redis70), 3);
 
     /// <summary>Redis 8.8 sends the line break, which a client takes for the end of the reply.</summary>
