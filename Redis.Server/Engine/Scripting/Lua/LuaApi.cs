@@ -5,7 +5,7 @@ namespace Redis.Server.Engine.Scripting.Lua;
 /// <summary>
 /// Bindings to the Lua 5.4 C API in KeraLua's native library. KeraLua's own wrappers are not used because they copy
 /// every string. <b>Managed code must not call a function that can raise a Lua error</b>, except through
-/// <see cref="lua_resume"/> or <see cref="lua_pcallk"/>: a longjmp across managed frames corrupts the runtime.
+/// <see cref="lua_resume"/>: a longjmp across managed frames corrupts the runtime.
 /// </summary>
 internal static unsafe partial class LuaApi
 {
@@ -38,10 +38,6 @@ internal static unsafe partial class LuaApi
 
     [LibraryImport(Library)]
     public static partial int lua_resume(nint state, nint from, int arguments, int* results);
-
-    [LibraryImport(Library)]
-    public static partial int lua_pcallk(nint state, int arguments, int results, int handler, nint context,
-        nint continuation);
 
     [LibraryImport(Library)]
     public static partial int luaL_loadbufferx(nint state, byte* text, nuint length, byte* name, byte* mode);
