@@ -75,6 +75,9 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     /// <summary>The memory that it announces from the next start. It does not limit the process.</summary>
     public long Memory { get; set; } = cluster.Settings.Memory;
 
+    /// <summary>A container's limit, from which the next start derives defaults; 0 for none.</summary>
+    public long HeapLimit { get; set; }
+
     /// <summary>How far the wall clock is ahead.</summary>
     public TimeSpan ClockSkew { get; set; }
 
@@ -152,6 +155,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
         {
             _stopRequested = new Completion();
             _options = CommandLine.Parse(ModuleList.All, CommandLineOf(), TextReader.Null);
+            HeapBudget.Apply(_options, HeapLimit);
             _options.Raft.QueueBytes = cluster.Settings.QueueBytes;
             _options.ProcessMemory = Memory;
             _options.Raft.RecentChangeBits = cluster.Settings.RecentChangeBits ?? _options.Raft.RecentChangeBits;

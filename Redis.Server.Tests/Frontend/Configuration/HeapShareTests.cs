@@ -20,6 +20,7 @@ internal sealed class HeapShareTests
     }
 
     [TestCase("0", 0)]
+    [TestCase("480mb", 480L << 20)]
     [TestCase("5gb", 5L << 30)]
     public void AnExplicitSetting_TakesPrecedence(string text, long bytes)
     {
@@ -27,6 +28,10 @@ internal sealed class HeapShareTests
         Assert.That(options.Data.MaxMemory, Is.EqualTo(bytes));
         Assert.That(ConfigRewrite.Rewrite("", options.Table), Does.Contain($"maxmemory {text}\n"));
     }
+
+    [Test]
+    public void ARewrite_RemovesALimitThatHasEnded() => Assert.That(
+        ConfigRewrite.Rewrite("maxmemory 480mb\n", Started().Table), Does.Not.Contain("maxmemory"));
 
     [Test]
     public void WithoutALimit_NothingChanges()

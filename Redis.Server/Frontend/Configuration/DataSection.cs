@@ -5,19 +5,16 @@ internal sealed class DataSection(OptionTable table)
 {
     private const OptionFlags Group = OptionFlags.Group;
 
-    private readonly MemoryOption _maxMemory = table.BeginSection(OptionSection.Data).Add(new MemoryOption(
-        "maxmemory", 0, 0, Group,
+    private readonly MaxMemoryOption _maxMemory = table.BeginSection(OptionSection.Data).Add(new MaxMemoryOption(
+        "maxmemory",
         "Memory for data; beyond it writes are refused, or keys evicted. 0, or more than the smallest member can hold: what it can hold, a little less than half of a container."));
 
-    public long MaxMemory => _maxMemory.Value;
+    public long MaxMemory => _maxMemory.Bytes;
 
-    private long _defaultMaxMemory;
-
-    public void SetDefaultMaxMemory(long bytes) => _maxMemory.SetDefault(_defaultMaxMemory = bytes);
+    public void SetDefaultMaxMemory(long bytes) => _maxMemory.SetAutomatic(bytes);
 
     /// <summary>The keys that are evicted: none for a default maxmemory, because Redis has no such limit.</summary>
-    public EvictionScope Evicts => MaxMemory > 0 && (_maxMemory.IsConfigured || MaxMemory != _defaultMaxMemory)
-        ? Eviction.Scope : EvictionScope.None;
+    public EvictionScope Evicts => _maxMemory.Value > 0 ? Eviction.Scope : EvictionScope.None;
 
     private readonly IntegerOption _databases = table.Add(new IntegerOption(
         "databases", 16, 1, int.MaxValue, "", OptionFlags.Immutable, "Number of databases; the same on all nodes."));

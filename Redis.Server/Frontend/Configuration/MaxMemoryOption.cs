@@ -1,0 +1,39 @@
+namespace Redis.Server.Frontend.Configuration;
+
+/// <summary>
+/// maxmemory, whose default in a container is "auto": a limit that follows the container's size. CONFIG GET reports it
+/// as a number. Any number that is set is the operator's limit, even that one, so it is saved, shared and evicted for.
+/// </summary>
+internal sealed class MaxMemoryOption(string name, string summary)
+    : MemoryOption(name, 0, 0, OptionFlags.Group, summary)
+{
+    private const long Automatic = -1;
+    private const string Word = "auto";
+
+    private long _automaticBytes;
+
+    /// <summary>The limit, whoever has chosen it; 0 for none.</summary>
+    public long Bytes => Value == Automatic ? _automaticBytes : Value;
+
+    public override bool IsDefault => Value == Default;
+
+    public override string DefaultText => Default == Automatic ? Word : base.DefaultText;
+
+    public override string FullText => IsDefault ? DefaultText : Text;
+
+    public override IEnumerable<string> FileLines => Value == Automatic ? [] : base.FileLines;
+
+    public void SetAutomatic(long bytes)
+    {
+        _automaticBytes = bytes;
+        SetDefault(Automatic);
+    }
+
+    protected override string? Parse(IReadOnlyList<string> words, out long value)
+    {
+        value = Default;
+        return words is [Word] ? null : base.Parse(words, out value);
+    }
+
+    protected override string Format(long value) => base.Format(value == Automatic ? _automaticBytes : value);
+}
