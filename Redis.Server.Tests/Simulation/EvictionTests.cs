@@ -1,7 +1,13 @@
+using System.Globalization;
+using System.Text.RegularExpressions;
 using NUnit.Framework;
 using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Store;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Modules.Backups;
+using Redis.Server.Tests.Modules.Sharding;
+using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -217,6 +223,148 @@ internal sealed class EvictionTests
 
         Assert.That(stored, Is.LessThan(220));
         Assert.That(client.Call("DBSIZE"), Is.EqualTo($"{stored}"));
+    }
+
+    [Test]
+    [Category("Long")]
+    public void ALimitThatEqualsTheContainersDefault_Evicts_UntilItsLineIsRemoved()
+    {
+        using SimulatedCluster cluster = new(new ClusterSettings { Options = "--maxmemory-policy allkeys-lru" });
+        foreach (SimulatedNode node in cluster.Nodes)
+            node.HeapLimit = 8 * Limit;
+        cluster.Form();
+        Assert.That(cluster[1].Call("CONFIG GET maxmemory"), Is.EqualTo($"[maxmemory, {Limit}]"));
+        AssertEvicts(false);
+
+        cluster[2].Call($"CONFIG SET maxmemory {Limit}");
+        AssertEvicts(true);
+        foreach (string line in (string[])["", $"--maxmemory {Limit}", "", $"--maxmemory {Limit}"])
+        {
+            bool expected = line.Length > 0 || cluster[1].Options.Length == 0;
+            cluster[1].Options = line;
+            cluster[1].Restart();
+            cluster.RunFor(4000);
+            AssertEvicts(expected);
+        }
+
+        void AssertEvicts(bool expected)
+        {
+            cluster[3].Call($"SETRANGE filler {Limit} x");
+            cluster.RunFor(300);
+            Assert.That(cluster[3].Call("DEL filler"), Is.EqualTo(expected ? "0" : "1"));
+        }
+    }
+
+    [Test]
+    public void TheTimeAboveTheLimit_IsReported()
+    {
+        using SimulatedCluster cluster = Start("noeviction");
+        cluster.RunFor(1000);
+        cluster[1].Call($"SETRANGE filler {Limit} x");
+        cluster.RunFor(1000);
+        Assert.That(Times(), Has.All.InRange(900, 1200));
+
+        cluster[1].Call("DEL filler");
+        cluster.RunFor(1000);
+        Assert.That(Times(), Has.ItemAt(0).InRange(900, 1200).And.ItemAt(1).Zero);
+        cluster[2].Call("CONFIG RESETSTAT");
+        Assert.That(Times(), Has.All.Zero);
+
+        int[] Times() => [.. Regex.Matches(cluster[2].Call("INFO stats"), @"_eviction_exceeded_time:(\d+)")
+            .Select(time => int.Parse(time.Groups[1].Value, CultureInfo.InvariantCulture))];
+    }
+
+    [Test]
+    public void AReplicaOfRedis_KeepsAllKeys_UntilItIsPromoted()
+    {
+        using SimulatedCluster cluster = Start("allkeys-lru", $"--maxmemory 1 {SimulatedSource.Options}");
+        using SimulatedSource source = new(cluster, new RunHistory());
+        cluster[2].Call($"REPLICAOF {source.Host} {SimulatedNode.Port}");
+        cluster.RunUntil(() => source.IsAcknowledged);
+        source.Execute(["write", "13"]);
+        cluster.RunUntil(() => source.IsAcknowledged);
+        cluster.RunFor(500);
+        Assert.That(cluster[3].Call("INFO"), Does.Contain("evicted_keys:0\r").And.Contain("db0:keys=4,"));
+
+        cluster[2].Call("REPLICAOF NO ONE");
+        cluster.RunFor(500);
+        Assert.That(cluster.Nodes.Select(node => node.Server.Context.Databases.Count), Has.All.Zero);
+    }
+
+    /// <summary>The target has its own limit, or gets the limit and the policy with the backup.</summary>
+    [Test]
+    public void AfterARestore_KeysAreEvicted_AndReadsCount([Values] bool hasOwnLimit)
+    {
+        byte[] file;
+        using (SimulatedCluster lost = SimulatedCluster.Start())
+        {
+            lost[1].Call($"CONFIG SET maxmemory-policy allkeys-lfu maxmemory {(hasOwnLimit ? 0 : Limit)}");
+            using SimulatedClient writer = lost[1].Connect();
+            Write(writer, "old", 300);
+            lost[1].Compact();
+            file = lost[1].ReadSnapshot();
+        }
+
+        BackedUpGroup group = new(new string('b', 32), [RestoreRun.AllSlots], file.Length);
+        SimulatedStore store = new();
+        using MemoryStream input = new(file);
+        store.Put("backup", tar => BackupArchive.Write(tar, new(SimulatedTime.Start, [group]), [input]), _ => { });
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        if (hasOwnLimit)
+            cluster[1].Call($"CONFIG SET maxmemory {Limit}");
+        using SimulatedTools tools = new(cluster);
+        RestoreRequest request = new([[SimulatedTools.AddressOf(cluster[2])]], NodeAccess.Plain, Replaces: true);
+        tools.Start(() =>
+        {
+            using RestoreRun run = new(request, new(request, cluster.Trace), SimulatedTools.Context, default);
+            run.Run(store, "backup");
+        });
+        Assert.That(tools.Wait(), tools.Failure);
+        cluster.RunFor(500);
+        Assert.That(cluster[3].Server.Context.Budget.UsedBytes, Is.InRange(Limit * 0.95, Limit));
+
+        using SimulatedClient client = cluster[3].Connect();
+        string hot = client.Call("RANDOMKEY");
+        client.Call($"GET {hot}");
+        cluster.RunFor(300);
+        Write(client, "new", 300);
+        cluster.Converge();
+        Assert.That(client.Call($"EXISTS {hot}"), Is.EqualTo("1"));
+        Assert.That(cluster.Nodes.Select(node => node.Digest).Distinct().Count(), Is.EqualTo(1));
+    }
+
+    [Test]
+    [Category("Long")]
+    public void AMovingSlot_LosesNoKey_AtEitherGroup()
+    {
+        using SimulatedShards shards = new(
+            new ClusterSettings { Nodes = 1, Options = $"--maxmemory {Limit} --maxmemory-policy allkeys-random" },
+            "0:8191", "8192:16383");
+        shards.LinkAll();
+        using SimulatedClient source = shards[0].Nodes[0].Connect(), target = shards[1].Nodes[0].Connect();
+        Write(source, "{b}", 100);
+        int round = 0;
+
+        // Before each step that finds the slot on its way, both groups turn over all their other keys.
+        Assert.That(shards.Reshard([KeySlot.Of("b"u8)], to: 1, isInterrupted: () =>
+        {
+            if (shards.Groups.All(group => !group.State.Guard.IsSettled("b"u8)))
+            {
+                Write(source, $"{{c}}{++round}", 300);
+                Write(target, $"{{a}}{round}", 300);
+                shards.Cluster.RunFor(200);
+                Assert.That(shards.Groups.Select(group => group.Leader!.Server.Context.Budget.UsedBytes),
+                    Has.All.AtMost(Limit));
+                Assert.That(shards.Groups.Sum(group => group.Call("KEYS {b}*").Count(letter => letter == 'b')),
+                    Is.EqualTo(100));
+            }
+
+            return false;
+        }), shards.ToolFailure);
+
+        Assert.That(round, Is.GreaterThan(1), "before and after the keys have moved");
+        Write(target, "{a}", 300);
+        Assert.That(target.Call("KEYS {b}*").Count(letter => letter == 'b'), Is.LessThan(100));
     }
 
     private static SimulatedCluster Start(string policy, string more = "") => SimulatedCluster.Start(

@@ -1,6 +1,7 @@
 using Redis.Server.Frontend.Clients;
 using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Eviction;
 using Redis.Server.Frontend.Requests;
 using Redis.Server.Frontend.Security;
 using Redis.Server.Frontend.Statistics;
@@ -10,7 +11,7 @@ namespace Redis.Server.Frontend.Commands;
 
 /// <summary>CONFIG. It concerns this node only, except for the options with <see cref="OptionFlags.Group"/>.</summary>
 internal sealed class ConfigCommands(ServerOptions options, Databases databases, INodeControl control,
-    UserDirectory users, ClientRegistry clients, CommandMeter meter, NodeStatus nodeStatus)
+    UserDirectory users, ClientRegistry clients, CommandMeter meter, NodeStatus nodeStatus, TimeAboveLimit aboveLimit)
 {
     private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.Loading |
         CommandFlags.Stale;
@@ -90,6 +91,7 @@ internal sealed class ConfigCommands(ServerOptions options, Databases databases,
         meter.SlowLog.Statistics = default;
         clients.ResetStatistics();
         databases.ResetStatistics();
+        aboveLimit.Reset();
         users.Log.ResetCounts();
         reply.Ok();
     }

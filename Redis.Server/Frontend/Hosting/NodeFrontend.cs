@@ -29,6 +29,7 @@ internal sealed class NodeFrontend : IDisposable
     private readonly InvalidationRelay _relay;
     private readonly Evictor _evictor;
     private readonly UsageExchange _usage;
+    private readonly TimeAboveLimit _aboveLimit;
     private readonly MetricRegistry _metrics;
     private readonly IModuleService[] _modules;
 
@@ -69,6 +70,7 @@ internal sealed class NodeFrontend : IDisposable
         _relay = new InvalidationRelay(applyLoop, nodeClient, groupClients, clients, invalidations, options.Raft);
         _evictor = new Evictor(context, group, proposer, applyLoop, clients.Pause, options.Data.Eviction);
         _usage = new UsageExchange(context, groupClients, applyLoop, nodeClient, options);
+        _aboveLimit = new TimeAboveLimit(context.Budget);
         _slotIndexer = new SlotIndexer(databases, applyLoop, hooks);
         Drain = new ClientDrain(applyLoop, clients, hooks);
         ClientEviction eviction = new(clients, options, _logger);
@@ -87,7 +89,8 @@ internal sealed class NodeFrontend : IDisposable
 
         MemoryInfo memoryInfo = new(options, databases, scripts, group, capacity, clients, meter);
         ReplicationInfo replicationInfo = new(options, context, group, applyLoop, nodeStatus, hooks, role);
-        StatisticsInfo statistics = new(databases, scripts, channels, invalidations, users, clients, meter, hooks);
+        StatisticsInfo statistics =
+            new(databases, scripts, channels, invalidations, users, clients, meter, hooks, _aboveLimit);
         RaftInfoSection raftInfo = new(options, databases, group, control, applyLoop,
             nodeStatus, membership, meter, hooks);
         ServerInfo info = new(options, databases, invalidations, group, applyLoop, control.Snapshots,
@@ -106,7 +109,7 @@ internal sealed class NodeFrontend : IDisposable
             new PubSubCommands(context, channels, group),
             new ServerCommands(scripts, group, control, role, info, replicationInfo, requestShutdown),
             new SaveCommands(group, control.Snapshots),
-            new ConfigCommands(options, databases, control, users, clients, meter, nodeStatus),
+            new ConfigCommands(options, databases, control, users, clients, meter, nodeStatus, _aboveLimit),
             new SlowLogCommands(meter),
             new LatencyCommands(options, commands, meter),
             new HotKeysCommands(meter, hooks),
@@ -172,6 +175,7 @@ internal sealed class NodeFrontend : IDisposable
         _relay.OnTick();
         _evictor.OnTick();
         _usage.OnTick();
+        _aboveLimit.OnTick();
         Array.ForEach(_modules, module => module.Tick());
     }
 

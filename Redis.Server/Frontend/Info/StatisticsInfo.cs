@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text;
 using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Eviction;
 using Redis.Server.Frontend.Requests;
 using Redis.Server.Frontend.Security;
 using Redis.Server.Frontend.Statistics;
@@ -9,7 +10,8 @@ namespace Redis.Server.Frontend.Info;
 
 /// <summary>INFO stats, commandstats, errorstats and latencystats.</summary>
 internal sealed class StatisticsInfo(Databases databases, Scripts scripts, Channels channels,
-    Invalidations invalidations, UserDirectory users, ClientRegistry clients, CommandMeter meter, ModuleHooks hooks)
+    Invalidations invalidations, UserDirectory users, ClientRegistry clients, CommandMeter meter, ModuleHooks hooks,
+    TimeAboveLimit aboveLimit)
 {
     public void WriteStats(StringBuilder text)
     {
@@ -44,8 +46,8 @@ internal sealed class StatisticsInfo(Databases databases, Scripts scripts, Chann
             ("evicted_keys", databases.EvictedKeys),
             ("evicted_clients", clients.Evicted),
             ("evicted_scripts", scripts.Cache.Evicted),
-            ("total_eviction_exceeded_time", 0),
-            ("current_eviction_exceeded_time", 0),
+            ("total_eviction_exceeded_time", aboveLimit.Total),
+            ("current_eviction_exceeded_time", aboveLimit.Current),
             ("keyspace_hits", databases.Hits),
             ("keyspace_misses", databases.Misses),
             ("pubsub_channels", channels.Count(SubscriptionKind.Channel)),
