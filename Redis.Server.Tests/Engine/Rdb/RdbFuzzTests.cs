@@ -79,7 +79,8 @@ internal sealed class RdbFuzzTests
     [TestCase("REDIS0010\u00fe\u0003\0\u0001k\u0001v", "keys in database 3, and this server has 3")]
     [TestCase("REDIS0010\u0007\u0001m" + OtherModule, "Key 'm' is of the module type 'example-1'")]
     [TestCase("REDIS0010\u0016\u0001h", "Key 'h' is a hash in the form of a release candidate")]
-    [TestCase("REDIS0010\u00f7" + OtherModule, "data of the module 'example-1'")]
+    [TestCase("REDIS0010\u00f7" + OtherModule + "\u0002\u0001\u0002\u0001\0", "data of the module 'example-1'")]
+    [TestCase("REDIS0010\u00f7" + OtherModule + "\u0002\u0001\u0002\0\u0005\0\0", "data of the module 'example-1'")]
     [TestCase("REDIS0010\u00f6", "functions in the form of a release candidate")]
     [TestCase("REDIS0010\0\u0001k", "Unexpected end")]
     [TestCase("REDIS0010\u0001\u0001k\u0081\u00ff\u00ff\u00ff\u00ff\u00ff\u00ff\u00ff\u00ff",
@@ -94,6 +95,24 @@ internal sealed class RdbFuzzTests
         Assert.That(
             () => reader.Load(new Databases()),
             Throws.InstanceOf<RdbFormatException>().With.Message.Contains(expected));
+    }
+
+    [Test]
+    public void Records_of_unused_modules_are_skipped_once_all_members_do_so()
+    {
+        const string file = "REDIS0012\u00f7" + OtherModule + "\u0002\u0001\u0002\0\0" + "\0\u0001k\u0001v"
+            + "\u00f7" + OtherModule + "\u0002\u0002\0" + "\u00ff\0\0\0\0\0\0\0\0";
+
+        Assert.That(Load(GroupVersion.UnusedModules).Count, Is.EqualTo(1));
+        Assert.That(() => Load(GroupVersion.UnusedModules - 1), Throws.InstanceOf<RdbUnsupportedException>());
+
+        static Databases Load(int version)
+        {
+            using MemoryStream input = new(System.Text.Encoding.Latin1.GetBytes(file));
+            Databases loaded = new();
+            new RdbReader(input, new DataOptions()) { GroupVersion = version }.Load(loaded);
+            return loaded;
+        }
     }
 
     [Test]

@@ -30,6 +30,9 @@ internal static class GroupVersion
     /// <summary>RESTORE accepts DUMP payloads of Valkey 9 and Redis 8.6.</summary>
     public const int NewerPayloads = 2;
 
+    /// <summary>An RDB file may have the empty records of modules that were loaded but not used.</summary>
+    public const int UnusedModules = 6;
+
     /// <summary>A set's encoding is chosen up front when many members are added at once.</summary>
     public const int PresizedSets = 2;
 

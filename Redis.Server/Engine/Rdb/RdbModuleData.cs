@@ -27,6 +27,22 @@ internal static class RdbModuleData
             name[i] = Letters[(int)(letters & 63)];
     });
 
+    /// <summary>
+    /// Skips an auxiliary record that has only counts of 0. RediSearch writes these for its indexes and dictionaries,
+    /// if it is merely loaded. Returns false, in the middle of the record, for any other.
+    /// </summary>
+    public static bool TrySkipEmpty(RdbInput input)
+    {
+        if (input.ReadLength() != UnsignedInteger)
+            return false;
+
+        _ = input.ReadLength(); // whether the record precedes or follows the keys
+        ulong kind = input.ReadLength();
+        while (kind is SignedInteger or UnsignedInteger && input.ReadLength() == 0)
+            kind = input.ReadLength();
+        return kind == End;
+    }
+
     /// <summary>Skips module data, including its end marker.</summary>
     public static void Skip(RdbInput input)
     {

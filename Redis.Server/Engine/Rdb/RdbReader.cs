@@ -219,14 +219,15 @@ internal sealed class RdbReader
     }
 
     /// <summary>
-    /// Skips RedisRaft's module data. Any other module's is rejected, so that no data is silently lost.
+    /// Skips RedisRaft's module data, and empty records. All others are rejected, so that no data is silently lost.
     /// </summary>
     private void ReadModuleData()
     {
         string module = RdbModuleData.NameOf(_input.ReadLength());
-        if (module != RedisRaft)
+        if (module == RedisRaft)
+            RdbModuleData.Skip(_input);
+        else if (GroupVersion < Formats.GroupVersion.UnusedModules || !RdbModuleData.TrySkipEmpty(_input))
             throw new RdbUnsupportedException($"It has data of the module '{module}' besides its keys, and this server has no modules");
-        RdbModuleData.Skip(_input);
     }
 
     /// <summary>Creates the error for a duplicate key.</summary>
