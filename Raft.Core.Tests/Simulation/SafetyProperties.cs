@@ -11,7 +11,7 @@ public sealed class SafetyProperties
 {
     private const int Count = 100;
 
-    private readonly Dictionary<string, Exception?> _failures = [];
+    private readonly Dictionary<string, ScheduleOutcome> _outcomes = [];
 
     [Test]
     public void ElectionSafety() => Check(nameof(VoteRules.Persisting), nameof(VoteRules.Elected));
@@ -33,7 +33,13 @@ public sealed class SafetyProperties
         Check(nameof(CommitLedger.Committing), nameof(CommitLedger.Applying), nameof(CommitLedger.Installing));
 
     [Test]
-    public void ReadsAreLinearizable() => Check(nameof(ReadRules.Releasing), nameof(ReadRules.Answering));
+    public void ReadsAreLinearizable()
+    {
+        Check(nameof(ReadRules.Releasing), nameof(ReadRules.Granting), nameof(ReadRules.Answering));
+
+        Assert.That(_outcomes.Values.Count(outcome => outcome.StaleReads > 0), Is.GreaterThan(Count / 10),
+            "schedules in which a deposed leader gets a read");
+    }
 
     /// <summary>Any failure counts here, also one that no other property names.</summary>
     [Test]
@@ -45,12 +51,12 @@ public sealed class SafetyProperties
     private void Check(Predicate<Exception> violates)
     {
         ScheduleGenerator.Property(RunOnce).Check(Count, counts: violates);
-        Assert.That(_failures, Has.Count.GreaterThanOrEqualTo(Count), "the schedules differ");
+        Assert.That(_outcomes, Has.Count.GreaterThanOrEqualTo(Count), "the schedules differ");
     }
 
     private Exception? RunOnce(Schedule schedule)
     {
         string text = schedule.ToString();
-        return _failures.TryGetValue(text, out Exception? failure) ? failure : _failures[text] = schedule.Run().Failure;
+        return (_outcomes.GetValueOrDefault(text) ?? (_outcomes[text] = schedule.Run())).Failure;
     }
 }

@@ -18,4 +18,8 @@ internal static class Majorities
 
     public static bool Agree(ClusterConfiguration configuration, Func<Member, bool> agrees) =>
         Of(configuration).All(group => group.Count(agrees) > group.Length / 2);
+
+    /// <summary>The highest value that a majority of each set has reached; -1 without voters.</summary>
+    public static long Reached(ClusterConfiguration configuration, Func<Member, long> value) => Of(configuration)
+        .Min(group => group.Length == 0 ? -1 : group.Select(value).OrderDescending().ElementAt(group.Length / 2));
 }

@@ -9,6 +9,8 @@ internal sealed class NodeHistory
 
     public Contacts Contacts { get; } = new();
 
+    public ReadEvidence Reads { get; } = new();
+
     public RaftRole Role { get; set; }
 
     public long Term { get; set; }

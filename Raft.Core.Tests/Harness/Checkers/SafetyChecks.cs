@@ -9,6 +9,7 @@ internal sealed class SafetyChecks
         Log = new LogRules(Ledger);
         Office = new LeadershipRules(cluster);
         Answers = new ReplyRules(cluster);
+        Reads = new ReadRules(cluster, Ledger);
         Messages = new MessageRules(cluster, Ledger, Office, Answers);
     }
 
@@ -24,7 +25,7 @@ internal sealed class SafetyChecks
 
     public MessageRules Messages { get; }
 
-    public ReadRules Reads { get; } = new();
+    public ReadRules Reads { get; }
 
     /// <summary>Records the first entry of every initial member.</summary>
     public void Found(in LogEntry first)
@@ -79,6 +80,7 @@ internal sealed class SafetyChecks
             Rule.Holds(
                 server.Configuration.Encode().AsSpan().SequenceEqual(history.Configuration.Encode()),
                 $"n{node.Id} goes by other members than the latest in its log, at index {history.ConfigurationIndex}");
+            Reads.Count(node);
             history.Settle();
             history.Contacts.Lead();
         }

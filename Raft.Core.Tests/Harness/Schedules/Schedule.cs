@@ -35,13 +35,12 @@ internal sealed record Schedule(SimulationSettings Settings, IReadOnlyList<Sched
 
             trace?.Note(0, "all faults end");
             new Liveness(cluster).Check();
-            return new ScheduleOutcome(cluster.Steps, cluster.Checks.Ledger.Last, cluster.Checks.Reads.Answered, null);
+            return new ScheduleOutcome(cluster.Steps, cluster.Checks.Ledger.Last, cluster.Checks.Reads.Stale, null);
         }
         catch (Exception failure) when (failure is not OutOfMemoryException)
         {
             trace?.Note(0, failure.Message);
-            return new ScheduleOutcome(cluster.Steps, cluster.Checks.Ledger.Last, cluster.Checks.Reads.Answered,
-                failure);
+            return new ScheduleOutcome(cluster.Steps, cluster.Checks.Ledger.Last, cluster.Checks.Reads.Stale, failure);
         }
     }
 
@@ -78,4 +77,4 @@ internal sealed record Schedule(SimulationSettings Settings, IReadOnlyList<Sched
 }
 
 /// <summary>The statistics of a run, and its failure if any.</summary>
-internal sealed record ScheduleOutcome(long Steps, long Committed, long Reads, Exception? Failure);
+internal sealed record ScheduleOutcome(long Steps, long Committed, long StaleReads, Exception? Failure);

@@ -7,6 +7,9 @@ internal abstract class Envelope(int from, int to)
 
     public int To => to;
 
+    /// <summary>How many reads had begun in the cluster when it was sent.</summary>
+    public long ReadsBefore { get; set; }
+
     /// <summary>About how many bytes it takes on the wire.</summary>
     public virtual int Size => 64;
 
@@ -87,6 +90,8 @@ internal sealed class TimeoutNowEnvelope(int from, int to, TimeoutNow message) :
 
 internal sealed class ReadIndexRequestEnvelope(int from, int to, ReadIndexRequest message) : Envelope(from, to)
 {
+    public ReadIndexRequest Message => message;
+
     public override void DeliverTo(RaftServer server) => server.Receive(From, message);
 
     public override string ToString() => $"ReadIndex term={message.Term} id={message.ReadId}";
@@ -94,6 +99,8 @@ internal sealed class ReadIndexRequestEnvelope(int from, int to, ReadIndexReques
 
 internal sealed class ReadIndexReplyEnvelope(int from, int to, ReadIndexReply message) : Envelope(from, to)
 {
+    public ReadIndexReply Message => message;
+
     public override void DeliverTo(RaftServer server) => server.Receive(From, message);
 
     public override string ToString(

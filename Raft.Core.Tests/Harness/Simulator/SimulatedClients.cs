@@ -4,10 +4,11 @@ namespace Raft.Core.Tests.Harness;
 
 /// <summary>A read that a server accepted and has not released.</summary>
 /// <param name="ReadId">The id that the server assigned.</param>
-/// <param name="Required">Index that the answer must include: everything acknowledged before the read began.</param>
+/// <param name="Number">Its place among all reads of the cluster, from 1.</param>
+/// <param name="Required">Index that the answer must include: everything committed before the read began.</param>
 /// <param name="Begun">When it began.</param>
 /// <param name="LastEntry">The server's last entry when it began.</param>
-internal sealed record PendingRead(long ReadId, long Required, long Begun, EntryId LastEntry);
+internal sealed record PendingRead(long ReadId, long Number, long Required, long Begun, EntryId LastEntry);
 
 /// <summary>Issues writes, reads and operator commands to the nodes, and records the guarantees of each.</summary>
 internal sealed class SimulatedClients(SimulatedCluster cluster)
@@ -84,7 +85,7 @@ internal sealed class SimulatedClients(SimulatedCluster cluster)
         node.Drive(
             (server, _) =>
             {
-                PendingRead read = new(++pending.LastReadId, Reads.Acknowledged, cluster.Now, node.Log.Last);
+                PendingRead read = Reads.Begin(node, ++pending.LastReadId);
                 pending.Reads.Enqueue(read);
                 accepted = server.RequestRead(read.ReadId);
                 if (!accepted)
@@ -109,7 +110,7 @@ internal sealed class SimulatedClients(SimulatedCluster cluster)
         List<PendingRead> released = [];
         while (pending.Reads.TryPeek(out PendingRead? read) && read.ReadId <= readId)
         {
-            ReadRules.Releasing(node, read);
+            Reads.Releasing(node, read);
             released.Add(pending.Reads.Dequeue());
         }
 
@@ -137,6 +138,15 @@ internal sealed class SimulatedClients(SimulatedCluster cluster)
         bool isOwn = Of(node).Proposals.Remove(entry.Index, out EntryId id) && id == entry.Id;
         if (isOwn || cluster.Settings.Announcements > 0)
             Reads.Acknowledge(entry.Index);
+
+        if (isOwn && cluster.Settings.StaleReads != 0)
+        {
+            foreach (SimulatedNode stale in cluster.Nodes)
+            {
+                if (stale.Server is { Leader: not 0 } server && server.Term < entry.Term)
+                    cluster.After(0, new EagerRead(this, stale));
+            }
+        }
     }
 
     /// <summary>A snapshot was installed, so this node's unapplied proposals have an unknown outcome.</summary>

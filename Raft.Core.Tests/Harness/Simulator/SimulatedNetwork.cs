@@ -75,6 +75,7 @@ internal sealed class SimulatedNetwork
     public void Send(Envelope envelope)
     {
         _cluster.Trace?.Sent(envelope);
+        _cluster.Checks.Reads.Sending(envelope);
         Rule.Holds(
             envelope.From != envelope.To && _cluster.Find(envelope.To) is not null,
             $"n{envelope.From} sends to n{envelope.To}: {envelope}");

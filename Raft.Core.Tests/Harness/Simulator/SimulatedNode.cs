@@ -243,6 +243,7 @@ internal sealed class SimulatedNode
             return;
 
         NoteContact(envelope, server);
+        Checks.Reads.Receiving(this, envelope);
         Delivering = envelope;
         Give(static (s, e) => e.DeliverTo(s), envelope);
         Delivering = null;

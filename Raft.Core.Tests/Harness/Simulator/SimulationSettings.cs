@@ -100,6 +100,9 @@ internal sealed record SimulationSettings
     /// <summary>1: a client reads from a node as soon as it believes it leads or is resumed.</summary>
     public int EagerReads { get; init; }
 
+    /// <summary>1: once a write is acknowledged, a client reads from each node of a deposed leader's side.</summary>
+    public int StaleReads { get; init; }
+
     // Limits of the servers; 0 leaves the default.
     public int MaxAppendEntries { get; init; }
 
