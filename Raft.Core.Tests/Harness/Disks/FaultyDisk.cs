@@ -32,6 +32,9 @@ internal sealed class FaultyDisk : IDisk
     /// <summary>The maximum total size of all files.</summary>
     public long Capacity { get; set; } = long.MaxValue;
 
+    /// <summary>The free space that is reported whatever the files hold; null for the real one.</summary>
+    public long? ReportedFreeBytes { get; set; }
+
     public FaultyFile this[string path] => _names[Key(path)];
 
     public IEnumerable<string> Paths => _names.Keys.Order(StringComparer.Ordinal);
@@ -133,8 +136,8 @@ internal sealed class FaultyDisk : IDisk
         _durableNames = new Dictionary<string, FaultyFile>(_names);
     }
 
-    public long FreeBytes(string directory) =>
-        Capacity == long.MaxValue ? Capacity : Math.Max(0, Capacity - _names.Values.Sum(file => file.Length));
+    public long FreeBytes(string directory) => ReportedFreeBytes
+        ?? (Capacity == long.MaxValue ? Capacity : Math.Max(0, Capacity - _names.Values.Sum(file => file.Length)));
 
     public IDisposable? Lock(string path)
     {

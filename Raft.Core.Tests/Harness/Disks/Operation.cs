@@ -31,6 +31,24 @@ internal enum Verb
 
     /// <summary>The process is killed and started; the machine stays up.</summary>
     Kill,
+
+    /// <summary>From now on the log's background work waits for <see cref="Background"/>.</summary>
+    Defer,
+
+    /// <summary>Run waiting work number <c>Count</c>, whose disk step <c>Size</c> fails unless that is 0.</summary>
+    Background,
+
+    /// <summary>Free space becomes low, so that the log keeps no spare files; or ample if <c>Count</c> is 0.</summary>
+    LowSpace,
+
+    /// <summary>Like <see cref="Snapshot"/>, but the file is only written.</summary>
+    BeginSnapshot,
+
+    /// <summary>Commit the snapshot that was begun, which a received one may have overtaken.</summary>
+    EndSnapshot,
+
+    /// <summary>Store the first chunk of a snapshot whose transfer is abandoned.</summary>
+    BeginReceive,
 }
 
 /// <summary>One step of a workload.</summary>
@@ -39,7 +57,9 @@ internal readonly record struct Operation(Verb Verb, int Count = 1, int Size = 2
     public override string ToString() => Verb switch
     {
         Verb.Append => $"append {Count}x{Size}",
-        Verb.Truncate or Verb.Snapshot or Verb.Receive or Verb.Vote => $"{Verb} {Count}",
+        Verb.Background => $"{Verb} {Count} failing at {Size}",
+        Verb.Truncate or Verb.Snapshot or Verb.BeginSnapshot or Verb.Receive or Verb.Vote or Verb.LowSpace =>
+            $"{Verb} {Count}",
         _ => Verb.ToString(),
     };
 }

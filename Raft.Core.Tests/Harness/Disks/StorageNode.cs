@@ -10,6 +10,7 @@ internal sealed class StorageNode
 {
     private const string Folder = "/data";
     private const string SnapshotName = "dump.rdb";
+    private const int SnapshotBytes = 3000;
 
     public static readonly RaftLogOptions Options = new()
     {
@@ -24,6 +25,9 @@ internal sealed class StorageNode
 
     private readonly FaultyDisk _disk;
     private readonly RaftLogOptions _options;
+    private readonly List<Action> _waiting = [];
+    private bool _defers;
+    private (EntryId Last, SnapshotStream File)? _begun;
     private DataDirectory _directory;
     private MetadataFile _metadata;
     private RaftLog _log;
@@ -34,7 +38,7 @@ internal sealed class StorageNode
     public StorageNode(FaultyDisk disk, bool fillsFiles = true)
     {
         _disk = disk;
-        _options = Options with { MaxFillRate = fillsFiles ? long.MaxValue : 0 };
+        _options = Options with { MaxFillRate = fillsFiles ? long.MaxValue : 0, Schedule = Schedule };
         Open();
     }
 
@@ -121,7 +125,27 @@ internal sealed class StorageNode
                 Truncate(operation.Count);
                 break;
             case Verb.Snapshot:
-                TakeSnapshot(Math.Max(State.Last.Index - operation.Count, State.Base.Index));
+                BeginSnapshot(operation.Count);
+                EndSnapshot();
+                break;
+            case Verb.BeginSnapshot:
+                BeginSnapshot(operation.Count);
+                break;
+            case Verb.EndSnapshot:
+                EndSnapshot();
+                break;
+            case Verb.BeginReceive:
+                _snapshots.StoreChunk(new SnapshotId(State.Last, SnapshotBytes, 0), 0, new byte[100]);
+                break;
+            case Verb.Defer:
+                _defers = true;
+                break;
+            case Verb.Background:
+                RunWaiting(operation.Count, operation.Size);
+                break;
+            case Verb.LowSpace:
+                _disk.ReportedFreeBytes = operation.Count == 0 ? null : 7 * Options.SegmentBytes;
+                _log.LookForRoom();
                 break;
             case Verb.Receive:
                 ReceiveSnapshot(new EntryId(State.Last.Term + 1, State.Last.Index + operation.Count));
@@ -140,6 +164,7 @@ internal sealed class StorageNode
                 _log.Dispose();
                 Keep(States, State);
                 _snapshots.Dispose();
+                CommitTooLate();
                 _metadata.Dispose();
                 _directory.Dispose();
                 Open();
@@ -180,26 +205,88 @@ internal sealed class StorageNode
 
     private void Truncate(int count)
     {
-        long first = Math.Max(State.Last.Index - count, State.Base.Index) + 1;
+        long committed = Math.Max(State.Base.Index, _begun?.Last.Index ?? 0);
+        long first = Math.Max(State.Last.Index - count, committed) + 1;
         States.Add(State.TruncateFrom(first));
         _log.TruncateFrom(first);
     }
 
-    private void TakeSnapshot(long index)
+    private void Schedule(Action work)
     {
+        if (_defers)
+            _waiting.Add(work);
+        else
+            work();
+    }
+
+    /// <summary>The work may be of a log that has been closed since.</summary>
+    private void RunWaiting(int number, int failingStep)
+    {
+        if (_waiting.Count == 0)
+            return;
+
+        Action work = _waiting[number % _waiting.Count];
+        _waiting.RemoveAt(number % _waiting.Count);
+        _disk.FailAt = failingStep == 0 ? 0 : _disk.Steps + failingStep;
+        work();
+        _disk.FailAt = 0;
+        Expect(LogState.Of(_log).Equals(State), "Background work changed the log.");
+    }
+
+    private void BeginSnapshot(int kept)
+    {
+        EndSnapshot();
         Sync(); // applied entries are committed, so the only node must have them
-        EntryId id = State.IdAt(index);
+        EntryId id = State.IdAt(Math.Max(State.Last.Index - kept, State.Base.Index));
         if (id == State.Base)
             return;
 
-        using SnapshotStream stream = _snapshots.Create(id);
-        Snapshots.Add(id);
-        WriteContent(stream, id);
-        if (stream.Commit(0) is not null)
-            Keep(Snapshots, id);
+        _begun = (id, _snapshots.Create(id));
+        WriteContent(_begun.Value.File, id);
+        _begun.Value.File.Flush();
+    }
 
-        States.Add(State.CompactThrough(id));
-        _log.CompactThrough(id);
+    private void EndSnapshot()
+    {
+        if (_begun is not (EntryId id, SnapshotStream file))
+            return;
+
+        _begun = null;
+        bool isLatest = id.Index >= Snapshots[^1].Index;
+        if (isLatest)
+            Snapshots.Add(id);
+
+        using (file)
+            Expect(file.Commit(0) is not null == isLatest, $"Snapshot {id} is committed after {Snapshots[^1]}.");
+
+        Keep(Snapshots, Snapshots[^1]);
+        CheckLatestSnapshot();
+        if (id.Index > State.Base.Index)
+        {
+            States.Add(State.CompactThrough(id));
+            _log.CompactThrough(id);
+        }
+    }
+
+    /// <summary>Once the store is closed, the directory may belong to another process.</summary>
+    private void CommitTooLate()
+    {
+        using SnapshotStream? file = _begun?.File;
+        _begun = null;
+        try
+        {
+            Expect(file?.Commit(0) is null, "A closed store commits a snapshot.");
+        }
+        catch (StorageException)
+        {
+            // The expected refusal.
+        }
+    }
+
+    private void CheckLatestSnapshot()
+    {
+        using MemoryStream sent = new(_snapshots.ReadChunk(_snapshots.Id, 0, SnapshotBytes).ToArray());
+        Expect(ReadSnapshot() == Snapshots[^1] && ReadContent(sent) == Snapshots[^1], "Another snapshot is read.");
     }
 
     private void ReceiveSnapshot(EntryId last)
@@ -220,6 +307,7 @@ internal sealed class StorageNode
         if (_snapshots.Install(id))
             Keep(Snapshots, last);
 
+        CheckLatestSnapshot();
         States.Add(new LogState(last, []));
         _log.ResetTo(last);
     }
@@ -248,6 +336,8 @@ internal sealed class StorageNode
     {
         StorageNode former = this;
         _disk.Restart();
+        _waiting.Clear();
+        _begun = null;
         Open();
         Expect(FindViolation(former) is null, FindViolation(former) ?? "");
         Accept();
@@ -264,7 +354,7 @@ internal sealed class StorageNode
 
     private static void WriteContent(Stream stream, EntryId id)
     {
-        byte[] bytes = new byte[3000];
+        byte[] bytes = new byte[SnapshotBytes];
         new Random((int)id.Index).NextBytes(bytes);
         BinaryPrimitives.WriteInt64LittleEndian(bytes, id.Term);
         BinaryPrimitives.WriteInt64LittleEndian(bytes.AsSpan(8), id.Index);
@@ -274,7 +364,7 @@ internal sealed class StorageNode
 
     private static EntryId ReadContent(Stream stream)
     {
-        byte[] bytes = new byte[3000];
+        byte[] bytes = new byte[SnapshotBytes];
         stream.ReadExactly(bytes);
         Expect(stream.ReadByte() < 0, "The snapshot is too long.");
         Expect(

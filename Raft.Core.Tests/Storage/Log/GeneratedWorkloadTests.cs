@@ -18,9 +18,21 @@ internal sealed class GeneratedWorkloadTests
         (1, Gen.Choose(1, 3).Select(node => new Operation(Verb.Vote, node))),
         (1, Gen.Elements(new Operation(Verb.Restart), new Operation(Verb.Kill), new Operation(Verb.Idle))));
 
-    private static readonly Arbitrary<Operation[]> Workloads = Arb.From(
-        Operations.ArrayOf(),
-        operations => operations.Select((_, left) => operations.Where((_, i) => i != left).ToArray()));
+    // A segment holds about two of these entries, so that files are prepared, recycled and removed all the time.
+    private static readonly Gen<Operation[]> Interleaved = Gen.Frequency(
+        (8, from count in Gen.Choose(1, 4)
+            from size in Gen.Elements(900, 1800, 5000)
+            select new Operation[] { new(Verb.Append, count, size), new(Verb.Sync) }),
+        (6, from number in Gen.Choose(0, 5)
+            from failing in Gen.Elements(0, 0, 0, 0, 1, 2, 3, 4, 5)
+            select new Operation[] { new(Verb.Background, number, failing) }),
+        (9, from verb in Gen.Elements(Verb.Snapshot, Verb.Snapshot, Verb.BeginSnapshot, Verb.BeginSnapshot,
+                Verb.EndSnapshot, Verb.BeginReceive, Verb.LowSpace)
+            from count in Gen.Choose(0, 2)
+            select new Operation[] { new(verb, count) }),
+        (8, Operations.Select(operation => new[] { operation })));
+
+    private static readonly Arbitrary<Operation[]> Workloads = Arb.From(Operations.ArrayOf(), ScheduleProperty.Shorten);
 
     [FsCheck.NUnit.Property(MaxTest = 60, EndSize = 25)]
     public Property A_power_cut_loses_nothing_acknowledged(int seed) => Prop.ForAll(Workloads, workload =>
@@ -33,4 +45,21 @@ internal sealed class GeneratedWorkloadTests
 
         return true;
     });
+
+    /// <summary>The log's background work runs late, in any order, and may fail. So does a snapshot's commit.</summary>
+    [FsCheck.NUnit.Property(MaxTest = 100)]
+    [Category(ScheduleProperty.Category)]
+    public Property BackgroundWork_AtAnyMoment_LosesNothing() => Prop.ForAll(
+        Arb.From(Interleaved.ArrayOf(40).Select(steps => steps.SelectMany(step => step).ToArray()),
+            ScheduleProperty.Shorten),
+        Arb.From(ScheduleProperty.Seeds),
+        (operations, seed) =>
+        {
+            Random random = new(seed);
+            CrashKind kind = random.GetItems(Enum.GetValues<CrashKind>(), 1)[0];
+            CrashExplorer explorer = new([new(Verb.Defer), .. operations], kind, seed, fillsFiles: seed % 2 == 0);
+            int steps = explorer.CountSteps();
+            explorer.CutAt(steps + 1, cutRecovery: false);
+            explorer.CutAt(random.Next(1, steps + 1), cutRecovery: false);
+        });
 }
