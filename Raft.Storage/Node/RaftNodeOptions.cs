@@ -177,6 +177,9 @@ public sealed record RaftNodeOptions
     /// <summary>Whether the node starts its own threads. False in a simulator, which drives the node itself.</summary>
     internal bool HasThreads { get; init; } = true;
 
+    /// <summary>A simulator's replacement for the thread pool, which submits and completes calls.</summary>
+    internal Action<IThreadPoolWorkItem>? Schedule { get; init; }
+
     /// <summary>Lets a simulator adjust the settings of the log.</summary>
     internal Func<RaftLogOptions, RaftLogOptions>? ConfigureLog { get; init; }
 

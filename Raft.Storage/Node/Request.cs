@@ -55,7 +55,7 @@ internal abstract class Request : IThreadPoolWorkItem
     /// </summary>
     public bool IsLocal { get; init; }
 
-    /// <summary>The queue that completes the caller's task. Null in the simulator, which polls the verdict.</summary>
+    /// <summary>The queue that completes the caller's task. Null if nobody awaits it.</summary>
     public RequestQueue? Queue { get; set; }
 
     /// <summary>
@@ -144,11 +144,7 @@ internal abstract class Request : IThreadPoolWorkItem
     protected bool TryAnswer(Verdict verdict) =>
         Interlocked.CompareExchange(ref _verdict, verdict, Verdict.Pending) == Verdict.Pending;
 
-    protected void Schedule()
-    {
-        if (Queue is not null)
-            ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
-    }
+    protected void Schedule() => Queue?.Schedule(this);
 }
 
 /// <summary>A request with a result.</summary>

@@ -1,10 +1,9 @@
-using System.Buffers.Binary;
 using Raft.Storage;
 
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>A <see cref="ListMachine"/> whose commits survive the process, though not always a power cut.</summary>
-internal sealed class DurableListMachine : ListMachine, IDurableStateMachine<long>, IResultFormat<long>
+internal sealed class DurableListMachine : ListMachine, IDurableStateMachine<long>
 {
     private const string FileName = "values";
 
@@ -41,8 +40,4 @@ internal sealed class DurableListMachine : ListMachine, IDurableStateMachine<lon
         using FileStream file = File.OpenRead(Path.Combine(directory, FileName));
         Restore(file);
     }
-
-    public byte[] Write(long result) => Entry(result, sizeof(long));
-
-    public long Read(ReadOnlySpan<byte> bytes) => BinaryPrimitives.ReadInt64LittleEndian(bytes);
 }

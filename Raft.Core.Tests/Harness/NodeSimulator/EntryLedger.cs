@@ -1,62 +1,112 @@
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>Checks that the applied entries agree with the results returned to callers.</summary>
+/// <summary>
+/// The one list of values that all nodes build. Each applied entry, result and copy of the state is compared with it at
+/// once. Places count from 1.
+/// </summary>
 internal sealed class EntryLedger
 {
-    private readonly Dictionary<long, (EntryId Id, long Value)> _applied = [];
+    private readonly Dictionary<long, (EntryId Id, long Value)> _entries = [];
+    private readonly List<(EntryId Id, long Value)> _list = [];
     private readonly Dictionary<long, int> _leaders = [];
     private readonly HashSet<long> _refused = [];
-    private readonly Dictionary<long, long> _acknowledged = [];
 
-    /// <summary>The highest position returned to a caller.</summary>
+    // The token of each call that has one, and the place of each call, or of the first call with its token.
+    private readonly Dictionary<long, Guid> _tokens = [];
+    private readonly Dictionary<Guid, long> _places = [];
+
+    // The values of one run of a node share their millions, and ascend in the order of the calls.
+    private readonly Dictionary<long, long> _lastOfRun = [];
+
+    /// <summary>The highest place that a caller has written or read.</summary>
     public long Acknowledged { get; private set; }
 
-    /// <summary>Checks that every node applies the same entry at this position.</summary>
+    /// <summary>The tokens of all calls so far.</summary>
+    public List<Guid> Tokens { get; } = [];
+
+    /// <summary>The number of values.</summary>
+    public int Count => _list.Count;
+
+    public (EntryId Id, long Value) At(long place) => _list[(int)place - 1];
+
+    /// <summary>A token that no call has used, if each value is given only once.</summary>
+    public static Guid NewToken(long value) => new(ListMachine.Entry(value, 16));
+
+    /// <summary>Records a call's token. A retry has a value of its own, which shows which of the calls won.</summary>
+    public void Propose(long value, Guid token)
+    {
+        _tokens.Add(value, token);
+        Tokens.Add(token);
+    }
+
+    /// <summary>Checks that every node is given the same entry at this index.</summary>
     public void Apply(int node, in LogEntry entry, long value)
     {
-        if (_applied.TryGetValue(entry.Index, out (EntryId Id, long Value) known))
+        (EntryId Id, long Value) known = _entries.TryAdd(entry.Index, (entry.Id, value)) ? (entry.Id, value)
+            : _entries[entry.Index];
+        Rule.Holds(known == (entry.Id, value),
+            $"n{node} applies {entry.Id} with {value} where others applied {known.Id} with {known.Value}");
+    }
+
+    /// <summary>Checks a value that a node has appended to its list.</summary>
+    public void Append(int node, EntryId id, long value, int place)
+    {
+        if (place == Count + 1)
         {
-            Rule.Holds(known == (entry.Id, value),
-                $"n{node} applies {entry.Id} with {value} where others applied {known.Id} with {known.Value}");
+            long last = _lastOfRun.GetValueOrDefault(value / 1_000_000);
+            Rule.Holds(value > last, $"{value} is applied after the same or a later call, {last}");
+            Rule.Holds(!_refused.Contains(value), $"{value} takes effect after its caller was told that it would not");
+            Rule.Holds(_places.TryAdd(KeyOf(value), place), $"{value} repeats a call with the same token");
+            Rule.Holds(Count == 0 || _list[^1].Id.Index < id.Index, $"n{node} applies {id}, which others did not");
+            _lastOfRun[value / 1_000_000] = value;
+            _list.Add((id, value));
         }
-        else
-        {
-            _applied.Add(entry.Index, (entry.Id, value));
-        }
+
+        Rule.Holds(place <= Count && At(place) == (id, value), $"n{node} alone has {value} of {id} at place {place}");
     }
 
     /// <summary>Checks that the events of all nodes name the same leader for a term.</summary>
     public void Lead(long term, int leader) => Rule.Holds(
         _leaders.TryAdd(term, leader) || _leaders[term] == leader, $"events name two leaders of term {term}");
 
-    /// <summary>Records that a value was acknowledged to its caller.</summary>
-    public void Acknowledge(long value, long position)
+    /// <summary>Checks the result of a proposal.</summary>
+    /// <param name="value">What was proposed.</param>
+    /// <param name="place">The result.</param>
+    /// <param name="required">The value of <see cref="Acknowledged"/> when the call began.</param>
+    public void Acknowledge(long value, long place, long required)
     {
-        _acknowledged.Add(value, position);
-        Acknowledged = Math.Max(Acknowledged, position);
+        Rule.Holds(_places.TryGetValue(KeyOf(value), out long first) && first == place,
+            $"{value} is acknowledged at place {place}; it or its token has place {first}");
+        Rule.Holds(place > required || At(place).Value != value,
+            $"{value} is at place {place}, but {required} was acknowledged before it was proposed");
+        Acknowledged = Math.Max(Acknowledged, place);
     }
 
-    /// <summary>Records that a caller was told that its proposal had no effect.</summary>
-    public void Refuse(long value) => _refused.Add(value);
-
-    /// <summary>Checks all recorded results against the final state.</summary>
-    public void Verify(IReadOnlyList<long> values)
+    /// <summary>Checks the number of values that a read has seen.</summary>
+    public void Read(int node, long count, long required)
     {
-        Rule.Holds(values.Distinct().Count() == values.Count, $"applied twice: {values.GroupBy(v => v).FirstOrDefault(g => g.Count() > 1)?.Key}");
-        foreach ((long value, long position) in _acknowledged)
-        {
-            Rule.Holds(position <= values.Count && values[(int)position - 1] == value,
-                $"{value} was acknowledged at place {position}, where it is not");
-        }
-
-        // The values of one run of a node share their millions, and ascend in the order of the calls.
-        foreach (IGrouping<long, long> calls in values.GroupBy(value => value / 1_000_000))
-        {
-            foreach ((long first, long second) in calls.Zip(calls.Skip(1)))
-                Rule.Holds(first < second, $"{first} was applied before the earlier call {second}");
-        }
-
-        foreach (long value in values)
-            Rule.Holds(!_refused.Contains(value), $"{value} took effect though its caller was told that nothing was done");
+        Rule.Holds(count >= required && count <= Count,
+            $"n{node} reads {count} of {Count} values, where {required} were acknowledged before");
+        Acknowledged = Math.Max(Acknowledged, count);
     }
+
+    /// <summary>Records that a caller was told that its proposal had no effect, and never will.</summary>
+    public void Refuse(long value)
+    {
+        Rule.Holds(!_places.TryGetValue(KeyOf(value), out long place) || At(place).Value != value,
+            $"{value} took effect, and its caller is told that nothing was done");
+        _refused.Add(value);
+    }
+
+    /// <summary>Checks that a state, with its tokens if they are given, is exactly that after an entry.</summary>
+    public void CheckState(string what, long index, IReadOnlyList<long> values, IEnumerable<Guid>? tokens = null)
+    {
+        long[] expected = [.. _list.TakeWhile(item => item.Id.Index <= index).Select(item => item.Value)];
+        Rule.Holds(values.SequenceEqual(expected),
+            $"{what} has {values.Count} values, and not the {expected.Length} up to index {index}");
+        Rule.Holds(tokens?.SequenceEqual(expected.Where(_tokens.ContainsKey).Select(KeyOf)) != false,
+            $"{what} does not have the tokens of the entries up to index {index}");
+    }
+
+    private Guid KeyOf(long value) => _tokens.TryGetValue(value, out Guid token) ? token : NewToken(value);
 }

@@ -17,7 +17,7 @@ internal interface IListMachine : IStateMachine<long>
 }
 
 /// <summary>An <see cref="IListMachine"/> whose entries are bytes.</summary>
-internal class ListMachine(int node, EntryLedger ledger) : IListMachine
+internal class ListMachine(int node, EntryLedger ledger) : IListMachine, IResultFormat<long>
 {
     public IReadOnlyList<long> Values => Stored;
 
@@ -25,22 +25,46 @@ internal class ListMachine(int node, EntryLedger ledger) : IListMachine
 
     protected List<long> Stored { get; } = [];
 
+    /// <summary>The padding depends on the value, so that bytes of another entry show.</summary>
     public static byte[] Entry(long value, int length)
     {
         byte[] entry = new byte[Math.Max(length, sizeof(long))];
+        Array.Fill(entry, (byte)value);
         BinaryPrimitives.WriteInt64LittleEndian(entry, value);
         return entry;
+    }
+
+    public static long ValueOf(ReadOnlySpan<byte> entry)
+    {
+        long value = BinaryPrimitives.ReadInt64LittleEndian(entry);
+        Rule.Holds(!entry[sizeof(long)..].ContainsAnyExcept((byte)value), $"the entry of {value} has changed");
+        return value;
+    }
+
+    public static bool MayRefuse(long value) => value % 11 == 0;
+
+    /// <summary>A refusal depends on the state, so a second attempt could succeed after later calls.</summary>
+    public static void ThrowIfRefused(long value, int count)
+    {
+        if (MayRefuse(value) && count % 2 == 0)
+            throw new ArgumentException($"{value}");
     }
 
     public byte[] EntryFor(long value, int length, NodeMember member) => Entry(value, length);
 
     public long Apply(in LogEntry entry)
     {
-        long value = BinaryPrimitives.ReadInt64LittleEndian(entry.Payload.Span);
+        long value = ValueOf(entry.Payload.Span);
         ledger.Apply(node, entry, value);
+        ThrowIfRefused(value, Stored.Count);
         Stored.Add(value);
+        ledger.Append(node, entry.Id, value, Stored.Count);
         return Stored.Count;
     }
+
+    public byte[] Write(long result) => Entry(result, sizeof(long));
+
+    public long Read(ReadOnlySpan<byte> bytes) => ValueOf(bytes);
 
     public void Save(Stream snapshot)
     {

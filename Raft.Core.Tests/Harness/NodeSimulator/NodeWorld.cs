@@ -126,6 +126,8 @@ internal sealed class NodeWorld : IDisposable
             {
                 if (Chance(700))
                     node.Clients.Write();
+                else if (Chance(20))
+                    node.Clients.BackUp();
                 else
                     node.Clients.Read();
             }
@@ -226,13 +228,9 @@ internal sealed class NodeWorld : IDisposable
         {
             Rule.Holds(node.IsUp, $"n{node.Id} is down at the end");
             Rule.Holds(node.Clients.Waiting == 0, $"n{node.Id} still owes {node.Clients.Waiting} answers");
-            Rule.Holds(
-                node.Machine.Values.SequenceEqual(Nodes[0].Machine.Values),
-                $"n{node.Id} has other data than n1 at the end: {node.Machine.Values.Count} and {Nodes[0].Machine.Values.Count} values");
+            Ledger.CheckState($"n{node.Id} at the end", long.MaxValue, node.Machine.Values);
             (node.Machine as TypedListMachine)?.Verify((TypedListMachine)Nodes[0].Machine);
         }
-
-        Ledger.Verify(Nodes[0].Machine.Values);
     }
 }
 
@@ -241,6 +239,9 @@ internal sealed record NodeWorldSettings(int Seed)
 {
     /// <summary>The remainder of the seed by this number selects the kind of state machine.</summary>
     public const int Kinds = 5;
+
+    /// <summary>Beyond the blocks and windows of the log, which have 64 or 256 KB.</summary>
+    public const int LargeWrite = 300_000;
 
     public int Nodes { get; init; } = 3;
 
@@ -268,8 +269,8 @@ internal sealed record NodeWorldSettings(int Seed)
     /// <summary>Whether the state machines have typed commands, state and timers.</summary>
     public bool IsTyped { get; init; }
 
-    /// <summary>Whether proposals have idempotency tokens.</summary>
-    public bool HasTokens => IsDurable || (IsTyped && Seed / 10 % 2 == 0);
+    /// <summary>Whether most proposals have idempotency tokens.</summary>
+    public bool HasTokens => IsDurable || Seed / 10 % 3 != 2;
 
     /// <summary>The delay of timers. For odd seeds it is so long that timers cannot mask another delay.</summary>
     public int TimerDelay => Seed % 2 * 100;
@@ -295,6 +296,9 @@ internal sealed record NodeWorldSettings(int Seed)
     /// <summary>Whether entries are too short to fill an append, whose limit is tiny here.</summary>
     public bool HasOnlyShortWrites { get; init; }
 
+    /// <summary>Whether a few entries have up to <see cref="LargeWrite"/> bytes.</summary>
+    public bool HasLargeWrites { get; init; }
+
     /// <summary>Derives settings from a seed.</summary>
     public static NodeWorldSettings Draw(int seed)
     {
@@ -313,6 +317,7 @@ internal sealed record NodeWorldSettings(int Seed)
             IdleHeartbeats = random.Next(4) == 0 ? 2 : 0,
             Protocol = random.Next(4) == 0 ? NodeCodec.HeadersVersion : NodeCodec.Version,
             Distance = random.Next(3) switch { 0 => 1, 1 => 10, _ => 0 },
+            HasLargeWrites = random.Next(3) == 0,
         };
     }
 }

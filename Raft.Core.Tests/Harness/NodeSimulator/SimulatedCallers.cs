@@ -4,15 +4,14 @@ using Raft.Storage.Node;
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// The application on one node. It proposes and reads as <see cref="RaftNode{TResult}"/> would, and records the
-/// results.
+/// The application on one node. It proposes, retries with tokens, cancels, reads and takes backups through the node's
+/// <see cref="RequestQueue"/>, and checks each outcome.
 /// </summary>
 internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
 {
     private readonly List<Call> _calls = [];
-    private Request<long>? _lastTick;
+    private Task _lastTick = Task.CompletedTask;
     private long _numbers;
-    private long _lastPosition;
 
     /// <summary>The number of pending calls.</summary>
     public int Waiting => _calls.Count;
@@ -20,47 +19,43 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
     /// <summary>Gets whether a successful call was a read, and the milliseconds until it was collected.</summary>
     public Action<bool, long>? Succeeded { get; set; }
 
-    /// <summary>Proposes a value that no other call has.</summary>
-    public void Write() => Write(world.Settings.HasOnlyShortWrites ? 8
-        : world.Chance(30) ? world.Random.Next(2000, 4900) : world.Random.Next(8, 200));
+    /// <summary>The two exceptions that differ in their promise; RaftNode's also name a cause.</summary>
+    public static Exception Describe(Request request) => request.MayBeApplied
+        ? new RaftOutcomeUnknownException("unknown") : new RaftUnavailableException($"{request.Reason}");
 
-    /// <summary>Proposes a unique value in an entry short enough to be batched.</summary>
-    public void WriteShort() => Write(8);
-
-    private void Write(int length)
+    /// <summary>Proposes a value that no other call has. The state machine may refuse it.</summary>
+    public void Write()
     {
-        long value = (node.Id * 1_000_000_000L) + (node.Incarnation * 1_000_000L) + ++_numbers;
-        world.Trace?.WriteLine($"{world.Now,6} n{node.Id} is asked for {value}, {length} bytes");
-        Request<long> request = new() { HasToken = world.Settings.HasTokens };
-        ProposeResult result = ProposeResult.NotLeader;
-        node.Do(member =>
-        {
-            byte[] entry = node.Machine.EntryFor(value, length, member);
-            if (request.HasToken)
-                entry = TokenEntry.Wrap(new Guid(ListMachine.Entry(value, 16)), entry);
+        int length = world.Settings.HasOnlyShortWrites ? 8
+            : world.Settings.HasLargeWrites && world.Chance(5) ? world.Random.Next(5000, NodeWorldSettings.LargeWrite)
+            : world.Chance(30) ? world.Random.Next(2000, 4900) : world.Random.Next(8, 200);
+        long value = NextValue();
+        List<Guid> used = world.Ledger.Tokens;
 
-            result = Propose(member, entry, request);
-        });
-        if (result == ProposeResult.Accepted)
-            _calls.Add(new Call(request, value, world.Now, world.Ledger.Acknowledged));
-        else
-            world.Ledger.Refuse(value);
+        // Most retries meet a call that is still in flight, on any node.
+        Guid? token = !world.Settings.HasTokens || world.Chance(200) ? null
+            : used.Count == 0 || world.Chance(850) ? EntryLedger.NewToken(value)
+            : used[^world.Random.Next(1, 1 + Math.Min(used.Count, world.Chance(500) ? 10 : int.MaxValue))];
+        Write(value, length, token, world.Chance(30) ? CancelSoon() : default);
+    }
+
+    /// <summary>Proposes a unique value that is never refused, in an entry short enough to be batched.</summary>
+    public void WriteShort()
+    {
+        long value = NextValue();
+        Write(ListMachine.MayRefuse(value) ? NextValue() : value, 8, token: null, default);
     }
 
     /// <summary>Proposes the due timers of a typed state machine, as its leader does.</summary>
     public void FireTimers()
     {
-        if (node is not { Leads: true, Machine: TypedListMachine typed } || _lastTick?.Verdict == Verdict.Pending)
+        if (node is not { Leads: true, Machine: TypedListMachine typed } || !_lastTick.IsCompleted)
             return;
 
         node.Do(member =>
         {
             foreach (ReadOnlyMemory<byte> tick in typed.DueTicks(member))
-            {
-                Request<long> request = new();
-                if (Propose(member, tick.ToArray(), request) == ProposeResult.Accepted)
-                    _lastTick = request;
-            }
+                _lastTick = node.Requests.ProposeAsync<long>(tick.ToArray(), isIdempotent: false, default);
         });
     }
 
@@ -68,36 +63,34 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
     public void Read()
     {
         IListMachine machine = node.Machine;
-        ReadRequest<long> request = new(() => machine.Values.Count);
-        Queue<Request> batch = new([request]);
-        node.Do(member => member.Step(server => member.Read(server, batch)));
-        if (batch.Count == 0)
-            _calls.Add(new Call(request, 0, world.Now, world.Ledger.Acknowledged));
+        Read(() => machine.Values.Count);
+    }
+
+    /// <summary>A backup is a linearizable read.</summary>
+    public void BackUp()
+    {
+        StateMachineSnapshots<long> snapshots = node.Snapshots;
+        Read(() =>
+        {
+            using MemoryStream backup = new();
+            snapshots.BackUp(backup)?.Invoke();
+            return StateCopies.Check(world, $"the backup of n{node.Id}", backup);
+        });
     }
 
     /// <summary>Collects the results of completed calls.</summary>
     public void CollectResults()
     {
-        foreach (Call call in _calls.ToArray())
+        foreach (Call call in _calls.FindAll(call => call.Result.IsCompleted))
         {
-            if (call.Request.Verdict == Verdict.Pending)
-            {
-                if (world.Now - call.Began > world.Settings.Timeout)
-                    GiveUp(call);
-
-                continue;
-            }
-
             _calls.Remove(call);
-            Request<long> answer = call.Request;
-            world.Trace?.WriteLine($"{world.Now,6} n{node.Id} answers {call.Value}: {answer.Verdict} {answer.Value}");
-            if (answer.Verdict == Verdict.Done)
-                Succeeded?.Invoke(call.Value == 0, world.Now - call.Began);
-
-            if (call.Value == 0)
-                JudgeRead(call, answer);
+            Exception? failure = call.Result.Exception?.InnerException;
+            object? outcome = call.Result.IsCompletedSuccessfully ? call.Result.Result : failure?.Message;
+            world.Trace?.WriteLine($"{world.Now,6} n{node.Id} answers {call.Value}: {call.Result.Status} {outcome}");
+            if (call.Result.IsCompletedSuccessfully)
+                CheckResult(call, call.Result.Result);
             else
-                JudgeWrite(call, answer);
+                CheckFailure(call, failure);
         }
     }
 
@@ -106,67 +99,80 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
     {
         CollectResults();
         _calls.Clear();
-        (_lastPosition, _lastTick) = (0, null);
+        _lastTick = Task.CompletedTask;
     }
 
-    private static ProposeResult Propose(NodeMember member, byte[] entry, Request request)
+    private long NextValue() => (node.Id * 1_000_000_000L) + (node.Incarnation * 1_000_000L) + ++_numbers;
+
+    private CancellationToken CancelSoon()
     {
-        ProposeResult result = ProposeResult.NotLeader;
-        member.Step(server =>
-        {
-            result = member.Propose(server, entry, request);
-            server.Replicate();
-        });
-        return result;
+        CancellationTokenSource source = new();
+        world.After(1 + world.Random.Next(world.Chance(500) ? 5 : 500), () => node.Do(_ => source.Cancel()));
+        return source.Token;
     }
 
-    private void JudgeRead(Call call, Request<long> answer)
+    private void Write(long value, int length, Guid? token, CancellationToken cancellation) => node.Do(member =>
     {
-        if (answer.Verdict == Verdict.Done)
+        world.Trace?.WriteLine($"{world.Now,6} n{node.Id} is asked for {value}, {length} bytes, token {token}");
+        byte[] entry = node.Machine.EntryFor(value, length, member);
+        if (token is { } given)
         {
-            Rule.Holds(answer.Value >= call.Required,
-                $"n{node.Id} reads {answer.Value} values where {call.Required} were acknowledged before");
+            world.Ledger.Propose(value, given);
+            entry = TokenEntry.Wrap(given, entry);
         }
+
+        long required = world.Ledger.Acknowledged;
+        Task<long> result = node.Requests.ProposeAsync<long>(entry, token is not null, cancellation);
+        _calls.Add(new Call(result, value, world.Now, required, token is not null, cancellation));
+    });
+
+    private void Read(Func<long> read) => node.Do(_ =>
+    {
+        long required = world.Ledger.Acknowledged;
+        _calls.Add(new Call(node.Requests.ReadAsync(new ReadRequest<long>(read), default), 0, world.Now, required));
+    });
+
+    private void CheckResult(Call call, long result)
+    {
+        Succeeded?.Invoke(call.Value == 0, world.Now - call.Began);
+        if (call.Value == 0)
+            world.Ledger.Read(node.Id, result, call.Required);
+        else
+            world.Ledger.Acknowledge(call.Value, result, call.Required);
     }
 
-    private void JudgeWrite(Call call, Request<long> answer)
+    private void CheckFailure(Call call, Exception? failure)
     {
-        switch (answer.Verdict)
+        bool hasEnded = !node.IsUp || world.Now - call.Began >= world.Settings.Timeout;
+        switch (failure)
         {
-            case Verdict.Done:
-                Rule.Holds(answer.Value > call.Required,
-                    $"{call.Value} is at place {answer.Value}, but {call.Required} was acknowledged before it was asked for");
-                Rule.Holds(answer.Value > _lastPosition,
-                    $"{call.Value} overtook an earlier proposal of n{node.Id}");
-                _lastPosition = Math.Max(_lastPosition, answer.Value);
-                world.Ledger.Acknowledge(call.Value, answer.Value);
+            case null:
+                Rule.Holds(call.Cancellation.IsCancellationRequested, $"{call.Value} is cancelled by another call");
                 break;
-            case Verdict.Refused:
-                Rule.Holds(!node.IsUp || world.Now - call.Began >= world.Settings.Timeout,
-                    $"{call.Value} lost its place in the queue of n{node.Id} before its deadline");
-                if (!answer.MayBeApplied)
-                    world.Ledger.Refuse(call.Value);
-
+            case RaftUnavailableException:
+                Rule.Holds(hasEnded, $"n{node.Id} gives up {call.Value} before its deadline: {failure.Message}");
+                world.Ledger.Refuse(call.Value);
                 break;
-            default:
-                Rule.Holds(answer.Verdict == Verdict.Unknown, $"the state machine threw at {call.Value}");
-                Rule.Holds(!node.IsUp || node.HasLoadedSnapshot
-                    || world.Now - call.Began >= world.Settings.Timeout,
+            case RaftOutcomeUnknownException:
+                // A snapshot holds the results of the calls with a token, unless they were refused.
+                bool mayLackResult = !call.HasToken || ListMachine.MayRefuse(call.Value);
+                Rule.Holds(hasEnded || (node.HasLoadedSnapshot && mayLackResult),
                     $"n{node.Id} lives, and cannot say what became of {call.Value}");
                 break;
+            default:
+                Rule.Holds(failure is ArgumentException && failure.Message == $"{call.Value}",
+                    $"{call.Value} fails at n{node.Id} with {failure}");
+                world.Ledger.Refuse(call.Value);
+                break;
         }
     }
 
-    private void GiveUp(Call call)
-    {
-        _calls.Remove(call);
-        if (call.Request.TryWithdraw() && call.Value != 0)
-            world.Ledger.Refuse(call.Value);
-    }
-
-    /// <param name="Request">The request.</param>
+    /// <param name="Result">The place of a value, or the number of values that were read.</param>
     /// <param name="Value">What was proposed; 0: a read.</param>
     /// <param name="Began">When the call started.</param>
-    /// <param name="Required">The highest position acknowledged on any node by then.</param>
-    private sealed record Call(Request<long> Request, long Value, long Began, long Required);
+    /// <param name="Required">The highest place acknowledged on any node by then.</param>
+    /// <param name="HasToken">Whether the proposal has an idempotency token.</param>
+    /// <param name="Cancellation">That of the call.</param>
+    private sealed record Call(Task<long> Result, long Value, long Began, long Required, bool HasToken = false,
+        CancellationToken Cancellation = default);
 }

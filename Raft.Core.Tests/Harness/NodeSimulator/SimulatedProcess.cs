@@ -15,6 +15,7 @@ internal sealed class SimulatedProcess : IDisposable
     private readonly NodeWorld _world;
     private readonly FaultyDisk _disk = new();
     private readonly Queue<Action> _deferred = new();
+    private readonly List<IThreadPoolWorkItem> _pool = [];
     private readonly List<(string Checkpoint, long[] Values)> _database = [];
     private readonly ILogger _logger;
     private NodeMember _member = null!;
@@ -24,6 +25,7 @@ internal sealed class SimulatedProcess : IDisposable
     private bool _isSyncing;
     private bool _isWorking;
     private bool _isPaused;
+    private SnapshotId _checkedSnapshot;
     private int _restores;
     private int _tickSettings;
 
@@ -52,6 +54,10 @@ internal sealed class SimulatedProcess : IDisposable
 
     public SimulatedCallers Clients { get; }
 
+    public RequestQueue Requests { get; private set; } = null!;
+
+    public StateMachineSnapshots<long> Snapshots => _loop.Snapshots;
+
     public IListMachine Machine { get; private set; }
 
     public SimulatedLinks? Links { get; private set; }
@@ -70,7 +76,7 @@ internal sealed class SimulatedProcess : IDisposable
     /// <summary>
     /// Whether this incarnation has installed a leader's snapshot, which may cover pending proposals.
     /// </summary>
-    public bool HasLoadedSnapshot => Machine.Restores > _restores;
+    public bool HasLoadedSnapshot => _member.Replica.Snapshots.ReceivedCount > 0;
 
     public void Start()
     {
@@ -96,16 +102,17 @@ internal sealed class SimulatedProcess : IDisposable
                 ElectionTimeout = election,
                 HeartbeatInterval = election / 5,
                 IdleHeartbeatInterval = _world.Settings.IdleHeartbeats * election,
-                MaxEntryBytes = 5000,
+                MaxEntryBytes = _world.Settings.HasLargeWrites ? NodeWorldSettings.LargeWrite + 1000 : 5000,
                 MaxUncommittedBytes = _world.Settings.MaxUncommitted,
                 MaxAppendBytes = 1500,
                 MaxSnapshotChunkBytes = 700,
                 KeptEntries = 20,
                 KeptBytes = 2000,
             },
-            TimeProvider = new WorldTime(_world, this),
+            TimeProvider = new WorldTime(_world, this, _world.Settings.TimerDelay),
             Random = new Random((_world.Settings.Seed * 1000) + (Id * 100) + Incarnation),
             HasThreads = false,
+            Schedule = RunOnPool,
             Disk = _disk,
             ConfigureLog = log => log with
             {
@@ -120,6 +127,9 @@ internal sealed class SimulatedProcess : IDisposable
         _loop = new StateMachineLoop<long>(Machine, watchers, options, _logger);
         _member = new NodeMember(options, (_, _) => Links, _loop, _loop.Snapshots, _logger);
         _member.Entries = Machine as IVersionedEntries;
+        _member.Replica.Driver.Forwarding.OnCovered = _loop.OnCovered;
+        Requests = new RequestQueue(_member, options with { TimeProvider = new WorldTime(_world, this, 0) },
+            tryReadLocally: static _ => false, SimulatedCallers.Describe);
         _watches = new SimulatedWatches(this, _world.Ledger, _member.Events, watchers);
         Guard(() =>
         {
@@ -128,6 +138,7 @@ internal sealed class SimulatedProcess : IDisposable
             _loop.Open(_files);
             _member.Start();
             _restores = Machine.Restores;
+            _watches.FollowEntries();
             ReportSyncsLate(_files.Log!);
             Found();
         });
@@ -167,6 +178,9 @@ internal sealed class SimulatedProcess : IDisposable
         IsUp = false;
         Resume();
         Links!.End();
+        Requests.Dispose();
+        _pool.FindAll(work => work is Request).ForEach(answered => answered.Execute());
+        _pool.Clear();
         Clients.Died();
         _loop.Dispose();
         _watches.End(_restores);
@@ -255,7 +269,17 @@ internal sealed class SimulatedProcess : IDisposable
         if (_member.Replica.Steps.Server is { } running)
             _watches.CheckView(running);
 
-        long saved = _files!.Snapshots.Id.Last.Index;
+        if (!HasLoadedSnapshot)
+            _watches.FollowEntries();
+
+        if (_files!.Snapshots.Id != _checkedSnapshot)
+        {
+            _checkedSnapshot = _files.Snapshots.Id;
+            using Stream file = _files.Snapshots.OpenRead();
+            StateCopies.Check(_world, $"the snapshot of n{Id}", file);
+        }
+
+        long saved = _checkedSnapshot.Last.Index;
         Rule.Holds(_loop.AppliedIndex >= saved, $"n{Id} takes its state to be older than its snapshot");
         Rule.Holds(
             _member.Inspect(static server => server.Cursors.Synced, 0) <= Math.Max(saved, _files.Log!.Durable.Index),
@@ -340,6 +364,18 @@ internal sealed class SimulatedProcess : IDisposable
         }
     }
 
+    /// <summary>Submits and completes calls, in no particular order.</summary>
+    private void RunOnPool(IThreadPoolWorkItem work)
+    {
+        _pool.Add(work);
+        Later(_world.IsHealed ? 0 : _world.Random.Next(_world.Chance(20) ? _world.Settings.SlowSync : 2), () =>
+        {
+            _pool.Remove(work);
+            work.Execute();
+            return true;
+        });
+    }
+
     /// <summary>Simulates a thread pool that is sometimes starved.</summary>
     private void RunInBackground(Action work) =>
         Later(_world.Random.Next(_world.IsHealed || _world.Random.Next(4) > 0 ? 5 : 2000), () =>
@@ -381,7 +417,7 @@ internal sealed class SimulatedProcess : IDisposable
         });
     }
 
-    private sealed class WorldTime(NodeWorld world, SimulatedProcess node) : TimeProvider
+    private sealed class WorldTime(NodeWorld world, SimulatedProcess node, int timerDelay) : TimeProvider
     {
         public override long TimestampFrequency => TimeSpan.TicksPerSecond;
 
@@ -392,7 +428,7 @@ internal sealed class SimulatedProcess : IDisposable
 
         public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
         {
-            WorldTimer timer = new(node, world.Settings.TimerDelay, () => callback(state));
+            WorldTimer timer = new(node, timerDelay, () => callback(state));
             timer.Change(dueTime, period);
             return timer;
         }
@@ -406,6 +442,9 @@ internal sealed class SimulatedProcess : IDisposable
         public bool Change(TimeSpan dueTime, TimeSpan period)
         {
             int setting = ++_settings;
+            if (dueTime == Timeout.InfiniteTimeSpan)
+                return true;
+
             node.Later((int)dueTime.TotalMilliseconds + delay, () =>
             {
                 if (setting == _settings)

@@ -4,7 +4,7 @@ using Raft.Storage.Node;
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// Watches the cluster and the typed commands for one incarnation of a process. The streams are read only after they
+/// Watches the cluster and the applied entries for one incarnation of a process. The streams are read only after they
 /// have ended, so that no continuation leaves the simulator's thread.
 /// </summary>
 internal sealed class SimulatedWatches
@@ -15,6 +15,11 @@ internal sealed class SimulatedWatches
     private readonly Watchers<long> _watchers;
     private readonly IAsyncEnumerator<ClusterEvent> _views;
     private readonly IAsyncEnumerator<AppliedCommand<ListCommand, long>>? _commands;
+    private IAsyncEnumerator<AppliedEntry<long>>? _entries;
+
+    // The places of the last values before the watch of entries began, and before a snapshot ended it.
+    private int _first;
+    private int _last;
 
     public SimulatedWatches(SimulatedProcess node, EntryLedger ledger, ClusterEvents events, Watchers<long> watchers)
     {
@@ -35,6 +40,14 @@ internal sealed class SimulatedWatches
             $"n{_node.Id} has published {view}, but is {server.Role} in term {server.Term} under {server.Leader}");
     }
 
+    /// <summary>Called between steps, from the start until a leader's snapshot arrives.</summary>
+    public void FollowEntries()
+    {
+        _last = _node.Machine.Values.Count;
+        if (_entries is null && _commands is null)
+            (_first, _entries) = (_last, _watchers.Add(CancellationToken.None).GetAsyncEnumerator());
+    }
+
     /// <summary>Ends the streams, and checks what they hold.</summary>
     public void End(int restoresAtStart)
     {
@@ -52,21 +65,35 @@ internal sealed class SimulatedWatches
 
         _watchers.Close("the process has ended");
         if (_commands is not null)
-            ((TypedListMachine)_node.Machine).VerifyWatch(ReadCommands(_commands), restoresAtStart);
+            ((TypedListMachine)_node.Machine).VerifyWatch(ReadAll(_commands), restoresAtStart);
+        else if (_entries is not null)
+            CheckEntries(ReadAll(_entries));
     }
 
-    private static List<AppliedCommand<ListCommand, long>> ReadCommands(
-        IAsyncEnumerator<AppliedCommand<ListCommand, long>> stream)
+    /// <summary>A watch has no gap, and neither a refused entry nor a retry.</summary>
+    private void CheckEntries(List<AppliedEntry<long>> watched)
     {
-        List<AppliedCommand<ListCommand, long>> commands = [];
+        int place = _first;
+        foreach ((LogEntry entry, long result) in watched)
+        {
+            Rule.Holds(result == ++place && _ledger.At(place) == (entry.Id, ListMachine.ValueOf(entry.Payload.Span)),
+                $"the watch of n{_node.Id} has {entry.Id} with the result {result} at place {place}");
+        }
+
+        Rule.Holds(place >= _last, $"the watch of n{_node.Id} ends at place {place} of {_last}");
+    }
+
+    private static List<T> ReadAll<T>(IAsyncEnumerator<T> stream)
+    {
+        List<T> items = [];
         try
         {
             while (MoveNext(stream))
-                commands.Add(stream.Current);
+                items.Add(stream.Current);
         }
         catch (RaftWatchEndedException)
         {
-            return commands;
+            return items;
         }
 
         throw new SafetyViolationException("a watch ends without an exception");

@@ -51,7 +51,7 @@ internal sealed class TypedListMachine(int node, EntryLedger ledger)
     public int Restores => _restores += Interlocked.Exchange(ref _latestState, State) == State ? 0 : 1;
 
     public byte[] EntryFor(long value, int length, NodeMember member) =>
-        Encode(new ListCommand.Append(value, new string('x', Math.Max(0, length - 100))), member);
+        Encode(new ListCommand.Append(value, new string(PaddingOf(value), Math.Max(0, length - 100))), member);
 
     /// <summary>Checks the final state: it equals another node's, and every timer has fired once.</summary>
     public void Verify(TypedListMachine other)
@@ -85,7 +85,11 @@ internal sealed class TypedListMachine(int node, EntryLedger ledger)
         else
         {
             ledger.Apply(node, Entry, command.Value);
+            Rule.Holds(!((ListCommand.Append)command).Padding.ContainsAnyExcept(PaddingOf(command.Value)),
+                $"the command of {command.Value} has changed");
+            ListMachine.ThrowIfRefused(command.Value, Values.Count);
             State.Append(command.Value, Entry.Time);
+            ledger.Append(node, Entry.Id, command.Value, Values.Count);
             if (HasTimer(command.Value))
             {
                 long delay = command.Value % 5 * 200;
@@ -98,6 +102,10 @@ internal sealed class TypedListMachine(int node, EntryLedger ledger)
         _applied.Add((Entry.Id, command, Values.Count, Restores));
         return Values.Count;
     }
+
+    protected override bool IsRefusal(Exception exception) => exception is ArgumentException;
+
+    private static char PaddingOf(long value) => (char)('a' + (value % 26));
 
     private static bool HasTimer(long value) => value % 7 == 0;
 }
