@@ -104,9 +104,9 @@ internal sealed class OutstandingProposals<T>
 
             // Give all proposals new sequence numbers. A proposal that this member appended as leader has no number yet
             // and gets a new, high one. If the proposals after it kept their old, lower numbers, the leader would drop
-            // them as duplicates.
+            // them as duplicates. Their old entries were overwritten, so no snapshot can cover those.
             for (int left = _waiting.Count; left > 0; left--)
-                _waiting.Enqueue(_waiting.Dequeue() with { Sequence = 0 });
+                _waiting.Enqueue(_waiting.Dequeue() with { Sequence = 0, Entry = EntryId.None });
         }
 
         next = default;
@@ -211,9 +211,9 @@ internal sealed class OutstandingProposals<T>
         return mayBeCovered;
     }
 
-    /// <summary>The waiters of the proposals that were sent with a sequence number up to the given one.</summary>
-    public IEnumerable<T> SentThrough(long sequence) => _sent.Concat(_waiting)
-        .Where(proposal => proposal.Sequence > 0 && proposal.Sequence <= sequence).Select(proposal => proposal.Waiter);
+    /// <summary>The waiters of the proposals whose outcome a snapshot may hide.</summary>
+    public IEnumerable<T> CoveredBy(EntryId last, long applied) => _sent.Concat(_waiting)
+        .Where(proposal => MayBeCovered(proposal, last, applied)).Select(proposal => proposal.Waiter);
 
     /// <summary>Whether an entry is from a later term than the leader to which the proposals were sent.</summary>
     public bool AreSupersededBy(EntryId entry) => _sentInTerm != 0 && _sentInTerm < entry.Term;

@@ -87,7 +87,7 @@ internal sealed class ProposalForwarder<TWaiter>(
     /// </summary>
     public Func<TWaiter, bool>? TryRepeat { get; set; }
 
-    /// <summary>Called on the apply loop for a proposal whose outcome an installed snapshot hides.</summary>
+    /// <summary>Called on the apply loop for a proposal whose outcome an installed snapshot may hide.</summary>
     public Action<TWaiter>? OnCovered { get; set; }
 
     /// <summary>Starts a new session.</summary>
@@ -225,7 +225,7 @@ internal sealed class ProposalForwarder<TWaiter>(
     public void FailCoveredBySnapshot(EntryId last, long applied)
     {
         Affinity.Require(ThreadRole.Consensus);
-        foreach (TWaiter covered in _proposals.SentThrough(applied))
+        foreach (TWaiter covered in _proposals.CoveredBy(last, applied))
             OnCovered?.Invoke(covered);
 
         // Proposals that went to an earlier leader will all be resent, so the idempotent ones can keep their place.

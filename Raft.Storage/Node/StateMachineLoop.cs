@@ -106,8 +106,8 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
     }
 
     /// <summary>
-    /// Handles a proposal that an installed snapshot covers. Without a stored result it was refused, and another
-    /// attempt could apply it after later calls.
+    /// Handles a proposal that an installed snapshot may cover. Without a stored result it may have been refused, and
+    /// another attempt could apply it after later calls.
     /// </summary>
     public void OnCovered(Request proposal)
     {

@@ -29,6 +29,8 @@ internal sealed class EntryLedger
 
     public (EntryId Id, long Value) At(long place) => _list[(int)place - 1];
 
+    public bool Contains(long value) => _places.TryGetValue(KeyOf(value), out long place) && At(place).Value == value;
+
     /// <summary>A token that no call has used, if each value is given only once.</summary>
     public static Guid NewToken(long value) => new(ListMachine.Entry(value, 16));
 
@@ -93,8 +95,7 @@ internal sealed class EntryLedger
     /// <summary>Records that a caller was told that its proposal had no effect, and never will.</summary>
     public void Refuse(long value)
     {
-        Rule.Holds(!_places.TryGetValue(KeyOf(value), out long place) || At(place).Value != value,
-            $"{value} took effect, and its caller is told that nothing was done");
+        Rule.Holds(!Contains(value), $"{value} took effect, and its caller is told that nothing was done");
         _refused.Add(value);
     }
 

@@ -154,8 +154,8 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
                 world.Ledger.Refuse(call.Value);
                 break;
             case RaftOutcomeUnknownException:
-                // A snapshot holds the results of the calls with a token, unless they were refused.
-                bool mayLackResult = !call.HasToken || ListMachine.MayRefuse(call.Value);
+                // A snapshot holds the result of a call with a token that has taken effect.
+                bool mayLackResult = !call.HasToken || !world.Ledger.Contains(call.Value);
                 Rule.Holds(hasEnded || (node.HasLoadedSnapshot && mayLackResult),
                     $"n{node.Id} lives, and cannot say what became of {call.Value}");
                 break;

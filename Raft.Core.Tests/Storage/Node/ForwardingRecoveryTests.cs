@@ -1,4 +1,5 @@
 using NUnit.Framework;
+using Raft.Storage.Driver;
 
 namespace Raft.Core.Tests.Storage.Node;
 
@@ -231,6 +232,24 @@ internal sealed class ForwardingRecoveryTests
             _ => _node.Driver.Forwarding.FailCoveredBySnapshot(new EntryId(snapshotTerm, 1), 1));
         Assert.That(covered, Is.EqualTo(new[] { "a" }));
         Assert.That(_node.Outcomes, Is.EqualTo(new[] { "a lost: Unknown" }));
+    }
+
+    [Test]
+    public void A_snapshot_covers_a_deposed_leaders_entry_only_until_it_is_known_to_be_overwritten()
+    {
+        OutstandingProposals<string> proposals = new();
+        EntryId snapshot = new(3, 20);
+        proposals.AddAppended(new EntryId(2, 7), new byte[1], "a");
+        proposals.AddAppended(new EntryId(2, 8), new byte[1], "b");
+        Assert.That(proposals.CoveredBy(snapshot, applied: 0), Is.EqualTo(["a", "b"]));
+
+        proposals.TryResolve(new EntryId(3, 7), sequence: 0, out _);
+        Assert.That(proposals.TryPeek(term: 3, out _));
+        long sent = proposals.MarkSent(term: 3);
+
+        Assert.That(proposals.CoveredBy(snapshot, sent), Is.EqualTo(["a"]));
+        Assert.That(proposals.TryTakeCoveredBySnapshot(snapshot, sent, out _));
+        Assert.That(proposals.TryTakeCoveredBySnapshot(snapshot, sent, out _), Is.False, "b was not sent again");
     }
 
     [Test]
