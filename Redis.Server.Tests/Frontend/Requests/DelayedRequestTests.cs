@@ -95,7 +95,8 @@ internal sealed class DelayedRequestTests
     [Test]
     public void AFullGroup_LeavesARequestWithATokenFromAnotherGroupToItsLog()
     {
-        CrossGroupRequests full = new(_cluster[1].Server.Context.Table, static () => true);
+        CrossGroupRequests full = new(_cluster[1].Server.Context.Table, ShardState.Of(_cluster[1].Server.Context),
+            "node:6379", static () => true);
         ReadOnlyMemory<byte> once = Frame("RAFT.ONCE", "token", "INCR", "n"), plain = Frame("INCR", "n");
 
         Assert.That(full.TryAdmit(ref once));

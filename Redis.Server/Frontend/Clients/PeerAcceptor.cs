@@ -177,7 +177,7 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
         if (purpose == PeerPurpose.Proxy)
         {
             return hooks.Router is { } router
-                ? PeerSession.RunAsync(transport, from, router.AcceptProxy(transport, from), logger)
+                ? PeerSession.RunAsync(transport, from, router.AcceptProxy(transport, from, address), logger)
                 : Task.CompletedTask;
         }
 

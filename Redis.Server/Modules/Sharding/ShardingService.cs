@@ -114,7 +114,8 @@ internal sealed class ShardingService : IShardRouter, IModuleService
         _ => ProxyNote.TimeOut,
     });
 
-    public IPeerReceiver AcceptProxy(Transport transport, int from) => new ProxyInlet(transport, from, _node);
+    public IPeerReceiver AcceptProxy(Transport transport, int from, string address) =>
+        new ProxyInlet(transport, from, address, _node);
 
     public void WriteInfo(StringBuilder text) => text.Append(CultureInfo.InvariantCulture,
         $"raft_migrated_keys:{Migration.Moved}\r\n"

@@ -1,12 +1,34 @@
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Applies this node's memory limit to requests relayed from another group. The relaying node could only check its own
-/// memory.
+/// The checks of requests that a node of another group relays, which that node cannot make: this node's memory, and
+/// whether this group still shares its metadata (users, functions and scripts) with the sender's.
 /// </summary>
-internal sealed class CrossGroupRequests(CommandTable table, Func<bool> isOutOfMemory)
+/// <param name="table">The commands.</param>
+/// <param name="shards">This group's state.</param>
+/// <param name="address">From the sender's handshake; see <see cref="AddressOf"/>.</param>
+/// <param name="isOutOfMemory">Whether this node is.</param>
+internal sealed class CrossGroupRequests(
+    CommandTable table, ShardState shards, string address, Func<bool> isOutOfMemory)
 {
+    public const string RemovedError = "ERR done only in the coordinator's shard group, which has removed this one";
+
+    private const char Separator = '@';
+
     private readonly PayloadCommands _commands = new(table);
+    private readonly string? _group = address.Split(Separator) is [var group, _] ? group : null;
+
+    /// <summary>
+    /// Whether the sender's group is in this group's table. If not, no change of metadata ever reaches it, although it
+    /// may still take this group for its coordinator. Releases before 0.5.0 do not name their group. Thread-safe.
+    /// </summary>
+    public bool IsSenderMember => _group is null ? shards.HasOthers : shards.Table?.Find(_group) is not null;
+
+    /// <summary>The address field of a relaying node's handshake, which earlier releases ignore.</summary>
+    public static string AddressOf(PeerIdentity node) => $"{node.ClusterId}{Separator}{node.Address}";
+
+    public bool ChangesMetadata(ReadOnlySpan<byte> payload) =>
+        _commands.Any(payload, static command => command.IsForAllGroups);
 
     /// <summary>
     /// Returns false if the request needs memory and this node is out of memory. Otherwise sets the payload's

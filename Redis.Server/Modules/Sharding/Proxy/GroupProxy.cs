@@ -175,7 +175,12 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
         try
         {
             PeerConnection connection = await PeerHandshake.ConnectAsync(dial, address,
-                () => identity() with { ClusterId = groupId, NodeId = PeerHandshake.OtherGroup },
+                () => identity() with
+                {
+                    ClusterId = groupId,
+                    NodeId = PeerHandshake.OtherGroup,
+                    Address = CrossGroupRequests.AddressOf(identity()),
+                },
                 PeerHandshake.OtherGroup, PeerPurpose.Proxy, CancellationToken.None).ConfigureAwait(false);
             _lastDialFailure = "";
             return connection.Transport;

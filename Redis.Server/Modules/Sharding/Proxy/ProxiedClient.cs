@@ -7,21 +7,27 @@ internal sealed class ProxiedClient : IRequester
 {
     private readonly long _session;
     private readonly ModuleContext _node;
+    private readonly CrossGroupRequests? _crossGroup;
+
+    // The number of the last request that changes users, functions or scripts.
+    private long _lastChange;
 
     // The last probe: the waiter that it was sent for, when it times out, and whether it was answered.
     private (EntryPosition Waiter, long Deadline, bool IsAnswered) _probe;
 
     /// <param name="session">The session id.</param>
-    /// <param name="node">The address of the client's node.</param>
+    /// <param name="address">The address of the client's node.</param>
     /// <param name="output">The connection to the client's node.</param>
     /// <param name="node">This node's services.</param>
-    /// <param name="retries">Whether the client's node retries refused requests.</param>
-    public ProxiedClient(long session, string address, SendQueue output, ModuleContext node, bool retries)
+    /// <param name="crossGroup">Null unless that node is in another group, and so retries refused requests.</param>
+    public ProxiedClient(
+        long session, string address, SendQueue output, ModuleContext node, CrossGroupRequests? crossGroup)
     {
         _session = session;
         _node = node;
+        _crossGroup = crossGroup;
         Address = address;
-        Requests = new RequestQueue(this, output) { StopsAtRefusal = retries };
+        Requests = new RequestQueue(this, output) { StopsAtRefusal = crossGroup is not null };
     }
 
     public RequestQueue Requests { get; }
@@ -40,8 +46,31 @@ internal sealed class ProxiedClient : IRequester
 
     public ISubscriber? Subscriber => null;
 
-    public void Respond(RespWriter reply) =>
-        ProxyCodec.WriteReply(Requests.Output, _session, Requests.LastAnswered + 1, reply);
+    /// <summary>Called before a request is staged. False for a change of metadata from a removed group.</summary>
+    public bool TryAdmit(in ProxiedRequest request)
+    {
+        if ((request.Traits & ProxyTraits.Writes) == 0 || _crossGroup?.ChangesMetadata(request.Bytes.Span) != true)
+            return true;
+
+        Volatile.Write(ref _lastChange, Requests.LastStaged + 1);
+        return _crossGroup.IsSenderMember;
+    }
+
+    public void Respond(RespWriter reply)
+    {
+        // A change does not wait for a group that is removed after its admission, so that group may never get it.
+        long number = Requests.LastAnswered + 1;
+        if (number <= Volatile.Read(ref _lastChange) && !_crossGroup!.IsSenderMember
+            && reply.Head is not [(byte)'-', ..])
+        {
+            using RespWriter error = new();
+            error.Error(CrossGroupRequests.RemovedError);
+            ProxyCodec.WriteReply(Requests.Output, _session, number, error);
+            return;
+        }
+
+        ProxyCodec.WriteReply(Requests.Output, _session, number, reply);
+    }
 
     public ClientPresence Probe(EntryPosition waiter)
     {

@@ -7,16 +7,16 @@ namespace Redis.Server.Modules.Sharding;
 /// </summary>
 /// <param name="transport">The connection.</param>
 /// <param name="from">The other node's id; <see cref="PeerHandshake.OtherGroup"/> if it is in another group.</param>
+/// <param name="address">The address in its handshake.</param>
 /// <param name="node">This node's services.</param>
-internal sealed class ProxyInlet(Transport transport, int from, ModuleContext node) : IPeerReceiver
+internal sealed class ProxyInlet(Transport transport, int from, string address, ModuleContext node) : IPeerReceiver
 {
     /// <summary>The reply to WAIT and WAITAOF, which only a follower of release 0.2.0 relays.</summary>
     public static readonly byte[] WaitUnsupportedReply =
         "-ERR the leader does not take WAIT from a follower of release 0.2.0: send it to the leader\r\n"u8.ToArray();
 
-    private readonly CrossGroupRequests? _crossGroup =
-        from == PeerHandshake.OtherGroup
-            ? new CrossGroupRequests(node.Commands, () => node.Capacity.RefusesBeforeLog) : null;
+    private readonly CrossGroupRequests? _crossGroup = from != PeerHandshake.OtherGroup ? null
+        : new(node.Engine.Table, ShardState.Of(node.Engine), address, () => node.Capacity.RefusesBeforeLog);
     private readonly SendQueue _output = new(transport, _ => transport.Close());
     private readonly Dictionary<long, ProxiedClient> _clients = [];
     private readonly Dictionary<long, RemoteLogin> _unverifiedLogins = [];
@@ -63,7 +63,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ModuleContext no
         (long session, int version, string user) = ProxyCodec.ReadRequests(frame, _requests);
         if (!_clients.TryGetValue(session, out ProxiedClient? client))
         {
-            client = new ProxiedClient(session, $"{transport.Remote}", _output, node, retries: _crossGroup is not null);
+            client = new ProxiedClient(session, $"{transport.Remote}", _output, node, _crossGroup);
             _clients.Add(session, client);
             node.Clients.AddRelayed(client.Requests);
         }
@@ -77,10 +77,10 @@ internal sealed class ProxyInlet(Transport transport, int from, ModuleContext no
         byte[]? refusal = _unverifiedLogins.Count > 0 ? VerifyLogin(session) : null;
         foreach (ProxiedRequest request in _requests)
         {
-            if (refusal is null)
+            if (refusal is null && client.TryAdmit(request))
                 Stage(client.Requests, request);
             else
-                client.Requests.Stage(RequestKind.Reply, null, refusal);
+                client.Requests.Stage(RequestKind.Reply, null, refusal ?? Refusal.NoCoordinator.Reply);
         }
 
         node.Submitter.Submit(client.Requests);
