@@ -8,9 +8,9 @@ using Redis.Server.Tests.Simulation;
 namespace Redis.Server.Tests.Modules.Sharding;
 
 /// <summary>
-/// Three simulated groups under skewed clocks, partitions, crashes, restores, slot moves and changes of coordinator,
-/// while clients increment counters and users are created and deleted. Once in each run, a group is emptied, removed
-/// and added again.
+/// Three simulated groups under skewed clocks, partitions, crashes, restores, recoveries, slot moves, changes of
+/// coordinator and removals of a group, while clients increment counters and run a <see cref="ShardedWorkload"/>, and
+/// users are created and deleted.
 /// </summary>
 /// <remarks>
 /// The rules: at most one group owns a slot; a counter never goes back, unless a group that held its slot was restored;
@@ -20,12 +20,19 @@ internal sealed class ShardedRun : IDisposable
 {
     private static readonly string[] Keys = ["a", "b", "c", "d"];
     private static readonly int[] Slots = [.. Keys.Select(key => KeySlot.Of(Encoding.ASCII.GetBytes(key)))];
-    private static readonly TimeSpan ClientTimeout = TimeSpan.FromSeconds(6);
     private static readonly TimeSpan LivenessLimit = TimeSpan.FromMinutes(2);
 
     private readonly SimulatedShards _shards;
     private readonly SimulatedCluster _cluster;
-    private readonly byte[][] _snapshots;
+    private readonly ClusterClient _client;
+    private readonly ShardedWorkload _workload;
+    private readonly bool _hasSteadyClocks;
+
+    // Each group's snapshot has all writes that were acknowledged before its time.
+    private readonly (byte[] File, TimeSpan Time)[] _snapshots;
+
+    // The group in which each slot is stable, or -1, and since when.
+    private readonly (int Group, TimeSpan Since)[] _owners = new (int, TimeSpan)[Keys.Length];
 
     // The most advanced table that any node of each group has applied; null while the group is fenced.
     private readonly (long Index, ShardTable? Table)[] _tables = new (long, ShardTable?)[3];
@@ -44,16 +51,23 @@ internal sealed class ShardedRun : IDisposable
     private ShardedRun(int seed, Action<string>? trace)
     {
         _random = new Random(seed);
+        _hasSteadyClocks = _random.Next(2) == 0;
         _shards = SimulatedShards.Start(new ClusterSettings
         {
             Seed = seed,
             Nodes = _random.Next(3) == 0 ? 3 : 1,
-            Options =
-                $"--raft.follower-proxy {(_random.Next(2) == 0 ? "yes" : "no")} --raft.shardgroup-update-interval 2000",
+            Options = $"--raft.follower-proxy {(_random.Next(2) == 0 ? "yes" : "no")} "
+                + $"--raft.shardgroup-update-interval 2000{(_hasSteadyClocks ? "" : " --once-retention 86400")}",
             Trace = trace,
         });
         _cluster = _shards.Cluster;
-        _snapshots = [.. _shards.Groups.Select(group => group.TakeSnapshot()!)];
+        foreach (SimulatedShard group in _shards.Groups.Where(_ => _hasSteadyClocks))
+            SetClocks(group, TimeSpan.FromMinutes(20 * _random.Next(3)));
+
+        _cluster.RunFor(1000);
+        _snapshots = [.. _shards.Groups.Select(group => (group.TakeSnapshot()!, TimeSpan.Zero))];
+        _client = new ClusterClient(_cluster, _random);
+        _workload = new ShardedWorkload(_cluster, Keys, _hasSteadyClocks, what => Count(what));
         _cluster.Stepped += CheckOwners;
     }
 
@@ -76,8 +90,10 @@ internal sealed class ShardedRun : IDisposable
             run._random = new Random(step.Seed);
             int group = run._random.Next(3);
             int other = (group + 1 + run._random.Next(2)) % 3;
-            if (step.RemovesGroup)
+            if (step.Kind == ShardedStepKind.Remove)
                 run.RemoveAndAddAgain(group, other);
+            else if (step.Kind == ShardedStepKind.Move)
+                run.Move(group);
             else
                 run.Disturb(group, other);
 
@@ -88,26 +104,48 @@ internal sealed class ShardedRun : IDisposable
         return run.Counts;
     }
 
-    public void Dispose() => _shards.Dispose();
+    public void Dispose()
+    {
+        _shards.Dispose();
+        _workload.Dispose();
+    }
+
+    private static void SetClocks(SimulatedShard group, TimeSpan skew) =>
+        group.Nodes.ToList().ForEach(node => node.ClockSkew = skew);
+
+    /// <summary>The operator pauses between the steps of a move, so that clients and crashes meet each stage.</summary>
+    private void Move(int to)
+    {
+        int key = _random.Next(Slots.Length);
+        to = _owners[key].Group == to ? (to + 1) % 3 : to;
+        Count("moves", _shards.Reshard([Slots[key]], to, reverts: _random.Next(2) == 0, () =>
+        {
+            _workload.Focus = key;
+            _cluster.RunFor(_random.Next(30));
+            _cluster.Scheduler.After(TimeSpan.FromMilliseconds(100), null, () => _workload.Focus = null);
+            if (_random.Next(60) == 0)
+                After(10, () => CrashLeader(_random.Next(3)));
+
+            return _random.Next(40) == 0;
+        }));
+    }
 
     private void Disturb(int group, int other)
     {
-        switch (_random.Next(14))
+        switch (_random.Next(11))
         {
-            case < 4:
-                Count("moves", _shards.Reshard([Slots[_random.Next(Slots.Length)]], group,
-                    reverts: _random.Next(3) == 0,
-                    () => _random.Next(15) == 0));
+            case 0:
+                TakeSnapshot(group, () => _shards[group].Call("RAFT.DEBUG COMPACT") == "OK");
                 break;
-            case 4:
-                _snapshots[group] = _shards[group].TakeSnapshot() ?? _snapshots[group];
-                break;
-            case 5:
+            case 1:
                 Restore(group);
                 break;
-            case 6:
+            case 2:
                 Restore(group);
                 Restore(other);
+                break;
+            case 3:
+                Recover(group);
                 break;
             default:
                 DisturbPair(group, other);
@@ -124,13 +162,10 @@ internal sealed class ShardedRun : IDisposable
                 Partition(group, other);
                 break;
             case 2:
-                SimulatedNode node = _shards[group].Leader ?? AnyNode;
-                node.Crash();
-                After(4000, node.Start);
+                CrashLeader(group);
                 break;
-            case 3:
-                TimeSpan skew = TimeSpan.FromSeconds(_random.Next(-600, 600));
-                _shards[group].Nodes.ToList().ForEach(one => one.ClockSkew = skew);
+            case 3 when !_hasSteadyClocks:
+                SetClocks(_shards[group], TimeSpan.FromSeconds(_random.Next(-600, 600)));
                 break;
             case 4:
                 Count("handovers", _shards[group].Call($"RAFT.SHARDGROUP HANDOVER {_shards[other].Id}") == "OK");
@@ -145,6 +180,13 @@ internal sealed class ShardedRun : IDisposable
                 _cluster.Network.Heal();
                 break;
         }
+    }
+
+    private void CrashLeader(int group)
+    {
+        SimulatedNode node = _shards[group].Leader ?? AnyNode;
+        node.Crash();
+        After(4000, node.Start);
     }
 
     private void Partition(int group, int other)
@@ -240,30 +282,69 @@ internal sealed class ShardedRun : IDisposable
         }
     }
 
-    private static string? CoordinatorOf(SimulatedNode node) =>
-        node.IsUp ? SimulatedShards.StateOf(node)?.Coordination.Position.Owner : null;
-
     private int GroupOf(SimulatedNode node) => (node.Id - 1) / _shards[0].Nodes.Count;
+
+    /// <summary>Keeps the snapshot that an action has taken at the group's leader.</summary>
+    private bool TakeSnapshot(int group, Func<bool> take)
+    {
+        (TimeSpan time, long index) = (_cluster.Now, _tables[group].Index);
+        if (_shards[group].Leader is not { } leader || !take() || !leader.IsUp
+            || leader.Server.Host.Snapshots.Latest.Last.Index < Math.Max(1, index))
+        {
+            return false;
+        }
+
+        _snapshots[group] = (leader.ReadSnapshot(), time);
+        return true;
+    }
+
+    /// <summary>The group loses all nodes but its leader, whose log becomes a new group.</summary>
+    private void Recover(int group)
+    {
+        if (!MayRestore(group) || _shards[group].Leader is not { } survivor)
+            return;
+
+        _cluster.Trace($"group {group} is recovered from node {survivor.Id}");
+        bool hasSnapshot = TakeSnapshot(group, () =>
+        {
+            _cluster.RunFor(20); // until it has written what the others have acknowledged
+            _shards[group].Stop();
+            survivor.Start();
+            _cluster.RunUntil(() => survivor.IsLoaded);
+            survivor.RecoverAlone();
+            return true;
+        });
+        Count("recoveries", hasSnapshot);
+        Restore(group, isDue: true);
+    }
 
     /// <summary>
     /// If all groups lose their state at once, acknowledged changes are lost, so one always keeps it.
     /// </summary>
-    private void Restore(int group)
+    private bool MayRestore(int group) =>
+        Enumerable.Range(0, 3).Any(other => other != group && _tables[other].Table is not null);
+
+    private void Restore(int group, bool isDue = false)
     {
-        if (Enumerable.Range(0, 3).All(other => other == group || _tables[other].Table is null))
+        if (!isDue && !MayRestore(group))
             return;
 
         _cluster.Trace($"group {group} is restored");
         for (int key = 0; key < Keys.Length; key++)
         {
             if (_tables[group].Table?.PlaceOf(Slots[key]) != SlotPlace.Elsewhere && !IsOwnedByOther(key))
+            {
                 (_counters[key], _losses[key]) = (0, _losses[key] + 1);
+                bool isInSnapshot = _owners[key].Group == group && _owners[key].Since < _snapshots[group].Time;
+                _workload.Lose(key, keptBefore: isInSnapshot ? _snapshots[group].Time : TimeSpan.Zero);
+                _owners[key] = (-1, _cluster.Now);
+            }
         }
 
         _shards[group].Stop();
         _tables[group] = default;
-        _shards.Restore(group, _snapshots[group]);
-        _snapshots[group] = _shards[group].Nodes[0].ReadSnapshot();
+        _shards.Restore(group, _snapshots[group].File);
+        _snapshots[group].File = _shards[group].Nodes[0].ReadSnapshot();
         Count("restores");
 
         bool IsOwnedByOther(int key) => Enumerable.Range(0, 3).Any(
@@ -280,8 +361,14 @@ internal sealed class ShardedRun : IDisposable
             return;
 
         _tables[group] = (node.AppliedIndex, table);
-        foreach (int slot in Slots.Where(slot => _tables.Count(one => one.Table?.PlaceOf(slot) == SlotPlace.Here) > 1))
-            Fail("one owner", $"two groups own slot {slot}");
+        foreach ((int key, int slot) in Slots.Index())
+        {
+            int owner = Array.FindIndex(_tables, one => one.Table?.PlaceOf(slot) == SlotPlace.Here);
+            if (owner != Array.FindLastIndex(_tables, one => one.Table?.PlaceOf(slot) == SlotPlace.Here))
+                Fail("one owner", $"two groups own slot {slot}");
+
+            _owners[key] = _owners[key].Group == owner ? _owners[key] : (owner, _cluster.Now);
+        }
     }
 
     /// <summary>One client for each key, which follows redirects.</summary>
@@ -300,10 +387,9 @@ internal sealed class ShardedRun : IDisposable
                 Count("writes");
             }
 
-            string[] words = replies is [.., { Kind: '-' } error] ? error.AsString.Split(' ') : [];
-            SimulatedNode? named = words is ["MOVED" or "ASK", _, var address]
-                ? _cluster.Nodes.First(one => SimulatedShard.AddressOf(one) == address) : null;
-            After(named is null ? 400 : 20, () => Increment(key, named ?? AnyNode, words is ["ASK", ..]));
+            (SimulatedNode Node, bool IsAsk)? named =
+                replies is [.., { Kind: '-' } error] ? _client.RedirectOf(error) : null;
+            After(named is null ? 800 : 20, () => Increment(key, named?.Node ?? AnyNode, named?.IsAsk == true));
         });
     }
 
@@ -326,13 +412,10 @@ internal sealed class ShardedRun : IDisposable
             return;
         }
 
-        string? coordinator = CoordinatorOf(node);
         Send(node, [line], replies =>
         {
-            // A group that has left the cluster changes only its own users. If it left as the coordinator, it does so
-            // for the changes that the others still relay to it, too: a limit that docs/sharding.md states.
-            bool isAcknowledged = replies is [{ Kind: not '-' }] && !(_isRemovedAlone && _removed is { } left
-                && (GroupOf(node) == left || new[] { coordinator, CoordinatorOf(node) }.Contains(_shards[left].Id)));
+            // A group that has left the cluster changes its own users for its own clients.
+            bool isAcknowledged = replies is [{ Kind: not '-' }] && !(_isRemovedAlone && GroupOf(node) == _removed);
             if (isAcknowledged && action == 0)
                 _users.Add(user);
 
@@ -377,7 +460,8 @@ internal sealed class ShardedRun : IDisposable
         _shards.Groups.ToList().ForEach(group => group.Start());
         _cluster.RunFor(10_000);
         _isEnding = true;
-        _cluster.RunFor(2 * ClientTimeout);
+        _workload.Stop();
+        _cluster.RunFor(ClusterClient.Timeout);
         _shards.Settle();
         if (!_shards.Reshard(Slots, to: 0, reverts: true) && !_shards.Reshard(Slots, to: 0, reverts: true))
             Fail("liveness", "slots cannot be moved");
@@ -401,37 +485,14 @@ internal sealed class ShardedRun : IDisposable
                 Fail("lost write", $"INCR {Keys[key]} returns {reply} after {_counters[key]}");
         }
 
+        _workload.Check(_shards[0]);
         _cluster.RunFor(1); // reports a failure
     }
 
-    /// <summary>Sends commands on a new connection. The callback gets all their replies, or none.</summary>
     private void Send(SimulatedNode node, string[] lines, Action<List<Reply>> onDone)
     {
-        if (_isEnding)
-            return;
-
-        SimulatedClient client = node.Connect();
-        List<Reply> replies = [];
-        bool isDone = false;
-        client.Ended = Finish;
-        client.Received = reply =>
-        {
-            replies.Add(reply);
-            if (replies.Count == lines.Length)
-                Finish();
-        };
-        client.Send(lines);
-        _cluster.Scheduler.After(client.IsClosed ? TimeSpan.Zero : ClientTimeout, null, Finish);
-
-        void Finish()
-        {
-            if (isDone)
-                return;
-
-            isDone = true;
-            client.Dispose();
-            onDone(replies.Count == lines.Length ? replies : []);
-        }
+        if (!_isEnding)
+            _client.Send(node, [.. lines.Select(Request.Parse)], onDone);
     }
 
     private void After(int maxMilliseconds, Action action) =>

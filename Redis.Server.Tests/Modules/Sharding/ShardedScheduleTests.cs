@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using FsCheck;
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
 using Redis.Server.Tests.Simulation;
@@ -6,25 +7,22 @@ using Redis.Server.Tests.Simulation;
 namespace Redis.Server.Tests.Modules.Sharding;
 
 /// <summary>Generated faults on three simulated groups (<see cref="ShardedRun"/>).</summary>
-[Category("Long")]
 internal sealed class ShardedScheduleTests
 {
     private const int Seeds = 9;
 
     [Test]
     [Category(ScheduleProperty.Category)]
-    public void GeneratedSchedulesBreakNoRule()
-    {
-        ScheduleProperty<ShardedSchedule> property =
-            new(ShardedSchedule.Arbitrary, schedule => FailureOf(schedule), "replay-groups")
-            {
-                ShrinkRuns = 40,
-                RuleOf = failure => ((SimulationException)failure).Rule,
-            };
-        property.Check(TestScale.Of(3));
-    }
+    public void ShortSchedulesBreakNoRule() => PropertyOf(ShardedSchedule.Short).Check(2, part: 1);
 
     [Test]
+    [Category("Long")]
+    [Category(ScheduleProperty.Category)]
+    public void GeneratedSchedulesBreakNoRule() => PropertyOf(ShardedSchedule.Arbitrary).Check(TestScale.Of(3));
+
+    [Test]
+    [Category("Long")]
+    [Category("Nightly")]
     public void TheFirstSeeds_BreakNoRule_AndReachEveryKindOfStep()
     {
         Dictionary<string, int> counts =
@@ -32,7 +30,8 @@ internal sealed class ShardedScheduleTests
 
         Assert.That(counts.Keys, Is.EquivalentTo([
             "writes", "revocations", "moves", "restores", "handovers", "takeovers", "removals",
-            "removals of the coordinator", "removals that the group is told of", "returns with a deleted user"]));
+            "removals of the coordinator", "removals that the group is told of", "returns with a deleted user",
+            "recoveries", "replies", "retries", "jobs", "times to live", "keys kept by a restore"]));
         Assert.That(counts["removals"], Is.EqualTo(Seeds));
         Assert.That(counts.Values, Is.All.Positive);
     }
@@ -76,6 +75,13 @@ internal sealed class ShardedScheduleTests
             return exception;
         }
     }
+
+    private static ScheduleProperty<ShardedSchedule> PropertyOf(Arbitrary<ShardedSchedule> schedules) =>
+        new(schedules, schedule => FailureOf(schedule), "replay-groups")
+        {
+            ShrinkRuns = 40,
+            RuleOf = failure => ((SimulationException)failure).Rule,
+        };
 
     private static Dictionary<string, int> Sum(IEnumerable<Dictionary<string, int>> runs) => runs.SelectMany(run => run)
         .GroupBy(pair => pair.Key).ToDictionary(group => group.Key, group => group.Sum(pair => pair.Value));
