@@ -40,6 +40,7 @@ internal sealed class LogSyncer : IDisposable
     private bool _isMarked; // whether a mark record (see MarkIdle) follows the last change to the log
     private long _presenceChecked;
     private long _segmentStarted;
+    private long _nextFilled; // how much of the next segment has been requested to be filled
     private long _writtenBytes;
     private int _unsynced; // bytes written since the last sync
     private int _isPreparing;
@@ -334,6 +335,7 @@ internal sealed class LogSyncer : IDisposable
         Invariant.Check(_synced == _written, "only one segment has unsynced bytes");
         _segment = _segments.GetOrCreate(position.Segment);
         _segmentStarted = Platform.Timestamp;
+        _nextFilled = 0;
         _written = position;
     }
 
@@ -378,7 +380,10 @@ internal sealed class LogSyncer : IDisposable
     // call.
     private void Remove(uint below) => InBackground(() => _segments.RemoveBelow(below));
 
-    /// <summary>Creates the next segment in advance, so that no write has to wait for it.</summary>
+    /// <summary>
+    /// Creates the next segment in advance, so that no write has to wait for it. It is filled in step with the middle
+    /// half of this one, because filling it at once would slow all syncs for as long as that takes.
+    /// </summary>
     private void PrepareNextSegment()
     {
         if (_segment is null || _written.Offset < _options.BytesOf(_segment.Sequence) / 4)
@@ -388,15 +393,25 @@ internal sealed class LogSyncer : IDisposable
         // Preallocating with zeros shortens syncs but doubles the bytes written, so skip it at high write rates.
         bool preallocate =
             _written.Offset <= _options.MaxFillRate * Platform.ElapsedSince(_segmentStarted).TotalSeconds;
-        if (_segments.Find(next) is null && Interlocked.Exchange(ref _isPreparing, 1) == 0)
-            Prepare(next, preallocate);
+        double share = (2.0 * _written.Offset / _options.BytesOf(_segment.Sequence)) - 0.5;
+        long due = ((long)(share * _options.BytesOf(next) / SegmentFile.FillChunk) + 1) * SegmentFile.FillChunk;
+        bool completes = !preallocate || due >= _options.BytesOf(next);
+        if ((completes || due > _nextFilled) && _segments.Find(next) is null
+            && Interlocked.Exchange(ref _isPreparing, 1) == 0)
+        {
+            _nextFilled = due;
+            Prepare(next, preallocate, completes ? null : due);
+        }
     }
 
-    private void Prepare(uint next, bool preallocate) => InBackground(() =>
+    private void Prepare(uint next, bool preallocate, long? part) => InBackground(() =>
     {
         try
         {
-            _segments.Prepare(next, preallocate);
+            if (part is { } length)
+                _segments.Fill(next, length);
+            else
+                _segments.Prepare(next, preallocate);
         }
         finally
         {

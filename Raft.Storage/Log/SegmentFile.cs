@@ -27,6 +27,9 @@ internal sealed class SegmentFile : IDisposable
 {
     public const int HeaderSize = 4096;
 
+    /// <summary>The zeros that are written and synced at once.</summary>
+    public const int FillChunk = 256 * 1024;
+
     /// <summary>File name suffix of a segment that is being created.</summary>
     public const string UnfinishedSuffix = ".tmp";
 
@@ -37,10 +40,11 @@ internal sealed class SegmentFile : IDisposable
     // cluster id, 52 salt, 60 CRC-32C of the preceding bytes.
     private const int UsedHeaderSize = 64;
     private const int SaltAt = 52;
-    private const int FillChunk = 1024 * 1024;
     private const ulong Magic = 0x0047_4F4C_5446_4152; // "RAFTLOG"
     private const uint UnsaltedVersion = 1;
     private const uint SaltedVersion = 2;
+
+    private static readonly byte[] Zeros = new byte[FillChunk];
 
     private SegmentFile(uint sequence, uint salt, IDiskFile file)
     {
@@ -88,15 +92,9 @@ internal sealed class SegmentFile : IDisposable
     /// <param name="preallocate">Whether to preallocate the full size with zeros.</param>
     public static SegmentFile Create(DataDirectory directory, RaftLogOptions options, uint sequence, bool preallocate)
     {
-        string path = directory.PathOf(NameOf(options.FileName, sequence));
-        string temporary = path + UnfinishedSuffix;
-        using (IDiskFile file = directory.Disk.Open(temporary, DiskOpen.Create))
-        {
-            FillWithZeros(file, preallocate ? options.BytesOf(sequence) : HeaderSize);
-            WriteHeader(file, options, sequence, salt: 0);
-        }
-
-        return RenameAndOpen(directory, temporary, path, sequence, salt: 0);
+        using Unfinished file = new(directory, options, sequence);
+        file.FillTo(preallocate ? options.BytesOf(sequence) : HeaderSize);
+        return file.Finish();
     }
 
     /// <summary>
@@ -210,14 +208,35 @@ internal sealed class SegmentFile : IDisposable
         file.Sync();
     }
 
-    private static void FillWithZeros(IDiskFile file, long length)
+    /// <summary>A segment under its temporary name, which is being filled with zeros.</summary>
+    internal sealed class Unfinished(DataDirectory directory, RaftLogOptions options, uint sequence) : IDisposable
     {
-        byte[] zeros = new byte[Math.Min(FillChunk, length)];
-        for (long offset = 0; offset < length; offset += zeros.Length)
+        private readonly string _path = directory.PathOf(NameOf(options.FileName, sequence));
+        private IDiskFile? _file;
+        private long _filled;
+
+        public void FillTo(long length)
         {
-            file.Write(zeros.AsSpan(0, (int)Math.Min(zeros.Length, length - offset)), offset);
-            file.Sync(); // in pieces, so that the log's own fdatasync never queues behind the whole file
+            _file ??= directory.Disk.Open(_path + UnfinishedSuffix, DiskOpen.Create);
+            while (_filled < length)
+            {
+                int count = (int)Math.Min(FillChunk, length - _filled);
+                _file.Write(Zeros.AsSpan(0, count), _filled);
+                _file.Sync(); // in pieces, so that the log's own fdatasync never queues behind the whole file
+                _filled += count;
+            }
         }
+
+        /// <summary>Makes the file a segment, however far it is filled.</summary>
+        public SegmentFile Finish()
+        {
+            FillTo(HeaderSize);
+            WriteHeader(_file!, options, sequence, salt: 0);
+            Dispose();
+            return RenameAndOpen(directory, _path + UnfinishedSuffix, _path, sequence, salt: 0);
+        }
+
+        public void Dispose() => Interlocked.Exchange(ref _file, null)?.Dispose();
     }
 }
 

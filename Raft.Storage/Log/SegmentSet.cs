@@ -28,6 +28,7 @@ internal sealed class SegmentSet : IDisposable
     private readonly Queue<string> _spares = new();
     private volatile SegmentFile[] _damaged = [];
     private volatile int _spareCount;
+    private SegmentFile.Unfinished? _next; // the segment after the newest, while it is being filled
     private bool _hasUnsyncedSpares;
     private bool _isDisposed;
 
@@ -94,6 +95,28 @@ internal sealed class SegmentSet : IDisposable
         }
     }
 
+    /// <summary>Fills the first bytes of a segment that will be created, unless a spare file is ready for it.</summary>
+    public void Fill(uint sequence, long length)
+    {
+        lock (_creation)
+        {
+            if (_isDisposed || sequence != Newest + 1 || _freeSpace.IsLow || (_next is null && _spares.Count > 0))
+                return;
+
+            try
+            {
+                (_next ??= new SegmentFile.Unfinished(_directory, _options, sequence)).FillTo(length);
+                _freeSpace.Refresh();
+            }
+            catch
+            {
+                // After a failed sync the file's content is unknown, so it is begun again.
+                Interlocked.Exchange(ref _next, null)?.Dispose();
+                throw;
+            }
+        }
+    }
+
     /// <summary>Removes the segments below a sequence number, oldest first, so that a crash leaves no gap.</summary>
     /// <remarks>
     /// Freeing gigabytes takes seconds. A sync that waited that long, for the disk or for its next segment, would make
@@ -132,6 +155,7 @@ internal sealed class SegmentSet : IDisposable
         lock (_creation)
         {
             _isDisposed = true;
+            _next?.Dispose();
             lock (_gate)
             {
                 foreach (SegmentFile segment in _segments.Values)
@@ -152,14 +176,17 @@ internal sealed class SegmentSet : IDisposable
             Invariant.Check(sequence == Newest + 1, "segments are created in order, and no number is used twice");
             SyncSpares(); // a removal may have failed halfway
             SegmentFile created;
-            if (_spares.TryDequeue(out string? spare))
+            if (_next is null && _spares.TryDequeue(out string? spare))
             {
                 _spareCount = _spares.Count;
                 created = SegmentFile.Reuse(_directory, _options, sequence, spare);
             }
             else
             {
-                created = SegmentFile.Create(_directory, _options, sequence, preallocate && !_freeSpace.IsLow);
+                using SegmentFile.Unfinished file = _next ?? new(_directory, _options, sequence);
+                _next = null;
+                file.FillTo(preallocate && !_freeSpace.IsLow ? _options.BytesOf(sequence) : 0);
+                created = file.Finish();
                 _freeSpace.Refresh();
             }
 

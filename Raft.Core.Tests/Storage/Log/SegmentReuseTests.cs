@@ -9,6 +9,37 @@ namespace Raft.Core.Tests.Storage.Log;
 [TestFixture]
 internal sealed class SegmentReuseTests
 {
+    [Test]
+    public void ANewSegment_IsFilledInStepWithTheLog([Values] bool restarts)
+    {
+        const int size = 2 * 1024 * 1024;
+        FaultyDisk disk = new();
+        RaftLogOptions options = StorageNode.Options with { SegmentBytes = size };
+        RaftLog log = RaftLog.Open(DataDirectory.Open("/data", disk), options);
+        long filled = 0;
+        for (int index = 1; index <= 40; index++)
+        {
+            log.Append(StorageNode.Entry(new EntryId(1, index), 60_000));
+            log.Syncer.SyncOnce();
+            long now = disk.Paths.Where(path => path.Contains("log.0000000002", StringComparison.Ordinal))
+                .Sum(path => disk[path].Length);
+            Assert.That(now - filled, Is.AtMost(restarts && index == 21 ? size : 256 * 1024));
+            Assert.That(now, index < 30 ? Is.AtMost(size) : Is.EqualTo(size));
+            filled = now;
+            if (restarts && index == 20)
+            {
+                Assert.That(filled, Is.InRange(1, size - 1));
+                disk.Crash(CrashKind.Torn, new Random(1));
+                log = RaftLog.Open(DataDirectory.Open("/data", disk), options);
+            }
+        }
+
+        log.Dispose();
+        disk.Restart();
+        using RaftLog reopened = RaftLog.Open(DataDirectory.Open("/data", disk), options);
+        Assert.That(reopened.Last.Index, Is.EqualTo(40));
+    }
+
     private static readonly Operation[] ThreeFilesAreFreed =
     [
         new(Verb.Append, 11, 1500), new(Verb.Sync), new(Verb.Snapshot, 0), new(Verb.Sync),
