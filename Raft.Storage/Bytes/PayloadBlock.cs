@@ -11,7 +11,8 @@ namespace Raft.Storage;
 /// reference for each queued message. Releasing the last reference returns the block to the pool.
 /// </summary>
 /// <remarks>
-/// One thread fills a block; any thread may retain and release it.
+/// One thread fills a block; any thread may retain and release it. Only the bytes are reused, and never this object, so
+/// memory that outlives its references throws instead of showing other payloads.
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class PayloadBlock : MemoryManager<byte>
@@ -23,13 +24,14 @@ public sealed class PayloadBlock : MemoryManager<byte>
     // the steady state the log releases blocks as fast as it takes them.
     private const int MaxPooled = 32;
 
-    private static readonly ConcurrentQueue<PayloadBlock> Pool = new();
+    private static readonly ConcurrentQueue<byte[]> Pool = new();
 
     private readonly byte[] _bytes;
     private int _length;
-    private int _references;
+    private int _references = 1;
 
-    private PayloadBlock(byte[] bytes) => _bytes = bytes;
+    /// <summary>Creates a block with one reference, which owns the array.</summary>
+    internal PayloadBlock(byte[] bytes) => _bytes = bytes;
 
     /// <summary>The block's size in bytes.</summary>
     public int Capacity => _bytes.Length;
@@ -39,16 +41,9 @@ public sealed class PayloadBlock : MemoryManager<byte>
 
     /// <summary>Returns an empty block with one reference, which the caller owns.</summary>
     /// <param name="capacity">The minimum size. A block is never smaller than <see cref="StandardCapacity"/>.</param>
-    public static PayloadBlock Rent(int capacity = StandardCapacity)
-    {
-        if (capacity > StandardCapacity || !Pool.TryDequeue(out PayloadBlock? block))
-            block = new PayloadBlock(GC.AllocateUninitializedArray<byte>(Math.Max(capacity, StandardCapacity)));
-
-        Invariant.Check(block._references <= 0, "a pooled block has no references");
-        block._length = 0;
-        Volatile.Write(ref block._references, 1);
-        return block;
-    }
+    public static PayloadBlock Rent(int capacity = StandardCapacity) => new(
+        capacity <= StandardCapacity && Pool.TryDequeue(out byte[]? idle)
+            ? idle : GC.AllocateUninitializedArray<byte>(Math.Max(capacity, StandardCapacity)));
 
     /// <summary>Adds a reference to the block that backs the memory. Does nothing for other memory.</summary>
     public static void Retain(ReadOnlyMemory<byte> memory)
@@ -76,7 +71,7 @@ public sealed class PayloadBlock : MemoryManager<byte>
         if (left == 0)
         {
             if (_bytes.Length == StandardCapacity && Pool.Count < MaxPooled)
-                Pool.Enqueue(this);
+                Pool.Enqueue(_bytes);
         }
         else if (left < 0)
         {

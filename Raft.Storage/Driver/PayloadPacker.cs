@@ -11,7 +11,8 @@ namespace Raft.Storage.Driver;
 /// Whether to copy into pooled blocks. If false, each payload gets its own array, which a state machine may keep
 /// indefinitely.
 /// </param>
-internal sealed class PayloadPacker(bool isPooled)
+/// <param name="isolates">See <see cref="ReplicaOptions.IsolatesPayloads"/>.</param>
+internal sealed class PayloadPacker(bool isPooled, bool isolates = false)
 {
     private readonly List<PayloadBlock> _full = [];
     private PayloadBlock? _block;
@@ -47,7 +48,7 @@ internal sealed class PayloadPacker(bool isPooled)
             if (_block is not null)
                 _full.Add(_block);
 
-            _block = PayloadBlock.Rent(length);
+            _block = isolates ? new PayloadBlock(new byte[length]) : PayloadBlock.Rent(length);
         }
 
         return _block;

@@ -67,7 +67,7 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
         ISnapshotFormat format, IPeerLinks links)
         : base(options, host, loop, format)
     {
-        _packer = new PayloadPacker(options.PoolsPayloads);
+        _packer = new PayloadPacker(options.PoolsPayloads, options.IsolatesPayloads);
         Driver = new RaftDriver<TWaiter>(host, admission ?? new DiskAdmission(Disk), new DriverParts(
             this, links, new StatusExchange(Clocks, Disk, Rotation), _packer, options.ProposalHeader,
             options.TimeProvider, options.Tracing, options.Logger));

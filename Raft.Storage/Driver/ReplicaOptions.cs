@@ -53,6 +53,9 @@ public sealed record ReplicaOptions
     /// </summary>
     internal Func<long, long>? SnapshotInterval { get; init; }
 
+    /// <summary>For a simulator: gives each pooled payload its own block, so that a late use throws.</summary>
+    internal bool IsolatesPayloads { get; init; }
+
     /// <summary>The pause between the snapshots of two members.</summary>
     internal TimeSpan SnapshotSpacing { get; init; }
 

@@ -16,7 +16,7 @@ internal sealed class CallFailures<TResult>(
         { MayBeApplied: true } => OutcomeUnknown("The entry"),
         { Reason: ProposeResult.NoRoom } => new RaftUnavailableException(
             "The cluster's disks are nearly full: nothing was done. Free some space; reads continue.", null),
-        { Reason: ProposeResult.TooLarge } => TooLarge(request.Entry),
+        { Reason: ProposeResult.TooLarge } => TooLarge(request.Entry.Span),
         { Reason: ProposeResult.Overloaded } => Unavailable("the backlog of uncommitted entries did not shrink"),
         _ => Unavailable("no leader accepted the entry"),
     };

@@ -39,7 +39,7 @@ internal sealed class ClusterProtocol(int offered, INodeNetwork network, ILogger
 
     /// <summary>
     /// Whether all members understand escaped payloads. A payload is escaped if its first bytes could be mistaken for
-    /// an entry header (<see cref="TokenEntry.Escape"/>).
+    /// an entry header (<see cref="TokenEntry.NoToken"/>).
     /// </summary>
     public bool AllowsEscapes => _required >= NodeCodec.EscapesVersion;
 

@@ -15,6 +15,13 @@ namespace Raft.Storage;
 public interface IStateMachine<TResult>
 {
     /// <summary>
+    /// Whether an entry's payload is used after <see cref="Apply"/> has returned, by the state or by a result. Return
+    /// false if it is not: the node then reuses the memory instead of allocating it, and a payload that was kept all
+    /// the same eventually throws <see cref="ObjectDisposedException"/>. Read once, when the node is created.
+    /// </summary>
+    bool KeepsPayloads => true;
+
+    /// <summary>
     /// Applies a committed entry. It must be deterministic: use only the state and the entry, with the entry's time as
     /// the clock and its id as a random seed.
     /// </summary>

@@ -16,12 +16,18 @@ internal sealed class NodeMember
 {
     private const int FirstSegmentBytes = 256 * 1024;
 
+    // A larger entry would leave much of a block unused.
+    private const int MaxCopiedBytes = PayloadBlock.StandardCapacity / 4;
+
     // A forwarded entry starts with a header that holds its proposal id. The header begins with these 16 bytes, which a
     // payload is very unlikely to begin with by chance.
     private static readonly byte[] ProposalHeaderPrefix =
         [0x9C, 0x52, 0x46, 0x4E, 0x41, 0x4D, 0x45, 0x31, 0xE7, 0x05, 0xB8, 0x6A, 0xC3, 0x11, 0x7D, 0xF4];
 
+    private static readonly ProposalHeader Header = new(ProposalHeaderPrefix);
+
     private readonly RaftNodeOptions _options;
+    private readonly bool _poolsPayloads;
     private readonly ILogger _logger;
     private readonly RaftDriver<Request> _driver;
     private readonly ApplyLoop<StateMachineWork> _loop;
@@ -40,13 +46,15 @@ internal sealed class NodeMember
     /// <param name="snapshots">Writes and reads its snapshots.</param>
     /// <param name="logger">Receives messages for the operator.</param>
     /// <param name="digests">Computes the hashes of its state that members compare.</param>
+    /// <param name="poolsPayloads">The opposite of <see cref="IStateMachine{TResult}.KeepsPayloads"/>.</param>
     public NodeMember(
         RaftNodeOptions options, Func<INodeHost, RaftTracing, INodeNetwork> connect, ApplyLoop<StateMachineWork> loop,
-        ISnapshotFormat snapshots, ILogger logger, IDigestSource? digests = null)
+        ISnapshotFormat snapshots, ILogger logger, IDigestSource? digests = null, bool poolsPayloads = false)
     {
         _options = options;
         _logger = logger;
         _loop = loop;
+        _poolsPayloads = poolsPayloads;
 
         // Half of the timeout is left for the transfer itself.
         Leadership = new LeadershipSignal(new LeaderWork(options.Timeout / 2, logger));
@@ -55,7 +63,9 @@ internal sealed class NodeMember
         _network = connect(this, tracing);
         ReplicaOptions settings = new()
         {
-            ProposalHeader = new ProposalHeader(ProposalHeaderPrefix),
+            ProposalHeader = Header,
+            PoolsPayloads = poolsPayloads,
+            IsolatesPayloads = !options.HasThreads,
             ConfigureLog = log => (options.ConfigureLog?.Invoke(log) ?? log) with
             {
                 SharesThreads = true,
@@ -90,7 +100,7 @@ internal sealed class NodeMember
 
     /// <summary>
     /// Whether escaped payloads must be rejected. A payload that happens to begin like an idempotency token header is
-    /// escaped with an extra header (<see cref="TokenEntry.Escape"/>), which members with an older protocol do not
+    /// escaped with an extra header (<see cref="TokenEntry.NoToken"/>), which members with an older protocol do not
     /// understand.
     /// </summary>
     public bool ForbidsEscapes => IsUpgradeBlocked(NodeCodec.EscapesVersion);
@@ -198,13 +208,16 @@ internal sealed class NodeMember
     /// the cluster's protocol does not allow yet.
     /// </summary>
     /// <param name="server">The server that the callback was given.</param>
-    /// <param name="payload">The entry. The caller must not modify it afterwards.</param>
+    /// <param name="payload">The entry. Unless the node <see cref="Copies"/> it, it must never change.</param>
     /// <param name="request">The request to complete with the result.</param>
-    public ProposeResult Propose(RaftServer server, byte[] payload, Request request) =>
-        TokenEntry.PayloadLength(payload) > _options.Raft.MaxEntryBytes ? ProposeResult.TooLarge
+    public ProposeResult Propose(RaftServer server, ReadOnlyMemory<byte> payload, Request request) =>
+        TokenEntry.PayloadLength(payload.Span) > _options.Raft.MaxEntryBytes ? ProposeResult.TooLarge
         : server.NeedsSnapshot ? ProposeResult.NotLeader // if the snapshot covered the entry, its result would be lost
         : Protocol.Required >= NodeCodec.Version ? AppendOrForward(server, payload, request)
         : ProposeDuringUpgrade(server, payload, request);
+
+    /// <summary>Whether <see cref="Propose"/> copies such an entry, so that its buffer can be reused.</summary>
+    public bool Copies(int length) => _poolsPayloads && length <= MaxCopiedBytes;
 
     /// <summary>Whether a member is known to keep the cluster below a protocol version.</summary>
     public bool IsUpgradeBlocked(int version) => Protocol.Required < version && Inspect(
@@ -273,6 +286,7 @@ internal sealed class NodeMember
 
     void IReplicaHost<Request>.OnCommitted(in LogEntry entry, ProposalId id, in Request waiter)
     {
+        PayloadBlock.Retain(entry.Payload); // a snapshot may remove the entry from the log before it is applied
         _loop.Enqueue(new StateMachineWork(entry, id, waiter));
         if (entry.Type == EntryType.Configuration)
             _network.DisconnectRemoved(ClusterConfiguration.Decode(entry.Payload.Span));
@@ -397,16 +411,16 @@ internal sealed class NodeMember
     /// Proposes an entry that may be too new for the cluster. It waits only for an upgrade that is imminent, because
     /// later proposals wait with it. Otherwise it is converted, or refused.
     /// </summary>
-    private ProposeResult ProposeDuringUpgrade(RaftServer server, byte[] entry, Request request)
+    private ProposeResult ProposeDuringUpgrade(RaftServer server, ReadOnlyMemory<byte> entry, Request request)
     {
-        int header = entry.Length - TokenEntry.PayloadLength(entry);
-        if (!_protocol.AllowsEscapes && TokenEntry.IsEscaped(entry))
+        int header = entry.Length - TokenEntry.PayloadLength(entry.Span);
+        if (!_protocol.AllowsEscapes && TokenEntry.IsEscaped(entry.Span))
             return ProposeResult.NotLeader;
 
-        if (Entries?.ProtocolOf(entry.AsSpan(header)) > Protocol.Required)
+        if (Entries?.ProtocolOf(entry.Span[header..]) > Protocol.Required)
             _protocol.Update(server, IsBootstrapping);
 
-        if (Entries is null || Entries.ProtocolOf(entry.AsSpan(header)) <= Protocol.Required)
+        if (Entries is null || Entries.ProtocolOf(entry.Span[header..]) <= Protocol.Required)
             return AppendOrForward(server, entry, request);
 
         if (IsUpgradeImminent(server))
@@ -415,7 +429,7 @@ internal sealed class NodeMember
         try
         {
             request.Entry =
-                [.. entry.AsSpan(0, header), .. Entries.Downgrade(entry.AsMemory(header), Protocol.Required)];
+                (byte[])[.. entry.Span[..header], .. Entries.Downgrade(entry[header..], Protocol.Required)];
         }
         catch (SerializationException exception)
         {
@@ -426,15 +440,16 @@ internal sealed class NodeMember
         return Propose(server, request.Entry, request);
     }
 
-    private ProposeResult AppendOrForward(RaftServer server, byte[] payload, Request request)
+    private ProposeResult AppendOrForward(RaftServer server, ReadOnlyMemory<byte> payload, Request request)
     {
         // To preserve the order, a proposal must not overtake earlier ones that are still being forwarded.
         bool mustQueueAfterForwarded = _driver.Forwarding.HasProposals;
-        if (!mustQueueAfterForwarded)
+        if (!mustQueueAfterForwarded && server.Role == RaftRole.Leader)
         {
             // If a payload happens to begin like a proposal id header, the driver would strip those bytes. The driver
             // strips only one header per entry, so a real header in front protects the payload.
-            byte[] entry = payload.AsSpan().StartsWith(ProposalHeaderPrefix) ? _driver.WithHeader(payload) : payload;
+            ReadOnlyMemory<byte> entry = payload.Span.StartsWith(ProposalHeaderPrefix) ? WithHeader(payload.Span)
+                : Copies(payload.Length) ? Copy(payload.Span, headerSize: 0) : payload;
             ProposeResult result = Append(server, entry, out EntryId id);
             if (result == ProposeResult.Accepted)
             {
@@ -453,8 +468,24 @@ internal sealed class NodeMember
         if (!mustQueueAfterForwarded && RaftSteps.IsQuiescent(server))
             Replica.RequestRead(new ReadRequest<bool>(static () => true));
 
-        Replica.Forward(_driver.WithHeader(payload), request);
+        Replica.Forward(WithHeader(payload.Span), request);
         return ProposeResult.Accepted;
+    }
+
+    private Memory<byte> WithHeader(ReadOnlySpan<byte> payload)
+    {
+        Memory<byte> entry = Copy(payload, Header.Size);
+        Header.Write(entry.Span, Replica.Session);
+        return entry;
+    }
+
+    private Memory<byte> Copy(ReadOnlySpan<byte> payload, int headerSize)
+    {
+        int length = headerSize + payload.Length;
+        Memory<byte> entry =
+            Copies(payload.Length) ? Replica.AllocatePayload(length) : GC.AllocateUninitializedArray<byte>(length);
+        payload.CopyTo(entry.Span[headerSize..]);
+        return entry;
     }
 
     /// <summary>

@@ -117,7 +117,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             options, _logger);
         _member = new NodeMember(
             options, (host, tracing) => _network = new NodeNetwork(options, host, tracing, _logger), _loop,
-            _loop.Snapshots, _logger, digests);
+            _loop.Snapshots, _logger, digests, poolsPayloads: !_stateMachine.KeepsPayloads);
         _member.Entries = _typed;
         _member.Replica.Housekeeping += _loop.Watchdog.Check;
         _member.Replica.Driver.Forwarding.OnCovered = _loop.OnCovered;
@@ -125,7 +125,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _drain = new CallDrain(_member, _requests, options.Timeout);
         _membership = new NodeMembership(
             options, _member, _network, EnterCluster,
-            () => _requests.ReadAsync(new ReadRequest<bool>(static () => true), CancellationToken.None), _logger);
+            () => _requests.ReadAsync(static _ => true, 0, isLocal: false, CancellationToken.None).AsTask(), _logger);
         _stopping = _stop.Token;
         _failures = new(options, _member, _membership.Cluster, _loop, () => _isDisposed != 0);
         _calls = new(this, options, _member, _membership.Cluster, _requests, _drain, _failures, _stopping);
@@ -234,7 +234,17 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <exception cref="RaftUnavailableException">No majority confirmed the read within
     /// <see cref="RaftNodeOptions.Timeout"/>, or this node has stopped.</exception>
     public Task<T> ReadAsync<T>(Func<T> read, CancellationToken cancellationToken = default) =>
-        _meter.IsObserved ? MeasureReadAsync(read, cancellationToken) : QueueReadAsync(read, false, cancellationToken);
+        ReadValueAsync(Invoker(read), read, cancellationToken).AsTask();
+
+    /// <summary>Like <see cref="ReadAsync"/>, but allocates nothing. Await the result only once.</summary>
+    /// <param name="read">As in <see cref="ReadAsync"/>.</param>
+    /// <param name="argument">Passed to the function, which so needs no closure.</param>
+    /// <param name="cancellationToken">Cancels the wait.</param>
+    /// <inheritdoc cref="ReadAsync" path="/exception"/>
+    public ValueTask<T> ReadValueAsync<TArgument, T>(
+        Func<TArgument, T> read, TArgument argument, CancellationToken cancellationToken = default) => _meter.IsObserved
+            ? MeasureReadAsync(read, argument, cancellationToken)
+            : QueueReadAsync(read, argument, isLocal: false, cancellationToken);
 
     /// <summary>
     /// Reads this node's state machine without contacting the others, so the result may be stale. After a restart, the
@@ -245,7 +255,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <exception cref="RaftUnavailableException">This node has stopped, or has not recovered its state within
     /// <see cref="RaftNodeOptions.Timeout"/>.</exception>
     public Task<T> ReadLocalAsync<T>(Func<T> read, CancellationToken cancellationToken = default) =>
-        QueueReadAsync(read, isLocal: true, cancellationToken);
+        QueueReadAsync(Invoker(read), read, isLocal: true, cancellationToken).AsTask();
 
     /// <summary>
     /// Streams every entry that this node applies from now on, in order. If it is called within the function passed to
@@ -551,20 +561,20 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         return result;
     }
 
-    private async Task<T> MeasureReadAsync<T>(Func<T> read, CancellationToken cancellation)
+    private async ValueTask<T> MeasureReadAsync<TArgument, T>(
+        Func<TArgument, T> read, TArgument argument, CancellationToken cancellation)
     {
         using NodeMeter.Call call = _meter.Begin("read");
-        T result = await QueueReadAsync(read, isLocal: false, cancellation).ConfigureAwait(false);
+        T result = await QueueReadAsync(read, argument, isLocal: false, cancellation).ConfigureAwait(false);
         call.Succeeded();
         return result;
     }
 
     private Task<TResult> QueueProposalAsync(ReadOnlyMemory<byte> payload, Guid? token, CancellationToken cancellation)
     {
-        byte[] entry;
         try
         {
-            entry = Encode(payload.Span, token);
+            token = HeaderFor(payload.Span, token);
             EnsureHasState();
         }
         catch (Exception exception)
@@ -574,10 +584,13 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
         return cancellation.IsCancellationRequested
             ? Task.FromCanceled<TResult>(cancellation)
-            : _requests.ProposeAsync<TResult>(entry, token is not null, cancellation);
+            : _requests.ProposeAsync<TResult>(payload.Span, token, cancellation);
     }
 
-    private Task<T> QueueReadAsync<T>(Func<T> read, bool isLocal, CancellationToken cancellation)
+    private static Func<Func<T>, T> Invoker<T>(Func<T>? read) => read is null ? null! : static function => function();
+
+    private ValueTask<T> QueueReadAsync<TArgument, T>(
+        Func<TArgument, T> read, TArgument argument, bool isLocal, CancellationToken cancellation)
     {
         try
         {
@@ -586,12 +599,12 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         }
         catch (Exception exception)
         {
-            return Task.FromException<T>(exception);
+            return ValueTask.FromException<T>(exception);
         }
 
         return cancellation.IsCancellationRequested
-            ? Task.FromCanceled<T>(cancellation)
-            : _requests.ReadAsync(new ReadRequest<T>(read) { IsLocal = isLocal }, cancellation);
+            ? ValueTask.FromCanceled<T>(cancellation)
+            : _requests.ReadAsync(read, argument, isLocal, cancellation);
     }
 
     private bool TryReadLocally(Request read)
@@ -604,23 +617,22 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     }
 
     /// <summary>
-    /// Copies a payload, and prefixes the header with the idempotency token if there is one. A payload without a token
-    /// that happens to begin like such a header is escaped.
+    /// Checks a proposal, and returns the token for its header; null if it needs none. A payload without a token that
+    /// happens to begin like a header is escaped.
     /// </summary>
-    private byte[] Encode(ReadOnlySpan<byte> payload, Guid? token)
+    private Guid? HeaderFor(ReadOnlySpan<byte> payload, Guid? token)
     {
         if (payload.Length > _options.Raft.MaxEntryBytes)
             throw _failures.TooLarge(payload);
 
         if (token is not { } given)
         {
-            byte[] entry = TokenEntry.Escape(payload);
-            return entry.Length > payload.Length && _member.ForbidsEscapes
+            return !TokenEntry.NeedsEscape(payload) ? null : _member.ForbidsEscapes
                 ? throw new ArgumentException(
                     "The payload begins with the marker of a token header, which release 0.2.0 would remove. It is "
                     + $"accepted once all members are upgraded and {nameof(RaftNodeOptions.AllowDowngrade)} is off.",
                     nameof(payload))
-                : entry;
+                : TokenEntry.NoToken;
         }
 
         if (_stateMachine is not IResultFormat<TResult>)
@@ -633,7 +645,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         // one another.
         return given == Guid.Empty || given == TokenEntry.NoToken
             ? throw new ArgumentException($"{given} is not a token. Give each entry a Guid of its own.", nameof(token))
-            : TokenEntry.Wrap(given, payload);
+            : given;
     }
 
     /// <summary>Opens the log and starts Raft, once the node has a cluster id and a node id.</summary>

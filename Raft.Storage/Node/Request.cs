@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using System.Threading.Tasks.Sources;
 using Raft.Core;
 
 namespace Raft.Storage.Node;
@@ -27,7 +28,7 @@ internal enum Verdict
 /// any lock: the caller's continuation runs later, on the thread pool.
 /// </summary>
 /// <remarks>
-/// The objects of successful proposals are pooled, so a request that has been answered may already be in use for
+/// The objects of successful requests are pooled, so a request that has been answered may already be in use for
 /// another call. An answered request must therefore not be answered again, except by a node that is stopping. The
 /// methods are thread-safe. Only the <see cref="RequestQueue"/> sets the properties, under its lock.
 /// </remarks>
@@ -53,7 +54,7 @@ internal abstract class Request : IThreadPoolWorkItem
     /// <summary>
     /// Whether a read uses this node's state without confirmation by a majority, and so may be stale.
     /// </summary>
-    public bool IsLocal { get; init; }
+    public bool IsLocal { get; set; }
 
     /// <summary>The queue that completes the caller's task. Null if nobody awaits it.</summary>
     public RequestQueue? Queue { get; set; }
@@ -71,7 +72,13 @@ internal abstract class Request : IThreadPoolWorkItem
     public CancellationTokenRegistration Registration { get; set; }
 
     /// <summary>The encoded entry of a proposal.</summary>
-    public byte[] Entry { get; set; } = [];
+    public ReadOnlyMemory<byte> Entry { get; set; }
+
+    /// <summary>The entry's array, if it is from the <see cref="BufferPool"/>. Raft never refers to it.</summary>
+    public byte[]? Buffer { get; set; }
+
+    /// <summary>The idle requests of this class, which the request joins after a successful call.</summary>
+    public Stack<Request>? Pool { get; init; }
 
     /// <summary>
     /// Whether the entry has an idempotency token, which makes a retry after an unknown outcome safe. The apply loop
@@ -183,31 +190,60 @@ internal class Request<T> : Request
 
     public override void Execute()
     {
-        RequestQueue queue = Queue!;
-        AsyncTaskMethodBuilder<T> source = _source;
         if (Verdict == Verdict.Done)
         {
             T value = Value;
-            (_source, Value) = (default, default!);
-            queue.Remove(this); // from here on, another call may be using this object
-            source.SetResult(value);
+            Value = default!;
+            SetResult(value);
         }
         else if (Verdict == Verdict.Failed)
         {
-            queue.Remove(this);
-            source.SetException(_exception!);
+            Queue!.Remove(this);
+            SetException(_exception!);
         }
-        else if (queue.RetryOrRemove(this) is { } failure)
+        else if (Queue!.RetryOrRemove(this) is { } failure)
         {
-            source.SetException(failure);
+            SetException(failure);
         }
     }
+
+    /// <summary>Removes the request from its queue, and completes the call.</summary>
+    protected virtual void SetResult(T value)
+    {
+        AsyncTaskMethodBuilder<T> source = _source;
+        _source = default;
+        Queue!.RemoveAndRecycle(this); // from here on, another call may be using this object
+        source.SetResult(value);
+    }
+
+    protected virtual void SetException(Exception exception) => _source.SetException(exception);
 }
 
-/// <summary>A read: a function that runs against the state machine between two entries.</summary>
-internal sealed class ReadRequest<T>(Func<T> read) : Request<T>
+/// <summary>A read that no caller awaits.</summary>
+internal sealed class ReadRequest<T> : ReadRequest<Func<T>, T>
 {
+    public ReadRequest(Func<T> read) => Prepare(static function => function(), read);
+}
+
+/// <summary>
+/// A read: a function that runs against the state machine between two entries. The request is its own task, and so is
+/// reused only once the caller has taken the result.
+/// </summary>
+internal class ReadRequest<TArgument, T> : Request<T>, IValueTaskSource<T>
+{
+    private ManualResetValueTaskSourceCore<T> _completion;
+    private Func<TArgument, T>? _read;
+    private TArgument? _argument;
+    private bool _isReusable;
+
     public override bool IsRead => true;
+
+    /// <summary>Sets the function, and returns the caller's task.</summary>
+    public ValueTask<T> Prepare(Func<TArgument, T> read, TArgument argument)
+    {
+        (_read, _argument) = (read, argument);
+        return new ValueTask<T>(this, _completion.Version);
+    }
 
     /// <summary>
     /// Fails the read only if its function has not started. Once it has, the caller gets the function's result, because
@@ -226,11 +262,38 @@ internal sealed class ReadRequest<T>(Func<T> read) : Request<T>
 
         try
         {
-            Complete(read());
+            Complete(_read!(_argument!));
         }
         catch (Exception exception)
         {
             Fail(exception); // the caller's function failed; the state is unchanged
         }
     }
+
+    T IValueTaskSource<T>.GetResult(short token)
+    {
+        T value = _completion.GetResult(token);
+        if (Interlocked.Exchange(ref _isReusable, false))
+        {
+            _completion.Reset();
+            (_read, _argument) = (null, default);
+            Queue!.Recycle(this);
+        }
+
+        return value;
+    }
+
+    ValueTaskSourceStatus IValueTaskSource<T>.GetStatus(short token) => _completion.GetStatus(token);
+
+    void IValueTaskSource<T>.OnCompleted(
+        Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags) =>
+        _completion.OnCompleted(continuation, state, token, flags);
+
+    protected override void SetResult(T value)
+    {
+        _isReusable = Queue!.Remove(this);
+        _completion.SetResult(value);
+    }
+
+    protected override void SetException(Exception exception) => _completion.SetException(exception);
 }

@@ -1,10 +1,11 @@
+using System.Runtime.InteropServices;
 using Raft.Core;
 
 namespace Raft.Storage.Node;
 
 /// <summary>
 /// Carries the proposals and reads of a <see cref="RaftNode{TResult}"/> from the call to the answer: batching, order,
-/// retries, deadlines and cancellation. A successful proposal allocates only its task. Thread-safe.
+/// retries, deadlines and cancellation. A successful proposal allocates only its task, and a read nothing. Thread-safe.
 /// </summary>
 /// <remarks>
 /// <para>
@@ -48,11 +49,13 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
     private readonly Queue<Request> _proposals = new();
     private readonly Queue<Request> _reads = new();
     private readonly Queue<Request> _retries = new();
-    private readonly Stack<Request> _pool = new();
+    private readonly Stack<Request> _idleProposals = new();
+    private readonly Dictionary<Type, Stack<Request>> _idleReads = [];
 
     // Why the head of _proposals was not accepted; null if nothing is blocked.
     private ProposeResult? _blockedBy;
     private int _batchLength;
+    private int _idleCount;
     private bool _wasConcurrent; // whether the previous batch had more than one request
     private bool _isSubmitScheduled;
     private bool _isDeadlineTimerSet;
@@ -96,14 +99,22 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
     private bool IsStopped => _isStopped || _member.Ended.IsCompleted;
 
     /// <summary>Queues a proposal. <typeparamref name="TResult"/> must be the same in all calls.</summary>
-    public Task<TResult> ProposeAsync<TResult>(byte[] entry, bool isIdempotent, CancellationToken cancellation)
+    /// <param name="payload">The caller's bytes, which are copied.</param>
+    /// <param name="token">The token of the entry's header; null for no header.</param>
+    /// <param name="cancellation">Cancels the wait.</param>
+    public Task<TResult> ProposeAsync<TResult>(ReadOnlySpan<byte> payload, Guid? token, CancellationToken cancellation)
     {
+        int length = payload.Length + (token is null ? 0 : TokenEntry.HeaderSize);
+        byte[]? buffer = _member.Copies(length) ? BufferPool.Rent(length) : null;
+        Memory<byte> entry = new(buffer ?? GC.AllocateUninitializedArray<byte>(length), 0, length);
+        TokenEntry.Write(entry.Span, token, payload);
         Task<TResult> task;
         bool submitsNow;
         lock (_lock)
         {
-            Request<TResult> request = _pool.TryPop(out Request? idle) ? (Request<TResult>)idle : new();
-            (request.Entry, request.HasToken, request.MayBeApplied) = (entry, isIdempotent, false);
+            Request<TResult> request = TakeIdle<Request<TResult>>(_idleProposals) ?? new() { Pool = _idleProposals };
+            (request.Entry, request.Buffer, request.MayBeApplied) = (entry, buffer, false);
+            request.HasToken = token is { } given && given != TokenEntry.NoToken;
             task = request.Task;
 
             // Reset must come last, because it makes the request answerable again. An apply loop that is stopping may
@@ -120,14 +131,24 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
     }
 
     /// <summary>Queues a read.</summary>
-    public Task<T> ReadAsync<T>(ReadRequest<T> request, CancellationToken cancellation)
+    public ValueTask<T> ReadAsync<TArgument, T>(
+        Func<TArgument, T> read, TArgument argument, bool isLocal, CancellationToken cancellation)
     {
-        Task<T> task = request.Task;
+        ReadRequest<TArgument, T> request;
+        ValueTask<T> task;
         bool submitsNow;
         lock (_lock)
+        {
+            Stack<Request> pool = CollectionsMarshal.GetValueRefOrAddDefault(
+                _idleReads, typeof(ReadRequest<TArgument, T>), out _) ??= new();
+            request = TakeIdle<ReadRequest<TArgument, T>>(pool) ?? new() { Pool = pool };
+            request.IsLocal = isLocal;
+            task = request.Prepare(read, argument);
+            request.Reset(); // last, as for a proposal
             submitsNow = Add(request, cancellation);
+        }
 
-        if (request.IsLocal)
+        if (isLocal)
             ReadLocally(request);
         else if (submitsNow)
             Submit();
@@ -156,18 +177,33 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
             _schedule(work);
     }
 
-    /// <summary>Removes a request that has its final answer, and returns it to the pool if it can be reused.</summary>
-    public void Remove(Request request)
+    /// <summary>Removes a request that has its final answer. Returns whether it can be reused.</summary>
+    public bool Remove(Request request)
     {
         lock (_lock)
+            return Unlink(request);
+    }
+
+    /// <summary>Removes a successful proposal, and keeps it and its buffer for other calls.</summary>
+    public void RemoveAndRecycle(Request request)
+    {
+        byte[]? buffer = request.Buffer;
+        lock (_lock)
         {
-            bool isUnreferenced = Unlink(request);
-            if (isUnreferenced && request is { Verdict: Verdict.Done, IsRead: false } && _pool.Count < MaxPooled)
-            {
-                (request.Entry, request.Cancellation, request.Registration) = ([], default, default);
-                _pool.Push(request);
-            }
+            (request.Entry, request.Buffer) = (default, null);
+            if (Unlink(request))
+                AddIdle(request);
         }
+
+        if (buffer is not null)
+            BufferPool.Return(buffer);
+    }
+
+    /// <summary>Keeps a successful read for another call.</summary>
+    public void Recycle(Request request)
+    {
+        lock (_lock)
+            AddIdle(request);
     }
 
     /// <summary>Handles an attempt that was refused, or whose outcome is unknown.</summary>
@@ -224,6 +260,24 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
             _isSubmitScheduled = false;
 
         Submit();
+    }
+
+    private TRequest? TakeIdle<TRequest>(Stack<Request> pool)
+        where TRequest : Request
+    {
+        _idleCount -= pool.TryPop(out Request? idle) ? 1 : 0;
+        return (TRequest?)idle;
+    }
+
+    private void AddIdle(Request request)
+    {
+        Invariant.Check(request.Verdict == Verdict.Done, "Raft may still refer to a request that has not succeeded");
+        if (_idleCount < MaxPooled)
+        {
+            (request.Cancellation, request.Registration) = (default, default);
+            request.Pool!.Push(request);
+            _idleCount++;
+        }
     }
 
     /// <returns>Whether the caller must call <see cref="Submit"/> after releasing the lock.</returns>

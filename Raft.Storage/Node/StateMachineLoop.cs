@@ -7,7 +7,7 @@ namespace Raft.Storage.Node;
 /// <summary>
 /// An item in the queue of a <see cref="StateMachineLoop{TResult}"/>. It is one of three things: a committed entry, a
 /// read or an action. A committed entry has a <c>Request</c> only if it was proposed on this node. A read has a
-/// <c>Request</c> and an empty <c>Entry</c>, whose index is 0.
+/// <c>Request</c> and an empty <c>Entry</c>, whose index is 0. The item holds a reference to a pooled payload.
 /// </summary>
 internal readonly record struct StateMachineWork(LogEntry Entry, ProposalId Id, Request? Request, Action? Action = null)
 {
@@ -141,6 +141,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
             Watchdog.Enter(StateMachineActivity.Applying, work.Entry.Index);
             Apply(work.Entry, work.Request as Request<TResult>);
             Snapshots.Proposals.Add(work.Id.Session, work.Id.Sequence);
+            PayloadBlock.Release(work.Entry.Payload);
         }
 
         return WorkResult.Done;

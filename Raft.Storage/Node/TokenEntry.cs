@@ -23,16 +23,29 @@ internal static class TokenEntry
     private static ReadOnlySpan<byte> Magic =>
         [0x8E, 0x52, 0x46, 0x54, 0x54, 0x4F, 0x4B, 0x31, 0xD3, 0x1C, 0x9A, 0x77, 0xB0, 0x65, 0xE4, 0x2F];
 
-    public static byte[] Wrap(Guid token, ReadOnlySpan<byte> payload) => [.. Magic, .. token.ToByteArray(), .. payload];
+    public static byte[] Wrap(Guid token, ReadOnlySpan<byte> payload)
+    {
+        byte[] entry = new byte[HeaderSize + payload.Length];
+        Write(entry, token, payload);
+        return entry;
+    }
 
-    /// <summary>
-    /// Encodes a payload that has no token. It is escaped if necessary, so that <see cref="TryRead"/> returns it
-    /// unchanged.
-    /// </summary>
-    public static byte[] Escape(ReadOnlySpan<byte> payload) =>
-        HasHeader(payload) ? Wrap(NoToken, payload) : payload.ToArray();
+    /// <summary>Writes an entry, with a header unless the token is null.</summary>
+    public static void Write(Span<byte> entry, Guid? token, ReadOnlySpan<byte> payload)
+    {
+        if (token is { } given)
+        {
+            Magic.CopyTo(entry);
+            given.TryWriteBytes(entry[FieldSize..]);
+        }
 
-    /// <summary>Whether <see cref="Escape"/> has added a header to this entry.</summary>
+        payload.CopyTo(token is null ? entry : entry[HeaderSize..]);
+    }
+
+    /// <summary>Whether <see cref="TryRead"/> would change a payload that is not escaped.</summary>
+    public static bool NeedsEscape(ReadOnlySpan<byte> payload) => HasHeader(payload);
+
+    /// <summary>Whether the entry has a header, but no token.</summary>
     public static bool IsEscaped(ReadOnlySpan<byte> entry) => HasHeader(entry) && TokenOf(entry) == NoToken;
 
     /// <summary>The length of the entry without its header.</summary>

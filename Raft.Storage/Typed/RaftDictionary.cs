@@ -169,6 +169,8 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
         return _values.EncodeForUpgrade(_values.Decode(payload[offset..]), payload.Span[..offset], protocol);
     }
 
+    bool IStateMachine<long>.KeepsPayloads => false;
+
     // Proposals are checked, so an unreadable entry was acknowledged by another state machine, and must not be skipped.
     bool IStateMachine<long>.IsRefusal(Exception exception) => false;
 

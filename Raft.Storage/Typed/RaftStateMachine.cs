@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using System.Runtime.Serialization;
 using System.Text.Json;
 using Microsoft.Extensions.Logging;
@@ -74,8 +75,17 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     /// <summary>The entry that is being applied: use its time as the clock, and its id as a random seed.</summary>
     /// <exception cref="InvalidOperationException">Used outside <see cref="Apply"/>.</exception>
-    protected LogEntry Entry =>
-        _entry ?? throw new InvalidOperationException("The entry and the timers are available only within Apply.");
+    protected LogEntry Entry
+    {
+        get
+        {
+            // The program may keep the payload, so it never sees pooled memory.
+            if (Current is var entry && !MemoryMarshal.TryGetArray(entry.Payload, out _))
+                _entry = entry with { Payload = entry.Payload.ToArray() };
+
+            return Current;
+        }
+    }
 
     /// <summary>
     /// Override this with true if <see cref="Apply"/> only ever replaces <see cref="State"/>, and never mutates it.
@@ -92,9 +102,14 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     long IStateMachine<TResult>.DigestVersion => DigestVersion;
 
+    bool IStateMachine<TResult>.KeepsPayloads => false;
+
     string? INodeBound<TResult>.SnapshotLoss => _states.Loss;
 
     FiredTimer? INodeBound<TResult>.Fired => _fired;
+
+    private LogEntry Current =>
+        _entry ?? throw new InvalidOperationException("The entry and the timers are available only within Apply.");
 
     private ILogger Logger => _node?.Logger ?? NullLogger.Instance;
 
@@ -214,11 +229,11 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     /// <exception cref="SerializationException">The command would not be read back as it is.</exception>
     protected void SetTimer(string name, TimeSpan delay, TCommand command)
     {
-        long now = Entry.Time;
+        long now = Current.Time;
         ArgumentOutOfRangeException.ThrowIfLessThan(delay, TimeSpan.Zero);
         ArgumentNullException.ThrowIfNull(command);
         _ = StrictUtf8.Encoding.GetByteCount(name); // throws if a snapshot could not restore the name
-        byte[] bytes = _commands.EncodeTimer(name, command, Entry.Payload.Span, Protocol);
+        byte[] bytes = _commands.EncodeTimer(name, command, Current.Payload.Span, Protocol);
         _timers.Set(name, now, (long)Math.Ceiling(delay.TotalMilliseconds), bytes);
         RunTimers();
     }
@@ -228,7 +243,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     /// <returns>Whether the timer was still pending.</returns>
     protected bool CancelTimer(string name)
     {
-        _ = Entry; // throws outside Apply
+        _ = Current; // throws outside Apply
         return _timers.Cancel(name);
     }
 

@@ -16,10 +16,14 @@ internal interface IListMachine : IStateMachine<long>
     byte[] EntryFor(long value, int length, NodeMember member);
 }
 
-/// <summary>An <see cref="IListMachine"/> whose entries are bytes.</summary>
+/// <summary>An <see cref="IListMachine"/> whose entries are bytes. On every other node it keeps a payload.</summary>
 internal class ListMachine(int node, EntryLedger ledger) : IListMachine, IResultFormat<long>
 {
+    private (ReadOnlyMemory<byte> Payload, long Value) _kept = (Entry(0, 0), 0);
+
     public IReadOnlyList<long> Values => Stored;
+
+    public bool KeepsPayloads => node % 2 == 0;
 
     public int Restores { get; private set; }
 
@@ -56,6 +60,8 @@ internal class ListMachine(int node, EntryLedger ledger) : IListMachine, IResult
     {
         long value = ValueOf(entry.Payload.Span);
         ledger.Apply(node, entry, value);
+        Rule.Holds(ValueOf(_kept.Payload.Span) == _kept.Value, $"a payload that n{node} has kept has changed");
+        _kept = KeepsPayloads ? (entry.Payload, value) : _kept;
         ThrowIfRefused(value, Stored.Count);
         Stored.Add(value);
         ledger.Append(node, entry.Id, value, Stored.Count);

@@ -55,7 +55,7 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
         node.Do(member =>
         {
             foreach (ReadOnlyMemory<byte> tick in typed.DueTicks(member))
-                _lastTick = node.Requests.ProposeAsync<long>(tick.ToArray(), isIdempotent: false, default);
+                _lastTick = node.Requests.ProposeAsync<long>(tick.Span, token: null, default);
         });
     }
 
@@ -116,20 +116,19 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
         world.Trace?.WriteLine($"{world.Now,6} n{node.Id} is asked for {value}, {length} bytes, token {token}");
         byte[] entry = node.Machine.EntryFor(value, length, member);
         if (token is { } given)
-        {
             world.Ledger.Propose(value, given);
-            entry = TokenEntry.Wrap(given, entry);
-        }
 
         long required = world.Ledger.Acknowledged;
-        Task<long> result = node.Requests.ProposeAsync<long>(entry, token is not null, cancellation);
+        Task<long> result = node.Requests.ProposeAsync<long>(entry, token, cancellation);
+        entry.AsSpan().Fill(0xDD); // a caller may reuse its buffer at once
         _calls.Add(new Call(result, value, world.Now, required, token is not null, cancellation));
     });
 
     private void Read(Func<long> read) => node.Do(_ =>
     {
         long required = world.Ledger.Acknowledged;
-        _calls.Add(new Call(node.Requests.ReadAsync(new ReadRequest<long>(read), default), 0, world.Now, required));
+        ValueTask<long> result = node.Requests.ReadAsync(static function => function(), read, isLocal: false, default);
+        _calls.Add(new Call(result.AsTask(), 0, world.Now, required));
     });
 
     private void CheckResult(Call call, long result)

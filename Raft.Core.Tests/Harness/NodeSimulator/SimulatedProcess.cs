@@ -125,7 +125,8 @@ internal sealed class SimulatedProcess : IDisposable
         };
         Watchers<long> watchers = new();
         _loop = new StateMachineLoop<long>(Machine, watchers, options, _logger);
-        _member = new NodeMember(options, (_, _) => Links, _loop, _loop.Snapshots, _logger);
+        _member = new NodeMember(
+            options, (_, _) => Links, _loop, _loop.Snapshots, _logger, poolsPayloads: !Machine.KeepsPayloads);
         _member.Entries = Machine as IVersionedEntries;
         _member.Replica.Driver.Forwarding.OnCovered = _loop.OnCovered;
         Requests = new RequestQueue(_member, options with { TimeProvider = new WorldTime(_world, this, 0) },
