@@ -91,9 +91,10 @@ internal sealed class CommandCodec<TCommand>(IRaftSerializer serializer, Type ow
     }
 
     /// <exception cref="SerializationException">The entry holds no command that this build can read.</exception>
-    public TCommand Decode(ReadOnlyMemory<byte> entry) => _codec.IsImage(entry.Span) ? Decode(entry.Span, entry)
-        : entry.Span is [TypedEntry.PlainCommand or TypedEntry.Command, ..] && !_codec.IsImage(entry.Span[1..])
-            ? Decode(entry.Span, entry[1..])
+    public TCommand Decode(ReadOnlyMemory<byte> entry) =>
+        entry.Span is var span && _codec.IsImage(span) ? Decode(span, entry)
+        : span is [TypedEntry.PlainCommand or TypedEntry.Command, ..] && !_codec.IsImage(span[1..])
+            ? Decode(span, entry[1..])
             : throw new SerializationException("The entry was not proposed by a RaftStateMachine.");
 
     /// <summary>Reads a command in the way that it, its entry, or the tick of its timer prescribes.</summary>

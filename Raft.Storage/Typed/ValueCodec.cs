@@ -102,5 +102,6 @@ internal sealed class ValueCodec<T>(IRaftSerializer serializer, Type owner, Func
     }
 
     public T Decode(ReadOnlyMemory<byte> bytes) =>
-        IsImage(bytes.Span) ? (T)Image!.Read(bytes.Span[1..])! : (Legacy ?? serializer).FromBytes<T>(bytes);
+        bytes.Span is var span && IsImage(span)
+            ? (T)Image!.Read(span[1..])! : (Legacy ?? serializer).FromBytes<T>(bytes);
 }

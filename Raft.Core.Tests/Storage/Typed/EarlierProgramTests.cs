@@ -12,7 +12,7 @@ using Raft.Storage.Typed;
 
 namespace Raft.Core.Tests.Storage.Typed;
 
-/// <summary>States that were written for release 0.4.0, and snapshots of that release from other builds.</summary>
+/// <summary>States that were written for releases 0.3.0 and 0.4.0, and their snapshots from other builds.</summary>
 public sealed class EarlierProgramTests
 {
     private const string Snapshot = """{"Name":"bank","#balances":{"ann":5},"#_count":2}""";
@@ -27,6 +27,37 @@ public sealed class EarlierProgramTests
         Assert.That(Restart(new WithChannel { Count = 3 }, isEarlier: true).Show(), Is.EqualTo("3 True 1"));
         Assert.That(() => Restart(new WithChannel(), isEarlier: false),
             Throws.InstanceOf<SerializationException>().With.Message.Contains("JsonIgnore"));
+    }
+
+    [Test]
+    public async Task APrivateMemberThatCannotBeStored_IsLeftOutWithAWarning([Values(3, 4)] int minor)
+    {
+        using LogLines log = new();
+        JsonRaftSerializer json = new(JsonSerializerOptions.Default) { ActsAsCompiledFor = new(0, minor, 0, 0) };
+        TypedMachine<WithClient, int, int> machine = null!;
+        await using RaftTestCluster<int> cluster = await RaftTestCluster.StartAsync(
+            1, _ => machine = new(new(), (self, number) => self.Current.Add(number), json),
+            options => options with { LoggerFactory = log });
+        await machine.ProposeAsync(3);
+        await cluster[0].BackupAsync(Stream.Null);
+        await cluster[0].TakeSnapshotAsync();
+        await cluster.StopAsync(0);
+        await cluster.StartAsync(0);
+
+        Assert.That(await machine.ReadAsync(state => state.Show()), Is.EqualTo("3 00:00:07 0 True"));
+        Assert.That(log.Lines, Has.Some.Match("WithClient._http, WithClient._byHost.* cannot be stored"));
+        Assert.That(() => Start(new WithClient(), isEarlier: false),
+            Throws.InstanceOf<SerializationException>().With.Message.Match("_http.*JsonIgnore"));
+    }
+
+    [Test]
+    public void DataThatItsReleaseKeptOrRefused_IsNeverLeftOut()
+    {
+        Assert.That(Start(new WithReferences(), isEarlier: true, minor: 3).Save(), Is.Not.Empty);
+        Assert.That(() => Start(new WithReferences(), isEarlier: true, minor: 4),
+            Throws.InstanceOf<SerializationException>().With.Message.Contains("_seen"));
+        Assert.That(() => Start(new WithSetter(), isEarlier: true, minor: 3),
+            Throws.InstanceOf<SerializationException>().With.Message.Contains("Link"));
     }
 
     [Test]
@@ -59,9 +90,12 @@ public sealed class EarlierProgramTests
         return machine.Current;
     }
 
-    private static TypedMachine<T, int, int> Start<T>(T state, bool isEarlier)
+    private static TypedMachine<T, int, int> Start<T>(T state, bool isEarlier, int minor = 4)
     {
-        JsonRaftSerializer json = new(JsonSerializerOptions.Default) { ActsAsEarlierProgram = isEarlier };
+        JsonRaftSerializer json = new(JsonSerializerOptions.Default)
+        {
+            ActsAsCompiledFor = isEarlier ? new Version(0, minor, 0, 0) : null,
+        };
         TypedMachine<T, int, int> machine = new(state, (_, _) => 0, json);
         ((INodeBound<int>)machine).Reset();
         ((INodeBound<int>)machine).CheckInitialState();
@@ -93,6 +127,28 @@ public sealed class EarlierProgramTests
         private readonly Task<int> _loaded = Task.FromResult(1);
         public int Count { get; set; }
         public string Show() => $"{Count} {_changes.Writer.TryWrite(1)} {_loaded.Result}";
+    }
+
+    private sealed class WithClient : IDisposable
+    {
+        private readonly HttpClient _http = new() { Timeout = TimeSpan.FromSeconds(7) };
+        private readonly Dictionary<string, HttpClient> _byHost = [];
+        private readonly TextWriter _output = TextWriter.Null;
+        private int _count;
+        public int Add(int number) => _count += number;
+        public string Show() => $"{_count} {_http.Timeout} {_byHost.Count} {_output == TextWriter.Null}";
+        public void Dispose() => _http.Dispose();
+    }
+
+    private sealed class WithReferences
+    {
+        private readonly List<WeakReference> _seen = [];
+        public int Count => _seen.Count;
+    }
+
+    private sealed class WithSetter
+    {
+        public UriBuilder Link { get; set; } = new();
     }
 
     private sealed class Renamed

@@ -1,17 +1,22 @@
 using System.Collections;
+using System.Collections.Concurrent;
 using System.Collections.Frozen;
 using System.Collections.Immutable;
 using System.Collections.ObjectModel;
 using System.Collections.Specialized;
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Dynamic;
 using System.Net;
+using System.Net.Mail;
 using System.Runtime.CompilerServices;
 using System.Runtime.Serialization;
+using System.Security.Claims;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using System.Text.RegularExpressions;
+using System.Xml.Linq;
 using NUnit.Framework;
 using NUnit.Framework.Constraints;
 using Raft.Storage.Typed;
@@ -132,6 +137,74 @@ public sealed class ImageTests
         Assert.That(Restore(ImmutableArray.Create(4).ToBuilder()).Single(), Is.EqualTo(4));
         Assert.That(Restore(new SortedDictionary<int, int> { [4] = 5 }.Keys).Single(), Is.EqualTo(4));
         Assert.That(Restore(new DnsEndPoint("host", 1)), Is.EqualTo(new DnsEndPoint("host", 1)));
+    }
+
+    [Test]
+    public void ALookup_KeepsItsGroupsAndItsComparer()
+    {
+        string[] words = ["b", "A", "a", "B"];
+        ILookup<string, string> lookup = words.ToLookup(word => word, StringComparer.OrdinalIgnoreCase);
+        Assert.That(Restore(lookup)["B"], Is.EqualTo(lookup["b"]));
+        Assert.That(Restore(new Holder<object>(lookup)).Item, Is.EqualTo(lookup).And.TypeOf(lookup.GetType()));
+        Assert.That(Restore(Array.Empty<int>().ToLookup(number => number))[1], Is.Empty);
+        Assert.That(
+            Restore(words.GroupBy(word => word == "a" ? null : "x").ToList()).Select(Show),
+            Is.EqualTo(["x:bAB", ":a"]));
+        Assert.That(() => Restore(words.ToLookup(_ => new Counter())), Refused("keys that cannot change"));
+
+        static string Show(IGrouping<string?, string> group) => $"{group.Key}:{string.Concat(group)}";
+    }
+
+    [Test]
+    public void ABlockingCollection_KeepsItsOrderItsBoundAndItsEnd()
+    {
+        using BlockingCollection<int> stack = new(new ConcurrentStack<int>(), 2) { 1, 2 };
+        using BlockingCollection<int> restored = Restore(stack);
+        Assert.That((restored.TryAdd(3), restored.Take(), restored.TryAdd(3)), Is.EqualTo((false, 2, true)));
+        using BlockingCollection<int> ended = [4];
+        ended.CompleteAdding();
+        Assert.That(Restore(ended) is { IsAddingCompleted: true, Count: 1, BoundedCapacity: -1 });
+    }
+
+    [Test]
+    public void ABuilder_KeepsItsElementsAndItsComparer()
+    {
+        ImmutableDictionary<string, int>.Builder map =
+            ImmutableDictionary.CreateBuilder<string, int>(StringComparer.OrdinalIgnoreCase);
+        map["a"] = 1;
+        (ImmutableDictionary<string, int>.Builder one, ImmutableDictionary<string, int>.Builder same) =
+            Restore((map, map));
+        one["A"]++;
+        Assert.That(same["a"], Is.EqualTo(2));
+        Assert.That(Restore(ImmutableList.Create(2, 1).ToBuilder()), Is.EqualTo([2, 1]));
+        Assert.That(Restore(ImmutableSortedSet.Create(Known.Backwards, 1, 2).ToBuilder()).Min, Is.EqualTo(2));
+        Assert.That(Restore(ImmutableHashSet.Create("a").ToBuilder()).Add("a"), Is.False);
+    }
+
+    [Test]
+    public void AnXmlTree_KeepsItsNodesAndItsNames()
+    {
+        XDocument document = XDocument.Parse("""<?xml version="1.0"?><a xmlns="n" k="v"><b>x</b>y<!--c--></a>""");
+        (XElement child, XDocument restored) = Restore((document.Root!.Elements().Single(), document));
+        Assert.That(restored.Declaration + $"{restored}", Is.EqualTo(document.Declaration + $"{document}"));
+        Assert.That(restored.Root!.Element("{n}b"), Is.SameAs(child));
+    }
+
+    [Test]
+    public void AddressesClaimsAndBindingLists_AreRestored()
+    {
+        Assert.That($"{Restore(new MailAddress("ann@example.com", "Änn"))}", Is.EqualTo("\"Änn\" <ann@example.com>"));
+        ClaimsPrincipal user = Restore(new ClaimsPrincipal(new ClaimsIdentity([new(ClaimTypes.Role, "a")], "test")));
+        Assert.That(user.IsInRole("a") && user.Claims.Single().Subject == user.Identity);
+        Assert.That(Restore(new BindingList<int>([1]) { AllowRemove = false }) is [1] and { AllowRemove: false });
+        Assert.That(() => Restore(new BindingList<ObservableCollection<int>>()), Refused("BindingList"));
+    }
+
+    [Test]
+    public void AConstructorThatChangesItsArguments_DoesNotDoSoAgain()
+    {
+        Opened opened = new(["earlier"], new Holder<Counter>(new()));
+        Assert.That(Restore(opened).Show(), Is.EqualTo("earlier,opened 1"));
     }
 
     [Test]
@@ -329,6 +402,26 @@ public sealed class ImageTests
     }
 
     private sealed record Holder<T>(T Item);
+
+    private sealed class Opened
+    {
+        private readonly Lock _gate = new();
+        private readonly List<string> _history;
+        private readonly Holder<Counter> _owner;
+
+        public Opened(List<string> history, Holder<Counter> owner)
+        {
+            (_history, _owner) = (history, owner);
+            history.Add("opened");
+            owner.Item.Count++;
+        }
+
+        public string Show()
+        {
+            lock (_gate)
+                return $"{string.Join(',', _history)} {_owner.Item.Count}";
+        }
+    }
 
     private sealed record Extended(int Item, [property: JsonIgnore] int Ignored, string? Added, string Label = "new");
 

@@ -46,6 +46,8 @@ internal sealed class ArrayShape : CollectionShape
     public override object? CreateShell(int[]? layout) => layout is null ? null
         : Array.CreateInstanceFromArrayType(Type, layout[..(layout.Length / 2)], layout[(layout.Length / 2)..]);
 
+    public override object ShallowCopy(object collection) => ((Array)collection).Clone();
+
     public override void Move(object built, object shell) =>
         Array.Copy((Array)built, (Array)shell, ((Array)built).Length);
 
@@ -188,6 +190,33 @@ internal sealed class ImmutableCollectionShape : CollectionShape
         EnsureCount(built, items);
         return built;
     }
+}
+
+/// <summary>The builder of an immutable collection.</summary>
+[UnconditionalSuppressMessage("Trimming", "IL2055", Justification = Kept)]
+[UnconditionalSuppressMessage("Trimming", "IL2070", Justification = Kept)]
+[UnconditionalSuppressMessage("Trimming", "IL2075", Justification = Kept)]
+[UnconditionalSuppressMessage("AOT", "IL3050", Justification = "A builder has a field of this type.")]
+internal sealed class BuilderShape : CollectionShape
+{
+    private readonly CollectionShape _immutable;
+    private readonly MethodInfo _toBuilder;
+    private readonly MethodInfo _toImmutable;
+
+    public BuilderShape(ShapeCatalog catalog, Type type)
+        : base(catalog, type)
+    {
+        _immutable = For(catalog, type.DeclaringType!.MakeGenericType(type.GenericTypeArguments))!;
+        _toBuilder = _immutable.Type.GetMethod("ToBuilder")!;
+        _toImmutable = type.GetMethod("ToImmutable")!;
+    }
+
+    public override bool IsMutable => true;
+
+    public override object? ComparerOf(object collection) =>
+        Comparer is null ? null : _immutable.ComparerOf(_toImmutable.Invoke(collection, null)!);
+
+    public override object Build(CollectionContent content) => _toBuilder.Invoke(_immutable.Build(content), null)!;
 }
 
 /// <summary>A frozen set or dictionary, whose class depends on its keys.</summary>

@@ -117,6 +117,8 @@ internal abstract class CollectionShape : Shape
         type.IsArray ? new ArrayShape(catalog, type)
         : Mutable.Contains(type.Definition()) ? new MutableCollectionShape(catalog, type)
         : Immutable.Contains(type.Definition()) ? new ImmutableCollectionShape(catalog, type)
+        : type is { Name: "Builder", DeclaringType: { } built } && Immutable.Contains(built)
+            ? new BuilderShape(catalog, type)
         : type.Is(typeof(FrozenSet<>)) || type.Is(typeof(FrozenDictionary<,>)) ? new FrozenShape(catalog, type) : null;
 
     /// <summary>Null for the default comparer.</summary>
@@ -158,24 +160,30 @@ internal abstract class CollectionShape : Shape
             field.SetValue(shell, field.GetValue(built));
     }
 
+    /// <summary>A collection with the same elements, comparer and layout.</summary>
+    public virtual object ShallowCopy(object collection)
+    {
+        IList items = CreateBuffer();
+        foreach ((object? key, object? value) in Entries(collection))
+        {
+            items.Add(key);
+            if (Value is not null)
+                items.Add(value);
+        }
+
+        return Build(new CollectionContent(items, ComparerOf(collection), LayoutOf(collection)));
+    }
+
     /// <summary>A key that has changed since it was added is misplaced, and building cannot reproduce that.</summary>
     public void EnsureKeysAreInPlace(object collection)
     {
         if (_contains is null)
             return;
 
-        IList items = CreateBuffer();
-        foreach ((object? key, object? value) in Entries(collection))
-        {
-            if (_contains.Invoke(collection, [key]) is false)
-                throw new SerializationException("A key has changed since it was added. Remove it before changing it.");
+        if (Entries(collection).Any(entry => _contains.Invoke(collection, [entry.Key]) is false))
+            throw new SerializationException("A key has changed since it was added. Remove it before changing it.");
 
-            items.Add(key);
-            if (Value is not null)
-                items.Add(value);
-        }
-
-        Build(new CollectionContent(items, ComparerOf(collection), null));
+        ShallowCopy(collection); // fails if two keys have become equal
     }
 
     /// <summary>Finds the method that adds an element. It returns a new collection if the type is immutable.</summary>

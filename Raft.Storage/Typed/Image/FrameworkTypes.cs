@@ -1,8 +1,10 @@
 using System.Collections;
+using System.Collections.Concurrent;
 using System.Collections.Frozen;
 using System.Collections.Immutable;
 using System.Collections.ObjectModel;
 using System.Collections.Specialized;
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Dynamic;
 using System.Globalization;
@@ -45,6 +47,16 @@ internal static class FrameworkTypes
         typeof(ImmutableArray<>.Builder), typeof(DnsEndPoint),
     ];
 
+    // Likewise, by name, so that a program without them does not load or link their assemblies.
+    private static readonly HashSet<string> ByFieldsElsewhere =
+    [
+        "System.Net.Mail.MailAddress", "System.Security.Claims.Claim", "System.Security.Claims.ClaimsIdentity",
+        "System.Security.Claims.ClaimsPrincipal", "System.Xml.Linq.XDeclaration", "System.Xml.Linq.XObject",
+        "System.Xml.Linq.XAttribute", "System.Xml.Linq.XNode", "System.Xml.Linq.XContainer", "System.Xml.Linq.XElement",
+        "System.Xml.Linq.XDocument", "System.Xml.Linq.XDocumentType", "System.Xml.Linq.XText", "System.Xml.Linq.XCData",
+        "System.Xml.Linq.XComment", "System.Xml.Linq.XProcessingInstruction",
+    ];
+
     // Their instances have internal classes, whose names must not be stored.
     private static readonly HashSet<Type> Families =
     [
@@ -62,17 +74,19 @@ internal static class FrameworkTypes
     public static IEnumerable<Assembly> Assemblies => new[]
     {
         typeof(object), typeof(LinkedList<>), typeof(Stack), typeof(ObservableCollection<>), typeof(FrozenSet),
-        typeof(System.Collections.Concurrent.ConcurrentBag<>), typeof(BigInteger), typeof(Uri), typeof(IPAddress),
-        typeof(Regex), typeof(JsonNode), typeof(ExpandoObject), typeof(NameValueCollection),
+        typeof(ConcurrentBag<>), typeof(BigInteger), typeof(Uri), typeof(IPAddress),
+        typeof(Regex), typeof(JsonNode), typeof(ExpandoObject), typeof(NameValueCollection), typeof(ILookup<,>),
     }.Select(type => type.Assembly);
 
     /// <summary>The public type that stands for a runtime type.</summary>
-    public static Type Nominal(Type type) => type.IsFramework()
-        ? type.SelfAndBases().FirstOrDefault(level => Families.Contains(level.Definition())) ?? type : type;
+    public static Type Nominal(Type type) => !type.IsFramework() ? type
+        : type.SelfAndBases().FirstOrDefault(level => Families.Contains(level.Definition()))
+            ?? Lookups.InterfaceOf(type) ?? type;
 
     /// <summary>Whether the fields that a framework type declares can be stored.</summary>
     public static bool HasPlainFields(Type type) => type.IsValueType ? !ValidInOneProcess.Contains(type.Definition())
         : ByFields.Contains(type.Definition()) || type.IsAssignableTo(typeof(ITuple))
+            || ByFieldsElsewhere.Contains(type.FullName ?? "") || IsPlainBindingList(type)
             || type.DeclaringType == typeof(ObservableCollection<>) || type.DeclaringType == typeof(SortedList)
             || type.IsAssignableTo(typeof(Exception)) || type.Namespace == typeof(NameValueCollection).Namespace
             || (type.DeclaringType ?? type).FullName == "System.Collections.ListDictionaryInternal" // Exception.Data
@@ -100,7 +114,15 @@ internal static class FrameworkTypes
     public static PartsShape? PartsOf(ShapeCatalog catalog, Type type)
     {
         if (type.IsGenericType)
-            return GenericPartsOf(catalog, type);
+            return GenericPartsOf(catalog, type) ?? Lookups.PartsOf(catalog, type);
+
+        // Equal names are one object.
+        if (type.FullName is "System.Xml.Linq.XName" or "System.Xml.Linq.XNamespace")
+        {
+            MethodInfo get = type.GetMethod("Get", [typeof(string)])
+                ?? throw new NotSupportedException("Its method Get was trimmed.");
+            return Of<object>([typeof(string)], name => [name.ToString()], parts => get.Invoke(null, parts)!, false);
+        }
 
         if (type.IsAssignableTo(typeof(JsonNode)) && !(type.IsAbstract && type != typeof(JsonValue)))
         {
@@ -177,10 +199,14 @@ internal static class FrameworkTypes
             return value;
         });
 
+    public static Place[] Places(ShapeCatalog catalog, params Type[] types) =>
+        Array.ConvertAll(types, type => new Place(catalog, type, ""));
+
     [DynamicDependency(Used, typeof(ImmutableArray<>))]
     [DynamicDependency(Used, typeof(Lazy<>))]
     [DynamicDependency(Used, typeof(Memory<>))]
     [DynamicDependency(Used, typeof(ReadOnlyMemory<>))]
+    [DynamicDependency(Used, typeof(BlockingCollection<>))]
     private static PartsShape? GenericPartsOf(ShapeCatalog catalog, Type type)
     {
         if (type.Is(typeof(ImmutableArray<>)))
@@ -210,6 +236,9 @@ internal static class FrameworkTypes
             };
         }
 
+        if (type.Is(typeof(BlockingCollection<>)))
+            return BlockingPartsOf(catalog, type);
+
         // In a state, memory keeps sharing its array. Elsewhere that array may be a large buffer from a pool.
         if ((type.Is(typeof(Memory<>)) || type.Is(typeof(ReadOnlyMemory<>))) && catalog.Purpose != ImagePurpose.State)
         {
@@ -222,8 +251,34 @@ internal static class FrameworkTypes
         return null;
     }
 
-    private static Place[] Places(ShapeCatalog catalog, params Type[] types) =>
-        Array.ConvertAll(types, type => new Place(catalog, type, ""));
+    private static PartsShape BlockingPartsOf(ShapeCatalog catalog, Type type)
+    {
+        FieldInfo inner = type.GetField("_collection", TypeFacts.Declared)!;
+        return new PartsShape(type, Places(catalog, inner.FieldType, typeof(int), typeof(bool)), Split, Join)
+        {
+            CanChange = true,
+        };
+
+        // The constructor counts the elements, so they must be complete by then.
+        object?[] Split(object value) => inner.GetValue(value) is { } items && items.GetType().IsFramework()
+            ? [items, type.GetProperty("BoundedCapacity")!.GetValue(value),
+                type.GetProperty("IsAddingCompleted")!.GetValue(value)]
+            : throw new NotSupportedException("A BlockingCollection needs one of the framework's collections.");
+
+        object Join(object?[] parts)
+        {
+            object joined = Activator.CreateInstance(type, parts[1] is > 0 ? parts[..2] : parts[..1])!;
+            if (parts[2] is true)
+                type.GetMethod(nameof(BlockingCollection<>.CompleteAdding))!.Invoke(joined, null);
+
+            return joined;
+        }
+    }
+
+    // Such a list subscribes to items that have change events, and a restore would not do that again.
+    private static bool IsPlainBindingList(Type type) =>
+        type.Definition().FullName == "System.ComponentModel.BindingList`1"
+        && !type.GenericTypeArguments[0].IsAssignableTo(typeof(INotifyPropertyChanged));
 
     private static MemoryStream StreamOf(byte[] bytes, long position)
     {

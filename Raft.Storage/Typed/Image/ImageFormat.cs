@@ -4,6 +4,7 @@ using System.Runtime.Serialization;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Raft.Storage.Typed;
 
@@ -40,6 +41,7 @@ internal sealed class ImageFormat
     private const int MaxCheckedShapes = 4096;
 
     private readonly Func<ILogger> _logger;
+    private readonly FlatReader _flat;
     private readonly ConcurrentDictionary<string, bool> _warned = new();
     private readonly Dictionary<string, object> _initialCode = [];
     private readonly ConcurrentBag<Scratch> _idle = [];
@@ -51,6 +53,7 @@ internal sealed class ImageFormat
     {
         (Catalog, _logger) = (catalog, logger);
         Root = new Place(catalog, root, "");
+        _flat = new FlatReader(catalog, Root);
     }
 
     public ShapeCatalog Catalog { get; }
@@ -133,11 +136,7 @@ internal sealed class ImageFormat
     }
 
     /// <exception cref="SerializationException">This build has no place for a part of the data.</exception>
-    public object? Read(ReadOnlySpan<byte> image)
-    {
-        JsonCursor json = new(image);
-        return Read(ref json, new ImageReader(this), Root);
-    }
+    public object? Read(ReadOnlySpan<byte> image) => _flat.TryRead(image) ?? ReadInFull(image);
 
     /// <inheritdoc cref="Read(ReadOnlySpan{byte})"/>
     public object? Read(Stream image)
@@ -184,8 +183,9 @@ internal sealed class ImageFormat
 
     public void Warn(string text)
     {
-        if (_warned.TryAdd(text, true))
-            _logger().LogWarning("{Warning}", text);
+        // The initial state is written before there is a node to log to.
+        if (!_warned.ContainsKey(text) && _logger() is var logger and not NullLogger && _warned.TryAdd(text, true))
+            logger.LogWarning("{Warning}", text);
     }
 
     /// <summary>What System.Text.Json makes of a value in a member of type object.</summary>
@@ -252,6 +252,14 @@ internal sealed class ImageFormat
         {
             throw reader.Path.Describe(root.Type, exception);
         }
+    }
+
+    private object? ReadInFull(ReadOnlySpan<byte> image)
+    {
+        JsonCursor json = new(image);
+        object? value = Read(ref json, new ImageReader(this), Root);
+        _flat.Learn(image);
+        return value;
     }
 
     private void Write(Stream destination, object? value, ImageWriter writer)

@@ -269,6 +269,12 @@ internal sealed class ImageWriter(ImageFormat format)
         if (shape.HasCallbacks)
             (value as IJsonOnSerializing)?.OnSerializing();
 
+        if (shape.Warning is { } warning)
+            format.Warn(warning);
+
+        if (shape.HashCaches.Length > 0)
+            CheckHashCaches(value, shape);
+
         (object?, Slot?) outer = _member;
         Begin(typeName, id);
         foreach (Slot slot in shape.Slots)
@@ -288,6 +294,25 @@ internal sealed class ImageWriter(ImageFormat format)
         _json.WriteEndObject();
         if (shape.HasCallbacks)
             (value as IJsonOnSerialized)?.OnSerialized();
+    }
+
+    private void CheckHashCaches(object value, ObjectShape shape)
+    {
+        if (HashCaches.AreRebuilt(value, shape, ArgumentFor))
+            return;
+
+        string fault = $"{shape.Type.DisplayName()}.{shape.HashCaches[0].SourceName()} caches a hash code, which is "
+            + "valid in one process only, and no constructor computes it again. Mark it [JsonIgnore], and compute it "
+            + "on demand or in OnDeserialized.";
+        format.Warn(_catalog.EarlierRelease is null ? throw new SerializationException(fault) : fault);
+
+        // A reader passes at least these. The constructor must not get hold of live objects that it could change.
+        object? ArgumentFor(object? part) => IsImmutable(part) ? part
+            : _catalog.Of(part!.GetType()) is CollectionShape items && !_shared.Contains(part)
+                && items.Entries(part).All(entry => IsImmutable(entry.Key) && IsImmutable(entry.Value))
+                ? items.ShallowCopy(part) : null;
+
+        bool IsImmutable(object? part) => part is null || _catalog.Of(part.GetType()).IsDeeplyImmutable;
     }
 
     private void WriteParts(object value, PartsShape shape)

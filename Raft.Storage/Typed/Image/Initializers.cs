@@ -13,12 +13,13 @@ namespace Raft.Storage.Typed;
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = TypeFacts.Trimmed)]
 internal sealed class Initializers
 {
+    private readonly ShapeCatalog _catalog;
     private readonly ObjectShape _shape;
     private readonly (ConstructorInfo Constructor, ParameterInfo[] Parameters, int[] Sources)[] _constructors;
 
-    public Initializers(ObjectShape shape)
+    public Initializers(ShapeCatalog catalog, ObjectShape shape)
     {
-        _shape = shape;
+        (_catalog, _shape) = (catalog, shape);
         _constructors = [.. shape.Type.GetConstructors(TypeFacts.Declared)
             .Select(constructor => (Constructor: constructor, Parameters: constructor.GetParameters()))
             .Where(one => one.Parameters is not [{ } original] || original.ParameterType != shape.Type)
@@ -44,7 +45,7 @@ internal sealed class Initializers
         object?[] stored = ValuesOf(target);
         object?[] arguments = [.. stored.Select(
             (value, i) => value is not null && isStored[i] && isExclusive(value) ? value : null)];
-        if (Construct(target, arguments) is { } failure)
+        if (Construct(target, arguments, isExclusive) is { } failure)
             EnsureInitialized(target, isStored, failure);
 
         (target as IJsonOnDeserializing)?.OnDeserializing();
@@ -55,7 +56,8 @@ internal sealed class Initializers
             // The constructor may have wired an object to events or wrappers that are left out. That object then gets
             // the stored content, provided that it is new: a second run must not give the same one.
             if (arguments[i] is { } value && made[i] is { } wired && MayBeWired(slots[i], value, wired)
-                && made.Count(other => other == wired) == 1 && (again ??= ValuesOf(Prototype(arguments)))[i] != wired)
+                && made.Count(other => other == wired) == 1
+                && (again ??= ValuesOf(Prototype(arguments, isExclusive)))[i] != wired)
             {
                 MoveContent(slots[i].Shape, value, wired);
             }
@@ -70,16 +72,18 @@ internal sealed class Initializers
 
     /// <summary>Creates another object in the way that <see cref="Run"/> initializes one.</summary>
     /// <param name="arguments">For each slot, the value that a constructor may get.</param>
-    public object Prototype(object?[] arguments)
+    /// <param name="isExclusive">As for <see cref="Run"/>; null if the constructor may change the values.</param>
+    public object Prototype(object?[] arguments, Func<object, bool>? isExclusive = null)
     {
         object prototype = _shape.CreateUninitialized();
-        Construct(prototype, arguments);
+        Construct(prototype, arguments, isExclusive);
         return prototype;
     }
 
     public object?[] ValuesOf(object target) => Array.ConvertAll(_shape.Slots, slot => slot.Field.GetValue(target));
 
-    private static void MoveContent(Shape shape, object from, object to)
+    /// <summary>Gives an object the stored fields and the elements of another.</summary>
+    public static void MoveContent(Shape shape, object from, object to)
     {
         foreach (Slot slot in (shape as ObjectShape)?.Slots ?? [])
             slot.Field.SetValue(to, slot.Field.GetValue(from));
@@ -131,7 +135,7 @@ internal sealed class Initializers
 
     /// <summary>Tries each constructor, and then each again with empty strings and arrays in place of null.</summary>
     /// <returns>The exception of the last constructor, if all have thrown.</returns>
-    private Exception? Construct(object target, object?[] arguments)
+    private Exception? Construct(object target, object?[] arguments, Func<object, bool>? isExclusive)
     {
         Exception? failure = null;
         for (int attempt = 0; attempt < 2 * _constructors.Length; attempt++)
@@ -144,6 +148,10 @@ internal sealed class Initializers
             foreach (Slot slot in _shape.Slots)
                 slot.Field.SetValue(target, null);
 
+            List<(Shape Shape, object Copy, object Value)> saved = [];
+            foreach (int source in isExclusive is null ? [] : sources.Where(source => source >= 0))
+                Save(arguments[source], isExclusive!, saved);
+
             try
             {
                 constructor.Invoke(target, [.. parameters.Select((parameter, i) =>
@@ -154,9 +162,44 @@ internal sealed class Initializers
             {
                 failure = exception.InnerException ?? exception;
             }
+            finally
+            {
+                saved.ForEach(static one => MoveContent(one.Shape, one.Copy, one.Value));
+            }
         }
 
         return failure;
+    }
+
+    /// <summary>
+    /// Copies an argument and what its fields lead to, so that it can be reset. A constructor that adds to a list or
+    /// counts in its owner has already done so before the image was written.
+    /// </summary>
+    private void Save(object? value, Func<object, bool> isExclusive, List<(Shape, object, object)> saved)
+    {
+        if (value is null || _catalog.Of(value.GetType()) is not { IsDeeplyImmutable: false } shape
+            || !isExclusive(value))
+        {
+            return;
+        }
+
+        if (shape is CollectionShape { IsMutable: true } collection)
+        {
+            saved.Add((shape, collection.ShallowCopy(value), value));
+        }
+        else if (shape is ObjectShape fields)
+        {
+            object copy = fields.CreateUninitialized();
+            foreach (Slot slot in fields.Slots)
+            {
+                object? part = slot.Field.GetValue(value);
+                slot.Field.SetValue(copy, part);
+                Save(part, isExclusive, saved);
+            }
+
+            fields.Collection?.Move(fields.Collection.ShallowCopy(value), copy);
+            saved.Add((shape, copy, value));
+        }
     }
 
     /// <summary>

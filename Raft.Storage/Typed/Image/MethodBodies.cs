@@ -13,34 +13,40 @@ internal static class MethodBodies
     /// <summary>
     /// The fields that a method uses, itself or through other methods of its class. Null if the program has no IL.
     /// </summary>
-    public static HashSet<FieldInfo>? FieldsUsedBy(MethodBase start)
+    public static HashSet<FieldInfo>? FieldsUsedBy(MethodBase start) => RuntimeFeature.IsDynamicCodeSupported
+        ? [.. Trace(start).Select(step => step.Operand).OfType<FieldInfo>()] : null;
+
+    /// <summary>
+    /// The calls and field accesses of a method, in order. The first call of a method of its class, or of one of the
+    /// program's static functions that return an int, is followed by those of that method.
+    /// </summary>
+    public static List<(ILOpCode Code, MemberInfo Operand)> Trace(MethodBase start)
     {
-        HashSet<FieldInfo> fields = [];
+        List<(ILOpCode, MemberInfo)> steps = [];
         HashSet<MethodBase> seen = [start];
-        Queue<MethodBase> open = new(seen);
-        while (RuntimeFeature.IsDynamicCodeSupported && open.TryDequeue(out MethodBase? method))
+        Follow(start);
+        return steps;
+
+        void Follow(MethodBase method)
         {
-            foreach (MemberInfo member in OperandsOf(method))
+            foreach ((ILOpCode code, MemberInfo operand) in OperandsOf(method))
             {
-                if (member is FieldInfo field)
-                {
-                    fields.Add(field);
-                }
-                else if (member is MethodBase callee && start.DeclaringType!.IsAssignableTo(callee.DeclaringType)
+                steps.Add((code, operand));
+                if (operand is MethodBase { DeclaringType: { } owner } callee
+                    && (start.DeclaringType!.IsAssignableTo(owner) || (!owner.IsFramework()
+                        && callee is MethodInfo { IsStatic: true } function && function.ReturnType == typeof(int)))
                     && seen.Add(callee))
                 {
-                    open.Enqueue(callee);
+                    Follow(callee);
                 }
             }
         }
-
-        return RuntimeFeature.IsDynamicCodeSupported ? fields : null;
     }
 
     /// <summary>Tries every position. Bytes that only look like an instruction rarely hold a valid token.</summary>
-    private static List<MemberInfo> OperandsOf(MethodBase method)
+    private static List<(ILOpCode, MemberInfo)> OperandsOf(MethodBase method)
     {
-        List<MemberInfo> members = [];
+        List<(ILOpCode, MemberInfo)> members = [];
         byte[] code = method.GetMethodBody()?.GetILAsByteArray() ?? [];
         for (int i = 0; i + sizeof(int) < code.Length; i++)
         {
@@ -54,7 +60,7 @@ internal static class MethodBodies
             {
                 int token = BinaryPrimitives.ReadInt32LittleEndian(code.AsSpan(i + 1));
                 if (method.Module.ResolveMember(token, method.DeclaringType!.GenericTypeArguments, null) is { } member)
-                    members.Add(member);
+                    members.Add(((ILOpCode)code[i], member));
             }
             catch (Exception exception) when (exception is ArgumentException or BadImageFormatException)
             {

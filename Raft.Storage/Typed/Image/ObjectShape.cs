@@ -48,6 +48,7 @@ internal sealed class ObjectShape : Shape
         "System.Threading.Tasks.TaskCompletionSource`1",
     ];
 
+    private readonly ShapeCatalog _catalog;
     private readonly Dictionary<string, int> _indexes = [];
     private bool? _needsConstructor;
 
@@ -57,7 +58,7 @@ internal sealed class ObjectShape : Shape
     public ObjectShape(ShapeCatalog catalog, Type type, CollectionShape? collection)
         : base(type)
     {
-        Collection = collection;
+        (_catalog, Collection) = (catalog, collection);
         Type[] levels = [.. type.SelfAndBases().TakeWhile(level => level != collection?.Type).Reverse()];
         FieldInfo[] all = [.. levels.SelectMany(TypeFacts.OwnFields).Where(IsData)];
 
@@ -66,8 +67,14 @@ internal sealed class ObjectShape : Shape
         FieldInfo[] ignored = [.. all.Where(IsIgnored)];
         FieldInfo[] omitted = isCopy ? []
             : [.. all.Where(one => IsLeftOut(one.FieldType) || IsProcessTool(one.FieldType))
-                .Union(all.Where(catalog.StaysLeftOut))
                 .Union(ignored.Except(ExposedBySetters(all, ignored)))];
+        FieldInfo[] unstorable = isCopy ? [] : [.. all.Except(omitted).Where(catalog.StaysLeftOut)];
+        HashCaches = isCopy ? [] : Typed.HashCaches.Find(type, all.Except(ignored));
+        omitted = [.. omitted, .. unstorable, .. HashCaches];
+        Warning = unstorable.Length == 0 ? null
+            : $"{string.Join(", ", unstorable.Select(one => $"{type.DisplayName()}.{one.SourceName()}"))} cannot be "
+                + "stored, and gets its initial value in a restore, as in the release that the program was compiled "
+                + "for. Mark it [JsonIgnore] if it holds no data.";
         FieldInfo[] stored = [.. all.Except(omitted)];
         Slots = Array.ConvertAll(stored, one => new Slot(catalog, one, UniqueName(one, stored)));
         IndexNames(levels);
@@ -88,6 +95,12 @@ internal sealed class ObjectShape : Shape
     /// <summary>The program's fields that are left out.</summary>
     public FieldInfo[] Omitted { get; }
 
+    /// <summary>Those of the omitted fields that <see cref="Typed.HashCaches"/> has found.</summary>
+    public FieldInfo[] HashCaches { get; }
+
+    /// <summary>Names the fields that only a program for an earlier release leaves out, if any.</summary>
+    public string? Warning { get; }
+
     public bool HasEvents { get; }
 
     public bool HasCallbacks { get; }
@@ -100,7 +113,7 @@ internal sealed class ObjectShape : Shape
 
     public override IEnumerable<Place> Places => Slots.Concat(Collection?.Places ?? []);
 
-    public Initializers Initializers => field ??= new Initializers(this);
+    public Initializers Initializers => field ??= new Initializers(_catalog, this);
 
     /// <summary>The closed list of types without data: locks, delegates, loggers, and collections of them.</summary>
     public static bool IsLeftOut(Type type) => IsLock(type) || type.IsAssignableTo(typeof(Delegate))
@@ -181,7 +194,8 @@ internal sealed class ObjectShape : Shape
         }
 
         foreach (FieldInfo removed in levels
-            .SelectMany(level => level.GetFields(TypeFacts.Declared | BindingFlags.Static)).Where(IsIgnored))
+            .SelectMany(level => level.GetFields(TypeFacts.Declared | BindingFlags.Static)).Where(IsIgnored)
+            .Concat(HashCaches))
         {
             _indexes.TryAdd(NameOf(removed), Dropped);
             _indexes.TryAdd(QualifiedName(removed), Dropped);

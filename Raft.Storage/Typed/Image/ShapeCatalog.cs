@@ -39,8 +39,8 @@ internal sealed class ShapeCatalog(
 
     public JsonSerializerOptions Json => json;
 
-    /// <summary>Whether the program was compiled for release 0.4.0 or earlier.</summary>
-    public bool IsForEarlierProgram { get; init; }
+    /// <summary>The release that the program was compiled for, if that is 0.4.0 or earlier.</summary>
+    public Version? EarlierRelease { get; init; }
 
     public TypeNames Names { get; } = new(json, root, owner);
 
@@ -99,16 +99,32 @@ internal sealed class ShapeCatalog(
     }
 
     /// <summary>
-    /// Whether release 0.4.0 left out a field that an image would refuse. A program that was compiled for that release
-    /// has not marked the field, and must keep its snapshots.
+    /// Whether an image would refuse a field that the program's own release did not store. Such a program has not
+    /// marked the field, and must keep its snapshots. Writers warn of it.
     /// </summary>
     public bool StaysLeftOut(FieldInfo field)
     {
+        if (EarlierRelease is null || field.DeclaringType!.IsFramework() || ConverterOf(field) is not null)
+            return false;
+
         // The shapes of the framework's types never ask this in turn, so it does not recurse.
         Type type = field.FieldType.Is(typeof(Lazy<>)) ? field.FieldType.GenericTypeArguments[0] : field.FieldType;
-        return IsForEarlierProgram && !field.DeclaringType!.IsFramework() && field.IsInfrastructure()
-            && type.IsFramework() && !type.IsArray && !type.IsIn("System.Collections") && Of(type) is RefusedShape;
+        return (field.IsInfrastructure() && type.IsFramework() && !type.IsArray && !type.IsIn("System.Collections")
+                && Of(type) is RefusedShape)
+            || (!WasRestored(field) && (IsUnstorable(type) || HoldsUnstorable(type)));
+
+        bool IsUnstorable(Type one) =>
+            one.IsFramework() && !one.IsArray && Of(one) is RefusedShape && (!one.IsAbstract || IsService(one));
+
+        // Release 0.4.0 has refused to lose the data in such a collection.
+        bool HoldsUnstorable(Type one) => (one.IsArray ? [one.GetElementType()!]
+            : one.IsFramework() ? one.GenericTypeArguments : []).Any(part => HoldsUnstorable(part)
+                || (IsUnstorable(part) && (IsService(part) || EarlierRelease < new Version(0, 4))));
     }
+
+    private static bool IsService(Type type) => type.IsAssignableTo(typeof(IDisposable))
+        || type == typeof(IServiceProvider)
+        || type.Assembly.FullName!.StartsWith("Microsoft.", StringComparison.Ordinal);
 
     private static bool IsProgramsOwn(Type? converter) => converter?.Assembly != typeof(JsonConverter).Assembly;
 
@@ -119,6 +135,12 @@ internal sealed class ShapeCatalog(
         && type.GetConstructors(TypeFacts.Declared).Any(constructor => constructor.GetParameters()
             .Any(parameter => parameter.ParameterType.IsAssignableTo(typeof(Delegate))))
         && type.GetConstructor(TypeFacts.Declared, []) is null;
+
+    /// <summary>Whether System.Text.Json may have set a field, directly or through a property.</summary>
+    private bool WasRestored(FieldInfo field) => (field.IsPublic && json.IncludeFields)
+        || field.Attribute<JsonIncludeAttribute>() is not null
+        || field.DeclaringType!.GetProperties().Any(
+            property => property.SetMethod?.IsPublic == true && property.PropertyType == field.FieldType);
 
     private Shape Create(Type type)
     {

@@ -54,7 +54,7 @@ internal sealed class TypeNames
         (Type type, Type declared) = key;
         string name = self.DerivedTypes(declared).FirstOrDefault(derived => derived.DerivedType == type)
             .TypeDiscriminator?.ToString() ?? type.ToString();
-        return self.Find(name, declared) is { } found
+        return type.IsAssignableTo(declared) && self.Find(name, declared) is { } found
             && (found == type || type.Name.StartsWith(CollectionExpressionPrefix, StringComparison.Ordinal)) ? name
             : throw new SerializationException(
                 $"{type.DisplayName()} is not in an assembly that the declared types reach. Declare the member with "

@@ -49,24 +49,17 @@ internal sealed class JsonRaftSerializer : IRaftSerializer
     /// <summary>Whether to act as a native program that hides its fields; set by tests.</summary>
     public bool HidesFields { get; init; }
 
-    /// <summary>Whether to act as a program that was compiled for release 0.4.0; set by tests.</summary>
-    public bool ActsAsEarlierProgram { get; init; }
+    /// <summary>An earlier release to act as having been compiled for; set by tests.</summary>
+    public Version? ActsAsCompiledFor { get; init; }
 
     /// <summary>Whether the class of a state machine was compiled for release 0.4.0 or earlier.</summary>
-    [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "A trimmed program was compiled for this one.")]
-    public bool IsEarlierProgram(Type owner)
-    {
-        Assembly library = typeof(ImageFormat).Assembly;
-        return ActsAsEarlierProgram || (RuntimeFeature.IsDynamicCodeSupported
-            && (owner.Assembly == library ? Assembly.GetEntryAssembly() : owner.Assembly)?.GetReferencedAssemblies()
-                .Any(used => used.Name == library.GetName().Name && used.Version < new Version(0, 5)) == true);
-    }
+    public bool IsEarlierProgram(Type owner) => EarlierReleaseOf(owner) is not null;
 
     /// <summary>Creates the shapes for images of a type. They use only the converters of these options.</summary>
     public ShapeCatalog Describe(Type type, Type owner, ImagePurpose purpose) =>
         new(_options, type, owner, purpose, !HidesFields && ShapeCatalog.ShowsAllFields)
         {
-            IsForEarlierProgram = IsEarlierProgram(owner),
+            EarlierRelease = EarlierReleaseOf(owner),
         };
 
     /// <summary>Creates the serializer that release 0.4.0 made of these options.</summary>
@@ -88,6 +81,16 @@ internal sealed class JsonRaftSerializer : IRaftSerializer
         {
             return true; // the properties have no valid contract, which an image of the fields does not need
         }
+    }
+
+    [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "A trimmed program was compiled for this one.")]
+    private Version? EarlierReleaseOf(Type owner)
+    {
+        Assembly library = typeof(ImageFormat).Assembly;
+        return ActsAsCompiledFor ?? (!RuntimeFeature.IsDynamicCodeSupported ? null
+            : (owner.Assembly == library ? Assembly.GetEntryAssembly() : owner.Assembly)?.GetReferencedAssemblies()
+                .FirstOrDefault(used => used.Name == library.GetName().Name && used.Version < new Version(0, 5))
+                ?.Version);
     }
 
     private JsonTypeInfo<T> TypeInfo<T>() => (JsonTypeInfo<T>)_options.GetTypeInfo(typeof(T));

@@ -1,0 +1,135 @@
+using System.Buffers;
+using System.Buffers.Text;
+using System.Text;
+using System.Text.Unicode;
+
+namespace Raft.Storage.Typed;
+
+/// <summary>
+/// A shortcut for the usual command, an object of scalars and bytes, which every node reads for every entry. The image
+/// is compared with the text that this build would write around the values. The shortcut decides nothing: on any
+/// difference it leaves the image to the <see cref="ImageReader"/>. Thread-safe.
+/// </summary>
+internal sealed class FlatReader(ShapeCatalog catalog, Place root)
+{
+    private const int MaxTypes = 64;
+
+    // These end a string that needs no unescaping.
+    private static readonly SearchValues<byte> Special =
+        SearchValues.Create([(byte)'"', (byte)'\\', .. Enumerable.Range(0, ' ').Select(control => (byte)control)]);
+
+    // A race may lose an element, which is then learned again.
+    private volatile Template[] _templates = [];
+
+    private static ReadOnlySpan<byte> Start => "[{"u8;
+
+    private static ReadOnlySpan<byte> TypedStart => "[{\"$type\":\""u8;
+
+    /// <summary>Null unless the image is flat, and one of its type has been learned.</summary>
+    public object? TryRead(ReadOnlySpan<byte> image)
+    {
+        try
+        {
+            return Find(HeadOf(image)) is { Shape: { } shape } template
+                ? TryRead(image[template.Head.Length..], shape, template.Labels) : null;
+        }
+        catch (Exception exception) when (exception is not OutOfMemoryException)
+        {
+            return null; // the image reader reports it with the member's name
+        }
+    }
+
+    /// <summary>Notes the type of an image that the <see cref="ImageReader"/> has accepted.</summary>
+    public void Learn(ReadOnlySpan<byte> image)
+    {
+        ReadOnlySpan<byte> head = HeadOf(image);
+        if (head.IsEmpty || root.Shape is ConvertedShape || _templates.Length >= MaxTypes || Find(head) is not null)
+            return;
+
+        Shape shape = head.Length == Start.Length ? root.Shape
+            : catalog.Of(catalog.Names.Resolve(Encoding.UTF8.GetString(head[TypedStart.Length..^2]), root.Type));
+        ObjectShape? flat = shape is ObjectShape { Collection: null, NeedsConstructor: false, HasCallbacks: false } one
+            && Array.TrueForAll(one.Slots, slot => slot.Shape is ScalarShape || IsBytes(slot)) ? one : null;
+        byte[][] labels = [.. (flat?.Slots ?? []).Select(
+            (slot, index) => Encoding.UTF8.GetBytes($"{(index == 0 ? "" : ",")}\"{slot.JsonName}\":"))];
+        _templates = [.. _templates, new Template(head.ToArray(), flat, labels)];
+    }
+
+    private static bool IsBytes(Slot slot) => slot.Shape is ArrayShape && slot.Type == typeof(byte[]);
+
+    /// <summary>What precedes the first field; empty if the image is no object.</summary>
+    private static ReadOnlySpan<byte> HeadOf(ReadOnlySpan<byte> image) => !image.StartsWith(TypedStart)
+        ? image.StartsWith(Start) ? Start : []
+        : image[TypedStart.Length..].IndexOfAny(Special) is >= 0 and int length
+            && image[(TypedStart.Length + length)..].StartsWith("\","u8)
+                ? image[..(TypedStart.Length + length + 2)] : [];
+
+    private static object? TryRead(ReadOnlySpan<byte> rest, ObjectShape shape, byte[][] labels)
+    {
+        object target = shape.CreateUninitialized();
+        for (int i = 0; i < labels.Length; i++)
+        {
+            if (!rest.StartsWith(labels[i]))
+                return null;
+
+            rest = rest[labels[i].Length..];
+            int length = rest is [(byte)'"', ..] ? rest[1..].IndexOfAny(Special) + 2 : rest.IndexOfAny(",}"u8);
+            if (length <= 0 || !TrySet(target, shape.Slots[i], rest[..length]))
+                return null;
+
+            rest = rest[length..];
+        }
+
+        return rest.SequenceEqual("}]"u8) ? target : null;
+    }
+
+    private static bool TrySet(object target, Slot slot, ReadOnlySpan<byte> token)
+    {
+        object? value = token switch
+        {
+            [(byte)'"', .. var text, (byte)'"'] when slot.Type == typeof(string) =>
+                Utf8.IsValid(text) ? Encoding.UTF8.GetString(text) : null,
+            [(byte)'"', .. var text, (byte)'"'] when slot.Type == typeof(byte[]) => TryDecode(text),
+            [(byte)'"', .., not (byte)'"'] or [(byte)'n', ..] => null,
+            _ => TryReadScalar(token, slot.Shape as ScalarShape),
+        };
+        if (value is not null)
+            slot.Field.SetValue(target, value);
+
+        return value is not null || (slot.AllowsNull && token.SequenceEqual("null"u8));
+    }
+
+    // An empty array may be the shared one, which is left to the image reader.
+    private static byte[]? TryDecode(ReadOnlySpan<byte> text)
+    {
+        if (text.Length < 4)
+            return null;
+
+        byte[] bytes = new byte[(text.Length / 4 * 3) - (text[^1] != '=' ? 0 : text[^2] != '=' ? 1 : 2)];
+        return Base64.DecodeFromUtf8(text, bytes, out _, out int count) == OperationStatus.Done && count == bytes.Length
+            ? bytes : null;
+    }
+
+    private static object? TryReadScalar(ReadOnlySpan<byte> token, ScalarShape? shape)
+    {
+        JsonCursor json = new(token);
+        json.Next();
+        return json.Reader.BytesConsumed == token.Length ? shape?.Read(ref json) : null;
+    }
+
+    private Template? Find(ReadOnlySpan<byte> head)
+    {
+        foreach (Template template in _templates)
+        {
+            if (head.SequenceEqual(template.Head))
+                return template;
+        }
+
+        return null;
+    }
+
+    /// <param name="Head">What precedes the first field, and so identifies the type.</param>
+    /// <param name="Shape">Null if the type is not flat.</param>
+    /// <param name="Labels">What precedes the value of each field.</param>
+    private sealed record Template(byte[] Head, ObjectShape? Shape, byte[][] Labels);
+}

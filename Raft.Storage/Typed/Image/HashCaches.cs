@@ -1,0 +1,82 @@
+using System.Diagnostics.CodeAnalysis;
+using System.Reflection;
+using System.Reflection.Metadata;
+using System.Runtime.CompilerServices;
+
+namespace Raft.Storage.Typed;
+
+/// <summary>
+/// The fields in which a class caches GetHashCode. Hash codes of strings differ between processes, so a restored key
+/// with its stored hash code would never be found again. Such fields get their initializers instead. That loses nothing
+/// even if the detection is wrong, because a writer checks for each object that they come out the same.
+/// </summary>
+[UnconditionalSuppressMessage("Trimming", "IL2070", Justification = TypeFacts.Trimmed)]
+[UnconditionalSuppressMessage("Trimming", "IL2075", Justification = TypeFacts.Trimmed)]
+internal static class HashCaches
+{
+    /// <summary>The fields that GetHashCode uses, and that are assigned right after a hash code is computed.</summary>
+    public static FieldInfo[] Find(Type type, IEnumerable<FieldInfo> fields)
+    {
+        FieldInfo[] candidates = [.. fields.Where(field => !field.DeclaringType!.IsFramework()
+            && (IsFlag(field) || Type.GetTypeCode(Nullable.GetUnderlyingType(field.FieldType) ?? field.FieldType)
+                is >= TypeCode.Int32 and <= TypeCode.UInt64))];
+        if (candidates.Length == 0 || type.GetMethod(nameof(GetHashCode), []) is not { } hashing
+            || hashing.DeclaringType!.IsFramework() || hashing.IsDefined(typeof(CompilerGeneratedAttribute)))
+        {
+            return [];
+        }
+
+        // A native program has no IL.
+        if (MethodBodies.FieldsUsedBy(hashing) is not { } used)
+            return Array.FindAll(candidates, field => field.IsHashCode() && field.IsPrivate && field.Name[0] != '<');
+
+        candidates = Array.FindAll(candidates, field => used.Any(field.HasSameMetadataDefinitionAs));
+        HashSet<FieldInfo> caches = [];
+        foreach (MethodBase method in candidates.Length == 0 ? [] : MethodsOf(type))
+        {
+            bool hasHashed = false;
+            foreach ((ILOpCode code, MemberInfo operand) in MethodBodies.Trace(method))
+            {
+                hasHashed |= DependsOnProcess(operand);
+                if (hasHashed && Assigned(code, operand) is { } field && !IsFlag(field))
+                {
+                    caches.Add(field);
+                    hasHashed = false;
+                }
+            }
+        }
+
+        // GetHashCode may also set a flag that says whether the cache is filled.
+        return caches.Count == 0 ? [] : [.. caches.Union(
+            MethodBodies.Trace(hashing).Select(step => Assigned(step.Code, step.Operand)).OfType<FieldInfo>())];
+
+        FieldInfo? Assigned(ILOpCode code, MemberInfo operand) =>
+            code == ILOpCode.Stfld ? Array.Find(candidates, operand.HasSameMetadataDefinitionAs) : null;
+    }
+
+    /// <summary>Whether a restore in this process would give an object its hash code and its caches again.</summary>
+    /// <param name="value">The object, which is not changed.</param>
+    /// <param name="shape">Its shape.</param>
+    /// <param name="argumentFor">What its constructor may get for a stored value.</param>
+    public static bool AreRebuilt(object value, ObjectShape shape, Func<object?, object?> argumentFor)
+    {
+        object original = shape.CreateUninitialized();
+        foreach (FieldInfo field in shape.Type.AllFields())
+            field.SetValue(original, field.GetValue(value));
+
+        object rebuilt = shape.Initializers.Prototype([.. shape.Initializers.ValuesOf(value).Select(argumentFor)]);
+        Initializers.MoveContent(shape, value, rebuilt);
+        return original.GetHashCode() == rebuilt.GetHashCode()
+            && Array.TrueForAll(shape.HashCaches, field => Equals(field.GetValue(original), field.GetValue(rebuilt)));
+    }
+
+    private static bool IsFlag(FieldInfo field) => field.FieldType == typeof(bool);
+
+    private static IEnumerable<MethodBase> MethodsOf(Type type) => type.SelfAndBases()
+        .Where(level => !level.IsFramework())
+        .SelectMany(level => level.GetMembers(TypeFacts.Declared | BindingFlags.Static)).OfType<MethodBase>();
+
+    private static bool DependsOnProcess(MemberInfo member) => member.DeclaringType == typeof(HashCode)
+        || (member is MethodInfo { Name: nameof(GetHashCode), DeclaringType: { } owner }
+            && (owner == typeof(string) || !owner.IsScalar()));
+}

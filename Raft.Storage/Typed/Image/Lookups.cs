@@ -1,0 +1,56 @@
+using System.Collections;
+using System.Diagnostics.CodeAnalysis;
+
+namespace Raft.Storage.Typed;
+
+/// <summary>The results of ToLookup and GroupBy. They hold hash codes, so they are grouped again when read.</summary>
+[UnconditionalSuppressMessage("Trimming", "IL2060", Justification = "The methods have no constraints.")]
+[UnconditionalSuppressMessage("Trimming", "IL2075", Justification = "A lookup uses its comparer itself.")]
+[UnconditionalSuppressMessage("AOT", "IL3050", Justification = "A type whose code is missing is refused.")]
+internal static class Lookups
+{
+    /// <summary>The interface that stands for one of the framework's internal classes; null for other types.</summary>
+    public static Type? InterfaceOf(Type type) => type.IsClass && type.Assembly == typeof(Enumerable).Assembly
+        ? Array.Find(type.GetInterfaces(), IsKnown) : null;
+
+    public static PartsShape? PartsOf(ShapeCatalog catalog, Type type) => !IsKnown(type) ? null
+        : (PartsShape)typeof(Lookups).GetMethod(
+            type.Is(typeof(ILookup<,>)) ? nameof(OfLookup) : nameof(OfGroup))!
+            .MakeGenericMethod(type.GenericTypeArguments).Invoke(null, [catalog])!;
+
+    public static PartsShape OfGroup<TKey, TElement>(ShapeCatalog catalog) => new(
+        typeof(IGrouping<TKey, TElement>), FrameworkTypes.Places(catalog, typeof(TKey), typeof(TElement[])),
+        group => [((IGrouping<TKey, TElement>)group).Key, ((IGrouping<TKey, TElement>)group).ToArray()],
+        parts => ((TElement[])parts[1]!)
+            .GroupBy(_ => (TKey)parts[0]!, EqualityComparer<TKey>.Create((_, _) => true, _ => 0)).Single());
+
+    public static PartsShape OfLookup<TKey, TElement>(ShapeCatalog catalog)
+    {
+        return new PartsShape(
+            typeof(ILookup<TKey, TElement>),
+            FrameworkTypes.Places(catalog, typeof(IEqualityComparer<TKey>), typeof(TKey[]), typeof(TElement[][])),
+            Split, Join);
+
+        object?[] Split(object value)
+        {
+            ILookup<TKey, TElement> lookup = (ILookup<TKey, TElement>)value;
+            object? comparer = value is not Lookup<TKey, TElement> ? null // the shared empty one
+                : typeof(Lookup<TKey, TElement>).GetField("_comparer", TypeFacts.Declared)!.GetValue(value);
+            TKey[] keys = [.. lookup.Select(group => group.Key)];
+            return IsSettled(comparer) && ((IEnumerable)keys).Cast<object?>().All(IsSettled)
+                ? [comparer, keys, lookup.Select(group => group.ToArray()).ToArray()]
+                : throw new NotSupportedException("A lookup needs keys that cannot change. Use a Dictionary.");
+        }
+
+        static object Join(object?[] parts) => ((TKey[])parts[1]!)
+            .Zip((TElement[][])parts[2]!, (key, elements) => elements.Select(element => (key, element)))
+            .SelectMany(pairs => pairs)
+            .ToLookup(pair => pair.key, pair => pair.element, (IEqualityComparer<TKey>?)parts[0]);
+
+        // Anything else might still be incomplete when a reader needs a hash code.
+        bool IsSettled(object? value) => value is null or StringComparer || value == EqualityComparer<TKey>.Default
+            || catalog.Of(value.GetType()) is { IsDeeplyImmutable: true } and not ObjectShape { HasCallbacks: true };
+    }
+
+    private static bool IsKnown(Type type) => type.Is(typeof(ILookup<,>)) || type.Is(typeof(IGrouping<,>));
+}
