@@ -61,7 +61,9 @@ internal sealed class Cluster : IDisposable
     public async Task<Usage> UsageAsync()
     {
         Usage[] all = await Task.WhenAll(Nodes.Select(node => RequestAsync<Usage>(node, "usage")));
-        return new Usage(all.Sum(usage => usage.Microseconds), all.Sum(usage => usage.Bytes));
+        return new Usage(
+            all.Sum(usage => usage.Microseconds), all.Sum(usage => usage.Bytes),
+            all.Sum(usage => usage.CompilerMilliseconds));
     }
 
     /// <summary>Signals the leader, and returns the milliseconds until another node acknowledges a write.</summary>

@@ -7,6 +7,8 @@ namespace Benchmarks.LibraryBenchmark;
 /// <summary>Measures the libraries in interleaved rounds, and prints the medians as a Markdown table.</summary>
 internal sealed class Comparison(Plan plan, string directory)
 {
+    private const int MaxWarmUps = 8;
+
     private static readonly Load[] Loads =
     [
         Load.Write(1, 64), Load.Write(1, 1024), Load.Read(1), Load.Read(64),
@@ -73,10 +75,9 @@ internal sealed class Comparison(Plan plan, string directory)
         // Warm-up, for tiered compilation.
         await cluster.RunAsync(await cluster.LeaderAsync(), Load.Write(16, 64), 2 * plan.Milliseconds);
         await cluster.RunAsync(await cluster.LeaderAsync(), Load.Read(16), plan.Milliseconds);
-        foreach (Load load in Loads.Where(load => load.Name.Contains(plan.Only, StringComparison.Ordinal)))
+        foreach (Load load in Loads.Where(load => plan.Only.Split('|').Any(load.Name.Contains)))
         {
-            // Larger batches and payloads reach code that the first warm-up has not.
-            await cluster.RunAsync(await cluster.LeaderAsync(), load, plan.Milliseconds / 2);
+            await WarmUpAsync(cluster, load);
             int leader = await cluster.LeaderAsync();
             Usage before = await cluster.UsageAsync();
             LoadResult result = await cluster.RunAsync(leader, load, plan.Milliseconds);
@@ -86,8 +87,22 @@ internal sealed class Comparison(Plan plan, string directory)
             Add($"{load.Name}: p99, ms", library, result.P99);
             Add($"{load.Name}: CPU, µs", library, (after.Microseconds - before.Microseconds) / result.Answers);
             Add($"{load.Name}: allocated, B", library, (after.Bytes - before.Bytes) / result.Answers);
+            Add($"{load.Name}: JIT, ms", library, after.CompilerMilliseconds - before.CompilerMilliseconds);
             if (result.Failures > 0)
                 Console.Error.WriteLine($"{library}, {load.Name}: {result.Failures} calls failed: {result.Failure}");
+        }
+    }
+
+    /// <summary>Each load reaches new code. It runs until the JIT compiler takes under a tenth of the time.</summary>
+    private async Task WarmUpAsync(Cluster cluster, Load load)
+    {
+        int milliseconds = plan.Milliseconds / 2;
+        for (int round = 0; round < MaxWarmUps; round++)
+        {
+            Usage before = await cluster.UsageAsync();
+            await cluster.RunAsync(await cluster.LeaderAsync(), load, milliseconds);
+            if ((await cluster.UsageAsync()).CompilerMilliseconds - before.CompilerMilliseconds < milliseconds / 10.0)
+                return;
         }
     }
 

@@ -1,12 +1,13 @@
 using System.Diagnostics;
 using System.Globalization;
+using System.Runtime;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 
 namespace Benchmarks.LibraryBenchmark;
 
-/// <summary>The processor time that has been used, and the managed memory that has been allocated.</summary>
-internal sealed record Usage(double Microseconds, double Bytes);
+/// <summary>The processor time used, the managed memory allocated, and the time spent in the JIT compiler.</summary>
+internal sealed record Usage(double Microseconds, double Bytes, double CompilerMilliseconds);
 
 /// <summary>The process of one node. It reads a command per line, answers in JSON, and exits with its input.</summary>
 internal static class NodeProcess
@@ -43,7 +44,9 @@ internal static class NodeProcess
     private static async Task<object> ExecuteAsync(IPeer peer, string[] command) => command switch
     {
         ["is-leader"] => await peer.IsLeaderAsync(),
-        ["usage"] => new Usage(Environment.CpuUsage.TotalTime.TotalMicroseconds, GC.GetTotalAllocatedBytes(true)),
+        ["usage"] => new Usage(
+            Environment.CpuUsage.TotalTime.TotalMicroseconds, GC.GetTotalAllocatedBytes(true),
+            JitInfo.GetCompilationTime().TotalMilliseconds),
         ["probe"] => await FirstAnswerAsync(peer),
         ["load", string callers, string bytes, string milliseconds] =>
             await new Load(Number(callers), Number(bytes)).RunAsync(peer, Number(milliseconds)),

@@ -14,7 +14,7 @@ internal sealed record Plan
     /// <summary>The duration of each load in a round.</summary>
     public int Milliseconds { get; init; } = 1200;
 
-    /// <summary>Selects the loads whose name contains this text.</summary>
+    /// <summary>Selects the loads whose name contains this text, or one of several that "|" separates.</summary>
     public string Only { get; init; } = "";
 
     /// <summary>Whether to also measure the pause after the leader is killed or frozen.</summary>

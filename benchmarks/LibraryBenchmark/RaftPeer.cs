@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using System.Text.Json;
 using Raft.Core;
 using Raft.Storage;
@@ -5,20 +6,25 @@ using Raft.Storage;
 namespace Benchmarks.LibraryBenchmark;
 
 /// <summary>RaftNode with its defaults, and entries as bytes unless it is given a typed state machine.</summary>
-internal sealed class RaftPeer(bool usesLeases, TypedCounter? typed = null) : IPeer, IStateMachine<long>
+/// <param name="usesLeases">Whether reads use the leader's lease.</param>
+/// <param name="typed">The typed state machine.</param>
+/// <param name="allocates">Whether to use only the members of release 0.4.0, which allocate payloads and tasks.</param>
+internal sealed class RaftPeer(bool usesLeases, TypedCounter? typed = null, bool allocates = false)
+    : IPeer, IStateMachine<long>
 {
     private RaftNode<long> _node = null!;
-    private Func<long> _read = null!;
+    private Func<long>? _read;
     private long _bytes;
 
     public bool Forwards => true;
+
+    public bool KeepsPayloads => allocates;
 
     public async Task StartAsync(int[] ports, int self, string directory)
     {
         string[] all = [.. ports.Select(port => $"127.0.0.1:{port}")];
         RaftNodeOptions options = new() { Directory = directory, Address = all[self], Members = all };
         TimeSpan election = TimeSpan.FromMilliseconds(IPeer.ElectionMilliseconds);
-        _read = () => _bytes;
         _node = await RaftNode.StartAsync(options with
         {
             Raft = options.Raft with
@@ -37,13 +43,17 @@ internal sealed class RaftPeer(bool usesLeases, TypedCounter? typed = null) : IP
     public ValueTask ProposeAsync(byte[] payload) =>
         new(typed?.ProposeAsync(new TypedCounter.Add("bytes", payload)) ?? _node.ProposeAsync(payload));
 
-    public ValueTask ReadAsync() => new(typed?.ReadAsync(static sums => (long)sums.Count) ?? _node.ReadAsync(_read));
+    public ValueTask ReadAsync() => typed is not null ? new(typed.ReadAsync(static sums => (long)sums.Count))
+        : allocates ? new(_node.ReadAsync(_read ??= () => _bytes)) : ReadValueAsync();
 
     public long Apply(in LogEntry entry) => _bytes += entry.Payload.Length;
 
     public void Save(Stream snapshot) => snapshot.Write(BitConverter.GetBytes(_bytes));
 
     public void Restore(Stream snapshot) => _bytes = new BinaryReader(snapshot).ReadInt64();
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
+    private async ValueTask ReadValueAsync() => await _node.ReadValueAsync(static peer => peer._bytes, this);
 }
 
 /// <summary>Counts bytes by key. Its commands are records.</summary>
