@@ -12,7 +12,7 @@ internal static class TypedSnapshot
 
     public static int Run(string directory, int megabytes)
     {
-        string path = Path.Combine(directory, "state");
+        string path = Path.Combine(Directory.CreateDirectory(directory).FullName, "state");
         IStateMachine<int> machine = new Bank(megabytes * AccountsPerMegabyte);
         double before = PeakMegabytes();
         Stopwatch watch = Stopwatch.StartNew();
