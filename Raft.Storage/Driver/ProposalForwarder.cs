@@ -87,8 +87,11 @@ internal sealed class ProposalForwarder<TWaiter>(
     /// </summary>
     public Func<TWaiter, bool>? TryRepeat { get; set; }
 
-    /// <summary>Called on the apply loop for a proposal whose outcome an installed snapshot may hide.</summary>
-    public Action<TWaiter>? OnCovered { get; set; }
+    /// <summary>
+    /// Called on the apply loop with the proposals whose outcome an installed snapshot may hide, and with whether
+    /// those that are repeated keep their place in the queue.
+    /// </summary>
+    public Action<IEnumerable<TWaiter>, bool>? OnCovered { get; set; }
 
     /// <summary>Starts a new session.</summary>
     public void Begin(int nodeId) => Session = ProposalHeader.NewSession(nodeId);
@@ -225,11 +228,11 @@ internal sealed class ProposalForwarder<TWaiter>(
     public void FailCoveredBySnapshot(EntryId last, long applied)
     {
         Affinity.Require(ThreadRole.Consensus);
-        foreach (TWaiter covered in _proposals.CoveredBy(last, applied))
-            OnCovered?.Invoke(covered);
 
         // Proposals that went to an earlier leader will all be resent, so the idempotent ones can keep their place.
-        if (TryRepeat is { } tryRepeat && _proposals.AreSupersededBy(last))
+        bool keepPlace = _proposals.AreSupersededBy(last);
+        OnCovered?.Invoke(_proposals.CoveredBy(last, applied), keepPlace);
+        if (TryRepeat is { } tryRepeat && keepPlace)
         {
             foreach (TWaiter lost in _proposals.TakeUnrepeatable(last, applied, tryRepeat))
                 Lose(lost);

@@ -106,13 +106,24 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
     }
 
     /// <summary>
-    /// Handles a proposal that an installed snapshot may cover. Without a stored result it may have been refused, and
-    /// another attempt could apply it after later calls.
+    /// Handles the proposals that an installed snapshot may cover. One with a token and no stored result has not taken
+    /// effect, so it is repeated only if no later call may have.
     /// </summary>
-    public void OnCovered(Request proposal)
+    public void OnCovered(IEnumerable<Request> proposals, bool keepPlace)
     {
-        if (TokenEntry.TryRead(proposal.Entry, out Guid token, out _) && !_results.Contains(token))
-            proposal.HasToken = false;
+        bool isOvertaken = !keepPlace;
+        foreach (Request proposal in proposals.Reverse())
+        {
+            if (!proposal.HasToken || !TokenEntry.TryRead(proposal.Entry, out Guid token, out _)
+                || _results.Contains(token))
+            {
+                isOvertaken = true;
+            }
+            else if (isOvertaken)
+            {
+                proposal.HasToken = false;
+            }
+        }
     }
 
     protected override WorkResult Execute(in StateMachineWork work, bool isInline)

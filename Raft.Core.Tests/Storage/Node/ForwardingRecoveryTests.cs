@@ -223,7 +223,7 @@ internal sealed class ForwardingRecoveryTests
     public void The_host_decides_whether_a_write_in_a_snapshot_is_repeated([Values(2, 9)] int snapshotTerm)
     {
         List<string> covered = [];
-        _node.Driver.Forwarding.OnCovered = covered.Add;
+        _node.Driver.Forwarding.OnCovered = (writes, _) => covered.AddRange(writes);
         _node.Driver.Forwarding.TryRepeat = write => !covered.Contains(write);
         _node.Follow(2);
         _node.Propose("a");

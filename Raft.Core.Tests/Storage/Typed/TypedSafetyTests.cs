@@ -229,15 +229,22 @@ public sealed class TypedSafetyTests
     }
 
     [Test]
-    public async Task AProposalInASnapshot_IsRepeatedOnlyForItsStoredResult([Values(1, 11)] int amount)
+    public async Task AProposalInASnapshot_IsRepeatedForItsStoredResult_OrIfNoLaterCallMayHaveTakenEffect(
+        [Values(1, 11)] int amount, [Values("not applied", "applied", "without a token")] string later,
+        [Values] bool keepsPlace)
     {
         Counter counter = Limited(10);
         await using RaftNode<int> node = await StartAsync(counter);
-        Guid token = Guid.NewGuid();
+        (Guid token, Guid laterToken) = (Guid.NewGuid(), Guid.NewGuid());
         await Task.WhenAny(counter.ProposeAsync(amount, token));
+        if (later == "applied")
+            await counter.ProposeAsync(1, laterToken);
+
         Request<int> hidden = new() { Entry = TokenEntry.Wrap(token, []), HasToken = true };
-        node.Member.Replica.Driver.Forwarding.OnCovered!(hidden);
-        Assert.That(hidden.TryRepeat(), Is.EqualTo(amount == 1));
+        Request<int> next =
+            later == "without a token" ? new() : new() { Entry = TokenEntry.Wrap(laterToken, []), HasToken = true };
+        node.Member.Replica.Driver.Forwarding.OnCovered!([hidden, next], keepsPlace);
+        Assert.That(hidden.TryRepeat(), Is.EqualTo(amount == 1 || (keepsPlace && later == "not applied")));
     }
 
     [Test]
