@@ -222,7 +222,7 @@ internal class Request<T> : Request
 /// <summary>A read that no caller awaits.</summary>
 internal sealed class ReadRequest<T> : ReadRequest<Func<T>, T>
 {
-    public ReadRequest(Func<T> read) => Prepare(static function => function(), read);
+    public ReadRequest(Func<T> read) => SetFunction(static function => function(), read);
 }
 
 /// <summary>
@@ -241,9 +241,11 @@ internal class ReadRequest<TArgument, T> : Request<T>, IValueTaskSource<T>
     /// <summary>Sets the function, and returns the caller's task.</summary>
     public ValueTask<T> Prepare(Func<TArgument, T> read, TArgument argument)
     {
-        (_read, _argument) = (read, argument);
+        SetFunction(read, argument);
         return new ValueTask<T>(this, _completion.Version);
     }
+
+    protected void SetFunction(Func<TArgument, T> read, TArgument argument) => (_read, _argument) = (read, argument);
 
     /// <summary>
     /// Fails the read only if its function has not started. Once it has, the caller gets the function's result, because

@@ -5,6 +5,7 @@ namespace Raft.Storage.Typed;
 
 /// <summary>The results of ToLookup and GroupBy. They hold hash codes, so they are grouped again when read.</summary>
 [UnconditionalSuppressMessage("Trimming", "IL2060", Justification = "The methods have no constraints.")]
+[UnconditionalSuppressMessage("Trimming", "IL2070", Justification = "An interface that the state uses is kept.")]
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = "A lookup uses its comparer itself.")]
 [UnconditionalSuppressMessage("AOT", "IL3050", Justification = "A type whose code is missing is refused.")]
 internal static class Lookups
