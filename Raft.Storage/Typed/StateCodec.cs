@@ -78,14 +78,14 @@ internal sealed class StateCodec<TState>(
     {
         try
         {
-            // Only a small state is read back, because that takes a second copy.
+            // Only a small state is always read back, because that takes a second copy.
             Image?.TryOut(state, MaxTrialBytes);
             using ChunkStream? verified = Image is null ? WriteCustom(state)
                 : hasOlderReaders ? WriteForUpgrade(state, mayFail: isBackup) : null;
             snapshot.WriteByte(verified is null ? ExactFormat : SerializerFormat);
             writeTimers(snapshot);
             if (verified is null)
-                Image!.Write(snapshot, state);
+                Image!.WriteRestorable(snapshot, state);
 
             verified?.Seek(0, SeekOrigin.Begin);
             verified?.CopyTo(snapshot);

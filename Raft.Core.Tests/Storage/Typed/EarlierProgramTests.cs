@@ -58,6 +58,8 @@ public sealed class EarlierProgramTests
             Throws.InstanceOf<SerializationException>().With.Message.Contains("_seen"));
         Assert.That(() => Start(new WithSetter(), isEarlier: true, minor: 3),
             Throws.InstanceOf<SerializationException>().With.Message.Contains("Link"));
+        Assert.That(() => Start(new WithParameter(new()), isEarlier: true, minor: 3),
+            Throws.InstanceOf<SerializationException>().With.Message.Contains("Link"));
     }
 
     [Test]
@@ -149,6 +151,11 @@ public sealed class EarlierProgramTests
     private sealed class WithSetter
     {
         public UriBuilder Link { get; set; } = new();
+    }
+
+    private sealed class WithParameter(UriBuilder link)
+    {
+        public UriBuilder Link { get; } = link;
     }
 
     private sealed class Renamed

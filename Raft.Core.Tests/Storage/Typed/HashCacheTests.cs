@@ -41,6 +41,17 @@ public sealed class HashCacheTests
         Assert.That(Restore(new Generic<string>("a", 7)).Id, Is.EqualTo(7));
     }
 
+    [Test]
+    public void ANumberThatOtherCodeCanSee_IsStored_EvenIfItComesFromAHashCode()
+    {
+        Order order = new("a");
+        order.Touch();
+        using MemoryStream image = Write(order, typeof(Order));
+        _seed++;
+        Order restored = (Order)Of(typeof(Order)).Read(image)!;
+        Assert.That((restored.Id, restored.Version), Is.EqualTo((order.Id, 1)));
+    }
+
     private static class Hashing
     {
         public static int Of(object? value) => HashCode.Combine(_seed, value);
@@ -123,6 +134,23 @@ public sealed class HashCacheTests
         public static Assigned Of(string name) => new() { _code = Hashing.Of(name) };
 
         public override int GetHashCode() => _code;
+    }
+
+    private sealed class Order(string name)
+    {
+        public int Id { get; } = Hashing.Of(name);
+
+        public int Version { get; private set; }
+
+        public string Tag { get; private set; } = "";
+
+        public void Touch()
+        {
+            Tag = $"{Hashing.Of(Tag)}";
+            Version++;
+        }
+
+        public override int GetHashCode() => Id ^ Version;
     }
 
     private sealed class Numbered(string name)

@@ -8,7 +8,7 @@ namespace Raft.Storage.Typed;
 /// <summary>
 /// The fields in which a class caches GetHashCode. Hash codes of strings differ between processes, so a restored key
 /// with its stored hash code would never be found again. Such fields get their initializers instead. That loses nothing
-/// even if the detection is wrong, because a writer checks for each object that they come out the same.
+/// even if the detection is wrong: no other code can see them, and a writer checks that they come out the same.
 /// </summary>
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = TypeFacts.Trimmed)]
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = TypeFacts.Trimmed)]
@@ -52,6 +52,17 @@ internal static class HashCaches
 
         FieldInfo? Assigned(ILOpCode code, MemberInfo operand) =>
             code == ILOpCode.Stfld ? Array.Find(candidates, operand.HasSameMetadataDefinitionAs) : null;
+    }
+
+    /// <summary>Whether only hashing and equality read a field that <see cref="Find"/> has returned.</summary>
+    public static bool IsHidden(Type type, FieldInfo field)
+    {
+        HashSet<MemberInfo> helpers = [.. MethodBodies.Trace(type.GetMethod(nameof(GetHashCode), [])!)
+            .Select(step => step.Operand).Where(callee => callee is MethodInfo { IsPrivate: true })];
+        return field.IsPrivate && MethodsOf(field.DeclaringType!).All(method =>
+            method is { IsConstructor: true } or { Name: nameof(GetHashCode) or nameof(Equals) or "op_Equality" }
+            || helpers.Any(method.HasSameMetadataDefinitionAs) || !MethodBodies.OperandsOf(method).Exists(
+                step => step.Code != ILOpCode.Stfld && step.Operand.HasSameMetadataDefinitionAs(field)));
     }
 
     /// <summary>Whether a restore in this process would give an object its hash code and its caches again.</summary>

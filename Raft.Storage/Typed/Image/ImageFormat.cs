@@ -115,6 +115,11 @@ internal sealed class ImageFormat
     /// <exception cref="SerializationException">The value cannot be stored exactly.</exception>
     public void Write(Stream destination, object? value) => Write(destination, value, new ImageWriter(this));
 
+    /// <summary>Streams the image. It is read back first if that runs a constructor for the first time.</summary>
+    /// <exception cref="SerializationException">The value cannot be stored exactly.</exception>
+    public void WriteRestorable(Stream destination, object? value) =>
+        Write(destination, value, new ImageWriter(this), triesConstructors: true);
+
     /// <summary>Checks that a value can be stored, and read if that depends on the program's code.</summary>
     /// <returns>False if the image would exceed the limit, which ends the check.</returns>
     /// <exception cref="SerializationException">The value cannot be stored exactly.</exception>
@@ -262,19 +267,28 @@ internal sealed class ImageFormat
         return value;
     }
 
-    private void Write(Stream destination, object? value, ImageWriter writer)
+    private void Write(Stream destination, object? value, ImageWriter writer, bool triesConstructors = false)
     {
+        using ChunkStream trial = new();
         try
         {
             using Utf8JsonWriter json = new(Stream.Null, ImageWriter.Options);
             writer.WriteFirst(json, value, Root, skipsScalars: true);
-            json.Reset(destination);
+            json.Reset(triesConstructors && writer.HasUntriedConstructor ? trial : destination);
             writer.WriteSecond(json, value, Root);
         }
         catch (Exception exception) when (
             exception is not (OutOfMemoryException or IOException or StorageException or OperationCanceledException))
         {
             throw writer.Path.Describe(Root.Type, exception);
+        }
+
+        if (trial.Length > 0)
+        {
+            trial.Position = 0;
+            Read(trial);
+            trial.Position = 0;
+            trial.CopyTo(destination);
         }
     }
 

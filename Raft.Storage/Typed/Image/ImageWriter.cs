@@ -79,6 +79,9 @@ internal sealed class ImageWriter(ImageFormat format)
     /// <summary>Whether reading runs code of the program, which may fail.</summary>
     public bool NeedsReadBack { get; private set; }
 
+    /// <summary>Whether reading runs the constructor of a class that this process has never restored.</summary>
+    public bool HasUntriedConstructor { get; private set; }
+
     /// <summary>Writes the image, which is valid unless <see cref="HasSharedObjects"/>.</summary>
     /// <param name="json">The output.</param>
     /// <param name="root">The value.</param>
@@ -265,6 +268,7 @@ internal sealed class ImageWriter(ImageFormat format)
     private void WriteObject(object value, ObjectShape shape, string? typeName, int id)
     {
         NeedsReadBack |= shape.NeedsConstructor || shape.HasCallbacks;
+        HasUntriedConstructor |= shape.NeedsConstructor && !shape.Initializers.HasRun;
         HasMutableObjects |= shape.IsMutable;
         if (shape.HasCallbacks)
             (value as IJsonOnSerializing)?.OnSerializing();

@@ -27,6 +27,9 @@ internal sealed class Initializers
             .Select(one => (one.Constructor, one.Parameters, SourcesOf(one.Parameters)))];
     }
 
+    /// <summary>Whether <see cref="Run"/> has succeeded for any object.</summary>
+    public bool HasRun { get; private set; }
+
     /// <summary>Whether a member that is left out could refer to a stored object.</summary>
     private bool IsWiring => Array.Exists(
         _shape.Omitted, omitted => !omitted.FieldType.IsValueType && !ObjectShape.IsLock(omitted.FieldType));
@@ -67,6 +70,7 @@ internal sealed class Initializers
             }
         }
 
+        HasRun = true;
         return made;
     }
 
@@ -172,15 +176,27 @@ internal sealed class Initializers
     }
 
     /// <summary>
-    /// Copies an argument and what its fields lead to, so that it can be reset. A constructor that adds to a list or
-    /// counts in its owner has already done so before the image was written.
+    /// Copies an argument and what it leads to, so that it can be reset. A constructor that adds to a list or counts in
+    /// its owner has already done so before the image was written. The copy ends at the fields of a shared object,
+    /// which may lead to the whole state.
     /// </summary>
     private void Save(object? value, Func<object, bool> isExclusive, List<(Shape, object, object)> saved)
     {
-        if (value is null || _catalog.Of(value.GetType()) is not { IsDeeplyImmutable: false } shape
-            || !isExclusive(value))
-        {
+        if (value is null || _catalog.Of(value.GetType()) is not { IsDeeplyImmutable: false } shape)
             return;
+
+        bool descends = isExclusive(value);
+        if (((shape as ObjectShape)?.Collection ?? shape as CollectionShape) is { } items)
+        {
+            if (!descends)
+                return;
+
+            bool hasOnlyScalars = items is { Key.Shape: ScalarShape, Value: null or { Shape: ScalarShape } };
+            foreach ((object? key, object? item) in hasOnlyScalars ? [] : items.Entries(value))
+            {
+                Save(key, isExclusive, saved);
+                Save(item, isExclusive, saved);
+            }
         }
 
         if (shape is CollectionShape { IsMutable: true } collection)
@@ -194,7 +210,7 @@ internal sealed class Initializers
             {
                 object? part = slot.Field.GetValue(value);
                 slot.Field.SetValue(copy, part);
-                Save(part, isExclusive, saved);
+                Save(descends ? part : null, isExclusive, saved);
             }
 
             fields.Collection?.Move(fields.Collection.ShallowCopy(value), copy);

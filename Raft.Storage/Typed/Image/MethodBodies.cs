@@ -44,10 +44,10 @@ internal static class MethodBodies
     }
 
     /// <summary>Tries every position. Bytes that only look like an instruction rarely hold a valid token.</summary>
-    private static List<(ILOpCode, MemberInfo)> OperandsOf(MethodBase method)
+    public static List<(ILOpCode Code, MemberInfo Operand)> OperandsOf(MethodBase method)
     {
         List<(ILOpCode, MemberInfo)> members = [];
-        byte[] code = method.GetMethodBody()?.GetILAsByteArray() ?? [];
+        byte[] code = (RuntimeFeature.IsDynamicCodeSupported ? method.GetMethodBody()?.GetILAsByteArray() : null) ?? [];
         for (int i = 0; i + sizeof(int) < code.Length; i++)
         {
             if ((ILOpCode)code[i] is not (ILOpCode.Ldfld or ILOpCode.Ldflda or ILOpCode.Stfld or ILOpCode.Call

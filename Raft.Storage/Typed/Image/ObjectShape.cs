@@ -69,12 +69,17 @@ internal sealed class ObjectShape : Shape
             : [.. all.Where(one => IsLeftOut(one.FieldType) || IsProcessTool(one.FieldType))
                 .Union(ignored.Except(ExposedBySetters(all, ignored)))];
         FieldInfo[] unstorable = isCopy ? [] : [.. all.Except(omitted).Where(catalog.StaysLeftOut)];
-        HashCaches = isCopy ? [] : Typed.HashCaches.Find(type, all.Except(ignored));
+        FieldInfo[] hashes = isCopy ? [] : Typed.HashCaches.Find(type, all.Except(ignored));
+        FieldInfo? visibleHash = Array.Find(hashes, one => !Typed.HashCaches.IsHidden(type, one));
+        HashCaches = visibleHash is null ? hashes : [];
         omitted = [.. omitted, .. unstorable, .. HashCaches];
-        Warning = unstorable.Length == 0 ? null
-            : $"{string.Join(", ", unstorable.Select(one => $"{type.DisplayName()}.{one.SourceName()}"))} cannot be "
+        Warning = unstorable.Length > 0
+            ? $"{string.Join(", ", unstorable.Select(one => $"{type.DisplayName()}.{one.SourceName()}"))} cannot be "
                 + "stored, and gets its initial value in a restore, as in the release that the program was compiled "
-                + "for. Mark it [JsonIgnore] if it holds no data.";
+                + "for. Mark it [JsonIgnore] if it holds no data."
+            : visibleHash is null ? null
+            : $"{type.DisplayName()}.{visibleHash.SourceName()} is stored as it is. If it holds a hash code, that is "
+                + "valid in one process only: mark it [JsonIgnore], and compute it on demand or in OnDeserialized.";
         FieldInfo[] stored = [.. all.Except(omitted)];
         Slots = Array.ConvertAll(stored, one => new Slot(catalog, one, UniqueName(one, stored)));
         IndexNames(levels);
@@ -98,7 +103,7 @@ internal sealed class ObjectShape : Shape
     /// <summary>Those of the omitted fields that <see cref="Typed.HashCaches"/> has found.</summary>
     public FieldInfo[] HashCaches { get; }
 
-    /// <summary>Names the fields that only a program for an earlier release leaves out, if any.</summary>
+    /// <summary>Names the fields that only an earlier program leaves out, or one that may hold a hash code.</summary>
     public string? Warning { get; }
 
     public bool HasEvents { get; }

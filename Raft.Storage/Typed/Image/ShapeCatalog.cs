@@ -139,8 +139,16 @@ internal sealed class ShapeCatalog(
     /// <summary>Whether System.Text.Json may have set a field, directly or through a property.</summary>
     private bool WasRestored(FieldInfo field) => (field.IsPublic && json.IncludeFields)
         || field.Attribute<JsonIncludeAttribute>() is not null
-        || field.DeclaringType!.GetProperties().Any(
-            property => property.SetMethod?.IsPublic == true && property.PropertyType == field.FieldType);
+        || field.DeclaringType!.GetProperties().Any(property => property.SetMethod?.IsPublic == true
+            ? property.PropertyType == field.FieldType
+            : property.PropertyType.IsAssignableFrom(field.FieldType) && IsRestoredWithoutSetter(property));
+
+    private bool IsRestoredWithoutSetter(PropertyInfo property) =>
+        ((property.GetCustomAttribute<JsonObjectCreationHandlingAttribute>()
+            ?? property.DeclaringType!.GetCustomAttribute<JsonObjectCreationHandlingAttribute>())?.Handling
+            ?? json.PreferredObjectCreationHandling) == JsonObjectCreationHandling.Populate
+        || property.DeclaringType!.GetConstructors(TypeFacts.Declared).SelectMany(one => one.GetParameters())
+            .Any(parameter => property.Name.Equals(parameter.Name, StringComparison.OrdinalIgnoreCase));
 
     private Shape Create(Type type)
     {
