@@ -7,7 +7,7 @@ namespace Redis.Server.Tests.Applications;
 [Category("Long")]
 internal sealed class RollingRestartTests() : Failovers(kills: 3)
 {
-    private int _fetchedByHangfire;
+    private int _keptByHangfire;
 
     protected override bool IsRollingRestart => true;
 
@@ -27,15 +27,21 @@ internal sealed class RollingRestartTests() : Failovers(kills: 3)
     [TestCase("BullMQ")]
     public Task AQueue_LosesNoJob(string queue) => CheckAsync(queue, mayLose: 0);
 
-    // A job whose worker lost its connection stays in a list, from which Hangfire requeues it minutes later.
+    // A job whose worker lost its connection stays in a list, from which Hangfire requeues it minutes later, or is
+    // scheduled for a retry in up to 45 seconds.
     [Test]
-    public Task Hangfire_LosesNoJob() => CheckAsync("Hangfire", mayLose: 0, _fetchedByHangfire);
+    public Task Hangfire_LosesNoJob() => CheckAsync("Hangfire", mayLose: 0, _keptByHangfire);
 
     // As with Redis, a subscriber misses what is published while it reconnects.
     [TestCase("Socket.IO")]
     [TestCase("SignalR")]
     public Task ABackplane_ContinuesAfterEachStop(string backplane) => CheckAsync(backplane, mayLose: int.MaxValue);
 
-    protected override async Task InspectAsync(TestCluster cluster) => _fetchedByHangfire =
-        int.Parse((await cluster.Nodes[0].AskAsync("LLEN", "{hangfire}:queue:default:dequeued")).AsSpan(1), null);
+    protected override async Task InspectAsync(TestCluster cluster)
+    {
+        const string Count = "return redis.call('LLEN', KEYS[1]) + redis.call('ZCARD', KEYS[2])";
+        string kept = await cluster.Nodes[0]
+            .AskAsync("EVAL", Count, "2", "{hangfire}:queue:default:dequeued", "{hangfire}:schedule");
+        _keptByHangfire = int.Parse(kept.AsSpan(1), null);
+    }
 }
