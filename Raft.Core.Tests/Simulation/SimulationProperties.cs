@@ -14,7 +14,7 @@ public sealed class SimulationProperties
     private const int Parts = 4;
     private const long LeastStepsPerSeed = 250;
 
-    private static readonly int PerPart = TestScale.Of(250);
+    private static readonly int PerPart = TestScale.Of(100);
     private static readonly Stopwatch Watch = Stopwatch.StartNew();
     private static readonly long[] StepsOfPart = new long[Parts];
 

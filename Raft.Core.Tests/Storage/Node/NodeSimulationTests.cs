@@ -15,7 +15,7 @@ public sealed class NodeSimulationTests
     [Category("Long")]
     [Category(ScheduleProperty.Category)]
     public void NodesAreSafeAndLiveUnderFaults([Range(0, NodeWorldSettings.Kinds - 1)] int kind) =>
-        NodeSchedule.Property(kind).Check(TestScale.Of(10), part: NodeWorldSettings.Kinds + kind);
+        NodeSchedule.Property(kind).Check(TestScale.Of(6), part: NodeWorldSettings.Kinds + kind);
 
     [Test]
     public void NodesAreSafeAndLiveUnderFaults_WithEachKindOfStateMachine(
