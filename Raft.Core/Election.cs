@@ -34,25 +34,26 @@ internal sealed class Election
     // Whether the current election has already been rescheduled because a voter refused.
     private bool _isContested;
 
-    public Election(RaftState state)
+    public Election(RaftState state, TimeSpan grantedLease)
     {
         _state = state;
         bool isAlone = state.IsVoter && state.Configuration.Members.Count(member => member.IsVoter) == 1;
 
         // With lease reads, a leader may hold a lease that this server granted before it restarted. This server
-        // therefore neither votes nor campaigns for one election timeout. Even a sole voter waits if it ever had a
-        // peer, because the lease may belong to a leader that has since removed itself from the cluster.
+        // therefore neither votes nor campaigns for one election timeout, or for its earlier one if that was longer.
+        // Even a sole voter waits if it ever had a peer, because the lease may belong to a leader that has since
+        // removed itself from the cluster.
         bool hadPeers = state.Configuration.UsedIds.Count > 1;
-        _refuseUntil = state.Options.LeaseReads && (!isAlone || hadPeers)
-            ? state.Options.ElectionTimeout : TimeSpan.Zero;
+        TimeSpan lease = state.Options.LeaseReads ? state.Options.ElectionTimeout : TimeSpan.Zero;
+        _refuseUntil = isAlone && !hadPeers ? TimeSpan.Zero : lease > grantedLease ? lease : grantedLease;
         state.ElectionDeadline = isAlone ? _refuseUntil : state.RandomElectionTimeout();
     }
 
-    /// <summary>
-    /// Whether this server must refuse votes: it is in contact with a leader, or a lease that it granted before a
-    /// restart may still be valid.
-    /// </summary>
-    private bool IsSticky => _state.HasLeaderContact || _state.Now < _refuseUntil;
+    /// <summary>Whether a lease that this server granted before a restart may still be valid.</summary>
+    public bool IsBoundByEarlierRun => _state.Now < _refuseUntil;
+
+    /// <summary>Whether this server must refuse votes.</summary>
+    private bool IsSticky => _state.HasLeaderContact || IsBoundByEarlierRun;
 
     public void Periodic()
     {
@@ -60,7 +61,7 @@ internal sealed class Election
             return;
 
         string reason = _state.Leader == 0 ? "no leader was heard" : "the leader fell silent";
-        if (_state.MayCampaign)
+        if (_state.MayCampaign && !IsBoundByEarlierRun)
         {
             PreVote(reason);
         }

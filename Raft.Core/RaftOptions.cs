@@ -112,7 +112,7 @@ public sealed record RaftOptions
     /// Lets the leader serve reads without a heartbeat round while it holds a lease (thesis, section 6.4.1). The leader
     /// gets the lease when a majority answers a round. Counted from the start of that round, the lease lasts for the
     /// shortest election timeout of that majority minus <see cref="LeaseMargin"/>. A server without this option grants
-    /// no lease. To turn it off or to lower the election timeout, stop the server for its previous election timeout.
+    /// no lease. To turn it off or to lower the election timeout, use <see cref="RaftRestart.GrantedLease"/>.
     /// The host must call <see cref="RaftServer.Periodic"/> between receiving a read and requesting it. Reads can be
     /// stale if clocks drift by more than the margin. Default false.
     /// </summary>

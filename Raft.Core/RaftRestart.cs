@@ -14,7 +14,14 @@ public sealed record RaftSnapshot(SnapshotId Id, long Time, ClusterConfiguration
 /// <param name="Term">Persisted term, 0 at first.</param>
 /// <param name="VotedFor">Persisted vote, or 0.</param>
 /// <param name="Snapshot">The newest durable snapshot, already loaded by the state machine, or null.</param>
-public sealed record RaftRestart(long StoreId, long Term, int VotedFor, RaftSnapshot? Snapshot);
+public sealed record RaftRestart(long StoreId, long Term, int VotedFor, RaftSnapshot? Snapshot)
+{
+    /// <summary>
+    /// The election timeout of an earlier run with <see cref="RaftOptions.LeaseReads"/> whose lease may still be
+    /// valid. The server neither votes nor campaigns for so long, whatever its options are now.
+    /// </summary>
+    public TimeSpan GrantedLease { get; init; }
+}
 
 /// <summary>A server's progress through the log, as indexes.</summary>
 /// <param name="Last">The last entry in the log.</param>

@@ -54,7 +54,7 @@ public sealed class RaftServer
         ArgumentOutOfRangeException.ThrowIfZero(restart.StoreId, nameof(restart));
 
         _state = new RaftState(nodeId, options, log, callbacks, random, restart);
-        _election = new Election(_state);
+        _election = new Election(_state, restart.GrantedLease);
         _replication = new LeaderReplication(_state, new SnapshotSender(_state), new WitnessReplication(_state));
         _followerReads = new FollowerReads(_state);
         _append = new FollowerAppend(_state, runId: _followerReads.NextRequestId);
@@ -739,7 +739,7 @@ public sealed class RaftServer
         Enter();
         if (_state.Role != RaftRole.Leader && _state.MayCampaign)
         {
-            if (_state.Options.LeaseReads)
+            if (_state.Options.LeaseReads || _election.IsBoundByEarlierRun)
                 _election.PreVoteUnlessSticky("was told to campaign");
             else
                 _election.Campaign(isTransfer: true, "was told to campaign");

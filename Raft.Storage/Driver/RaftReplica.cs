@@ -37,6 +37,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     private INodeClock? _clock;
     private TimeSpan _stopTimeout;
     private long _lastHousekeepingAt;
+    private (TimeSpan Lease, long DueAt)? _shorterLease;
     private bool _isStopped;
 
     private protected RaftReplica(ReplicaOptions options, IReplicaHost host, ApplyLoop loop, ISnapshotFormat format)
@@ -191,6 +192,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         }
 
         Holds?.Open();
+        RecordLease(restart.GrantedLease, options.LeaseReads ? options.ElectionTimeout : TimeSpan.Zero);
         _stopTimeout = options.ElectionTimeout;
         using (Steps.Lock())
         {
@@ -399,8 +401,23 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         Ticked?.Invoke();
     }
 
+    /// <summary>A longer lease is recorded before it is granted, and a shorter one when the last has ended.</summary>
+    private void RecordLease(TimeSpan recorded, TimeSpan granted)
+    {
+        if (granted > recorded)
+            new LeaseFile(Files!).Write(granted);
+        else if (granted < recorded)
+            _shorterLease = (granted, _options.TimeProvider.Milliseconds() + (long)recorded.TotalMilliseconds);
+    }
+
     private void RunHousekeeping(RaftServer server)
     {
+        if (_shorterLease is var (lease, dueAt) && _lastHousekeepingAt > dueAt && !Disk.IsFilling)
+        {
+            _shorterLease = null;
+            new LeaseFile(Files!).Write(lease);
+        }
+
         Disk.Check(server, canSave: Snapshots.ConsecutiveFailures == 0);
         if (server.Role == RaftRole.Leader)
             Rotation.Decide(server);

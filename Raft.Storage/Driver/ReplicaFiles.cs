@@ -3,6 +3,7 @@ using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Storage.Digests;
+using Raft.Storage.Driver;
 using Raft.Storage.Holds;
 using Raft.Storage.Log;
 
@@ -26,6 +27,7 @@ public sealed class ReplicaFiles : IDisposable
         MetadataFile.FileName, MetadataFile.FileName + ".tmp", ResultsName, ResultsName + ".tmp",
         StateDigests.MarkerFileName, StateConfirmation.FileName, RefusalsName, WitnessName,
         ApplyMark.FileName, HoldFile.FileName, HoldFile.FileName + ".tmp",
+        LeaseFile.FileName, LeaseFile.FileName + ".tmp",
     ];
 
     private readonly DataDirectory _directory;
@@ -192,7 +194,10 @@ public sealed class ReplicaFiles : IDisposable
                 Snapshots.Path, $"{found}, but the log begins only after entry {Log.Base}");
         }
 
-        return new RaftRestart(Identity.StoreId, Identity.Term, Identity.VotedFor, snapshot);
+        return new RaftRestart(Identity.StoreId, Identity.Term, Identity.VotedFor, snapshot)
+        {
+            GrantedLease = new LeaseFile(this).Read(),
+        };
     }
 
     /// <summary>The names of the metadata file, the snapshot and the log's segments.</summary>
