@@ -36,8 +36,8 @@ internal static class EvictionPayload
             int database = reader.Int();
             ReadOnlySpan<byte> key = reader.Take(reader.Int());
             left = left[((2 * sizeof(int)) + key.Length)..];
-            if (context.State.Slots?.IsSettled(key) != false)
-                context.Databases[database].Evict(key, needsExpiry);
+            if (context.State.Slots?.IsSettled(key) != false && context.Databases[database].Evict(key, needsExpiry))
+                ReservedKeys.Of(context)?.OnDeleted(database, key);
         }
     }
 }

@@ -515,20 +515,22 @@ internal sealed class Keyspace : IFieldExpiryObserver
     public long CountedBytesAt(int index) => _keys.CountedBytesAt(index) + KeyTable.BytesPerEntry;
 
     /// <summary>Evicts a key, unless it is absent or lacks an expiry that it needs.</summary>
-    public void Evict(ReadOnlySpan<byte> key, bool needsExpiry)
+    /// <returns>Whether the key was evicted.</returns>
+    public bool Evict(ReadOnlySpan<byte> key, bool needsExpiry)
     {
         ref KeyEntry entry = ref _keys.Find(key, out int index);
         if (Unsafe.IsNullRef(ref entry) || (needsExpiry && entry.ExpirySlot == 0))
-            return;
+            return false;
         if (AppearsAbsent(in entry, index))
         {
             Expire(index);
-            return;
+            return false;
         }
 
         RemoveEntry(index);
         _databases.EvictedKeys++;
         SignalModified(key, EventClass.Evicted, "evicted"u8);
+        return true;
     }
 
     /// <summary>

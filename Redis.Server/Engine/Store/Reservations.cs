@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Values;
 
@@ -27,6 +28,7 @@ internal sealed class Reservations
 {
     private readonly Dictionary<EntryPosition, Reservation> _byWaiter = [];
     private readonly Dictionary<ulong, Reservation> _byToken = [];
+    private readonly Dictionary<ulong, HashSet<Reservation>> _byKey = [];
     private long _sequence;
 
     public int Count => _byWaiter.Count;
@@ -50,6 +52,7 @@ internal sealed class Reservations
     {
         reservation.Sequence = ++_sequence;
         _byWaiter.Add(reservation.Waiter.Id, reservation);
+        AddKeys(reservation);
         if (reservation.Waiter.Once is { } once)
             _byToken[SipHash.Hash(once.Token)] = reservation;
     }
@@ -57,6 +60,7 @@ internal sealed class Reservations
     public void Remove(Reservation reservation)
     {
         _byWaiter.Remove(reservation.Waiter.Id);
+        RemoveKeys(reservation);
         if (reservation.Waiter.Once is { } once)
             _byToken.Remove(SipHash.Hash(once.Token));
     }
@@ -65,30 +69,61 @@ internal sealed class Reservations
     {
         _byWaiter.Clear();
         _byToken.Clear();
+        _byKey.Clear();
     }
 
     /// <summary>Nothing is put back into a flushed database. The reservations can still be claimed.</summary>
     public void OnFlushing(int database) => Update(taken => taken.Database == database ? null : taken);
 
     /// <summary>Replaces the record of all that may be put back. What becomes null is never put back.</summary>
-    public void Update(Func<TakenElements, TakenElements?> change) => Update(database: null, key: default, change);
-
-    /// <summary>Does so for one key, or for all if the database is null.</summary>
-    public void Update(int? database, ReadOnlySpan<byte> key, Func<TakenElements, TakenElements?> change)
+    public void Update(Func<TakenElements, TakenElements?> change)
     {
         foreach (Reservation reservation in _byWaiter.Values)
-        {
-            for (int i = reservation.Taken.Count - 1; i >= 0; i--)
-            {
-                TakenElements taken = reservation.Taken[i];
-                if (database is not null && (taken.Database != database || !key.SequenceEqual(taken.Key)))
-                    continue;
+            Update(reservation, database: null, key: default, change);
+    }
 
-                if (change(taken) is { } changed)
-                    reservation.Taken[i] = changed;
-                else
-                    reservation.Taken.RemoveAt(i);
-            }
+    /// <summary>Does so for one key. The reservations of other keys cost nothing.</summary>
+    public void Update(int database, ReadOnlySpan<byte> key, Func<TakenElements, TakenElements?> change)
+    {
+        foreach (Reservation reservation in _byKey.GetValueOrDefault(SipHash.Hash(key))?.ToArray() ?? [])
+            Update(reservation, database, key, change);
+    }
+
+    private void Update(
+        Reservation reservation, int? database, ReadOnlySpan<byte> key, Func<TakenElements, TakenElements?> change)
+    {
+        RemoveKeys(reservation);
+        for (int i = reservation.Taken.Count - 1; i >= 0; i--)
+        {
+            TakenElements taken = reservation.Taken[i];
+            if (database is not null && (taken.Database != database || !key.SequenceEqual(taken.Key)))
+                continue;
+
+            if (change(taken) is { } changed)
+                reservation.Taken[i] = changed;
+            else
+                reservation.Taken.RemoveAt(i);
+        }
+
+        AddKeys(reservation);
+    }
+
+    private void AddKeys(Reservation reservation)
+    {
+        foreach (TakenElements taken in reservation.Taken)
+        {
+            ulong hash = SipHash.Hash(taken.Key);
+            (CollectionsMarshal.GetValueRefOrAddDefault(_byKey, hash, out _) ??= []).Add(reservation);
+        }
+    }
+
+    private void RemoveKeys(Reservation reservation)
+    {
+        foreach (TakenElements taken in reservation.Taken)
+        {
+            ulong hash = SipHash.Hash(taken.Key);
+            if (_byKey.TryGetValue(hash, out HashSet<Reservation>? all) && all.Remove(reservation) && all.Count == 0)
+                _byKey.Remove(hash);
         }
     }
 }
