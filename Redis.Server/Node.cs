@@ -172,6 +172,7 @@ internal sealed class Node : INode
                 foreach (ServerModule module in ModuleList.All)
                     module.AddState(created);
 
+                created.State.SnapshotParts.Add(PopReplies.Of(created));
                 created.State.SnapshotParts.Add(new AppliedProposalsPart(AppliedProposalsPart.Of(created)));
             });
             return new State(table, users, userEntries, context);

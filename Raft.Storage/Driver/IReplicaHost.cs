@@ -58,9 +58,9 @@ public interface IReplicaHost
 /// <summary>Receives the committed entries and the request outcomes of a <see cref="RaftReplica{TWaiter}"/>.</summary>
 /// <remarks>
 /// A waiter is the value that the host passes with a proposal or a read. The replica hands each waiter back exactly
-/// once: in <see cref="OnCommitted"/>, <see cref="OnReadConfirmed"/>, <see cref="OnRefused"/> or <see cref="OnLost"/>.
-/// These methods are called within a step, so they must not block or begin another step. They usually queue an item for
-/// the <see cref="ApplyLoop{TWork}"/>, which keeps their order.
+/// once: in <see cref="OnCommitted"/>, <see cref="OnReadConfirmed"/>, <see cref="OnRefused"/>, <see cref="OnLost"/> or
+/// <see cref="OnCoveredBySnapshot"/>. These methods are called within a step, so they must not block or begin another
+/// step. They usually queue an item for the <see cref="ApplyLoop{TWork}"/>, which keeps their order.
 /// </remarks>
 /// <typeparam name="TWaiter">Identifies a request. Its default value stands for no request.</typeparam>
 [EditorBrowsable(EditorBrowsableState.Never)]
@@ -106,6 +106,15 @@ public interface IReplicaHost<TWaiter> : IReplicaHost
 
     /// <summary>Reports that a proposal was overwritten or has an unknown outcome, or that a read has failed.</summary>
     void OnLost(in TWaiter waiter, ProposalFate fate);
+
+    /// <summary>
+    /// Reports that an installed snapshot may include a proposal, whose entry this member will never apply. Called on
+    /// the apply loop, once the snapshot is loaded. By default the outcome is unknown.
+    /// </summary>
+    /// <param name="waiter">Identifies the proposal.</param>
+    /// <param name="id">The id with which it was forwarded; its sequence number is 0 if it was not.</param>
+    /// <param name="entry">If it was not forwarded, the entry that this member appended as the leader.</param>
+    void OnCoveredBySnapshot(in TWaiter waiter, ProposalId id, EntryId entry) => OnLost(waiter, ProposalFate.Unknown);
 
     /// <summary>
     /// Reports that a proposal was queued again. This member appended it as the leader and was then deposed, so its

@@ -202,12 +202,15 @@ internal sealed class OutstandingProposals<T>
     /// <param name="applied">
     /// The highest sequence number of this process's proposals that the snapshot includes.
     /// </param>
-    /// <param name="waiter">The proposal's waiter.</param>
-    public bool TryTakeCoveredBySnapshot(EntryId last, long applied, out T waiter)
+    /// <param name="covered">The proposal, whose payload is no longer valid.</param>
+    public bool TryTakeCoveredBySnapshot(EntryId last, long applied, out OutstandingProposal<T> covered)
     {
         _appliedTerm = last.Term;
         bool mayBeCovered = MayOldestCommit && MayBeCovered(Oldest, last, applied);
-        waiter = mayBeCovered ? TakeOldest() : default!;
+        covered = mayBeCovered ? Oldest : default;
+        if (mayBeCovered)
+            TakeOldest();
+
         return mayBeCovered;
     }
 

@@ -240,8 +240,11 @@ internal sealed class ProposalForwarder<TWaiter>(
             return;
         }
 
-        while (_proposals.TryTakeCoveredBySnapshot(last, applied, out TWaiter waiter))
-            Lose(waiter);
+        while (_proposals.TryTakeCoveredBySnapshot(last, applied, out OutstandingProposal<TWaiter> covered))
+        {
+            _outcomes++;
+            host.OnCoveredBySnapshot(covered.Waiter, new ProposalId(Session, covered.Sequence), covered.Entry);
+        }
     }
 
     /// <summary>Fails the oldest proposals, except those whose outcome the host awaits, if it may.</summary>

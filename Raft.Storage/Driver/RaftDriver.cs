@@ -90,6 +90,9 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     public ReplicaCounters Counters { get; } = new();
 
+    /// <summary>The term and the commit index of the last append request.</summary>
+    public EntryId LeaderCommit { get; private set; }
+
     /// <summary>Compares hashes of the members' states, to detect divergence. Set before <see cref="Start"/>.</summary>
     public StateDigests? Digests { get; set; }
 
@@ -433,6 +436,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
                 AppendRequest append = _packer.Pack(
                     PeerCodec.ReadAppendRequest(ref reader, ref scratch.Entries), scratch.MayKeepFrame);
                 _status.SnapshotPermit = reader.OptionalLong();
+                LeaderCommit = new EntryId(append.Term, append.Committed);
                 Counters.AppendsReceived++;
                 Counters.AppendsWithEntriesReceived += append.Entries.IsEmpty ? 0 : 1;
                 server.Receive(from, append);

@@ -121,6 +121,13 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
 
     internal override RaftSteps Steps => _steps;
 
+    /// <summary>
+    /// Within a step, on a follower: whether the leader that appended an entry is known to have committed it. That
+    /// leader then applies the entry, and does not get it in a snapshot.
+    /// </summary>
+    public bool IsCommittedByItsLeader(EntryId entry) =>
+        entry.Term == Driver.LeaderCommit.Term && entry.Index <= Driver.LeaderCommit.Index;
+
     /// <summary>Proposes a payload through the current or next leader.</summary>
     /// <param name="payload">The payload, which is copied.</param>
     /// <param name="waiter">Identifies the proposal.</param>

@@ -63,6 +63,68 @@ internal sealed class ArrivalOrderTests
     }
 
     [Test]
+    public void ARequestBehindAHandshake_KeepsItsPlace(
+        [Values("healthy", "pause", "election", "slow link")] string circumstance, [Values(1, 2)] int node)
+    {
+        const string login = "HELLO 3 AUTH app secret";
+        Start();
+        SimulatedClient early = _cluster[node].Connect(), late = _cluster[node].Connect();
+        SimulatedClient first = _cluster[node].Connect(), second = Connect(node), once = Connect(node);
+        _cluster.RunFor(1);
+        Arrange(circumstance, node);
+        early.Send(login, "CLIENT SETNAME early", "SUBSCRIBE news");
+        first.Send(login, "RPUSH list 1");
+        SendInOrder((late, login), (late, "SUBSCRIBE news"), (once, "RAFT.ONCE token SUBSCRIBE news"),
+            (second, "EVAL \"return {redis.call('publish', 'news', 'm'), redis.call('rpush', 'list', 2)}\" 0"));
+        Recover(circumstance);
+
+        Assert.That(second.Read(), Is.EqualTo("[3, 2]"));
+    }
+
+    [Test]
+    public void EveryEndOfASubscription_IsOrderedAmongMessages(
+        [Values("RESET", "RAFT.ONCE token UNSUBSCRIBE", "MULTI; UNSUBSCRIBE; EXEC")] string end,
+        [Values("healthy", "election")] string circumstance)
+    {
+        Start();
+        SimulatedClient leaving = Connect(2), before = Connect(2), after = Connect(2);
+        leaving.Call("SUBSCRIBE news");
+        Arrange(circumstance, 2);
+        SendInOrder([(before, "PUBLISH news 0"), .. end.Split("; ").Select(line => (leaving, line)),
+            (after, "PUBLISH news 1")]);
+        Recover(circumstance);
+
+        Assert.That((before.Read(), after.Read()), Is.EqualTo(("1", "0")));
+        Assert.That(Enumerable.Range(0, leaving.Available).Select(_ => leaving.Read()).ToArray(),
+            Has.One.Contains("[message, news, 0]").And.None.Contains("news, 1]"));
+    }
+
+    [Test]
+    public void WhatAWaitingConnectionSendsLater_HasItsOwnPlace([Values("pause", "election")] string circumstance)
+    {
+        Start();
+        SimulatedClient publisher = Connect(2), subscriber = Connect(2);
+        Arrange(circumstance, 2);
+        SendInOrder((publisher, "PUBLISH news 0"), (subscriber, "SUBSCRIBE news"), (publisher, "PUBLISH news 1"));
+        Recover(circumstance);
+
+        Assert.That((publisher.Read(), publisher.Read()), Is.EqualTo(("0", "1")));
+    }
+
+    [Test]
+    public void ALongPipelineOfWaits_HoldsUpOthersOnlyBriefly()
+    {
+        Start();
+        SimulatedClient busy = Connect(2), writer = Connect(2);
+        _cluster.Network.Delay(1, 2, TimeSpan.FromMilliseconds(10));
+        busy.Send(Enumerable.Range(0, 200).SelectMany(i => (string[])[$"SUBSCRIBE c{i}", "SET k v"]));
+        _cluster.RunFor(1);
+        writer.Send("SET other v");
+
+        Assert.That(writer.Read(TimeSpan.FromMilliseconds(400)), Is.EqualTo("OK"));
+    }
+
+    [Test]
     public void PausedWrites_RunInOrder_AndHoldUpNoSubscription()
     {
         Start();
@@ -116,6 +178,21 @@ internal sealed class ArrivalOrderTests
         _cluster[1].Call(write);
 
         Assert.That(observer.Pipeline("PING"), Is.EqualTo([push]));
+    }
+
+    [Test]
+    public void APing_FollowsTheInvalidationsThatAnotherNodeRedirects(
+        [Values("", "BCAST")] string mode, [Values] bool isSenderFrozen)
+    {
+        Start();
+        SimulatedClient target = Connect(2);
+        Connect(3).Pipeline($"CLIENT TRACKING ON REDIRECT {target.Call("CLIENT ID")} {mode}", "GET k");
+        _cluster.Network.Delay(1, 3, TimeSpan.FromMilliseconds(50));
+        _cluster[3].Pause(isSenderFrozen);
+        _cluster[1].Call("SET k v");
+
+        Assert.That(target.Call("PING"), Is.EqualTo(isSenderFrozen ? "[invalidate, nil]" : "[invalidate, [k]]"));
+        Assert.That(target.Read(), Is.EqualTo("PONG"));
     }
 
     [Test]

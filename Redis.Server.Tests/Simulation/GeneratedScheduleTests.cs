@@ -48,6 +48,7 @@ public sealed class GeneratedScheduleTests
             races.PublishAfterSubscribe();
         }
 
+        races.JobsInSnapshot();
         races.LargeValueOnNarrowLinks();
         ServerSchedule schedule = new(seed, steps) { Features = seed % 2 == 0 ? Features.TinyLimits : Features.None };
         Assert.That(GeneratedRun.Run(schedule).Failure, Is.Null);

@@ -32,6 +32,10 @@ internal sealed class HeldNodeTests
             Assert.That(node.Call("GET kept"), Does.Contain($"HELD This node cannot apply entry {index} "));
             Assert.That(node.Call("SET a 1"), Does.Contain("HELD "));
             Assert.That(node.Call("SUBSCRIBE news"), Does.Contain("HELD "));
+            SimulatedClient worker = node.Connect();
+            worker.Send("BRPOP jobs 0");
+            _cluster.RunUntil(() => worker.IsClosed);
+            Assert.That(worker.Available, Is.Zero, "workers exit at an error");
             Assert.That(node.Call("RAFT.HEALTH"), Does.EndWith(" held"));
             Assert.That(node.Call("INFO raft"), Does.Contain("raft_state:held")
                 .And.Contain($"raft_held_index:{index}\r\nraft_held_command:set\r\nraft_held_user:default"));

@@ -254,16 +254,11 @@ internal sealed class HistoryChecker
     }
 
     /// <summary>
-    /// Whether a node owes a subscription the order of arrival before a write. It does not for one that is pipelined
-    /// after a login, or that has waited beyond the timeout. Nor does it before a write whose connection was already
-    /// waiting: such a connection is not read meanwhile, so its later requests share the place of its first.
+    /// Whether a node owes a subscription the order of arrival before a write. It does not for one that has waited
+    /// beyond the timeout.
     /// </summary>
     private bool ArrivedAfter(Operation subscribe, Operation write) =>
         write.Client.Node == subscribe.Client.Node && write.ArrivedAt > subscribe.ArrivedAt && !write.SharesEntries
-        && subscribe.Client.Operations.TakeWhile(one => one != subscribe)
-            .All(one => one.Answered.Time <= subscribe.Sent.Time)
-        && !write.Client.Operations.TakeWhile(one => one != write)
-            .Any(one => one.ArrivedAt <= subscribe.ArrivedAt && one.Answered.Time > subscribe.Sent.Time)
         && subscribe.Answered.Time - subscribe.Sent.Time < GeneratedRun.ResponseTimeout * 0.8
         && !Precedes(subscribe, GroupVersion.SubscriberCounts);
 

@@ -90,10 +90,12 @@ internal sealed class JobChecker : IKeyspaceObserver
         if (wasGone && pop.Outcomes[^1].RepliedAt > pop.Outcomes[^1].Index && push.Outcomes[0].Index > _reservesAfter)
             return false;
 
-        // A node that gets the pop's entry inside a snapshot, or abandons a script for one, never learns the reply.
+        // A node never learns the reply if it discards the entry for a snapshot, or its group is too old.
+        bool isKept = pop.Outcomes[^1].Index > _history.IndexOfVersion(GroupVersion.PopReplies)
+            && (_history.Features & (Features.BusyScripts | Features.FatalEntries)) == 0;
         long? snapshots = pop.Reply is null ? worker.SnapshotsAtEnd : pop.Answered.Snapshots;
         if (snapshots is not null && (snapshots != pop.Sent.Snapshots || snapshots < 0) && !worker.HasEndedWithNode
-            && (pop.Reply is null || Replies.IsUnknown(pop.Reply.Raw)))
+            && (pop.Reply is null || Replies.IsUnknown(pop.Reply.Raw)) && !isKept)
         {
             return true;
         }

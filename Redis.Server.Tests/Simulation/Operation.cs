@@ -1,5 +1,4 @@
 using Redis.Server.Engine.Commands;
-using Redis.Server.Frontend.Requests;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -57,7 +56,7 @@ internal sealed class Operation(ClientHistory client, Request request, Command? 
 
     /// <summary>Whether it waits through an outage, because it blocks or may take an element.</summary>
     public bool AwaitsOutcome => command is not null
-        && (command.Has(CommandFlags.Blocking) || Name is "exec" or "set" || DestructiveReads.Includes(command));
+        && (command.Has(CommandFlags.Blocking) || Name is "exec" || command.TakesIf is not null);
 
     public Moment Answered { get; set; }
 

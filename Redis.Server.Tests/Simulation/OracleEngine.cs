@@ -169,8 +169,9 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
 
     void IWaiterReplies.OnReserved(BlockedClient waiter) => _reserved[waiter.Id] = _late.Written.ToArray();
 
-    void IWaiterReplies.OnClaimed(EntryPosition waiter)
+    void IWaiterReplies.OnClaimed(Reservation reservation)
     {
+        EntryPosition waiter = reservation.Waiter.Id;
         if (_blocked.Remove(waiter, out (Operation, Outcome Outcome) blocked))
             (blocked.Outcome.Reply, blocked.Outcome.RepliedAt) = (_reserved[waiter], Last.Index);
     }

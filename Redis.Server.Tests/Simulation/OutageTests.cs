@@ -1,4 +1,5 @@
 using NUnit.Framework;
+using Raft.Core.Tests.Harness;
 using Redis.Server.Tests.Modules.Sharding;
 
 namespace Redis.Server.Tests.Simulation;
@@ -119,21 +120,62 @@ internal sealed class OutageTests
     }
 
     [Test]
-    public void ARelayedPop_GetsItsOutcome()
+    public void ARelayedPop_GetsItsOutcome(
+        [Values("RPUSH jobs a; RPOP jobs", "SET jobs a; SET jobs b GET")] string lines)
     {
         SimulatedShards shards = new(new ClusterSettings { Options = ShortTimeout }, "0:16000", "16001:16383");
         _cluster = shards.Cluster;
         shards.LinkAll();
         SimulatedClient worker = _cluster[5].Connect();
-        worker.Call("RPUSH jobs a");
+        worker.Call(lines.Split("; ")[0]);
         _cluster[2].Pause();
         _cluster[3].Pause();
-        worker.Send("RPOP jobs");
+        worker.Send(lines.Split("; ")[1]);
         _cluster.RunFor(Outage);
         _cluster[2].Pause(false);
         _cluster[3].Pause(false);
 
         Assert.That(worker.Read(), Is.EqualTo("a"));
+    }
+
+    [Test]
+    public void AFollower_PassesOperatorsCommandsToTheLeader()
+    {
+        Start("--enable-debug-command yes");
+        SimulatedClient client = _cluster[2].Connect();
+        string[] lines =
+        [
+            "DEBUG POPULATE 1500", "DBSIZE", "RAFT.NODE REMOVE 99", $"RAFT.NODE ROLE {_cluster[3].MemberId} LEARNER",
+            $"RAFT.DEBUG NODECFG {_cluster[2].MemberId} +voting", $"RAFT.NODE REMOVE {_cluster[3].MemberId}",
+        ];
+
+        Assert.That(client.Pipeline(lines),
+            Is.EqualTo(["OK", "1500", "-ERR node id does not exist", "OK", "OK", "OK"]));
+        Assert.That(client.Call("RAFT.NODE ADD 0 10.0.0.9:6379 instance"), Does.StartWith("-MOVED 0 "), "a join");
+        Assert.That(client.Call($"RAFT.NODE REMOVE {_cluster[2].MemberId}"), Is.EqualTo("OK"));
+    }
+
+    [Test]
+    public void AVoter_KeepsItsLease_WhenItRestartsWithOtherOptions([Values("lease", "yes")] string reads)
+    {
+        _cluster = SimulatedCluster.Start(
+            new ClusterSettings { Options = "--raft.quorum-reads lease", ElectionTimeout = TimeSpan.FromSeconds(8) });
+        _cluster[1].Call("SET k old");
+        _cluster.Network.Partition(1);
+        foreach (SimulatedNode voter in _cluster.Followers)
+        {
+            voter.Options = $"--raft.quorum-reads {reads} --raft.election-timeout 1000 --raft.request-timeout 200";
+            voter.Restart(CrashKind.Lost);
+        }
+
+        TimeSpan restartedAt = _cluster.Now;
+        _cluster.RunUntil(() => _cluster[2].IsLeader || _cluster[3].IsLeader);
+        Assert.That((_cluster.Now - restartedAt).TotalSeconds, Is.GreaterThan(8));
+
+        _cluster.RunFor(2000);
+        _cluster[2].Restart();
+        _cluster[3].Restart();
+        _cluster.RunUntil(() => _cluster[2].IsLeader || _cluster[3].IsLeader, TimeSpan.FromSeconds(6));
     }
 
     /// <summary>On an overloaded machine, links are replaced because their replies are late.</summary>

@@ -205,6 +205,37 @@ internal sealed class Races(Random random, ClusterSettings settings, Action<stri
         add($"run {random.Next(15, 35) * Election}");
     }
 
+    /// <summary>A node's pops commit without its knowledge, and it gets their entries in a snapshot.</summary>
+    public void JobsInSnapshot()
+    {
+        int node = random.Next(settings.Nodes) + 1;
+        int[] others = [.. Enumerable.Range(1, settings.Nodes).Where(other => other != node)];
+        string queue = $"{JobChecker.QueuePrefix}{++_counter}";
+        Connect($"{others[0]}");
+        for (int worker = 1; worker <= 3; worker++)
+        {
+            add($"connect {Client}{worker} {node}");
+            Send(Client, $"RPUSH {queue} job{++_counter}");
+        }
+
+        add($"run {10 * RoundTrip}");
+        Array.ForEach(others, other => add($"cut {other} {node}"));
+        for (int worker = 1; worker <= 3; worker++)
+        {
+            Send($"{Client}{worker}",
+                random.Next(2) == 0 ? $"LMPOP 2 {queue} idle{++_counter} LEFT" : $"BLPOP {queue} idle{++_counter} 0");
+        }
+
+        add($"run {2 * RoundTrip}");
+        add($"isolate {node}");
+        add($"run {5 * Election}");
+        Send(Client, Write());
+        add($"run {10 * RoundTrip}");
+        Array.ForEach(others, other => add($"compact {other}"));
+        add($"run {Election}");
+        Array.ForEach(others, other => add($"reset {other} {node}")); // drops the entries under way
+    }
+
     /// <summary>A message follows a subscription at one node, where both may wait for a pause or a leader.</summary>
     public void PublishAfterSubscribe()
     {

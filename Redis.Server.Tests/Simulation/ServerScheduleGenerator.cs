@@ -67,6 +67,7 @@ internal sealed class ServerScheduleGenerator
             Links, Settings, ReplaceNode, () => Add($"transfer {Follower()}"),
             _races.SnapshotUnderClient, _races.ReadThatNeedsAnEntry, _races.WaitWithoutMajority, _races.NearMisses,
             _races.JobsThroughOutage, _races.PublishAfterSubscribe, _races.LargeValueOnNarrowLinks,
+            _races.JobsInSnapshot,
         ];
         Action[] chosen = [.. Enumerable.Range(0, _random.Next(1, 5)).Select(_ => Pick(episodes))];
         if (chosen.Length == 1)

@@ -20,7 +20,6 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     private readonly ProxyCounters _counters;
     private readonly ModuleHooks _hooks;
     private readonly RaftSection _options;
-    private readonly DestructiveReads _destructiveReads;
     private RaftTracing _tracing = null!;
     private RequestSubmitter _submitter = null!;
 
@@ -41,7 +40,6 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         Clock = new ClusterClock(() => Replica.Clocks.MajorityTime, Platform.Time.Milliseconds);
         Self = new NodeIdentity(options, () => Replica.Files, () => Group!.Version);
         Group = new GroupView(this, _context, nodeStatus, _options);
-        _destructiveReads = new DestructiveReads(_context.Table);
         ElectionPause = new ElectionPause(_options);
         Backpressure = new WriteBackpressure(() => _options.ProxyResponseTimeout, Platform.Time,
             _options.QueueBytes ?? Math.Min(WriteBackpressure.MaxHighWatermark, HeapBudget.QueueBytes));
@@ -301,12 +299,31 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
             { Queue.Lifecycle.IsGone: true } => false,
             { Request.MayBlock: true, Queue: var queue } =>
                 mayCommit || !(queue.Blocking.IsWithdrawn || queue.Client.IsProxied),
-            _ => mayCommit && _destructiveReads.AreIn(payload),
+            _ => mayCommit && waiter.Takes,
         };
 
     void IReplicaHost<RaftWaiter>.OnCommitted(in LogEntry entry, ProposalId id, in RaftWaiter waiter) =>
         ApplyLoop.Add(new Work(WorkKind.Apply, waiter.Queue, waiter.Number, entry,
-            waiter.Done is { } done ? BindFate(done, ProposalFate.Committed) : null, id));
+            waiter.Done is { } done ? BindFate(done, ProposalFate.Committed) : null, id,
+            MayBeMissed: waiter.Queue is null && (id.Sequence > 0 || !Replica.IsCommittedByItsLeader(entry.Id))));
+
+    void IReplicaHost<RaftWaiter>.OnCoveredBySnapshot(in RaftWaiter waiter, ProposalId id, EntryId entry)
+    {
+        if (waiter.Queue is not { } queue)
+        {
+            ApplyLoop.Add(Work.Run(BindFate(waiter.Done!, ProposalFate.Unknown)));
+            return;
+        }
+
+        for (int i = 0; i < waiter.Count; i++)
+        {
+            // What a script or a transaction has read there was not tracked here, and must not be cached.
+            bool isUsable = queue[waiter.Number + i] is { Takes: true } pop
+                && (queue.Tracking is null || pop.Command is not (null or ScriptCommand));
+            byte[] reply = isUsable ? PopReplies.Of(_context).Find(id, entry.Position, i, queue.ProtocolVersion) : [];
+            ApplyLoop.Add(Work.FailWrite(queue, waiter.Number + i, reply));
+        }
+    }
 
     void IReplicaHost<RaftWaiter>.OnReadConfirmed(in RaftWaiter reader) => ApplyLoop.Add(
         reader.Queue is { } queue

@@ -29,5 +29,18 @@ internal readonly record struct RaftWaiter(
     /// </summary>
     public WatchSet? UncarriedWatches => Request is { CarriesWatches: false } request ? request.Watches : null;
 
+    /// <summary>Whether one of the client's writes is a pop.</summary>
+    public bool Takes
+    {
+        get
+        {
+            bool takes = false;
+            for (int i = 0; i < Count && Queue is not null && !IsRead; i++)
+                takes |= Queue[Number + i].Takes;
+
+            return takes;
+        }
+    }
+
     public static RaftWaiter Of(in WriteRun run) => new(run.Queue, run.First.Number, Count: run.Count);
 }

@@ -34,7 +34,7 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
             if (request.Kind == RequestKind.Write)
             {
                 hasWrite = true;
-                PrepareWrite(request);
+                PrepareWrite(queue, request);
             }
         }
 
@@ -46,8 +46,11 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
     }
 
     /// <summary>Does the slow parts outside the lock: encodes watched keys, and copies a large payload.</summary>
-    private void PrepareWrite(ClientRequest write)
+    private void PrepareWrite(RequestQueue queue, ClientRequest write)
     {
+        if (write.Takes)
+            write.Header = queue.HeaderOfPop(write.Header, group.AppliedVersion);
+
         if (write.Watches is { Count: > 0 } watches && group.AppliedVersion >= GroupVersion.ReplicatedWatches)
         {
             byte? bits = group.AppliedVersion >= GroupVersion.RecentChanges ? options.RecentChangeBits : null;

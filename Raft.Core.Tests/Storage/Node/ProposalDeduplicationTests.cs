@@ -366,10 +366,11 @@ internal sealed class ProposalDeduplicationTests
             member.Applied = _random.Next(member.Applied + 1, _committed + 1);
             Entry[] held = [.. _log.Take(member.Applied).Where(entry => entry.Member == number)];
             long latest = held.Select(entry => entry.Number).DefaultIfEmpty().Max();
-            while (member.Named.TryTakeCoveredBySnapshot(_log[member.Applied - 1].Id, latest, out int lost))
+            EntryId last = _log[member.Applied - 1].Id;
+            while (member.Named.TryTakeCoveredBySnapshot(last, latest, out OutstandingProposal<int> lost))
             {
-                member.Lost.Add(lost);
-                member.Answered.Add(lost);
+                member.Lost.Add(lost.Waiter);
+                member.Answered.Add(lost.Waiter);
             }
 
             if (member.Answered.Count < member.Proposed.Count)

@@ -184,7 +184,7 @@ internal sealed class BlockingCommands
     {
         _clients.Reservations.Remove(reservation);
         _context.State.Once.OnClaimed(reservation);
-        Replies!.OnClaimed(reservation.Waiter.Id);
+        Replies!.OnClaimed(reservation);
     }
 
     /// <summary>Puts reserved elements back. If their client still waits, its node repeats the command.</summary>

@@ -34,6 +34,11 @@ internal sealed record EntryForm(Command ClientCommand, EntryArguments Arguments
 /// <summary>The definition of a command: one row of the command table.</summary>
 internal class Command
 {
+    /// <summary>Selects every call.</summary>
+    public static readonly CallPredicate Always = static _ => true;
+
+    private const KeyFlags Popped = KeyFlags.Access | KeyFlags.Delete;
+
     private static int _lastOrdinal;
 
     private readonly AclCategories _declaredCategories;
@@ -57,6 +62,8 @@ internal class Command
         _declaredCategories = categories;
         Handler = handler;
         Keys = keys;
+        bool mayRunPop = MayWrite && (categories & AclCategories.Scripting) != 0;
+        TakesIf = keys.Any(key => mayRunPop || (key.Flags & Popped) == Popped) ? Always : null;
         SingleKeyPosition =
             keys is [{ Begin: BeginSearch.Index, Find: FindKeys.Range, LastKey: 0 } one] ? one.Position : 0;
     }
@@ -230,6 +237,14 @@ internal class Command
 
     /// <summary>Whether the command goes through the Raft log.</summary>
     public bool EntersLog => (Flags & (CommandFlags.Write | CommandFlags.Logged)) != 0;
+
+    /// <summary>
+    /// Selects the pops: the calls whose reply may be the only copy of what they remove. The default is all calls of a
+    /// script that may write, and of a command that reads and deletes through one key.
+    /// </summary>
+    public CallPredicate? TakesIf { get; init; }
+
+    public bool Takes(in CommandArgs args) => TakesIf?.Invoke(args) == true;
 
     /// <summary>Selects the calls of a blocking command that may block; null if all may.</summary>
     public CallPredicate? WaitsIf { get; init; }

@@ -65,6 +65,12 @@ internal enum CommandTraits
     SetsUser = 1 << 15,
 
     /// <summary>
+    /// The handler itself tells <see cref="ReservedKeys"/> what it overwrites, which may be in another database or get
+    /// reserved elements.
+    /// </summary>
+    ReportsTarget = 1 << 16,
+
+    /// <summary>
     /// The command may add data although Redis allows it above maxmemory. It is refused at the hard limit.
     /// </summary>
     MayGrow = 1 << 19,

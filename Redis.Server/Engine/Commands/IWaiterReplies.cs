@@ -62,7 +62,7 @@ internal interface IWaiterReplies
     }
 
     /// <summary>Sends the reply that was held back since <see cref="OnReserved"/>.</summary>
-    void OnClaimed(EntryPosition waiter)
+    void OnClaimed(Reservation reservation)
     {
     }
 

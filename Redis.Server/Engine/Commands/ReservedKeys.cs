@@ -21,8 +21,7 @@ internal readonly struct ReservedKeys(CommandContext context)
     /// <summary>Called after a command has changed data: what it overwrites loses its reserved elements too.</summary>
     public void OnChangedBy(Command command, CommandArgs args)
     {
-        // These commands report their targets themselves, which may be in another database or get reserved elements.
-        if (command.Name is "rename" or "copy" || !MayStoreCollection(command))
+        if (command.Has(CommandTraits.ReportsTarget) || !MayStoreCollection(command))
             return;
 
         List<KeyPosition> keys = [];

@@ -31,6 +31,9 @@ internal static class EntryPayload
     /// <summary>Claims or releases elements that are reserved for waiters (<see cref="ClaimPayload"/>).</summary>
     public const byte Claim = 43;
 
+    /// <summary>Wraps a pop whose client speaks RESP3, so that other nodes can build its reply. No fields.</summary>
+    public const byte Resp3 = 82;
+
     /// <summary>New values of the replicated options that affect data (<c>SharedOptions</c>).</summary>
     public const byte Options = 16;
 

@@ -20,6 +20,9 @@ internal readonly ref struct Envelope
 
     public readonly RequestUser User;
 
+    /// <summary>Whether it is a pop of a client that speaks RESP3.</summary>
+    public readonly bool IsResp3;
+
     /// <summary>
     /// The original deadline of a resumed command; 0 for any other request. A blocking command is resumed (proposed
     /// again) if the cluster dropped it because its node was wrongly presumed dead.
@@ -62,6 +65,7 @@ internal readonly ref struct Envelope
     {
         Watched = WatchedPayload.Take(ref payload);
         HasUser = UserPayload.Take(ref payload, out User);
+        IsResp3 = TakeResp3(ref payload);
         ResumedDeadline = ResumedPayload.Take(ref payload, out ResumedFingerprint);
         Database = DatabasePayload.Take(ref payload);
         IsAsking = AskingPayload.Take(ref payload);
@@ -83,6 +87,7 @@ internal readonly ref struct Envelope
     {
         WatchedPayload.Take(ref payload);
         UserPayload.Take(ref payload, out _);
+        TakeResp3(ref payload);
         // The header of a resumed command is stripped for two reasons. Its deadline refers to this group's clock. Also,
         // the forwarding code may put an ASKING header in front of the result, and an ASKING header must not precede
         // the header of a resumed command.
@@ -95,4 +100,11 @@ internal readonly ref struct Envelope
     /// </summary>
     public static ReadOnlyMemory<byte> AsMemory(ReadOnlySpan<byte> part, ReadOnlyMemory<byte> payload) =>
         payload.Span.Overlaps(part, out int start) ? payload.Slice(start, part.Length) : default;
+
+    private static bool TakeResp3(scoped ref ReadOnlySpan<byte> payload)
+    {
+        bool isResp3 = payload[0] == EntryPayload.Resp3;
+        payload = payload[(isResp3 ? 1 : 0)..];
+        return isResp3;
+    }
 }

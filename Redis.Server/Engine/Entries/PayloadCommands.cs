@@ -81,6 +81,22 @@ internal sealed class PayloadCommands(CommandTable table)
         return false;
     }
 
+    /// <summary>Whether the request is or contains a pop. With a token it is none: a retry gets its reply.</summary>
+    public bool Takes(ReadOnlySpan<byte> payload)
+    {
+        bool takes = false;
+        payload = FramesIn(payload);
+        while (TryTake(ref payload, out Command? command, out CommandArgs args, unwrapsOnce: false))
+        {
+            if (command == OnceCommand.Row)
+                return false;
+
+            takes |= command?.Takes(args) == true;
+        }
+
+        return takes;
+    }
+
     /// <summary>Visits each command, with any RAFT.ONCE prefix removed.</summary>
     public void ForEach(ReadOnlySpan<byte> payload, Action<Command, CommandArgs> visit)
     {

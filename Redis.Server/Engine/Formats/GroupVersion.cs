@@ -229,6 +229,9 @@ internal static class GroupVersion
     /// <summary>Nodes reach each other's clients (RAFT.NODE CLIENTS).</summary>
     public const int GroupClients = 5;
 
+    /// <summary>A node fetches redirected invalidations before it answers PING (FLUSH of RAFT.NODE CLIENTS).</summary>
+    public const int InvalidationFlush = 6;
+
     /// <summary>A follower commits its forwarded writes once it and the leader have synced them.</summary>
     public const int FollowerCommit = 5;
 
@@ -243,6 +246,9 @@ internal static class GroupVersion
 
     /// <summary>Reserved elements follow their key (<see cref="Commands.ReservedKeys"/>).</summary>
     public const int ReservedKeys = 6;
+
+    /// <summary>Snapshots carry the replies of pops, whose entries tell the RESP version.</summary>
+    public const int PopReplies = 6;
 
     /// <summary>
     /// Common library functions take fewer Lua instructions (Shortcuts.lua). Release 0.4.0 also wants a third byte in

@@ -15,7 +15,7 @@ internal static class DatabaseCommands
         new("copy", -3, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.Keyspace, Copy,
             Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access),
             Keys.At(2, KeyFlags.Overwrite | KeyFlags.Update))
-        { ReachesOtherDatabaseIf = static args => args.Count > 3 },
+        { ReachesOtherDatabaseIf = static args => args.Count > 3, Traits = CommandTraits.ReportsTarget },
         new("move", 3, CommandFlags.Write | CommandFlags.Fast, AclCategories.Keyspace, Move,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update))
         { ReachesOtherDatabaseIf = static _ => true },

@@ -24,10 +24,11 @@ internal static class KeyCommands
             Keys.At(1, KeyFlags.ReadOnly)),
         new("rename", 3, CommandFlags.Write, AclCategories.Keyspace, Rename,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete),
-            Keys.At(2, KeyFlags.Overwrite | KeyFlags.Update)) { Traits = CommandTraits.MayGrow },
+            Keys.At(2, KeyFlags.Overwrite | KeyFlags.Update))
+        { Traits = CommandTraits.MayGrow | CommandTraits.ReportsTarget, TakesIf = null },
         new("renamenx", 3, CommandFlags.Write | CommandFlags.Fast, AclCategories.Keyspace, RenameNx,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete),
-            Keys.At(2, KeyFlags.Overwrite | KeyFlags.Insert)) { Traits = CommandTraits.MayGrow },
+            Keys.At(2, KeyFlags.Overwrite | KeyFlags.Insert)) { Traits = CommandTraits.MayGrow, TakesIf = null },
         new("flushall", -1, CommandFlags.Write, AclCategories.Keyspace | AclCategories.Dangerous, FlushAll)
         { Traits = CommandTraits.EmptiesAll },
         new("flushdb", -1, CommandFlags.Write, AclCategories.Keyspace | AclCategories.Dangerous, FlushDb)

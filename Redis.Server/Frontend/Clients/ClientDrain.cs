@@ -47,7 +47,7 @@ internal sealed class ClientDrain(ServerApplyLoop applyLoop, ClientRegistry clie
                     hooks.Router?.Unblock(queue, UnblockReason.TimedOut);
             }
 
-            MayLoseElements = applyLoop.Blocked.Reconciler.IsClaiming || Queues.Any(AwaitsElement);
+            MayLoseElements = applyLoop.Blocked.Reconciler.IsClaiming || Queues.Any(static queue => queue.AwaitsPop());
 
             // A deferred command, such as WAIT or SHUTDOWN itself, has nothing to lose.
             return Queues.All(static queue => queue.Output.IsClosed || (!queue.IsSubmitting
@@ -83,17 +83,6 @@ internal sealed class ClientDrain(ServerApplyLoop applyLoop, ClientRegistry clie
             if (client.Requests.InFlight == 0 && (client.IsPaused || !onlyHeldBack))
                 client.ApplySide.CloseAfterPending();
         }
-    }
-
-    private static bool AwaitsElement(RequestQueue queue)
-    {
-        for (long number = queue.LastAnswered + 1; number <= queue.LastPublished && !queue.Lifecycle.IsGone; number++)
-        {
-            if (queue[number] is { State: RequestState.Proposed } request && DestructiveReads.MayInclude(request))
-                return true;
-        }
-
-        return false;
     }
 
     private static bool GetsOnlyReplies(ClientConnection client) =>

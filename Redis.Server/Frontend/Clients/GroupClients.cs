@@ -26,8 +26,8 @@ internal readonly record struct MemberReply(Member Member, RespReply? Reply);
 /// <summary>
 /// Reaches the clients of the other members, because behind a load balancer an application's connections land on
 /// different nodes. The request is <c>RAFT.NODE CLIENTS cluster-id node-id verb …</c>. The verbs LIST, KILL and UNBLOCK
-/// are those of CLIENT, INVALIDATE belongs to <see cref="InvalidationRelay"/>, and USED reports reads for eviction.
-/// Apply thread only.
+/// are those of CLIENT, INVALIDATE and FLUSH belong to <see cref="InvalidationRelay"/>, and USED reports reads for
+/// eviction. Apply thread only.
 /// </summary>
 internal sealed class GroupClients(IGroupView group, ServerApplyLoop applyLoop, NodeClient nodeClient,
     ClientRegistry clients, RaftSection options)
@@ -94,17 +94,22 @@ internal sealed class GroupClients(IGroupView group, ServerApplyLoop applyLoop, 
     public LocalResult Ask(ClientConnection client, List<byte[]> words, Predicate<RespReply> isEnough,
         Action<List<MemberReply>, RespWriter> write)
     {
+        Ask(words, isEnough, options.ConnectionTimeout, replies => client.Complete(writer => write(replies, writer)));
+        return LocalResult.Deferred;
+    }
+
+    /// <summary>Asks all other members at once, and calls back with the reply that is enough, or with all.</summary>
+    public void Ask(List<byte[]> words, Predicate<RespReply> isEnough, TimeSpan limit, Action<List<MemberReply>> done)
+    {
         Affinity.Require(ThreadRole.Apply);
         Member[] peers = [.. Peers];
         List<MemberReply> replies = [];
         bool isAnswered = false;
         foreach (Member peer in peers)
-            _ = CallAsync(peer, BuildRequest(peer, words), OnReply);
+            _ = CallAsync(peer, BuildRequest(peer, words), limit, OnReply);
 
         if (peers.Length == 0)
             Answer();
-
-        return LocalResult.Deferred;
 
         void OnReply(MemberReply one)
         {
@@ -126,7 +131,7 @@ internal sealed class GroupClients(IGroupView group, ServerApplyLoop applyLoop, 
         void Answer()
         {
             isAnswered = true;
-            client.Complete(writer => write(replies, writer));
+            done(replies);
         }
     }
 
@@ -147,13 +152,13 @@ internal sealed class GroupClients(IGroupView group, ServerApplyLoop applyLoop, 
     private static long CountIn(RespReply reply) =>
         long.TryParse(reply.Text, CultureInfo.InvariantCulture, out long count) ? count : 0;
 
-    private async Task CallAsync(Member member, byte[] request, Action<MemberReply> done)
+    private async Task CallAsync(Member member, byte[] request, TimeSpan limit, Action<MemberReply> done)
     {
         RespReply? reply = null;
         try
         {
             await Platform.Yield(); // dialing must not hold up the apply thread
-            using CancellationTokenSource timeout = Platform.NewTimeout(options.ConnectionTimeout);
+            using CancellationTokenSource timeout = Platform.NewTimeout(limit);
             using RespClient peer =
                 await nodeClient.ConnectAsync(member.Address, login: null, timeout.Token).ConfigureAwait(false);
             reply = await peer.CallAsync(request, timeout.Token).ConfigureAwait(false);

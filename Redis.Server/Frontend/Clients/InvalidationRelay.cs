@@ -1,5 +1,6 @@
 using System.Globalization;
 using Raft.Core;
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Peers;
 using Redis.Server.Frontend.Requests;
@@ -17,11 +18,12 @@ namespace Redis.Server.Frontend.Clients;
 /// <para>
 /// A request is <c>INVALIDATE feed-id is-first</c>, followed by any number of <c>target count key…</c>. A count of 0
 /// only announces the target. A negative count invalidates everything, and gives the tracking client's RESP version.
-/// The reply lists the targets that have disconnected.
+/// The reply lists the targets that have disconnected. Before a target's PING, the receiver requests
+/// <c>FLUSH feed-id</c>, to which the sender replies 1 once the invalidations of all acknowledged writes have arrived.
 /// </para>
 /// </remarks>
 internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient nodeClient, GroupClients group,
-    ClientRegistry clients, Invalidations invalidations, RaftSection options)
+    IGroupView view, IReadBarrier readBarrier, ClientRegistry clients, Invalidations invalidations, RaftSection options)
 {
     private const long MaxQueuedBytes = 64 * 1024 * 1024;
     private const int WordOverhead = 32;
@@ -37,7 +39,10 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
     private long TimeoutMilliseconds => (long)options.ConnectionTimeout.TotalMilliseconds;
 
     /// <summary>Relays the invalidations of a session whose target is a client of the given member.</summary>
-    public void Attach(TrackingSession session, Member member)
+    /// <param name="session">The session.</param>
+    /// <param name="member">The target's node.</param>
+    /// <param name="done">Called when that node knows of it, or the feed has ended.</param>
+    public void Attach(TrackingSession session, Member member, Action done)
     {
         Affinity.Require(ThreadRole.Apply);
 
@@ -45,7 +50,36 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         Feed feed = _feeds.GetValueOrDefault(member.Id) ?? (_feeds[member.Id] = new Feed(clients.NextId(), member));
         feed.Targets.Add(session.Redirect);
         session.Relay = keys => TryQueue(feed, session, keys);
+        feed.AwaitingNext.Add(_ => done());
         TryQueue(feed, session, []);
+    }
+
+    /// <summary>Handles another member's FLUSH. Replies 0 if the feed is not this node's, or has ended.</summary>
+    public LocalResult Flush(ClientConnection peer, ReadOnlySpan<byte> feedId, RespWriter reply)
+    {
+        Affinity.Require(ThreadRole.Apply);
+        if (!Numbers.TryParseInteger(feedId, out long id) || clients.IsForeign(id))
+        {
+            reply.Integer(0);
+            return LocalResult.Replied;
+        }
+
+        readBarrier.BeginAcrossElections(isCaughtUp =>
+        {
+            invalidations.Broadcast(); // otherwise at the end of the batch
+            if (isCaughtUp && _feeds.Values.FirstOrDefault(one => one.Id == id) is { } feed)
+            {
+                feed.AwaitingNext.Add(Answer);
+                SendSoon(feed);
+            }
+            else
+            {
+                Answer(isDelivered: false);
+            }
+        });
+        return LocalResult.Deferred;
+
+        void Answer(bool isDelivered) => peer.Complete(writer => writer.Integer(isDelivered));
     }
 
     /// <summary>Delivers the invalidations of another member's request, whose verb has been removed.</summary>
@@ -75,8 +109,13 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
                 keys.Add(args[at++].ToArray());
 
             source.Targets.Add(target);
-            if (count != 0 && clients.Find(target) is { } client)
+            if (clients.Find(target) is not { } client)
+                continue;
+
+            if (count != 0)
                 invalidations.SendRedirected(client.ApplySide, count < 0 ? null : keys, count == -3 ? 3 : 2);
+            else
+                client.FetchInvalidationsAsync = () => FetchAsync(client);
         }
 
         long[] gone = [.. source.Targets.Where(target => clients.Find(target) is null)];
@@ -94,6 +133,36 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
             _nextHeartbeat = Platform.TickCount + (TimeoutMilliseconds / HeartbeatsPerTimeout);
             applyLoop.Post(OnHeartbeat);
         }
+    }
+
+    /// <summary>Any thread. If a sender does not confirm in time, the target is told to flush its cache.</summary>
+    private Task FetchAsync(ClientConnection target)
+    {
+        Completion fetched = new();
+        applyLoop.Post(() =>
+        {
+            long[] feeds = view.AppliedVersion < GroupVersion.InvalidationFlush ? []
+                : [.. _sources.Where(one => one.Value.Targets.Contains(target.Session.Id)).Select(one => one.Key)];
+            int left = feeds.Length;
+            if (left == 0)
+                fetched.SetResult();
+
+            foreach (long id in feeds)
+            {
+                List<byte[]> words = [[.. "FLUSH"u8], GroupClients.Digits(id)];
+                group.Ask(words, IsConfirmed, options.ConnectionTimeout / 2, replies =>
+                {
+                    if (replies is not [{ Reply: { } reply }] || !IsConfirmed(reply))
+                        invalidations.SendRedirected(target.ApplySide, keys: null, target.ApplySide.ProtocolVersion);
+
+                    if (--left == 0)
+                        fetched.SetResult();
+                });
+            }
+        });
+        return fetched.Task;
+
+        static bool IsConfirmed(RespReply reply) => reply.Text == "1";
     }
 
     private void OnHeartbeat()
@@ -151,6 +220,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         byte[] isFirst = GroupClients.Digits(feed.Connection is null ? 1 : 0);
         List<byte[]> words = [[.. "INVALIDATE"u8], GroupClients.Digits(feed.Id), isFirst, .. feed.Queued];
         (feed.Queued, feed.QueuedBytes) = ([], 0);
+        (feed.AwaitingSent, feed.AwaitingNext) = (feed.AwaitingNext, []);
         _ = CallAsync(feed, group.BuildRequest(feed.Member, words));
     }
 
@@ -185,6 +255,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
     private void OnReply(Feed feed, RespReply? reply)
     {
         feed.IsSending = false;
+        feed.AwaitingSent.ForEach(done => done(reply is { IsError: false }));
         HashSet<long> gone = [];
         foreach (RespReply item in reply?.Items ?? [])
         {
@@ -197,7 +268,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
 
         if (reply is not { IsError: false } || feed.Targets.Count == 0)
             End(feed);
-        else if (feed.QueuedBytes > 0)
+        else if (feed.QueuedBytes > 0 || feed.AwaitingNext.Count > 0)
             SendSoon(feed);
     }
 
@@ -205,6 +276,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
     {
         _feeds.Remove(feed.Member.Id);
         feed.Connection?.Dispose();
+        feed.AwaitingNext.ForEach(static done => done(false));
         foreach (ClientConnection client in ClientsRedirectedTo(feed.Targets))
         {
             invalidations.BreakRedirect(client.Requests.Tracking!);
@@ -231,6 +303,12 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         public long QueuedBytes { get; set; }
 
         public bool IsSending { get; set; }
+
+        /// <summary>These learn whether the request in flight was delivered.</summary>
+        public List<Action<bool>> AwaitingSent { get; set; } = [];
+
+        /// <summary>These learn it of the next request.</summary>
+        public List<Action<bool>> AwaitingNext { get; set; } = [];
 
         public RespClient? Connection { get; set; }
     }

@@ -11,7 +11,7 @@ namespace Redis.Server.Frontend.Clients;
 internal sealed class LocalClient(ConnectionContext node, ClientConnection connection) : IRequester, ISubscriber
 {
     private static readonly Refusal[] Outages =
-        [Refusal.NoLeader, Refusal.InDoubt, Refusal.NotRelayed, Refusal.Overloaded, Refusal.Transferring];
+        [Refusal.NoLeader, Refusal.InDoubt, Refusal.NotRelayed, Refusal.Overloaded, Refusal.Transferring, Refusal.Held];
 
     private readonly OutputLimitTracker _outputLimitTracker = new();
 
@@ -76,6 +76,14 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         LocalResult result = Run(request.Command!, args, reply);
         if (request.Command is LocalCommand { Role: LocalRole.Observe })
             node.Clients.Order.EndChanges(connection.Place, request.Number); // writes do not wait for other nodes
+
+        if (result == LocalResult.Replied && request.Command is LocalCommand { IsRelayedIf: { } isRelayed }
+            && isRelayed(args) && Requests.LoginRefusal is null && node.Leader.LeaderIn(reply.Head) is { } leader)
+        {
+            _ = RelayAsync(leader, args.Frame.ToArray(), reply.Written.ToArray());
+            reply.Clear();
+            result = LocalResult.Deferred;
+        }
 
         RequestBytes = 0;
         ArgumentBytes = 0;
@@ -152,11 +160,9 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         if (Requests.Head is { State: RequestState.Confirming })
             node.ApplyLoop.Add(Work.Advance(Requests));
 
-        if (Requests.Head is { MayBlock: true } || (Requests.Head is { Command: not (null or ScriptCommand) } head
-            && DestructiveReads.MayInclude(head)))
-        {
-            return; // it waits for its outcome, as in any outage
-        }
+        // These wait for their outcome, as in any outage. The script's own client is told that it has stalled.
+        if (Requests.Head is { MayBlock: true } || (Requests.AwaitsPop() && node.ApplyLoop.Running != Requests))
+            return;
 
         bool waits = Requests.Head is { WasRelayed: true }
             or { State: not (RequestState.Confirming or RequestState.Ready or RequestState.Resolved) };
@@ -252,5 +258,11 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
             connection.LogOutOfMemory("reply");
 
         connection.End(lacksMemory ? EndReason.Killed : EndReason.OutputLimit);
+    }
+
+    private async Task RelayAsync(string leader, byte[] request, byte[] redirection)
+    {
+        byte[] answer = await node.Leader.CallAsync(leader, request, redirection).ConfigureAwait(false);
+        connection.Complete(reply => reply.Raw(answer));
     }
 }

@@ -76,6 +76,8 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
             return EndWait(peer, args, reply, ClientCall.FromPeer);
         if (args.Is(1, "used"u8) && args.Count == 3)
             return usage.Receive(args[2], reply);
+        if (args.Is(1, "flush"u8) && args.Count == 3)
+            return relay.Flush(peer, args[2], reply);
         if (!args.Is(1, "invalidate"u8))
             return reply.Fail(Errors.Syntax);
 

@@ -35,6 +35,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
         new Local("hello", -1, NoAuth, AclCategories.Connection, self => self.Hello) { Role = LocalRole.Hello },
         new Local("reset", 1, NoAuth, AclCategories.Connection, self => self.Reset)
         {
+            Role = LocalRole.Reset,
             IsAllowedToSubscribers = true,
             IsNeverQueued = true,
         },
@@ -258,8 +259,17 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
             return LocalResult.Replied;
         }
 
-        client.ApplySide.EndPushes();
-        barrier.Add(new SubscriptionChange(client, writer => ResetNow(client, writer)));
+        SubscriptionChange change = new(client, writer => ResetNow(client, writer))
+        {
+            Through = client.Requests.Head!.Number,
+        };
+        foreach (SubscriptionKind kind in Enum.GetValues<SubscriptionKind>())
+        {
+            foreach (byte[] name in client.ApplySide.Subscriptions.NamesOf(kind))
+                change.Intents[new Topic(kind, name)] = false;
+        }
+
+        barrier.Add(change);
         return LocalResult.Deferred;
     }
 

@@ -79,22 +79,25 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
         ClientConnection client, TrackingModes modes, long redirect, List<byte[]> prefixes)
     {
         List<byte[]> question = [[.. "LIST"u8], [.. "ID"u8], GroupClients.Digits(redirect)];
-        return group.Ask(client, question, static found => found.Text.Length > 0, Write);
-
-        void Write(List<MemberReply> replies, RespWriter reply)
+        group.Ask(question, static found => found.Text.Length > 0, options.Raft.ConnectionTimeout, replies =>
         {
             if (replies is not [{ Reply.Text.Length: > 0 } owner])
             {
-                reply.Error(replies.Exists(static one => one.Reply is null) ? GroupClients.NoAnswer : NoSuchTarget);
-                return;
+                string error = replies.Exists(static one => one.Reply is null) ? GroupClients.NoAnswer : NoSuchTarget;
+                client.Complete(reply => reply.Error(error));
             }
+            else if (client.Lifecycle.HasInputEnded)
+            {
+                Confirm(); // nothing would end the tracking of a client that has left meanwhile
+            }
+            else
+            {
+                relay.Attach(Enable(client, modes, redirect, prefixes), owner.Member, Confirm);
+            }
+        });
+        return LocalResult.Deferred;
 
-            // Nothing would end the tracking of a client that has left meanwhile.
-            if (!client.Lifecycle.HasInputEnded)
-                relay.Attach(Enable(client, modes, redirect, prefixes), owner.Member);
-
-            reply.Ok();
-        }
+        void Confirm() => client.Complete(static reply => reply.Ok());
     }
 
     /// <summary>

@@ -67,7 +67,8 @@ internal sealed class NodeFrontend : IDisposable
             clients, submitter.ElectionPause, options.Raft);
         clients.Order.IsAnyPauseActive = () => clients.Pause.Kind != PauseKind.None || submitter.ElectionPause.IsActive;
         GroupClients groupClients = new(group, applyLoop, nodeClient, clients, options.Raft);
-        _relay = new InvalidationRelay(applyLoop, nodeClient, groupClients, clients, invalidations, options.Raft);
+        _relay = new InvalidationRelay(
+            applyLoop, nodeClient, groupClients, group, readBarrier, clients, invalidations, options.Raft);
         _evictor = new Evictor(context, group, proposer, applyLoop, clients.Pause, options.Data.Eviction);
         _usage = new UsageExchange(context, groupClients, applyLoop, nodeClient, options);
         _aboveLimit = new TimeAboveLimit(context.Budget);
@@ -134,7 +135,8 @@ internal sealed class NodeFrontend : IDisposable
         scripts.NodeLocalHandlers = command => handlers.Find(command)?.InScript is { } answer ? answer.Invoke : null;
 
         PipelineContext connections = new(
-            new(options, commands, handlers, context, applyLoop, users, clients, meter, hooks, _logger),
+            new(options, commands, handlers, context, applyLoop, users, clients, meter, hooks,
+                new LeaderRelay(group, nodeClient, options.Raft), _logger),
             group, readBarrier, submitter, control, nodeStatus, capacity, userEntries, logins, peers);
         Listener = new Listener(options, control, hooks, _logger, new ClientAcceptor(connections, tls, health.Reply));
     }

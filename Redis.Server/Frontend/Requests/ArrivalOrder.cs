@@ -1,15 +1,16 @@
 namespace Redis.Server.Frontend.Requests;
 
 /// <summary>How a request is ordered among those of other connections.</summary>
+[Flags]
 internal enum Ordering : byte
 {
     /// <summary>A read or a local command, which waits for no other connection.</summary>
-    None,
+    None = 0,
 
-    Write,
+    Write = 1,
 
-    /// <summary>It changes which writes its client observes: a subscription, tracking or MONITOR.</summary>
-    Observer,
+    /// <summary>It changes which writes its client observes: a subscription, tracking, MONITOR or RESET.</summary>
+    Observer = 2,
 }
 
 /// <summary>Keeps the order in which requests arrive across a node's connections. Thread-safe.</summary>
@@ -17,13 +18,18 @@ internal enum Ordering : byte
 /// Writes are proposed as they arrive, so they are normally in order without this class. It prevents two faults. A
 /// change of an observer is made on the apply thread, and a later PUBLISH would overtake it: so writes wait until the
 /// change has run or is proposed, which takes no round trip. And connections that have waited would resume in any
-/// order: so they queue here, and later ones queue after them.
+/// order: so they queue here, and later ones queue after them. A ticket in that queue covers the input that its
+/// connection had received by then. Positions in the input are counted in bytes from the connection's start.
 /// </remarks>
 internal sealed class ArrivalOrder
 {
+    // Beyond this many, the input of a waiting connection shares its last ticket.
+    private const int MaxTicketsOfPlace = 1024;
+
     private readonly Lock _lock = new();
-    private readonly LinkedList<Place> _queue = [];
+    private readonly LinkedList<Ticket> _queue = [];
     private readonly HashSet<Place> _changing = [];
+    private int _places;
     private int _parked;
     private bool _isResuming;
     private volatile bool _isBusy;
@@ -35,29 +41,60 @@ internal sealed class ArrivalOrder
     public bool IsBusy => _isBusy;
 
     /// <summary>Whether a connection's next request may begin. If not, the connection is queued.</summary>
-    public bool TryPass(Place place, Ordering ordering)
+    /// <param name="place">The connection.</param>
+    /// <param name="ordering">The kind of the request.</param>
+    /// <param name="end">Where the request ends.</param>
+    /// <param name="received">Where the input ends.</param>
+    public bool TryPass(Place place, Ordering ordering, long end, long received)
     {
         lock (_lock)
         {
             SetParked(place, false);
-            place.Ordering = ordering;
-            if ((First() ?? place) == place && !WaitsForChanges(place))
+            (place.Ordering, place.HeldSince) = (ordering, null);
+            if (place.IsQueued)
+                CoverInput(place, received);
+
+            if ((First() is not { } first || (first.Place == place && end <= first.Through)) && !WaitsForChanges(place))
                 return true;
 
-            Enqueue(place);
+            CoverInput(place, received);
             return false;
         }
     }
 
     /// <summary>Queues a connection that waits for something else. Later requests wait with it.</summary>
     /// <param name="place">The connection.</param>
+    /// <param name="received">Where its input ends.</param>
     /// <param name="isParked">Whether it waits for a pause. What that pause lets through overtakes it.</param>
-    public void Hold(Place place, bool isParked)
+    public void Hold(Place place, long received, bool isParked)
     {
         lock (_lock)
         {
-            Enqueue(place);
+            CoverInput(place, received);
             SetParked(place, isParked);
+            place.HeldSince = isParked ? null : place.HeldSince ?? Platform.TickCount;
+            ResumeSoon();
+        }
+    }
+
+    /// <summary>Gives the input that a queued connection has just received its own place.</summary>
+    public void OnReceived(Place place, long received)
+    {
+        lock (_lock)
+        {
+            if (place.IsQueued)
+                CoverInput(place, received);
+        }
+    }
+
+    /// <summary>Drops the tickets that end before a connection's next request does.</summary>
+    public void Advance(Place place, long end)
+    {
+        lock (_lock)
+        {
+            while (place.Tickets.Count > 1 && place.Tickets.Peek().Value.Through < end)
+                _queue.Remove(place.Tickets.Dequeue());
+
             ResumeSoon();
         }
     }
@@ -80,12 +117,7 @@ internal sealed class ArrivalOrder
             return;
 
         lock (_lock)
-        {
-            SetParked(place, false);
-            _queue.Remove(place.Node!);
-            (place.Node, place.Turn) = (null, null);
-            ResumeSoon();
-        }
+            Dequeue(place);
     }
 
     /// <summary>Holds back later writes for a request of <see cref="Ordering.Observer"/> that is staged.</summary>
@@ -114,7 +146,7 @@ internal sealed class ArrivalOrder
         }
     }
 
-    /// <summary>Lets writes overtake the changes whose own connection holds them up.</summary>
+    /// <summary>Lets writes overtake the requests whose own connection holds them up.</summary>
     public void OnTick(TimeSpan timeout)
     {
         if (!_isBusy)
@@ -126,21 +158,45 @@ internal sealed class ArrivalOrder
             foreach (Place place in _changing.Where(one => one.IsBackedUp || one.ChangingSince < overdue).ToArray())
                 Forget(place);
 
+            while (First()?.Place is { HeldSince: { } since } first && (first.IsBackedUp || since < overdue))
+                Dequeue(first);
+
             ResumeSoon();
         }
     }
 
-    private bool WaitsForChanges(Place place) => place.Ordering == Ordering.Write && _changing.Count > 0;
+    private bool WaitsForChanges(Place place) => (place.Ordering & Ordering.Write) != 0 && _changing.Count > 0;
 
-    private Place? First() => _parked == 0 || !IsAnyPauseActive() ? _queue.First?.Value
-        : _parked == _queue.Count ? null : _queue.First(static place => !place.IsParked);
+    private Ticket? First() => _parked == 0 || !IsAnyPauseActive() ? _queue.First?.Value
+        : _parked == _places ? null : _queue.First(static ticket => !ticket.Place.IsParked);
 
-    private Place? NextToResume() => First() is { Turn: not null } first && !WaitsForChanges(first) ? first : null;
+    private Place? NextToResume() =>
+        First()?.Place is { Turn: not null } first && !WaitsForChanges(first) ? first : null;
 
-    private void Enqueue(Place place)
+    private void CoverInput(Place place, long received)
     {
-        place.Node ??= _queue.AddLast(place);
+        if (place.Last is { } last && (last.Next is null || place.Tickets.Count == MaxTicketsOfPlace))
+        {
+            last.Value.Through = received;
+        }
+        else if (place.Last?.Value.Through != received)
+        {
+            _places += place.IsQueued ? 0 : 1;
+            place.Tickets.Enqueue(place.Last = _queue.AddLast(new Ticket(place) { Through = received }));
+        }
+
         _isBusy = true;
+    }
+
+    private void Dequeue(Place place)
+    {
+        SetParked(place, false);
+        _places -= place.IsQueued ? 1 : 0;
+        while (place.Tickets.TryDequeue(out LinkedListNode<Ticket>? ticket))
+            _queue.Remove(ticket);
+
+        (place.Last, place.Turn, place.HeldSince) = (null, null, null);
+        ResumeSoon();
     }
 
     private void SetParked(Place place, bool isParked)
@@ -190,15 +246,28 @@ internal sealed class ArrivalOrder
         }
     }
 
+    internal sealed class Ticket(Place place)
+    {
+        public Place Place => place;
+
+        /// <summary>The end of the input that it covers.</summary>
+        public long Through { get; set; }
+    }
+
     /// <summary>A connection's state in the order, which only <see cref="ArrivalOrder"/> changes.</summary>
     internal sealed class Place(RequestQueue requests)
     {
-        /// <summary>Only for the connection's own loop.</summary>
-        public bool IsQueued => Node is not null;
+        /// <summary>Only the connection's own loop makes it true.</summary>
+        public bool IsQueued => Last is not null;
 
         public bool IsBackedUp => requests.IsBackedUp;
 
-        public LinkedListNode<Place>? Node { get; set; }
+        public Queue<LinkedListNode<Ticket>> Tickets => field ??= [];
+
+        public LinkedListNode<Ticket>? Last { get; set; }
+
+        /// <summary>Since when it has waited for its own replies or barrier; null if it does not.</summary>
+        public long? HeldSince { get; set; }
 
         public bool IsParked { get; set; }
 

@@ -82,6 +82,12 @@ internal sealed class ClientConnection
 
     public ConnectionLifecycle Lifecycle => Requests.Lifecycle;
 
+    /// <summary>
+    /// Set while other nodes redirect invalidations to this client. Its task completes once the client has been sent
+    /// those of all acknowledged writes. Thread-safe.
+    /// </summary>
+    public Func<Task>? FetchInvalidationsAsync { get; set; }
+
     /// <summary>Set on the network thread; any thread may read it.</summary>
     public WaitReason WaitsFor { get => _waitsFor; set => _waitsFor = value; }
 
@@ -212,7 +218,9 @@ internal sealed class ClientConnection
     public void OnAnswered()
     {
         Affinity.Require(ThreadRole.Apply);
-        _node.Clients.Order.EndChanges(Place, Requests.LastAnswered);
+        if (Place.LastChange != 0 && Place.LastChange <= Requests.LastAnswered)
+            EndChangesSoon(Requests.LastAnswered);
+
         if (Volatile.Read(ref _timedRequest) is > 0 and long timed && Requests.LastAnswered >= timed)
         {
             _node.Meter.ReplyLatency.End(_timedSince);
@@ -339,6 +347,10 @@ internal sealed class ClientConnection
 
         _node.Hooks.Router?.Unblock(Requests, UnblockReason.Disconnected);
     }
+
+    /// <summary>Writes follow the report of subscribers that the request may have queued.</summary>
+    private void EndChangesSoon(long through) =>
+        _node.ApplyLoop.Post(() => _node.Clients.Order.EndChanges(Place, through));
 
     private async Task KillAfterGraceAsync(Task repliesSent)
     {

@@ -122,6 +122,12 @@ internal sealed class ClientRequest
     /// <summary>Whether it is a blocking command. No later request is staged until it is answered.</summary>
     public bool MayBlock { get; set; }
 
+    /// <summary>
+    /// Whether it is a pop (<see cref="Command.TakesIf"/>) or a transaction with one, and has no token. TIMEOUT would
+    /// lose its elements, because the entry can still commit, so its client waits for the real outcome.
+    /// </summary>
+    public bool Takes { get; set; }
+
     /// <summary>Whether it is a single command with an idempotency token (RAFT.ONCE).</summary>
     public bool HasToken { get; set; }
 
@@ -236,7 +242,7 @@ internal sealed class ClientRequest
     /// Like <see cref="Resolve"/>, for a timeout. The command may have run, so INFO must not count it as a rejected
     /// call. To prevent that, this method clears <see cref="Command"/>.
     /// </summary>
-    public void Abandon(byte[] error)
+    public void Abandon(ReadOnlyMemory<byte> error)
     {
         Resolve(error);
         Command = null;
@@ -247,7 +253,7 @@ internal sealed class ClientRequest
     {
         Become(RequestState.Free);
         (Payload, Reply, Header, Watches, Database) = (default, default, null, null, 0);
-        CarriesWatches = MayBlock = HasToken = UsesClusterTime = IsFailedCall = WasRelayed = false;
+        CarriesWatches = MayBlock = Takes = HasToken = UsesClusterTime = IsFailedCall = WasRelayed = false;
         _parsed.Clear();
         if (_rented is { } rented)
         {

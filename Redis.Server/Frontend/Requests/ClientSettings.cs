@@ -22,6 +22,8 @@ internal abstract class ClientSettings(IRequester client) : EngineClient, IClien
     private static readonly byte[] Resp2Null = "*-1\r\n"u8.ToArray();
     private static readonly byte[] Resp3Null = "_\r\n"u8.ToArray();
 
+    private byte[] _resp3Header = [];
+
     public IRequester Client => client;
 
     public string Address => client.Address;
@@ -82,6 +84,17 @@ internal abstract class ClientSettings(IRequester client) : EngineClient, IClien
 
     /// <summary>The reply of an aborted EXEC, and of a blocking command that received nothing.</summary>
     public byte[] NullReply => ProtocolVersion == 3 ? Resp3Null : Resp2Null;
+
+    /// <summary>A pop's header, which also tells other nodes the RESP version of its reply.</summary>
+    public byte[]? HeaderOfPop(byte[]? userHeader, int groupVersion)
+    {
+        if (ProtocolVersion == 2 || groupVersion < GroupVersion.PopReplies)
+            return userHeader;
+
+        byte[] last = _resp3Header;
+        return last.AsSpan() is [.. var user, _] && user.SequenceEqual(userHeader)
+            ? last : _resp3Header = [.. userHeader ?? [], EntryPayload.Resp3];
+    }
 
     public void AddCommandTime(long nanoseconds) => RunningNanoseconds += nanoseconds;
 

@@ -221,8 +221,11 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
         if (Lifecycle.State == ConnectionState.Killed)
             throw new IOException("the client was killed");
 
+        int unread = _socket.Length;
         if (!await _socket.ReadAheadUntilAsync(ended, _pipeline.NeededBytes, limit).ConfigureAwait(false))
             client.OnInputEnded();
+        else if (_socket.Length > unread)
+            _pipeline.OnReadAhead();
     }
 
     /// <summary>Backpressure: waits until Raft, or else the shard router, has capacity for more writes.</summary>

@@ -59,6 +59,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
     private bool IsLoggedIn => client.Session.IsAuthenticated || node.Users.AllowsAnonymous;
 
+    private bool GetsPushes => client.ApplySide.ReceivesPushes || client.Requests.Tracking is not null;
+
     private bool IsOutOfMemoryHere => node.Capacity.IsOutOfMemoryFor(client.Requests) && !pipeline.IsRoutedToOtherGroup;
 
     /// <summary>
@@ -113,7 +115,9 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
             return false;
 
         client.Session.LastCommand = command.FullName;
-        pipeline.Stage(command.EntersLog ? RequestKind.Write : RequestKind.Read, command, frame).KeepArguments(args);
+        ClientRequest staged = pipeline.Stage(command.EntersLog ? RequestKind.Write : RequestKind.Read, command, frame);
+        staged.KeepArguments(args);
+        staged.Takes = command.Takes(args);
         return true;
     }
 
@@ -166,26 +170,35 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         };
     }
 
-    public Ordering OrderingOf(Command? command, CommandArgs args)
+    /// <summary>Skips the prefixes RAFT and RAFT.ONCE, and returns the command inside.</summary>
+    public static Command? Unwrap(ClientConnection client, Command? command, ref CommandArgs args)
     {
-        if (command?.Name == RaftPrefix)
-            command = client.Commands.Lookup(args.From(SkipRaftPrefixes(client, args, 0)));
+        while (OnceCommand.WrapsCommand(command, args) || (command?.Name == RaftPrefix && args.Count > 1))
+        {
+            args = args.From(command == OnceCommand.Row ? OnceCommand.PrefixArgumentCount : 1);
+            command = client.Commands.Lookup(args);
+        }
 
+        return command;
+    }
+
+    /// <summary>Takes the command without its prefixes.</summary>
+    public Ordering OrderingOf(Command? command)
+    {
         if (command is null || client.Session.ModulePort is not null || NeedsAuth(command))
             return Ordering.None;
 
-        if (client.Transaction.IsOpen)
+        if (command is LocalCommand { Role: LocalRole.Reset })
+            return GetsPushes ? Ordering.Observer : Ordering.None;
+
+        if (client.Transaction is { IsOpen: true } queue)
         {
-            return TransactionControl.IsExec(command) && client.Transaction.IsHeldByWritePause
-                ? Ordering.Write : Ordering.None;
+            return !TransactionControl.IsExec(command) ? Ordering.None
+                : (queue.IsHeldByWritePause ? Ordering.Write : 0) | (queue.ChangesObserver ? Ordering.Observer : 0);
         }
 
-        return command switch
-        {
-            LocalCommand { Subscription: not null } or LocalCommand { Role: LocalRole.Observe } => Ordering.Observer,
-            not LocalCommand when command.MayWrite || command == OnceCommand.Row => Ordering.Write,
-            _ => Ordering.None,
-        };
+        return command is LocalCommand local ? local.ChangesObserver ? Ordering.Observer : Ordering.None
+            : command.MayWrite ? Ordering.Write : Ordering.None;
     }
 
     private void Stage(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
@@ -307,7 +320,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         if (command is LocalCommand { Role: LocalRole.Ping } && client.Session.ModulePort is null
             && !client.Transaction.IsOpen)
         {
-            return client.Requests.Tracking is not null || client.ApplySide.Subscriptions.Total > 0;
+            return client.Requests.Tracking is not null || client.ApplySide.Subscriptions.Total > 0
+                || client.FetchInvalidationsAsync is not null;
         }
 
         return command is LocalCommand { ReadsReplicatedState: true };
@@ -477,11 +491,17 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
         // Inside MULTI only EXEC runs anything. An EXEC with arguments has conditions (such as IFEQ) that read keys.
         if (client.Transaction.IsOpen)
-            return TransactionControl.IsExec(command) && (client.Transaction.AccessesData || args.Count > 1);
+        {
+            return TransactionControl.IsExec(command)
+                && (client.Transaction is { AccessesData: true } or { HasWrite: true } || args.Count > 1);
+        }
 
         // A subscription has a position in the log, and must not overtake the writes that wait.
-        if (command is LocalCommand { Subscription: not null })
+        if (command is LocalCommand { Subscription: not null }
+            || (command is LocalCommand { Role: LocalRole.Reset } && client.ApplySide.Subscriptions.Total > 0))
+        {
             return client.Session.ModulePort is null;
+        }
 
         // Of the other node-local commands, only the WAIT commands need a leader, and only if this node does not
         // forward requests. A data command needs a leader unless it is a read after READONLY.

@@ -14,6 +14,7 @@ internal enum LocalRole
     Wait,
     GetOptions,
     Ping,
+    Reset,
 
     /// <summary>It changes which writes its client observes (<see cref="Ordering.Observer"/>).</summary>
     Observe,
@@ -66,6 +67,14 @@ internal abstract class LocalCommand(
 
     /// <summary>For SUBSCRIBE, UNSUBSCRIBE and their variants: what the command changes. Otherwise null.</summary>
     public (SubscriptionKind Kind, bool Subscribes)? Subscription { get; init; }
+
+    /// <inheritdoc cref="Ordering.Observer"/>
+    public bool ChangesObserver => Subscription is not null || Role is LocalRole.Observe or LocalRole.Reset;
+
+    /// <summary>
+    /// Selects the calls that a follower passes on to the leader instead of answering MOVED (<c>LeaderRelay</c>).
+    /// </summary>
+    public CallPredicate? IsRelayedIf { get; init; }
 
     /// <summary>Whether a RESP2 client may call it in subscribed mode.</summary>
     public bool IsAllowedToSubscribers { get; init; }

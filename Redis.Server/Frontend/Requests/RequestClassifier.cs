@@ -94,6 +94,11 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         if (client.Transaction.IsOpen && command is not LocalCommand { IsNeverQueued: true })
         {
             Enqueue(command, frame);
+            client.Transaction.Takes |= command.Takes(args);
+
+            // Only an entry orders the end of a subscription after the messages that have arrived before it.
+            client.Transaction.HasWrite |=
+                command is LocalCommand { Subscription: not null } && client.ApplySide.Subscriptions.Total > 0;
             return;
         }
 
@@ -101,7 +106,8 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         frame = command.NeedsCallerRights
             ? AccessCheck.WithCallerRights(client, node.Group.Version, frame) : frame;
         Classify(command, args, token.IsInFrame ? OnceRules.WithLimits(node.Capacity, command, frame) : frame);
-        client.Requests[client.Requests.LastStaged].HasToken = token.IsInFrame;
+        ClientRequest staged = client.Requests[client.Requests.LastStaged];
+        (staged.HasToken, staged.Takes) = (token.IsInFrame, !token.IsInFrame && command.Takes(args));
         if (changesUsers)
             pipeline.DrainAfterThis();
     }

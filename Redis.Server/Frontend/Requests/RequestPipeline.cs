@@ -40,8 +40,16 @@ internal sealed class RequestPipeline
     private long _bytesAnswered;
     private bool _batchHasWrite;
 
-    // Whether the request that ended the batch stays queued in the order of arrival.
-    private bool _keepsPlace;
+    // Where the request ends that stays queued in the order of arrival, for a pause or for its turn; 0 if none does.
+    private long _waitingEnd;
+
+    // While the input is parsed up to here, the connection keeps its place through waits for its own replies.
+    private long _keepsPlaceThrough;
+    private Lookahead? _lookahead;
+
+    // Whether the latest request may take long, and whether there has been any read or write.
+    private bool _mayWaitLong;
+    private bool _hasUsedData;
 
     // The number of the latest request that changes subscriptions (see HoldBackAllButSubscriptions).
     private long _lastSubscription;
@@ -86,23 +94,31 @@ internal sealed class RequestPipeline
     /// <summary>Whether so much is in flight that the next batch must wait for the replies.</summary>
     public bool IsWindowFull => _requests.InFlight > _window.Size || _bytesParsed - _bytesAnswered > MaxInFlightBytes;
 
+    /// <summary>The position at which the input ends.</summary>
+    private long Received => _bytesParsed + _socket.Length;
+
     /// <summary>Submits the next batch. Returns true if no complete request is left in the input.</summary>
     public bool SubmitBatch()
     {
         using Affinity.Scope role = Affinity.Enter(ThreadRole.Network);
-        _batchHasWrite = _keepsPlace = false;
+        (_batchHasWrite, _waitingEnd) = (false, 0);
         bool needsInput = StageBatch();
         if (_requests.StagedCount > 0)
             Submit();
 
-        // Others must not wait while this connection waits for its own replies.
-        if (_client.Place.IsQueued && (!_keepsPlace || IsWindowFull))
-        {
-            _node.Clients.Order.Leave(_client.Place);
-            _client.WaitsFor = _client.WaitsFor == WaitReason.Turn ? WaitReason.Replies : _client.WaitsFor;
-        }
+        if (_client.Place.IsQueued || _client.WaitsFor != WaitReason.None || _keepsPlaceThrough > 0)
+            UpdatePlace();
 
         return needsInput;
+    }
+
+    /// <summary>Called when input has arrived during a wait.</summary>
+    public void OnReadAhead()
+    {
+        if (_client.Place.IsQueued)
+            _node.Clients.Order.OnReceived(_client.Place, Received);
+        else
+            TryHoldPlace();
     }
 
     /// <summary>Adds a request, or its error reply, to the batch after the <see cref="Gate"/> has checked it.</summary>
@@ -113,6 +129,7 @@ internal sealed class RequestPipeline
             return _requests.Stage(kind, command, bytes);
 
         _batchHasWrite |= kind == RequestKind.Write;
+        _hasUsedData = true;
         if (_client.IsAsking)
         {
             _client.IsAsking = false; // ASKING counts for one request or transaction
@@ -166,12 +183,62 @@ internal sealed class RequestPipeline
     public void OnDrained()
     {
         _client.NextDatabase = _requests.Database; // SELECT in a transaction, or RESET, may have changed it
-        _bytesAnswered = _bytesParsed;
+        (_bytesAnswered, _mayWaitLong) = (_bytesParsed, false);
         _window.OnDrained(_requests.LastAnswered, _requests.RunningNanoseconds, _socket.Output.BytesAppended);
     }
 
     /// <summary>Begins the barrier that the next request waits for. It covers all input received so far.</summary>
-    public Task BeginBarrier() => _gate.Barrier.WaitAsync(_bytesParsed + _socket.Length);
+    public Task BeginBarrier() => _client.FetchInvalidationsAsync is { } fetch
+        ? WaitForBothAsync(fetch(), _gate.Barrier.WaitAsync(Received)) : _gate.Barrier.WaitAsync(Received);
+
+    private static async Task WaitForBothAsync(Task first, Task second)
+    {
+        await first.ConfigureAwait(false);
+        await second.ConfigureAwait(false);
+    }
+
+    /// <summary>Keeps or gives up the place in the order of arrival, once a batch is submitted.</summary>
+    private void UpdatePlace()
+    {
+        (ArrivalOrder order, ArrivalOrder.Place place) = (_node.Clients.Order, _client.Place);
+        if (_waitingEnd > 0 && !IsWindowFull)
+        {
+            order.Advance(place, _waitingEnd);
+            return;
+        }
+
+        // A place is kept for one look ahead only, so that a long pipeline cannot hold up the others.
+        bool isSpent = _keepsPlaceThrough > 0 && _bytesParsed >= _keepsPlaceThrough;
+        if (place.IsQueued && !isSpent && TryHoldPlace())
+            return;
+
+        order.Leave(place);
+        _keepsPlaceThrough = 0;
+        _client.WaitsFor = _client.WaitsFor == WaitReason.Turn ? WaitReason.Replies : _client.WaitsFor;
+        TryHoldPlace();
+    }
+
+    /// <summary>
+    /// Makes others wait while this connection waits briefly for itself, if a change of an observer follows. Writes
+    /// count only after a handshake, or else each pipeline of transactions would delay all other clients.
+    /// </summary>
+    private bool TryHoldPlace()
+    {
+        if (_client.WaitsFor is not (WaitReason.Replies or WaitReason.Barrier) || _socket.Length == 0 || _mayWaitLong
+            || IsWindowFull || _requests.IsBackedUp || _client.Session.ModulePort is not null)
+        {
+            return false;
+        }
+
+        _lookahead ??= new Lookahead(_client);
+        if (_keepsPlaceThrough == 0 && _lookahead.Measure(includesWrites: !_hasUsedData) is > 0 and int end)
+            _keepsPlaceThrough = _bytesParsed + end;
+
+        if (_keepsPlaceThrough > 0)
+            _node.Clients.Order.Hold(_client.Place, Received, isParked: false);
+
+        return _keepsPlaceThrough > 0;
+    }
 
     private void Submit()
     {
@@ -270,30 +337,28 @@ internal sealed class RequestPipeline
     private bool TryStage(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame, long endInInput)
     {
         (ArrivalOrder order, ArrivalOrder.Place place) = (_node.Clients.Order, _client.Place);
-        Ordering ordering = _gate.OrderingOf(command, args);
+        CommandArgs innerArgs = args;
+        Command? inner = Gate.Unwrap(_client, command, ref innerArgs);
+        Ordering ordering = _gate.OrderingOf(inner);
         WaitReason reason = ReasonToWait(command, args);
         bool mayBeOvertaking = order.IsBusy && (ordering != Ordering.None || place.IsQueued);
         if (reason == WaitReason.Pause)
-            order.Hold(place, isParked: true);
-        else if (reason == WaitReason.None && mayBeOvertaking && !order.TryPass(place, ordering))
+            order.Hold(place, Received, isParked: true);
+        else if (reason == WaitReason.None && mayBeOvertaking && !order.TryPass(place, ordering, endInInput, Received))
             reason = WaitReason.Turn;
 
-        (_client.WaitsFor, _keepsPlace) = (reason, reason is WaitReason.Pause or WaitReason.Turn);
+        (_client.WaitsFor, _waitingEnd) = (reason, reason is WaitReason.Pause or WaitReason.Turn ? endInInput : 0);
         if (reason != WaitReason.None)
             return false;
 
         _gate.Barrier.SetRequestEnd(endInInput);
         _gate.Stage(command, args, frame);
         if (_client.WaitsFor == WaitReason.Barrier)
-        {
-            _keepsPlace = ordering == Ordering.Observer;
-            if (_keepsPlace)
-                order.Hold(place, isParked: false);
-
             return false;
-        }
 
-        if (ordering == Ordering.Observer)
+        _mayWaitLong = _client.WaitsFor == WaitReason.Replies && inner is not null
+            && !Lookahead.IsPrompt(inner, innerArgs);
+        if ((ordering & Ordering.Observer) != 0)
             order.BeginChange(place, _requests.LastStaged);
 
         if (_route is { MustDrainAfter: true })

@@ -170,14 +170,16 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
     /// Fails one write whose outcome is unknown. The unanswered reads before it fail too: the write may still be
     /// applied, and they must not see a write that the client sent after them. Apply thread only.
     /// </summary>
-    public void FailInDoubtWrite(long number)
+    /// <param name="number">The write.</param>
+    /// <param name="reply">Its real reply, if a snapshot has brought that.</param>
+    public void FailInDoubtWrite(long number, ReadOnlyMemory<byte> reply = default)
     {
         if (Find(number) is not { } write)
             return;
 
         FailReads(number, includesConfirmed: true);
         write.Assert(write.State == RequestState.Proposed, "only a proposed request can lose its entry");
-        write.Abandon(NotCommitted);
+        write.Abandon(reply.IsEmpty ? NotCommitted : reply);
     }
 
     /// <summary>Fails the unconfirmed reads of a batch, and no other request. Apply thread only.</summary>
@@ -190,6 +192,18 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
         for (long number = _lastAnswered + 2; number <= LastPublished; number++)
         {
             if (this[number].State == RequestState.Proposed)
+                return true;
+        }
+
+        return false;
+    }
+
+    /// <summary>Whether a pop in flight waits for its outcome, for a client that is there. Apply thread only.</summary>
+    public bool AwaitsPop()
+    {
+        for (long number = _lastAnswered + 1; number <= LastPublished && !Lifecycle.IsGone; number++)
+        {
+            if (this[number] is { State: RequestState.Proposed, Takes: true })
                 return true;
         }
 

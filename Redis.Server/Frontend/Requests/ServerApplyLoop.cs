@@ -25,6 +25,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     private readonly CommandContext _context;
     private readonly CommandMeter _meter;
     private readonly Responder _responder;
+    private readonly PopReplies _pops;
     private readonly ConcurrentQueue<(RequestQueue Queue, byte[] Reply)> _urgentReplies = new();
     private volatile bool _isRunningRequestSkipped;
     private long _nextDue = long.MaxValue;
@@ -48,6 +49,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         _responder = new Responder(this, runner, meter, group, proposer, submitter);
         Blocked = new BlockedRequests(this, _context, _responder, users, group, proposer, readBarrier, submitter,
             options.Raft);
+        _pops = PopReplies.Of(_context);
         ScriptAnswers = new ScriptAnswers(Scripts.Of(_context).Monitor, group, proposer, liftUnappliedLimit,
             options.Raft);
         Scripts.Of(_context).Monitor.Host =
@@ -68,6 +70,9 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
 
     /// <summary>The blocked commands of this node's clients. Apply thread only.</summary>
     public BlockedRequests Blocked { get; }
+
+    /// <inheritdoc cref="Responder.Running"/>
+    public RequestQueue? Running => _responder.Running;
 
     /// <summary>
     /// The leader's decisions for a running script, such as whether the script may continue. All nodes must follow
@@ -285,7 +290,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
                 work.Queue!.ConfirmedThrough = work.Number;
                 break;
             case WorkKind.FailWrite:
-                work.Queue!.FailInDoubtWrite(work.Number);
+                work.Queue!.FailInDoubtWrite(work.Number, work.Entry.Payload);
                 break;
             case WorkKind.FailReads:
                 work.Queue!.FailUnconfirmedReads(work.Number);
@@ -390,7 +395,11 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
                 return false;
             }
 
+            bool keepsReply = work.MayBeMissed && _pops.TryBeginReply(entry.Payload.Span, prepared);
             _runner.BeginApply(prepared, entry.Id.Position, entry.Time, queue, ordinal);
+            if (keepsReply)
+                _pops.EndReply(work.Proposal, entry.Id.Position, ordinal, _runner.IsUndecided);
+
             if (isFaulty)
                 Faults!.Raise(entry.Payload.Span);
 

@@ -13,7 +13,7 @@ internal enum WorkKind : byte
     /// <summary>Run a client's requests that need neither a log entry nor a read index.</summary>
     Advance,
 
-    /// <summary>Fail a write whose outcome is unknown.</summary>
+    /// <summary>End a write whose entry is not applied here. Without a reply, its outcome is unknown.</summary>
     FailWrite,
 
     /// <summary>Fail the reads of a batch, because no leader has confirmed their read index.</summary>
@@ -30,12 +30,13 @@ internal enum WorkKind : byte
 /// <param name="Kind">What to do.</param>
 /// <param name="Queue">The client's unanswered requests, if it is connected to this node.</param>
 /// <param name="Number">The sequence number of the client's request, or of the last request of a batch.</param>
-/// <param name="Entry">The entry to apply. For <see cref="WorkKind.Resolve"/>, its payload is the reply.</param>
+/// <param name="Entry">The entry to apply. When a request is resolved or fails, its payload is the reply.</param>
 /// <param name="Action">Runs after the entry, or alone.</param>
 /// <param name="Proposal">The entry's proposal id, if it has one.</param>
+/// <param name="MayBeMissed">Whether another node owes the replies, and may get the entry in a snapshot.</param>
 internal readonly record struct Work(
     WorkKind Kind, RequestQueue? Queue, long Number, LogEntry Entry = default, Action? Action = null,
-    ProposalId Proposal = default)
+    ProposalId Proposal = default, bool MayBeMissed = false)
 {
     public static Work ConfirmReads(RequestQueue queue, long through) => new(WorkKind.ConfirmReads, queue, through);
 
@@ -43,6 +44,9 @@ internal readonly record struct Work(
 
     public static Work Resolve(RequestQueue queue, long number, ReadOnlyMemory<byte> reply) =>
         new(WorkKind.Resolve, queue, number, new LogEntry(default, default, 0, reply));
+
+    public static Work FailWrite(RequestQueue queue, long number, ReadOnlyMemory<byte> reply) =>
+        Resolve(queue, number, reply) with { Kind = WorkKind.FailWrite };
 
     public static Work Run(Action action) => new(WorkKind.Run, null, 0, Action: action);
 }

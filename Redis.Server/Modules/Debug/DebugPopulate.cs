@@ -33,7 +33,7 @@ internal sealed class DebugPopulate
         if (!TryParse(proposer, client, args, reply, out DebugPopulate? populate))
             return LocalResult.Replied;
 
-        if (group.RefusalFor(Need.Leader) is { } refusal)
+        if (group.RefusalFor(Need.LeaderOrProxy) is { } refusal)
             return reply.Refuse(refusal);
 
         populate!.Continue(ProposalFate.Committed); // proposes the first entry
@@ -93,8 +93,7 @@ internal sealed class DebugPopulate
         {
             _client.Complete(reply => reply.Ok());
         }
-        else if (fate != ProposalFate.Committed
-            || !_proposer.ProposeAsLeader(NextEntry(), Continue))
+        else if (fate != ProposalFate.Committed || !_proposer.ProposeViaLeader(NextEntry(), Continue))
         {
             _client.Complete(reply => reply.Error(Errors.NotCommitted));
         }

@@ -162,14 +162,11 @@ internal sealed class BlockedRequests : IWaiterReplies
         OnStillBlocked();
     }
 
-    public void OnClaimed(EntryPosition waiter)
+    public void OnClaimed(Reservation reservation)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (_heldReplies.TryGetValue(waiter, out byte[]? reply))
-        {
-            Begin(waiter).Raw(reply);
-            End(waiter);
-        }
+        if (!TrySendHeldReply(reservation.Waiter.Id))
+            PopReplies.Of(_context).AddClaim(reservation.Waiter);
     }
 
     /// <summary>Tells a waiter's client, if it is connected here, that the outcome of its command is unknown.</summary>
@@ -255,15 +252,16 @@ internal sealed class BlockedRequests : IWaiterReplies
     }
 
     /// <summary>
-    /// Called after a snapshot was installed. A waiter that the snapshot lacks was served meanwhile, and its reply is
-    /// lost.
+    /// Called after a snapshot was installed. A waiter that the snapshot lacks has ended meanwhile. It has taken
+    /// elements only if this node has claimed them.
     /// </summary>
     public void OnStateReplaced()
     {
         BlockedClients waiters = _context.Databases.Blocked;
         foreach (EntryPosition waiter in _queues.Keys.Where(waiter => waiters.Find(waiter) is null).ToArray())
         {
-            if (waiters.Reservations.Find(waiter) is null)
+            bool isDelivered = PopReplies.Of(_context).WasClaimed(waiter) && TrySendHeldReply(waiter);
+            if (!isDelivered && waiters.Reservations.Find(waiter) is null)
                 Abandon(waiter);
         }
 
@@ -275,6 +273,16 @@ internal sealed class BlockedRequests : IWaiterReplies
     /// Called after an election: no waiter is served until its node confirms that the client still waits.
     /// </summary>
     public void OnSuspended() => Reconciler.ReconcileSoon();
+
+    private bool TrySendHeldReply(EntryPosition waiter)
+    {
+        if (!_heldReplies.TryGetValue(waiter, out byte[]? reply))
+            return false;
+
+        Begin(waiter).Raw(reply);
+        End(waiter);
+        return true;
+    }
 
     /// <summary>Withdraws all commands that a silent node has relayed. Each would hold up an element in turn.</summary>
     private void WithdrawAllOf(SendQueue connection)
@@ -303,7 +311,8 @@ internal sealed class BlockedRequests : IWaiterReplies
     /// </remarks>
     private void Resume(RequestQueue queue, ClientRequest request, BlockedClient waiter)
     {
-        byte[] payload = [.. queue.UserHeader ?? [], .. ResumedPayload.Build(waiter, _context.Version)];
+        byte[]? header = request.Takes ? queue.HeaderOfPop(queue.UserHeader, _context.Version) : queue.UserHeader;
+        byte[] payload = [.. header ?? [], .. ResumedPayload.Build(waiter, _context.Version)];
         request.MarkProposed();
         queue.Blocking.ForgetEntry(request.Number);
         _readBarrier.BeginAcrossElections(isCaughtUp =>

@@ -200,7 +200,8 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
                 ? LimitsPayload.Wrap(node.Capacity.ScriptLimits, payload) : payload;
             client.Requests.LocalCommands = LocalCommandsOf(queue);
             queue.OnExecStaged();
-            pipeline.StageEndOfWatch(queue.HasWrite ? RequestKind.Write : RequestKind.Read, null, payload);
+            pipeline.StageEndOfWatch(queue.HasWrite ? RequestKind.Write : RequestKind.Read, null, payload).Takes =
+                queue.Takes && !queue.HasIdempotencyToken;
             pipeline.DrainAfterThis(); // a queued HELLO or AUTH may change what follows
         }
 

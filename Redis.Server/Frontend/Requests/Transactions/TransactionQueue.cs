@@ -16,7 +16,13 @@ internal sealed class TransactionQueue(Action<long> onBytesChanged)
     public bool HasQueueError { get; set; }
 
     /// <summary>Whether a queued command needs a log entry.</summary>
-    public bool HasWrite { get; private set; }
+    public bool HasWrite { get; set; }
+
+    /// <summary>Whether a queued command is a pop.</summary>
+    public bool Takes { get; set; }
+
+    /// <summary>Whether a queued command changes which writes the client observes.</summary>
+    public bool ChangesObserver { get; private set; }
 
     /// <summary>Whether a queued command changes keys, so that a read-only cluster must refuse it.</summary>
     public bool ChangesKeys { get; private set; }
@@ -83,6 +89,7 @@ internal sealed class TransactionQueue(Action<long> onBytesChanged)
         AccessesData |= command.AccessesData;
         ChangesKeys |= command.ChangesKeys;
         IsHeldByWritePause |= command.MayWrite;
+        ChangesObserver |= command is LocalCommand { ChangesObserver: true };
         HasLocal |= command is LocalCommand;
         HasScript |= command is ScriptCommand;
         MayAddData |= command.Has(CommandFlags.DenyOom);
@@ -106,6 +113,8 @@ internal sealed class TransactionQueue(Action<long> onBytesChanged)
         HasQueueError = false;
         Token = null;
         HasWrite = false;
+        Takes = false;
+        ChangesObserver = false;
         ChangesKeys = false;
         IsHeldByWritePause = false;
         AccessesData = false;

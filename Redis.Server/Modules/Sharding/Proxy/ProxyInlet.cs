@@ -21,6 +21,7 @@ internal sealed class ProxyInlet(Transport transport, int from, string address, 
     private readonly Dictionary<long, ProxiedClient> _clients = [];
     private readonly Dictionary<long, RemoteLogin> _unverifiedLogins = [];
     private readonly UserHeaders _userHeaders = new(node.Group, node.ApplyLoop, node.Status, node.Users);
+    private readonly PayloadCommands _commands = new(node.Engine.Table);
     private readonly List<ProxiedRequest> _requests = [];
 
     public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch)
@@ -137,6 +138,7 @@ internal sealed class ProxyInlet(Transport transport, int from, string address, 
 
         ClientRequest staged = queue.Stage(kind, null, payload);
         staged.Watches = execWatches;
+        staged.Takes = kind == RequestKind.Write && _commands.Takes(payload.Span);
         staged.MayBlock = (request.Traits & ProxyTraits.MayBlock) != 0;
     }
 

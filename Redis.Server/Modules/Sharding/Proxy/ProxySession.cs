@@ -88,7 +88,7 @@ internal sealed class ProxySession(long id, RequestQueue queue)
 
     public void AddCall(long streamNumber, bool mayWait) =>
         Calls.Enqueue(new ProxiedCall(++_sent, streamNumber, Platform.TickCount, mayWait,
-            MayTake: !mayWait && DestructiveReads.MayInclude(Queue[streamNumber])));
+            MayTake: !mayWait && Queue[streamNumber] is { Kind: RequestKind.Write, Takes: true }));
 
     /// <summary>Whether giving up on the calls could lose an element that a connected client would get.</summary>
     public bool AwaitsOutcome => !Queue.Lifecycle.IsGone && Calls.Any(static call => call.MayTake);

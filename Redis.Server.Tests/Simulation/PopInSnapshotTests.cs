@@ -1,0 +1,146 @@
+using NUnit.Framework;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Cluster;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>A node that gets the entry of a pop inside a snapshot still sends its client the elements.</summary>
+internal sealed class PopInSnapshotTests
+{
+    // In each line, # stands for its number.
+    private static readonly (string Fill, string Take)[] Jobs =
+    [
+        ("RPUSH k# a b c", "LPOP k#; LPOP k# 2"),
+        ("RPUSH k# a b", "BRPOP k# 1"),
+        ("RPUSH k# a b c", "LMPOP 1 k# RIGHT COUNT 2"),
+        ("SADD k# 1 2", "SPOP k# 2"),
+        ("ZADD k# 1.5 a 2 b", "ZPOPMAX k# 2"),
+        ("ZADD k# 1 a", "BZPOPMIN k# 0"),
+        ("SET k# a", "GETDEL k#"),
+        ("SET k# a", "SET k# b GET"),
+        ("HSET k# f a", "HGETDEL k# FIELDS 2 f g"),
+        ("XGROUP CREATE k# g 0 MKSTREAM; XADD k# 1 f a", "XREADGROUP GROUP g c NOACK STREAMS k# >"),
+        ("RPUSH k# a", "EVAL \"return {redis.call('lpop', KEYS[1]), false}\" 1 k#"),
+        ("ZADD k# 1 a", "MULTI; INCR n#; ZPOPMIN k#; EXEC"),
+    ];
+
+    private SimulatedCluster _cluster = null!;
+
+    [TearDown]
+    public void Stop() => _cluster.Dispose();
+
+    [Test]
+    public void ANodeThatGetsItsPopsInASnapshot_SendsTheirReplies([Values(1, 2)] int node, [Values(2, 3)] int protocol)
+    {
+        Start();
+        SimulatedClient[] workers = [.. Jobs.Select(_ => _cluster[node].Connect())];
+        string[] expected = new string[Jobs.Length];
+        foreach ((int i, SimulatedClient worker) in workers.Index())
+        {
+            worker.Pipeline([$"HELLO {protocol}", .. Lines(Jobs[i].Fill, i)]);
+            expected[i] = Exchange(worker, i, () => worker.Send(Lines(Jobs[i].Take, i)));
+            worker.Pipeline(["FLUSHALL"]);
+        }
+
+        _cluster[1].Connect().Pipeline([.. Jobs.SelectMany((job, i) => Lines(job.Fill, i))]);
+        MissEntries(node, () =>
+        {
+            foreach ((int i, SimulatedClient worker) in workers.Index())
+                worker.Send(Lines(Jobs[i].Take, i));
+        });
+
+        Assert.That(workers.Select((worker, i) => Exchange(worker, i, () => { })), Is.EqualTo(expected));
+
+        string Exchange(SimulatedClient worker, int i, Action send)
+        {
+            send();
+            return string.Concat(Lines(Jobs[i].Take, i).Select(_ => Convert.ToHexString(worker.ReadReply().Raw)));
+        }
+    }
+
+    [Test]
+    public void ANodeThatGetsItsClaimInASnapshot_SendsTheElement()
+    {
+        Start();
+        SimulatedClient worker = WakeWorker(2);
+        MissEntries(2, () => { });
+
+        Assert.That(worker.Read(), Is.EqualTo("[jobs, a]"));
+    }
+
+    [Test]
+    public void RepliesInSnapshots_AreBounded_AndExpire()
+    {
+        Start();
+        _cluster[1].Call("SETRANGE big 99999 v");
+        SimulatedClient worker = _cluster[2].Connect();
+        for (int i = 0; i < 30; i++)
+            worker.Pipeline("COPY big job", "GETDEL job");
+
+        Assert.That(SavedBytes(), Is.InRange(PopReplies.KeptBytes, (2 * PopReplies.KeptBytes) + 100));
+        _cluster[1].Server.Context.Databases.Now += 3_700_000;
+        Assert.That(SavedBytes(), Is.Zero);
+    }
+
+    [Test]
+    public void AGroupOfAnEarlierVersion_GetsNoNewForm()
+    {
+        _cluster = new SimulatedCluster(new ClusterSettings()) { VersionLimit = GroupVersion.PopReplies - 1 };
+        _cluster.Form();
+        SimulatedClient worker = _cluster[1].Connect();
+        worker.Pipeline("HELLO 3", "RPUSH jobs a");
+        long last = _cluster[1].LastIndex;
+        _cluster[2].Call("GETDEL other");
+        worker.Call("LPOP jobs");
+
+        List<byte[]> payloads = [];
+        _cluster[1].Server.Host.ReadLog(last + 1, 10, long.MaxValue, entry => payloads.Add(entry.Payload.ToArray()));
+        Assert.That(payloads, Has.Count.EqualTo(2));
+        Assert.That(payloads.Select(payload => new Envelope(ProposalIdPayload.Header.Unwrap(payload)).IsResp3),
+            Has.All.False);
+        Assert.That(SavedBytes(), Is.Zero);
+    }
+
+    private static string[] Lines(string text, int i) =>
+        text.Replace("#", $"{i}", StringComparison.Ordinal).Split("; ");
+
+    private void Start() =>
+        _cluster = SimulatedCluster.Start(new ClusterSettings { Options = "--raft.proxy-response-timeout 1500" });
+
+    private int SavedBytes()
+    {
+        RdbExtras extras = [];
+        PopReplies.Of(_cluster[1].Server.Context).Save(extras);
+        return extras.Sum(field => field.Value.Length);
+    }
+
+    /// <summary>Returns a worker whose node has just proposed to claim an element.</summary>
+    private SimulatedClient WakeWorker(int node)
+    {
+        SimulatedClient worker = _cluster[node].Connect();
+        worker.Send("BRPOP jobs 0");
+        _cluster.RunFor(50);
+        _cluster[1].Connect().Send("LPUSH jobs a");
+        _cluster.RunUntil(() => _cluster[node].Server.Host.ApplyLoop.Blocked.Reconciler.IsClaiming);
+        return worker;
+    }
+
+    /// <summary>The others commit what a node proposes now, and it hears of that only through a snapshot.</summary>
+    private void MissEntries(int node, Action propose)
+    {
+        SimulatedNode[] others = [.. _cluster.Nodes.Where(one => one.Id != node)];
+        Array.ForEach(others, other => _cluster.Network.Cut(other.Id, node));
+        propose();
+        _cluster.RunFor(100);
+        _cluster.Network.Partition(node);
+        _cluster.RunFor(5000);
+        _cluster.Leader.Call("SET later 1");
+        Array.ForEach(others, other => other.Compact());
+        Array.ForEach(others, other => _cluster.Network.Reset(other.Id, node)); // drops the entries under way
+        _cluster.RunFor(3000);
+        _cluster.Network.Heal();
+        _cluster.RunUntil(() => _cluster[node].Server.Host.Snapshots.ReceivedCount > 0);
+    }
+}

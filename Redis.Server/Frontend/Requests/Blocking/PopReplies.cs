@@ -1,0 +1,193 @@
+using System.Buffers;
+
+namespace Redis.Server.Frontend.Requests;
+
+/// <summary>
+/// The latest replies to the pops of other nodes' clients. A node that gets a pop's entry inside a snapshot cannot
+/// compute the reply, and finds it here. Apply thread only.
+/// </summary>
+/// <remarks>
+/// No entry can see the replies, and members keep different ones. They are kept for each source, which is a session or
+/// a leader's term. A node that is cut off proposes nothing more, so the replies that it lacks are its last.
+/// </remarks>
+internal sealed class PopReplies(CommandContext context) : ISnapshotPart
+{
+    /// <summary>So many bytes of each source are kept at least, and twice as many at most.</summary>
+    public const int KeptBytes = 1024 * 1024;
+
+    private const string Field = "raft-pop-replies";
+    private const byte Format = 1;
+    private const int MaxSources = 16;
+    private const int HeaderSize = sizeof(long) + (2 * sizeof(byte)) + sizeof(int);
+    private const int MaxReplyBytes = KeptBytes - HeaderSize;
+    private const long KeptMilliseconds = 60 * 60 * 1000;
+
+    private readonly SortedList<long, Source> _sources = [];
+    private readonly PayloadCommands _commands = new(context.Table);
+    private readonly RespWriter _reply =
+        new() { CanBeDropped = true, MayGrowTo = static length => length <= MaxReplyBytes };
+
+    // The engine's own writer, which is muted for another node's entry.
+    private RespWriter? _replaced;
+
+    // Built by the first search in the replies of a snapshot.
+    private Dictionary<RecordId, ReadOnlyMemory<byte>>? _index;
+
+    private bool IsEnabled => context.Version >= GroupVersion.PopReplies && context.State.Majority > 1;
+
+    public static PopReplies Of(CommandContext context) =>
+        context.State.Parts.Get(static engine => new PopReplies(engine));
+
+    /// <summary>Captures the reply if the request is a pop. <see cref="EndReply"/> must then follow.</summary>
+    /// <param name="payload">Another node's request with its headers.</param>
+    /// <param name="request">The decoded request, which is about to run.</param>
+    public bool TryBeginReply(ReadOnlySpan<byte> payload, in PreparedRequest request)
+    {
+        // Only the client's node can build the reply to a local command.
+        bool takes = request.Command?.Takes(request.Args) ?? (request.Payload.Span is [EntryPayload.Transaction, ..]
+            && _commands.Takes(payload) && !_commands.Any(payload, static command => command is LocalCommand));
+        if (!takes || request.HasToken || !IsEnabled)
+            return false;
+
+        (_reply.Version, _reply.ErrorWritten) = (new Envelope(payload).IsResp3 ? 3 : 2, context.Reply.ErrorWritten);
+        (_replaced, context.Reply) = (context.Reply, _reply);
+        return true;
+    }
+
+    /// <summary>Called after the request has run, and before it wakes any waiter.</summary>
+    /// <param name="id">The entry's proposal id.</param>
+    /// <param name="entry">The entry.</param>
+    /// <param name="ordinal">The request's place in the entry.</param>
+    /// <param name="isUndecided">Whether it is a transaction that its node may propose again.</param>
+    public void EndReply(ProposalId id, EntryPosition entry, int ordinal, bool isUndecided)
+    {
+        if (!isUndecided && !context.State.Waiting.IsWaiting
+            && _reply is { IsDropped: false, Length: > 0 and <= MaxReplyBytes }
+            && Refusal.Parse(_reply.Written)?.Has(RefusalTraits.Retryable) != true)
+        {
+            Add(RecordId.OfReply(id, entry, ordinal, _reply.Version), _reply.Written);
+        }
+
+        _reply.Clear();
+        (context.Reply, _replaced) = (_replaced!, null);
+    }
+
+    /// <summary>Records that a waiter's node has claimed its elements. That node holds the reply.</summary>
+    public void AddClaim(BlockedClient waiter)
+    {
+        if (IsEnabled)
+            Add(RecordId.OfClaim(waiter.IncarnationId, waiter.Id), []);
+    }
+
+    /// <summary>Empty if the reply is not known in this RESP version.</summary>
+    public byte[] Find(ProposalId id, EntryPosition entry, int ordinal, int version) =>
+        (_index ??= BuildIndex()).GetValueOrDefault(RecordId.OfReply(id, entry, ordinal, version)).ToArray();
+
+    public bool WasClaimed(EntryPosition waiter) =>
+        _sources.Keys.Any(source => (_index ??= BuildIndex()).ContainsKey(RecordId.OfClaim(source, waiter)));
+
+    public void Save(RdbExtras extras)
+    {
+        ByteBuilder writer = new ByteBuilder().Put(Format);
+        foreach ((long source, Source kept) in _sources.ToArray())
+        {
+            if (kept.Time < context.Now - KeptMilliseconds)
+            {
+                _sources.Remove(source);
+                continue;
+            }
+
+            writer.Put(source).Put(kept.Time).PutWord(kept.Older.WrittenSpan).PutWord(kept.Newer.WrittenSpan);
+        }
+
+        if (_sources.Count > 0)
+            extras.Add(Field, writer.ToArray());
+    }
+
+    public void SaveForDigest(RdbExtras extras)
+    {
+    }
+
+    public void Restore(RdbExtras extras)
+    {
+        _sources.Clear();
+        _index = null;
+        if (extras.Find(Field) is not { } bytes)
+            return;
+
+        ByteReader reader = new(bytes, 0);
+        if (reader.Byte() != Format)
+            throw new FormatException("the replies of pops have an unknown format");
+
+        while (!reader.IsAtEnd)
+        {
+            Source kept = _sources[reader.Long()] = new Source { Time = reader.Long() };
+            kept.Older.Write(reader.Take(reader.Int()));
+            kept.Newer.Write(reader.Take(reader.Int()));
+        }
+    }
+
+    private void Add(RecordId id, ReadOnlySpan<byte> reply)
+    {
+        if (!_sources.TryGetValue(id.Source, out Source? kept))
+        {
+            if (_sources.Count == MaxSources)
+                _sources.Remove(_sources.MinBy(static one => one.Value.Time).Key);
+
+            _sources.Add(id.Source, kept = new Source());
+        }
+
+        int size = HeaderSize + reply.Length;
+        if (kept.Newer.WrittenCount + size > KeptBytes)
+        {
+            (kept.Older, kept.Newer) = (kept.Newer, kept.Older);
+            kept.Newer.ResetWrittenCount();
+        }
+
+        new ByteWriter(kept.Newer.GetSpan(size))
+            .Put(id.Number).Put(id.Ordinal).Put(id.Version).Put(reply.Length).Put(reply);
+        kept.Newer.Advance(size);
+        (kept.Time, _index) = (context.Now, null);
+    }
+
+    private Dictionary<RecordId, ReadOnlyMemory<byte>> BuildIndex()
+    {
+        Dictionary<RecordId, ReadOnlyMemory<byte>> index = [];
+        foreach ((long source, Source kept) in _sources)
+        {
+            foreach (ArrayBufferWriter<byte> records in (ArrayBufferWriter<byte>[])[kept.Older, kept.Newer])
+            {
+                for (ByteReader reader = new(records.WrittenMemory, 0); !reader.IsAtEnd;)
+                {
+                    RecordId id = new(source, reader.Long(), reader.Byte(), reader.Byte());
+                    index[id] = reader.Bytes(reader.Int());
+                }
+            }
+        }
+
+        return index;
+    }
+
+    private readonly record struct RecordId(long Source, long Number, byte Ordinal, byte Version)
+    {
+        /// <summary>A forwarded proposal is known by its id, and a leader's own by its entry.</summary>
+        public static RecordId OfReply(ProposalId id, EntryPosition entry, int ordinal, int version) => id.Sequence > 0
+            ? new RecordId(id.Session, id.Sequence, (byte)ordinal, (byte)version)
+            : new RecordId(-entry.Term, entry.Index, (byte)ordinal, (byte)version);
+
+        public static RecordId OfClaim(long session, EntryPosition waiter) => new(session, waiter.Index, 0, Version: 0);
+    }
+
+    /// <summary>
+    /// Two generations of records: a number (8 bytes), an ordinal (1), a RESP version (1), a length (4) and the reply.
+    /// </summary>
+    private sealed class Source
+    {
+        public ArrayBufferWriter<byte> Older { get; set; } = new();
+
+        public ArrayBufferWriter<byte> Newer { get; set; } = new();
+
+        /// <summary>The cluster time of the last record.</summary>
+        public long Time { get; set; }
+    }
+}

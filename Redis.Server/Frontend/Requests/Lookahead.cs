@@ -1,0 +1,48 @@
+namespace Redis.Server.Frontend.Requests;
+
+/// <summary>
+/// Finds the requests that must keep their place in the <see cref="ArrivalOrder"/> although their connection waits for
+/// an earlier reply, as SUBSCRIBE does when it is pipelined after HELLO. One for each connection that needs it.
+/// </summary>
+internal sealed class Lookahead(ClientConnection client)
+{
+    // Other connections wait for all that precedes the request which is found.
+    private const int MaxRequests = 16;
+    private const int MaxBytes = 16 * 1024;
+
+    private readonly RequestParser _parser = new() { MaxBulkLength = MaxBytes };
+
+    /// <summary>Whether a request takes a round trip at most. Redis, too, serves others during a longer one.</summary>
+    public static bool IsPrompt(Command command, CommandArgs args) => !command.IsForAllGroups
+        && (command is not LocalCommand local ? !command.Accepts(args.Count) || !command.MayWait(args)
+            : local.ChangesObserver
+                || !(local.Role == LocalRole.Wait || local.IsWrite || local.Has(CommandFlags.Admin)));
+
+    /// <summary>How much of the unread input reaches to the end of the last such request; 0 if there is none.</summary>
+    /// <param name="includesWrites">Whether writes count, and not only the changes of an observer.</param>
+    public int Measure(bool includesWrites)
+    {
+        ReadOnlySpan<byte> input = client.Socket.Unread.Span[..Math.Min(client.Socket.Length, MaxBytes)];
+        int found = 0;
+        for (int count = 0, end = 0; count < MaxRequests && end < input.Length; count++)
+        {
+            _parser.Reset();
+            if (_parser.Parse(input[end..], out int length) != ParseStatus.Complete || _parser.Count == 0)
+                break;
+
+            CommandArgs args = _parser.Args(_parser.Frame(input[end..], length));
+            end += length;
+            if (Gate.Unwrap(client, client.Commands.Lookup(args), ref args) is not { } command)
+                continue;
+
+            bool commits = TransactionControl.IsExec(command) && (found > 0 || client.Transaction.ChangesObserver);
+            if (command is LocalCommand local ? local.ChangesObserver : commits || (includesWrites && command.MayWrite))
+                found = end;
+
+            if (!IsPrompt(command, args))
+                break;
+        }
+
+        return found;
+    }
+}
