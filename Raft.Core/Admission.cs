@@ -15,10 +15,11 @@ internal sealed class Admission(RaftState state, LeadershipTransfer transfer)
         if (payloadLength > state.Options.MaxEntryBytes)
             return ProposeResult.TooLarge;
 
-        // With nothing pending, accept the entry even if it alone exceeds MaxUncommittedBytes. The backlog of a
-        // held state machine never drains, and must not keep out the entry that ends the hold.
-        return leadership.WaitingBytes > 0 && state.HeldAt == 0
-            && leadership.WaitingBytes + payloadLength > state.Options.MaxUncommittedBytes
+        // Much smaller entries never keep a proposal out: they would take all capacity as it becomes free. Each size
+        // class thus exceeds the limit by at most one entry. The backlog of a held state machine never drains, and
+        // must not keep out the entry that ends the hold.
+        return leadership.WaitingBytes + payloadLength > state.Options.MaxUncommittedBytes && state.HeldAt == 0
+            && leadership.LastOfSizeClassOrAbove(payloadLength) > state.Delivered
             ? ProposeResult.Overloaded
             : ProposeResult.Accepted;
     }

@@ -84,6 +84,16 @@ internal sealed class FollowerAppend(RaftState state, long runId)
         return isNew;
     }
 
+    /// <summary>
+    /// Called while a long message of the leader arrives. Its heartbeats may be queued behind that message, so this
+    /// server acts as if one had arrived in each tick.
+    /// </summary>
+    public void OnReceiving()
+    {
+        if (_term == state.Term && state.TryHearLeader())
+            Acknowledge(state.Leader);
+    }
+
     /// <summary>The highest round received from the current leader.</summary>
     public long Round => _term == state.Term ? _round : 0;
 

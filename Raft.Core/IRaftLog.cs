@@ -35,6 +35,13 @@ public interface IRaftLog
     ReadOnlyMemory<LogEntry> SliceIfIntact(long first, int maxCount, long maxBytes) => Slice(first, maxCount, maxBytes);
 
     /// <summary>
+    /// Whether <see cref="Slice"/> can return an entry without a long wait, during which a leader would send no
+    /// heartbeats. If not, the log begins to load it. The leader tries again at the next
+    /// <see cref="RaftServer.Replicate"/>, or reply of the member that needs it. True for an index outside the log.
+    /// </summary>
+    bool TryPrefetch(long index) => true;
+
+    /// <summary>
     /// Returns the payload size of an entry, or a slight overestimate. Compaction calls this for thousands of entries
     /// in descending order, so a log on disk should answer from its index.
     /// </summary>

@@ -21,7 +21,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         foreach (ReadOnlyMemory<LogEntry> entries in EntriesFrom(state.Delivered + 1))
         {
             foreach (ref readonly LogEntry entry in entries.Span)
-                Leadership.WaitingBytes += entry.Payload.Length;
+                Leadership.AddWaiting(entry);
         }
 
         Leadership.FirstIndex = state.AppendOwn(EntryType.Noop, default).Index;
@@ -275,7 +275,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
             return false;
 
         bool sent = false;
-        while (CanSendEntries(peer))
+        while (CanSendEntries(peer) && state.Log.TryPrefetch(peer.Next))
         {
             sent = true;
             SendAppend(peer, withEntries: true);

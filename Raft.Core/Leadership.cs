@@ -1,3 +1,5 @@
+using System.Numerics;
+
 namespace Raft.Core;
 
 /// <summary>The leader's volatile state, created anew for each term that it leads (Raft paper, figure 2).</summary>
@@ -13,6 +15,9 @@ internal sealed class Leadership
     private readonly TimeSpan[] _roundBegan = new TimeSpan[RememberedRounds];
     private readonly long[] _readsBeforeRound = new long[RememberedRounds];
     private readonly List<Peer> _peers = [];
+
+    // The index of the last entry in each size class, which ranges from a power of two to just below the next.
+    private readonly long[] _lastOfSizeClass = new long[32];
 
     // Scratch space for quorum computations, with one element per voter. Its length is thus the number of voters.
     private long[] _quorumValues = [];
@@ -108,6 +113,24 @@ internal sealed class Leadership
         }
 
         return null;
+    }
+
+    /// <summary>Counts an entry among those that wait to be passed to the state machine.</summary>
+    public void AddWaiting(in LogEntry entry)
+    {
+        WaitingBytes += entry.Payload.Length;
+        if (!entry.Payload.IsEmpty)
+            _lastOfSizeClass[BitOperations.Log2((uint)entry.Payload.Length)] = entry.Index;
+    }
+
+    /// <summary>The index of the last entry that is in a payload's size class or a higher one; 0 if none is.</summary>
+    public long LastOfSizeClassOrAbove(long payloadLength)
+    {
+        long last = 0;
+        foreach (long index in _lastOfSizeClass.AsSpan(BitOperations.Log2((ulong)payloadLength)))
+            last = Math.Max(last, index);
+
+        return last;
     }
 
     /// <summary>Adopts a new configuration, keeping the progress of the members that remain.</summary>

@@ -184,6 +184,9 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
         return !IsWiped;
     }
 
+    /// <summary>Records a sign that the peer follows this leader. Unlike a reply, it confirms no round.</summary>
+    public void OnContact() => _repliedThisTick = true;
+
     public void OnReply(long round)
     {
         _repliedThisTick = true;

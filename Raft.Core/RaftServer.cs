@@ -485,6 +485,24 @@ public sealed class RaftServer
     }
 
     /// <summary>
+    /// Reports that data is arriving from a member, which its heartbeats or replies may be queued behind: a part of a
+    /// long <see cref="AppendRequest"/> or <see cref="SnapshotRequest"/>, or proposals that a follower forwards. That
+    /// counts as contact in both directions, so a slow link causes no election. It confirms no read and no lease.
+    /// </summary>
+    /// <param name="from">The sender's id.</param>
+    /// <param name="term">The term in which it sent the data.</param>
+    public void Receiving(int from, long term)
+    {
+        Enter();
+        if (term == _state.Term && _state.Leadership?.Find(from) is { IsWiped: false } peer)
+            peer.OnContact();
+        else if (term == _state.Term && _state.Role == RaftRole.Follower && from == _state.Leader && from != 0)
+            _append.OnReceiving();
+
+        _isBusy = false;
+    }
+
+    /// <summary>
     /// Reports that the connection to a node closed, which suggests that it has failed. If that node was the leader,
     /// this server starts a pre-vote without waiting for the election timeout, and grants pre-votes to others. With
     /// lease reads it does neither.

@@ -221,6 +221,10 @@ internal sealed class RaftState
         return true;
     }
 
+    /// <summary>Records that a message of the current leader is arriving, which shows that the leader runs.</summary>
+    /// <returns>False if the leader was heard in this tick already, or its connection has closed.</returns>
+    public bool TryHearLeader() => !HeardLeader && !LeaderSuspected && Follow(Term, Leader);
+
     /// <summary>
     /// Called when an idle leader may have failed. Cancels the extension of the election timeout, so that the leader
     /// has one election timeout from now to respond.
@@ -276,9 +280,7 @@ internal sealed class RaftState
     {
         LogEntry entry = new(new EntryId(Term, Log.Last.Index + 1), type, Math.Max(Time, LastEntryTime), payload);
         Append(entry);
-        if (Leadership is not null)
-            Leadership.WaitingBytes += payload.Length;
-
+        Leadership?.AddWaiting(entry);
         return entry.Id;
     }
 

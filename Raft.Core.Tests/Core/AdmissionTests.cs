@@ -1,3 +1,5 @@
+using FsCheck;
+using FsCheck.Fluent;
 using NUnit.Framework;
 
 namespace Raft.Core.Tests.Core;
@@ -24,6 +26,43 @@ public sealed class AdmissionTests
         Assert.That(leader.Server.WaitingBytes, Is.Zero);
         Assert.That(leader.Server.Propose(new byte[11], out _), Is.EqualTo(ProposeResult.Accepted));
         Assert.That(leader.Server.Propose(new byte[1], out _), Is.EqualTo(ProposeResult.Overloaded));
+    }
+
+    [Test]
+    public void SmallEntriesDoNotKeepOutALargeOne()
+    {
+        LoneServer leader = Leader(new RaftOptions { MaxUncommittedBytes = 20 });
+        leader.Server.Propose(new byte[10], out _);
+        leader.Server.Propose(new byte[10], out _);
+        Assert.That(leader.Server.Propose(new byte[15], out _), Is.EqualTo(ProposeResult.Overloaded));
+        Assert.That(leader.Server.Propose(new byte[100], out _), Is.EqualTo(ProposeResult.Accepted));
+        Assert.That(leader.Server.Propose(new byte[100], out _), Is.EqualTo(ProposeResult.Overloaded), "but only one");
+    }
+
+    [FsCheck.NUnit.Property]
+    public Property AProposalWaitsOnlyForEntriesOfItsSize_AndTheBacklogStaysBounded()
+    {
+        const int limit = 300, largest = 1 << 10;
+        Gen<int> size = from bits in Gen.Choose(0, 10) from bytes in Gen.Choose(1, 1 << bits) select bytes;
+        return Prop.ForAll(size.Zip(Gen.Choose(0, 3)).ArrayOf().ToArbitrary(), steps =>
+        {
+            LoneServer leader = Leader(new RaftOptions { MaxUncommittedBytes = limit });
+            Queue<(EntryId Id, int Bytes)> waiting = [];
+            foreach ((int bytes, int commits) in steps)
+            {
+                if (leader.Server.Propose(new byte[bytes], out EntryId id) == ProposeResult.Accepted)
+                    waiting.Enqueue((id, bytes));
+                else
+                    Assert.That(waiting.Any(entry => entry.Bytes > bytes / 2), $"{bytes} bytes wait for small ones");
+
+                Assert.That(leader.Server.WaitingBytes, Is.LessThanOrEqualTo(limit + (3 * largest)));
+                if (commits == 0 && waiting.TryDequeue(out (EntryId Id, int) oldest))
+                {
+                    leader.Sync();
+                    leader.Server.Receive(2, new AppendReply(leader.Server.Term, true, oldest.Id.Index, default, 0, 2));
+                }
+            }
+        });
     }
 
     [Test]

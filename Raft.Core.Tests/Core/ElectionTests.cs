@@ -146,6 +146,48 @@ public sealed class ElectionTests
         Assert.That(server.Server.RequestRead(1), Is.False, "nobody would answer");
     }
 
+    [TestCase(2, 2, false, RaftRole.Follower)]
+    [TestCase(2, 1, false, RaftRole.PreCandidate)]
+    [TestCase(3, 2, false, RaftRole.PreCandidate)]
+    [TestCase(2, 2, true, RaftRole.PreCandidate)]
+    public void OnlyALongMessageOfTheLiveLeaderDefersTheElection(int from, long term, bool isClosed, RaftRole role)
+    {
+        LoneServer server = new(2, 0);
+        server.Append(2, new EntryId(1, 1), 0);
+        server.Sent.Clear();
+        if (isClosed)
+            server.Server.PeerDisconnected(2);
+
+        for (int tick = 0; tick < 10; tick++)
+        {
+            server.Server.Periodic(server.Server.Options.ElectionTimeout / 2);
+            server.Server.Receiving(from, term);
+            server.Server.Receiving(from, term);
+        }
+
+        Assert.That(server.Server.Role, Is.EqualTo(role));
+        Assert.That(server.Take<AppendReply>(), Has.Count.EqualTo(role == RaftRole.Follower ? 10 : 0), "one a tick");
+    }
+
+    [Test]
+    public void AFollowersLongMessageKeepsTheLeader_ButConfirmsNoRead()
+    {
+        LoneServer server = new(2, 0);
+        server.BecomeLeader();
+        server.Sync();
+        server.Server.Receive(2, new AppendReply(server.Server.Term, true, server.Last.Index, default, 0, 2));
+        server.Server.RequestRead(1);
+        server.Server.Replicate();
+
+        for (int tick = 0; tick < 10; tick++)
+        {
+            server.Server.Receiving(2, server.Server.Term);
+            server.Server.Periodic(server.Server.Options.ElectionTimeout / 2);
+        }
+
+        Assert.That((server.Server.Role, server.ReadsReady), Is.EqualTo((RaftRole.Leader, 0L)));
+    }
+
     [Test]
     public void PreVoteLeavesTermAndVoteAsTheyWere()
     {

@@ -31,6 +31,7 @@ public sealed class HostContractTests
         ["LogSynced"] = s => s.LogSynced(new EntryId(1, 1)),
         ["EntriesApplied"] = s => s.EntriesApplied(0),
         ["DiskStalled"] = s => s.DiskStalled("slow"),
+        ["Receiving"] = s => s.Receiving(2, 1),
         ["PeerDisconnected"] = s => s.PeerDisconnected(2),
         ["Bootstrap"] = s => s.Bootstrap("here"),
         ["BootstrapTogether"] = s => s.BootstrapTogether([new Member(1, IsVoter: true, "here", StoreId: 1)]),

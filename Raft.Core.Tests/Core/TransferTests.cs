@@ -102,6 +102,20 @@ public sealed class TransferTests
     }
 
     [Test]
+    public void LateReplyFromAFormerDiskDoesNotRuleOutTheSuccessor()
+    {
+        LoneServer leader = Leader();
+        leader.Server.Propose(new byte[1], out EntryId last);
+        leader.Server.Replicate();
+        Acknowledge(leader, 2, last.Index);
+
+        leader.Server.Receive(2, new AppendReply(leader.Server.Term - 1, true, 0, default, 0, StoreId: 99));
+        leader.Server.DiskStalled("fsync failed");
+
+        Assert.That(leader.HandedOverTo, Is.EqualTo(2));
+    }
+
+    [Test]
     public void NoMemberIsPromotedDuringATransfer()
     {
         LoneServer leader = Leader();
