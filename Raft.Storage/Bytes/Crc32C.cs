@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.ComponentModel;
 using System.Numerics;
+using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 
 namespace Raft.Storage;
@@ -37,6 +38,7 @@ public static class Crc32C
         return ~crc;
     }
 
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)] // a process's first large entry must not wait for tiering
     private static uint AppendLanes(uint first, ReadOnlySpan<byte> bytes)
     {
         const int count = LaneBytes / sizeof(ulong);

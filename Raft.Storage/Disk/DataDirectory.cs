@@ -1,3 +1,5 @@
+using Raft.Storage.Disk;
+
 namespace Raft.Storage;
 
 /// <summary>The directory that one node keeps its files in, locked against other processes while it is open.</summary>
@@ -20,6 +22,8 @@ public sealed class DataDirectory : IDisposable
 
     /// <summary>The disk that its files are on.</summary>
     public IDisk Disk { get; }
+
+    internal DiskLoad Load { get; } = new();
 
     /// <summary>Creates the directory if it is missing, and locks it.</summary>
     /// <exception cref="DataDirectoryLockedException">Another process holds the lock.</exception>

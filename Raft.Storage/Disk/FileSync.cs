@@ -1,6 +1,7 @@
 using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Microsoft.Win32.SafeHandles;
+using Raft.Storage.Disk;
 
 namespace Raft.Storage.LowLevel;
 
@@ -18,6 +19,27 @@ public static class FileSync
     {
         file.Flush();
         Sync(file.SafeFileHandle, file.Name);
+    }
+
+    /// <summary>Deletes a file, and frees its space in steps, so that the syncs of a log on that disk go on.</summary>
+    /// <param name="path">The file.</param>
+    /// <param name="temporaryPath">Its name meanwhile, under which a crash may leave a part of it.</param>
+    public static void DeleteGradually(string path, string temporaryPath)
+    {
+        GradualRemoval? removal = GradualRemoval.Begin(path, temporaryPath);
+        try
+        {
+            File.Delete(path);
+            if (removal is not null) // or a crash could bring the name back, for a truncated file
+                new PosixDisk().SyncDirectory(Path.GetDirectoryName(Path.GetFullPath(path))!);
+        }
+        catch when (removal is not null)
+        {
+            File.Delete(temporaryPath);
+            throw;
+        }
+
+        removal?.End();
     }
 
     /// <summary>Syncs the data and length. On Linux this skips timestamps, which cost a journal commit.</summary>

@@ -30,6 +30,8 @@ internal sealed class ForwardedProposalHandler<TWaiter>(
     public bool Receive(RaftServer server, RaftLog log, int from, ref ByteReader reader, bool mayKeep)
     {
         (ForwardingFrameInfo frame, int count) = ForwardingCodec.ReadFrameInfo(ref reader);
+        server.Receiving(from, frame.Term); // the follower's replies may be queued behind many such frames
+
         // A deposed leader drops the frame; the sender retries with the next leader.
         if (server.Role != RaftRole.Leader || frame.Term != server.Term
             || _deduplicator.Begin(frame.Term, frame.Session, frame.OldestUnresolved, frame.StartsAtOldest)

@@ -196,7 +196,8 @@ internal sealed class ProposalForwarder<TWaiter>(
 
         // A refusal travels on another connection and may be lost. Resending is safe, because the leader deduplicates.
         double resendTimeout = _isLargeInFlight
-            ? StallTimer.Limit(host.RequestTimeout, _proposals.OldestLength) / 2 : _silenceLimit;
+            ? StallTimer.Limit(host.RequestTimeout, _proposals.OldestLength) / 2
+            : StallTimer.Limit(TimeSpan.FromMilliseconds(_silenceLimit), _proposals.OldestLength);
         if (_proposals.AnySent && now - _progressAt > resendTimeout)
             (_queue, _progressAt, _silenceLimit) = (null, now, 2 * _silenceLimit);
     }

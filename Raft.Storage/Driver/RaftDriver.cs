@@ -374,6 +374,13 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         if (change.Role != RaftRole.Leader)
             EndTerm();
 
+        // A follower does not campaign while this member's appends keep arriving.
+        if (change.Role != RaftRole.Leader && before.Role == RaftRole.Leader)
+        {
+            foreach (Member member in Steps.Server!.Configuration.Members)
+                _links.LinkTo(member.Id)?.Appends.Abandon();
+        }
+
         if (change.Role == RaftRole.Follower)
             _status.Reset();
 

@@ -2,6 +2,7 @@ using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 using Raft.Storage.Driver;
+using Raft.Storage.Links;
 
 namespace Raft.Storage.LowLevel;
 
@@ -165,6 +166,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
             settings => (_options.ConfigureLog ?? (static same => same))(Disk.Begin(files, settings)), _options.Logger);
         log.Synced = () => OnLogSynced(log);
         log.Failed = OnLogFailed;
+        log.Prefetched = () => Step(static server => server.Replicate());
         return log;
     }
 
@@ -256,6 +258,14 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         // loop only after it has read all ready connections.
         using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline();
         Steps.Receive(from, frame, scratch);
+    }
+
+    /// <inheritdoc/>
+    public void Receiving(int from, ReadOnlyMemory<byte> start)
+    {
+        using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline();
+        if (PeerCodec.TermOfLongFrame(start) is { } term)
+            Steps.Receiving(from, term);
     }
 
     /// <summary>

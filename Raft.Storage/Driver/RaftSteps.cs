@@ -99,7 +99,7 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
         static (server, steps) =>
         {
             TimeSpan running = steps.Log!.Statistics.Running;
-            if (running > server.Options.ElectionTimeout)
+            if (running > server.Options.ElectionTimeout && steps.Log.Load.IsOverdueBy(server.Options.ElectionTimeout))
                 server.DiskStalled($"a write to disk has taken {running.TotalMilliseconds:0} ms so far");
 
             steps._isClockAsleep = false;
@@ -130,6 +130,10 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
 
         host.Deliver();
     }
+
+    /// <inheritdoc cref="RaftServer.Receiving"/>
+    public void Receiving(int from, long term) =>
+        Run(static (server, sender) => server.Receiving(sender.from, sender.term), (from, term));
 
     /// <summary>Reads from the server; returns <paramref name="otherwise"/> if there is none.</summary>
     public T Read<T>(Func<RaftServer, RaftLog, T> read, T otherwise)

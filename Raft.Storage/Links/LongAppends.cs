@@ -9,9 +9,9 @@ namespace Raft.Storage.Links;
 /// <remarks>
 /// <para>
 /// Appends must still arrive in order. If a later append overtook the large one, the follower would reject it, and the
-/// leader would send everything again. So until the large append is answered, every later append follows it on the
-/// lane. For each append on the lane, the main connection carries a heartbeat instead. That heartbeat names the entry
-/// before the large append as its previous entry, so the follower can accept it before the large append arrives.
+/// leader would send everything again. So until every large append is answered, later appends follow on the lane. For
+/// each append on the lane, the main connection carries a heartbeat instead. That heartbeat names an entry before the
+/// unanswered large appends as its previous entry, so the follower can accept it before they arrive.
 /// </para>
 /// <para>
 /// Heartbeats are also sent over the lane. If the acknowledgement of the large append is lost, the reply to such a
@@ -19,12 +19,14 @@ namespace Raft.Storage.Links;
 /// </para>
 /// </remarks>
 /// <param name="open">Opens the lane; returns null if the peer does not accept one.</param>
-/// <param name="minLargeBytes">The frame size from which an append is large.</param>
+/// <param name="minLargeBytes">The size from which an entry is large, and with it the append that carries it.</param>
 internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : IDisposable
 {
+    // The unanswered frames that end with a large entry, oldest first: the index before each, and that entry.
+    private readonly Queue<(long Previous, EntryId Last)> _unanswered = new(0);
     private IFrameLane? _lane;
 
-    // The large append in flight, without its entries, and the id of its last entry (None if there is no such append).
+    // The heartbeat that precedes those frames, and the last large entry (None if there is no such frame).
     private AppendRequest _largeAppend;
     private EntryId _largeAppendEnd;
 
@@ -49,7 +51,7 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
             return HeartbeatFor(message, _largeAppend.Previous);
         }
 
-        if (PeerCodec.LengthOf(message) < minLargeBytes)
+        if (IndexOfLarge(message.Entries.Span) < 0)
             return message;
 
         // Open a new lane if there is no usable one. Also replace the lane if an earlier large append is still in
@@ -65,7 +67,7 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
             return message;
 
         _largeAppend = message with { Entries = default };
-        _largeAppendEnd = message.Entries.Span[^1].Id;
+        _unanswered.Clear();
         Send(_lane, message, snapshotPermit);
         return HeartbeatFor(message, _largeAppend.Previous);
     }
@@ -73,21 +75,61 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
     /// <summary>Returns to the main connection once a reply shows that the large append has been processed.</summary>
     public void OnReply(in AppendReply reply)
     {
-        // The follower has either stored the large append or rejected it.
-        if (_largeAppendEnd != EntryId.None && reply.Term >= _largeAppend.Term
-            && (reply.Match >= _largeAppendEnd.Index || (!reply.Success && reply.Match == _largeAppend.Previous.Index)))
-        {
+        if (_largeAppendEnd == EntryId.None || reply.Term < _largeAppend.Term)
+            return;
+
+        while (reply.Success && _unanswered.TryPeek(out (long, EntryId Last) next) && next.Last.Index <= reply.Match)
+            _largeAppend = _largeAppend with { Previous = _unanswered.Dequeue().Last };
+
+        // The follower has either stored the last large append, or rejected one, and with it all that follow.
+        if (reply.Match >= _largeAppendEnd.Index || (!reply.Success && IsBeforeUnanswered(reply.Match)))
             _largeAppendEnd = EntryId.None;
+    }
+
+    /// <summary>Stops sending the large appends that are in flight, because this member no longer leads.</summary>
+    public void Abandon()
+    {
+        if (IsInFlight)
+        {
+            _lane!.Dispose();
+            _lane = null;
         }
     }
 
     public void Dispose() => _lane?.Dispose();
 
-    private static void Send(IFrameLane lane, in AppendRequest message, long snapshotPermit)
+    /// <summary>Only the last payload of a frame is sent without a copy, so each large entry ends a frame.</summary>
+    private void Send(IFrameLane lane, AppendRequest rest, long snapshotPermit)
     {
-        (byte[] head, byte[] tail) = PeerCodec.EncodeHeadAndTail(message, snapshotPermit);
-        lane.Send(head, message.Entries.IsEmpty ? default : message.Entries.Span[^1].Payload, tail);
+        do
+        {
+            int large = IndexOfLarge(rest.Entries.Span);
+            ReadOnlyMemory<LogEntry> entries = large < 0 ? rest.Entries : rest.Entries[..(large + 1)];
+            LogEntry last = entries.IsEmpty ? default : entries.Span[^1];
+            long committed = Math.Min(rest.Committed, rest.Previous.Index + entries.Length);
+            (byte[] head, byte[] tail) =
+                PeerCodec.EncodeHeadAndTail(rest with { Entries = entries, Committed = committed }, snapshotPermit);
+            lane.Send(head, last.Payload, tail);
+            if (large >= 0)
+                _unanswered.Enqueue((rest.Previous.Index, _largeAppendEnd = last.Id));
+
+            rest = rest with { Previous = last.Id, Entries = rest.Entries[entries.Length..] };
+        }
+        while (!rest.Entries.IsEmpty);
     }
+
+    private int IndexOfLarge(ReadOnlySpan<LogEntry> entries)
+    {
+        for (int i = 0; i < entries.Length; i++)
+        {
+            if (entries[i].Payload.Length >= minLargeBytes)
+                return i;
+        }
+
+        return -1;
+    }
+
+    private bool IsBeforeUnanswered(long index) => _unanswered.Any(frame => frame.Previous == index);
 
     private static AppendRequest HeartbeatFor(in AppendRequest message, EntryId previous) => message with
     {

@@ -217,6 +217,13 @@ internal static class PeerCodec
 
     public static PeerFrame Kind(ReadOnlySpan<byte> frame) => (PeerFrame)frame[4];
 
+    /// <summary>
+    /// The sender's term, from the start of a frame that may be long. Null for other kinds, or too few bytes.
+    /// </summary>
+    public static long? TermOfLongFrame(ReadOnlyMemory<byte> start) => start.Length >= HeaderSize + sizeof(long)
+        && Kind(start.Span) is PeerFrame.AppendRequest or PeerFrame.SnapshotRequest or PeerFrame.NamedProposals
+            ? Open(start).Long() : null;
+
     /// <summary>Returns a reader at the frame's first field.</summary>
     public static ByteReader Open(ReadOnlyMemory<byte> frame) => new(frame, HeaderSize);
 

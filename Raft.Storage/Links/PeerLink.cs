@@ -21,9 +21,8 @@ public sealed class PeerLink : IPeerLink, IDisposable
     // reached only if the peer does not read and Raft's flow control fails.
     private const int MaxQueuedBytes = 256 * 1024 * 1024;
 
-    // An append of at least this size uses the second connection. This threshold is twice Raft's default size limit for
-    // an append.
-    private const int LongAppendBytes = 4 * 1024 * 1024;
+    // An entry of at least this size uses the second connection. Raft's send window cannot split it.
+    private const int LongAppendBytes = 256 * 1024;
 
     // The time that a peer may need to restart. During this time only the addresses from SetAddresses are tried.
     private const int RestartMilliseconds = 1000;

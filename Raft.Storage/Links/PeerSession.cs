@@ -16,6 +16,13 @@ public interface IPeerReceiver
     /// <exception cref="FormatException">The frame is malformed or of an unknown kind.</exception>
     void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch);
 
+    /// <summary>Called when more of a frame has arrived, but not its end.</summary>
+    /// <param name="from">The sender.</param>
+    /// <param name="start">The frame so far, which is valid only during the call.</param>
+    void Receiving(int from, ReadOnlyMemory<byte> start)
+    {
+    }
+
     /// <summary>
     /// Completes when the receiver can take more frames. Nothing is read until then, which applies backpressure to the
     /// sender.
@@ -71,7 +78,11 @@ public static class PeerSession
             do
             {
                 await input.YieldIfBusyAsync().ConfigureAwait(false);
+                int unread = input.Length;
                 needed = DispatchFrames(input, from, receiver, scratch);
+                if (needed > 0 && input.Length == unread)
+                    receiver.Receiving(from, input.Unread);
+
                 await receiver.ReadyAsync().ConfigureAwait(false);
             }
             while (input.Accept(await input.ReceiveAsync(needed).ConfigureAwait(false)));

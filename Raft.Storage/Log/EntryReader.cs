@@ -16,11 +16,14 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
     // Load collects a window's entries in this list, and then stores them in the array below.
     private readonly List<LogEntry> _loading = [];
     private LogEntry[] _slice = [];
+    private BackgroundRead? _background;
+
+    public bool IsInWindow(long index) => _slice.Length > 0 && index >= _slice[0].Index && index <= _slice[^1].Index;
 
     /// <summary>Returns consecutive entries from an index on, up to the end of one window.</summary>
     public ReadOnlyMemory<LogEntry> Slice(long first, int maxCount, long maxBytes)
     {
-        if (_slice.Length == 0 || first < _slice[0].Index || first > _slice[^1].Index)
+        if (!IsInWindow(first))
             Load(first);
 
         int start = (int)(first - _slice[0].Index);
@@ -36,7 +39,32 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
     }
 
     /// <summary>Discards the window. Call it when the log is truncated, compacted or reset.</summary>
-    public void Invalidate() => _slice = [];
+    public void Invalidate() => (_slice, _background) = ([], null);
+
+    /// <summary>
+    /// Makes a large entry the window, once another thread has read it. One entry is read at a time. Also returns true
+    /// if that read has failed, so that <see cref="Slice"/> finds and reports the damage.
+    /// </summary>
+    /// <param name="index">The entry's index.</param>
+    /// <param name="size">At least the length of its payload.</param>
+    /// <param name="schedule">Runs the read.</param>
+    /// <param name="onRead">Called when a read ends that has made this method return false.</param>
+    public bool TryLoadInBackground(long index, long size, Action<Action> schedule, Action? onRead)
+    {
+        LogPosition position = entries.PositionAt(index);
+        if (_background is null || (_background.IsDone && _background.Position != position))
+        {
+            BackgroundRead started = _background = new BackgroundRead(SegmentOf(position, index), position, size);
+            schedule(() => started.Run(onRead));
+        }
+
+        if (!_background.TryJoin() || _background.Position != position)
+            return false;
+
+        _slice = _background.Entry is { } entry && entry.Id == entries.IdAt(index) ? [entry] : [];
+        _background = null;
+        return true;
+    }
 
     /// <summary>Reads the header of an entry's record without its payload.</summary>
     public LogRecord HeaderOf(long index)
@@ -114,5 +142,54 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
     {
         segments.ReportDamage(segment, new FileDamage(segment.File.Path, $"at offset {offset}, {what}"));
         return new LogDamagedException(segment.File.Path, offset, $"{what}.");
+    }
+
+    /// <summary>Reads and verifies one record, without touching anything that the log's own thread uses.</summary>
+    private sealed class BackgroundRead(SegmentFile segment, LogPosition position, long size)
+    {
+        private const int Running = 0;
+        private const int Awaited = 1;
+        private const int Done = 2;
+
+        private int _state;
+
+        public LogPosition Position => position;
+
+        public bool IsDone => Volatile.Read(ref _state) == Done;
+
+        /// <summary>Null if the record could not be read.</summary>
+        public LogEntry? Entry { get; private set; }
+
+        /// <summary>Whether the read has ended. If not, its end will be reported.</summary>
+        public bool TryJoin() => Interlocked.CompareExchange(ref _state, Awaited, Running) == Done;
+
+        public void Run(Action? onRead)
+        {
+            try
+            {
+                Entry = Read();
+            }
+            catch (Exception exception) when (exception is IOException or ObjectDisposedException
+                or OutOfMemoryException)
+            {
+                // Either the segment has been removed, or the caller's own read fails in the same way.
+            }
+
+            if (Interlocked.Exchange(ref _state, Done) == Awaited)
+                onRead?.Invoke();
+        }
+
+        private LogEntry? Read()
+        {
+            long length = Math.Min(LogRecord.HeadSize + size, segment.File.Length - position.Offset);
+            byte[] bytes = GC.AllocateUninitializedArray<byte>((int)Math.Clamp(length, 0, Array.MaxLength));
+            int count = segment.File.Read(bytes, position.Offset);
+            return count >= LogRecord.HeadSize && LogRecord.TryRead(bytes, position, out LogRecord record)
+                && record.IsEntry && record.Size <= count
+                && LogRecord.ChecksumIn(bytes) == LogRecord.ChecksumOf(bytes.AsSpan(0, (int)record.Size), segment.Salt)
+                    ? new LogEntry(record.Id, (EntryType)record.Kind, record.Time,
+                        bytes.AsMemory(LogRecord.HeadSize, record.PayloadLength))
+                    : null;
+        }
     }
 }

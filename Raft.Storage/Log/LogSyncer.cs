@@ -17,6 +17,9 @@ internal sealed class LogSyncer : IDisposable
     // A larger batch is written and synced in pieces of this size, so that it is not mistaken for a stalled disk.
     private const int PieceBytes = 8 * 1024 * 1024;
 
+    // The disk begins to write a part of this size while the next part is copied into the page cache.
+    private const int WritebackBytes = 1024 * 1024;
+
     // How often to check that the data directory still exists. Writes to the open files would keep succeeding even if
     // the directory had been deleted.
     private static readonly TimeSpan PresenceCheckInterval = TimeSpan.FromMilliseconds(250);
@@ -145,11 +148,11 @@ internal sealed class LogSyncer : IDisposable
         }
     }
 
-    /// <summary>Runs work later on another thread, in no particular order.</summary>
+    /// <summary>Runs work that waits for the disk later, on another thread, in no particular order.</summary>
     public void Schedule(Action work)
     {
         if (_options.HasThread)
-            Platform.Queue(static work => work(), work);
+            SharedThreads.Files.Post(work);
         else
             _options.Schedule(work);
     }
@@ -296,7 +299,7 @@ internal sealed class LogSyncer : IDisposable
     {
         while (!bytes.IsEmpty)
         {
-            int count = Math.Min(PieceBytes - _unsynced, bytes.Length);
+            int count = Math.Min(Math.Min(PieceBytes - _unsynced, WritebackBytes), bytes.Length);
             long growth = _written.Offset + count - _segment!.Length;
             if (growth > 0)
             {
@@ -304,7 +307,11 @@ internal sealed class LogSyncer : IDisposable
                 _segment.Length += growth;
             }
 
+            _directory.Load.OnWriting(_unsynced + count);
             _segment.File.Write(bytes[..count], _written.Offset);
+            if (count == WritebackBytes && DoesSync)
+                _segment.File.BeginSync(_written.Offset, count);
+
             _written = _written.Plus(count);
             Volatile.Write(ref _writtenBytes, _writtenBytes + count);
             _unsynced += count;
@@ -420,7 +427,7 @@ internal sealed class LogSyncer : IDisposable
     });
 
     /// <summary>
-    /// Runs file maintenance on the thread pool. I/O errors are ignored: a segment is created again when it is needed,
+    /// Runs file maintenance on another thread. I/O errors are ignored: a segment is created again when it is needed,
     /// and one that could not be deleted is deleted when the log is next opened.
     /// </summary>
     private void InBackground(Action work) => Schedule(() =>

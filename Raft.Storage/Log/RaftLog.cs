@@ -1,4 +1,5 @@
 using Raft.Core;
+using Raft.Storage.Disk;
 using Raft.Storage.Log;
 
 namespace Raft.Storage;
@@ -26,6 +27,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
     private readonly SegmentSet _segments;
     private readonly EntryReader _reader;
     private readonly FreeSpaceTracker _freeSpace;
+    private readonly int _largeEntryBytes;
     private long _maxCacheBytes;
     private long _appliedIndex;
     private long _durableIndex;
@@ -38,9 +40,11 @@ public sealed class RaftLog : IRaftLog, IDisposable
         _reader = new EntryReader(_segments, _entries);
         _writer = new LogWriter(options, recovery.Tail, _entries.Last, _entries.Base, _entries.FirstPosition);
         _syncer = new LogSyncer(directory, options, _writer, _segments, _freeSpace, recovery.Tail.Next);
+        _largeEntryBytes = options.LargeEntryBytes;
         _maxCacheBytes = options.MaxCacheBytes;
         _durableIndex = _entries.Last.Index;
         Warnings = recovery.Warnings;
+        Load = directory.Load;
     }
 
     /// <summary>Warnings from recovery, for logging. Empty after a clean shutdown.</summary>
@@ -137,6 +141,11 @@ public sealed class RaftLog : IRaftLog, IDisposable
         set => _syncer.DoesSync = value;
     }
 
+    internal DiskLoad Load { get; }
+
+    /// <summary>Called on another thread when an entry for which <see cref="TryPrefetch"/> failed is loaded.</summary>
+    internal Action? Prefetched { get; set; }
+
     internal LogSyncer Syncer => _syncer;
 
     internal SegmentSet Segments => _segments;
@@ -202,6 +211,11 @@ public sealed class RaftLog : IRaftLog, IDisposable
             return default;
         }
     }
+
+    /// <inheritdoc/>
+    public bool TryPrefetch(long index) => !IsUncached(index) || _reader.IsInWindow(index)
+        || (SizeOf(index) is var size && size < _largeEntryBytes)
+        || _reader.TryLoadInBackground(index, size, _syncer.Schedule, Prefetched);
 
     /// <inheritdoc/>
     public long SizeOf(long index)

@@ -57,6 +57,9 @@ public sealed record RaftLogOptions
     /// <summary>Without a thread: takes over background work, so that a simulator can delay it.</summary>
     internal Action<Action> Schedule { get; init; } = static work => work();
 
+    /// <summary>The size from which an entry is read from disk in the background.</summary>
+    internal int LargeEntryBytes { get; init; } = 256 * 1024;
+
     /// <summary>Whether the log borrows its thread from <see cref="SharedThreads"/>.</summary>
     internal bool SharesThreads { get; init; }
 

@@ -350,6 +350,8 @@ internal sealed class NodeMember
     public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch) =>
         Replica.Receive(from, frame, scratch);
 
+    public void Receiving(int from, ReadOnlyMemory<byte> start) => Replica.Receiving(from, start);
+
     public void Connected(int from, SendQueue back)
     {
         _logger.LogInformation("Node {NodeId} has connected", from);

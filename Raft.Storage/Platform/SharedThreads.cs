@@ -37,6 +37,9 @@ internal sealed class SharedThreads
 
     public static SharedThreads Logs { get; } = new("raft log", limit: 4);
 
+    /// <summary>Background I/O. It must not occupy the runtime's pool, on which busy connections continue.</summary>
+    public static SharedThreads Files { get; } = new("raft files", limit: 2);
+
     public static SharedThreads StateMachines { get; } = new("raft state machine", limit: 4);
 
     public int ThreadCount

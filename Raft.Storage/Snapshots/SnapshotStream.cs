@@ -93,6 +93,7 @@ public sealed class SnapshotStream : Stream
         if (_reserve > 0)
             ThrowIfBelowReserve();
 
+        _directory.Load.OnWriting(Math.Min(Length - _synced, MaxUnsyncedBytes));
         _file.Write(_buffer.AsSpan(0, _buffered), _written);
         _file.BeginSync(_written, _buffered);
         _crc = Crc32C.Append(_crc, _buffer.AsSpan(0, _buffered));
@@ -184,7 +185,7 @@ public sealed class SnapshotStream : Stream
             }
 
             if (removal is not null)
-                ThreadPool.UnsafeQueueUserWorkItem(static file => file.End(), removal, preferLocal: false);
+                SharedThreads.Files.Post(() => removal.End());
         }
 
         base.Dispose(disposing);

@@ -125,6 +125,9 @@ internal sealed class SimulatedLink : IPeerLink
 /// <summary>Carries frames in order until it ends.</summary>
 internal sealed class SimulatedConnection(NodeWorld world, int from, int to) : IFrameQueue
 {
+    // A longer frame arrives in two parts.
+    private const int ReadBytes = 500;
+
     private readonly List<byte[]> _unsent = [];
     private readonly int _incarnation = world[to].Incarnation;
     private readonly PeerFrameContext _scratch = new();
@@ -168,6 +171,9 @@ internal sealed class SimulatedConnection(NodeWorld world, int from, int to) : I
                 {
                     // The node reads from a buffer that is reused.
                     byte[] buffer = [.. frame];
+                    if (buffer.Length > ReadBytes)
+                        member.Receiving(from, buffer.AsMemory(0, ReadBytes));
+
                     member.Receive(from, buffer, _scratch);
                     Array.Fill(buffer, (byte)0xEE);
                 }

@@ -121,6 +121,7 @@ internal sealed class SimulatedProcess : IDisposable
                 MaxFillRate = 0,
                 SegmentBytes = _world.Settings.Seed % 2 == 0 ? SmallLog : RaftLogOptions.MinSegmentBytes,
                 MaxCacheBytes = 3000,
+                LargeEntryBytes = 3500,
             },
         };
         Watchers<long> watchers = new();

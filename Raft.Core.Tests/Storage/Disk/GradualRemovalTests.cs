@@ -36,6 +36,17 @@ internal sealed class GradualRemovalTests
     }
 
     [Test]
+    public void ADeletedFileLeavesNothing_AndItsReaderSeesAllOfIt([Values] bool isOpen)
+    {
+        using FileStream? reader = isOpen ? File.OpenRead(Snapshot) : null;
+
+        FileSync.DeleteGradually(Snapshot, Former);
+
+        Assert.That(Directory.GetFiles(_directory.Path), Is.Empty);
+        Assert.That(reader?.Length, Is.EqualTo(isOpen ? Length : null));
+    }
+
+    [Test]
     public void AFileWhoseReplacementFailedStaysIntact()
     {
         Assert.That(GradualRemoval.Begin(Snapshot, Former)!.End(), Is.False);

@@ -58,6 +58,23 @@ public sealed class LongAppendsTests
     }
 
     [Test]
+    public void Nothing_overtakes_the_last_of_several_long_entries()
+    {
+        AppendRequest two = Append(after: 5, size: Long);
+        two = two with { Entries = (LogEntry[])[two.Entries.Span[0], Append(after: 6, size: Long).Entries.Span[0]] };
+        _appends.Route(two, snapshotPermit: 0);
+        Assert.That(_lane.Frames, Is.EqualTo(2), "neither payload is copied");
+
+        _appends.OnReply(Reply(success: true, match: 6));
+        AppendRequest instead = _appends.Route(Append(after: 7, size: 10), snapshotPermit: 0);
+        Assert.That((instead.Entries.Length, instead.Previous.Index, instead.Committed), Is.EqualTo((0, 6, 6)));
+
+        _appends.OnReply(Reply(success: false, match: 6));
+        _appends.Route(Append(after: 6, size: Long), snapshotPermit: 0);
+        Assert.That(_lane.LastHasEntries, "the rejected one is sent again");
+    }
+
+    [Test]
     public void When_the_second_connection_has_ended_nothing_is_held_back()
     {
         _appends.Route(Append(after: 5, size: Long), snapshotPermit: 0);
