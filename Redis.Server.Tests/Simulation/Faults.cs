@@ -107,7 +107,7 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
         cluster.NameServers.AreDown = false;
         foreach (SimulatedNode node in cluster.Nodes)
         {
-            (node.Disk.CutAt, node.Disk.FailAt, node.SyncDelay) = (0, 0, TimeSpan.Zero);
+            (node.Disk.CutAt, node.Disk.FailAt, node.SyncDelay, node.DiskRate) = (0, 0, TimeSpan.Zero, 0);
             node.FreeDisk();
             if (_stalled.Remove(node))
             {
@@ -162,6 +162,7 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
             "fill-disk" => () => node.FillDisk(Number(words[1])),
             "flip-bit" => () => FlipBit(node, Enum.Parse<DamagedFile>(words[1]), Number(words[2])),
             "slow-disk" => () => node.SyncDelay = Milliseconds(words[1]),
+            "throttle-disk" => () => node.DiskRate = Number(words[1]),
             "pause" => () => node.Pause(),
             "stall-apply" => () => node.StallApply(),
             "withhold-entries" => () => node.WithholdEntries(),

@@ -23,7 +23,7 @@ internal sealed class ProcessDisk(SimulatedProcess process, FaultyDisk disk) : I
     {
         IDiskFile? file = null;
         Change(() => file = disk.Open(path, how));
-        return new OpenFile(this, file!);
+        return new OpenFile(this, process, file!);
     }
 
     public void Rename(string from, string to) => Change(() => disk.Rename(from, to));
@@ -54,13 +54,19 @@ internal sealed class ProcessDisk(SimulatedProcess process, FaultyDisk disk) : I
 
     private void LosePower() => process.Node.OnPowerCut();
 
-    private sealed class OpenFile(ProcessDisk disk, IDiskFile file) : IDiskFile
+    private sealed class OpenFile(ProcessDisk disk, SimulatedProcess owner, IDiskFile file) : IDiskFile
     {
+        private long _unsynced;
+
         public string Path => file.Path;
 
         public long Length => file.Length;
 
-        public int Read(Span<byte> buffer, long offset) => file.Read(buffer, offset);
+        public int Read(Span<byte> buffer, long offset)
+        {
+            owner.OnReading(buffer.Length);
+            return file.Read(buffer, offset);
+        }
 
         public void Write(ReadOnlySpan<byte> bytes, long offset)
         {
@@ -68,6 +74,7 @@ internal sealed class ProcessDisk(SimulatedProcess process, FaultyDisk disk) : I
             try
             {
                 file.Write(bytes, offset);
+                _unsynced += bytes.Length;
             }
             catch (PowerCutException)
             {
@@ -76,7 +83,12 @@ internal sealed class ProcessDisk(SimulatedProcess process, FaultyDisk disk) : I
             }
         }
 
-        public void Sync() => disk.Change(file.Sync);
+        public void Sync()
+        {
+            owner.WaitForDisk(_unsynced);
+            _unsynced = 0;
+            disk.Change(file.Sync);
+        }
 
         public void Dispose() => file.Dispose();
     }

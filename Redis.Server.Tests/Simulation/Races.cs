@@ -265,6 +265,9 @@ internal sealed class Races(Random random, ClusterSettings settings, Action<stri
         for (int follower = 1; follower < settings.Nodes; follower++)
             add(random.Next(5) > 0 ? $"throttle leader f{follower} {rate}" : $"throttle f{follower} leader {rate}");
 
+        if (random.Next(3) == 0)
+            add($"throttle-disk {(random.Next(2) == 0 ? "leader" : "f1")} {rate << random.Next(4)}");
+
         Send(Client, $"SET lv {++_counter}{new string('v', random.Next(rate, 2 * rate))}");
         add($"run {random.Next(Election)}");
         add($"connect {Workload.Subscriber}01 f1");

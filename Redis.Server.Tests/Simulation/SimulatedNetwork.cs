@@ -1,3 +1,4 @@
+using System.Net;
 using System.Net.Sockets;
 
 namespace Redis.Server.Tests.Simulation;
@@ -54,6 +55,11 @@ internal sealed class SimulatedNetwork
 
     /// <summary>Resets the connections between two nodes.</summary>
     public void Reset(int from, int to) => Between(from, to).ForEach(socket => socket.Reset(Latency(from, to)));
+
+    /// <summary>Resets only the newest connection that one node has opened to another.</summary>
+    public void ResetNewest(int from, int to) =>
+        Between(from, to).Last(socket => socket.Peer.Local is IPEndPoint { Port: SimulatedNode.Port })
+            .Reset(Latency(from, to));
 
     /// <summary>Ends all cuts, delays, limits and holds.</summary>
     public void Heal()

@@ -84,6 +84,12 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     /// <summary>Added to the time that each sync of the log takes.</summary>
     public TimeSpan SyncDelay { get; set; }
 
+    /// <summary>The bytes per second at which the log is synced; 0 for no limit.</summary>
+    public int DiskRate { get; set; }
+
+    /// <summary>The longest read of its disk outside the log's background work.</summary>
+    public int LongestForegroundRead { get; set; }
+
     /// <summary>Names of background threads that do not return from their next wait.</summary>
     public HashSet<string> HeldThreads { get; } = [];
 
@@ -300,11 +306,12 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
         if (!_isSyncing && Server.Host.Startup.Files?.Log?.Syncer is { } syncer && syncer.TakeRequest())
         {
             _isSyncing = true;
+            SimulatedProcess? process = _process;
             cluster.Scheduler.After(cluster.RandomTime(cluster.Settings.SyncLatency) + SyncDelay, _process, () =>
             {
-                _isSyncing = false;
                 syncer.SyncOnce();
-            }, "log");
+                _isSyncing &= _process != process; // the node may have restarted during a slow sync
+            }, SimulatedProcess.LogThread);
         }
 
         if (Scripts.Of(Server.Context).Monitor.BusyError is not null)

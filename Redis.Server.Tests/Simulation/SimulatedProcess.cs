@@ -11,6 +11,11 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
     /// <summary>The thread that receives from connections.</summary>
     public const string SocketThread = "sockets";
 
+    /// <summary>The thread that writes and syncs the log.</summary>
+    public const string LogThread = "log";
+
+    private const string MaintenanceThread = "log maintenance";
+
     // Small, so that a few requests make the log rotate and let a snapshot free it.
     private const int SegmentBytes = 16 * 1024;
 
@@ -98,8 +103,29 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
         _isCleaningUp = false;
     }
 
-    public RaftLogOptions Configure(RaftLogOptions options) =>
-        options with { HasThread = false, Schedule = RunInBackground, MaxFillRate = 0, SegmentBytes = SegmentBytes };
+    public RaftLogOptions Configure(RaftLogOptions options) => options with
+    {
+        HasThread = false,
+        Schedule = RunInBackground,
+        MaxFillRate = 0,
+        SegmentBytes = SegmentBytes,
+        LargeEntryBytes = LongAppendBytes ?? options.LargeEntryBytes,
+    };
+
+    /// <summary>Lets the log's thread wait until a disk of limited bandwidth has taken so many bytes.</summary>
+    public void WaitForDisk(long bytes)
+    {
+        // Shorter writes include the header of a new segment, which is synced under a lock.
+        const int mostWithoutWait = 8 * 1024;
+        if (Node.DiskRate > 0 && bytes > mostWithoutWait && _scheduler.CurrentThread == LogThread)
+            Block(() => Node.DiskRate == 0 || Node.IsStopping, TimeSpan.FromSeconds((double)bytes / Node.DiskRate));
+    }
+
+    public void OnReading(int bytes)
+    {
+        if (_scheduler.CurrentThread != MaintenanceThread)
+            Node.LongestForegroundRead = Math.Max(Node.LongestForegroundRead, bytes);
+    }
 
     public void Schedule(string thread, Action work) => _scheduler.After(WakeUpLatency(), this, work, thread);
 
@@ -203,7 +229,7 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
     /// <summary>Simulates a thread pool that is sometimes starved.</summary>
     private void RunInBackground(Action work) => _scheduler.After(
         Random.Next(4) > 0 ? WakeUpLatency() : _cluster.RandomTime(_cluster.Settings.ElectionTimeout), this, work,
-        "log maintenance");
+        MaintenanceThread);
 
     private void Enter(Action work)
     {

@@ -120,6 +120,8 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch) =>
         Replica.Receive(from, frame, scratch);
 
+    public void Receiving(int from, ReadOnlyMemory<byte> start) => Replica.Receiving(from, start);
+
     /// <summary>Called after the handshake of a peer's connection.</summary>
     public void Connected(int from, string address)
     {
@@ -218,6 +220,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
 
         TickIfDue();
         ApplyLoop.GiveBackMemory();
+        _context.Budget.NextString.OnTick();
         ApplyLoop.Blocked.Reconciler.OnTick();
     }
 

@@ -47,6 +47,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         engine.Observers.Allocating = Capacity.Heap.MakeSpaceFor;
         RespWriter reply = context.Reply;
         reply.HasMemoryFor = Capacity.Heap.HasSpaceFor;
+        Capacity.Heap.Add(() => context.Budget.NextString.IsHeld, context.Budget.NextString.Release);
         Capacity.Heap.Add(() => digests.IsRunning, digests.Abandon);
         Capacity.Heap.Add(() => SnapshotFormat.IsCapturing, () =>
         {
@@ -172,8 +173,11 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
 
     public void AnnounceAddress() => Replica.Step(server => Mesh.AnnounceAddress(server.Configuration, Self.NodeId));
 
-    public Task ServePeerAsync(Transport transport, int from, string address, ILogger logger)
+    public Task ServePeerAsync(Transport transport, int from, string address, bool isLane, ILogger logger)
     {
+        if (isLane)
+            return PeerSession.RunAsync(transport, from, new LaneReceiver(Consensus), logger);
+
         Consensus.Connected(from, address);
         return PeerSession.RunAsync(transport, from, Consensus, logger);
     }
@@ -181,15 +185,26 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     public long TermAt(long index) => Replica.Read((_, log) => index == log.Base.Index ? log.Base.Term
         : index > log.Base.Index && index <= log.Last.Index ? log.TermAt(index) : 0, 0L);
 
-    public bool? ReadLog(long first, int maxCount, long maxBytes, Action<LogEntry> visit) => Replica.Read<bool?>(
-        (_, log) =>
+    public bool? ReadLog(long first, int maxCount, long maxBytes, Action<LogEntry> visit)
+    {
+        // Reading or copying a large entry under the consensus lock would hold up the heartbeats.
+        LogEntry[] entries = [];
+        bool? isLoaded = Replica.Read<bool?>((_, log) =>
         {
-            ReadOnlySpan<LogEntry> entries = log.Slice(first, maxCount, maxBytes).Span;
-            foreach (LogEntry entry in entries)
-                visit(entry);
+            if (!log.TryPrefetch(first))
+                return false;
 
-            return !entries.IsEmpty;
+            entries = log.Slice(first, maxCount, maxBytes).ToArray();
+            Array.ForEach(entries, static entry => PayloadBlock.Retain(entry.Payload));
+            return true;
         }, null);
+        if (isLoaded == false)
+            Platform.Sleep(PollInterval);
+
+        Array.ForEach(entries, visit);
+        Array.ForEach(entries, static entry => PayloadBlock.Release(entry.Payload));
+        return isLoaded is { } hasRead ? !hasRead || entries.Length > 0 : null;
+    }
 
     public void Campaign() => Replica.Step(server => server.Campaign());
 
@@ -289,8 +304,13 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     }
 
     Task<PeerConnection> IPeerHost.ConnectAsync(
-        int nodeId, string address, PeerLane lane, CancellationToken cancellation) =>
-        PeerHandshake.ConnectAsync(NodeClient.Dial, address, Self.ForPeers, nodeId, PeerPurpose.Raft, cancellation);
+        int nodeId, string address, PeerLane lane, CancellationToken cancellation)
+    {
+        bool namesLane = lane == PeerLane.Long
+            && Mesh.LinkTo(nodeId)?.Version >= Engine.Formats.GroupVersion.NamedLanes;
+        return PeerHandshake.ConnectAsync(NodeClient.Dial, address, Self.ForPeers, nodeId,
+            namesLane ? PeerPurpose.Lane : PeerPurpose.Raft, cancellation);
+    }
 
     // Members of every version accept the extra connection for large frames.
     bool IPeerHost.HasLanes(int version) => true;
@@ -339,5 +359,19 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
             log.MaxCacheBytes = _options.Raft.LogMaxCacheSize;
             log.Fsync = _options.Raft.LogFsync;
         });
+    }
+
+    /// <summary>Receives from a connection for large frames, whose end must not look like the sender's death.</summary>
+    private sealed class LaneReceiver(IPeerReceiver main) : IPeerReceiver
+    {
+        public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch) =>
+            main.Receive(from, frame, scratch);
+
+        public void Receiving(int from, ReadOnlyMemory<byte> start) => main.Receiving(from, start);
+
+        public void Disconnected(int from)
+        {
+            // The sender resends what is lost.
+        }
     }
 }

@@ -23,6 +23,44 @@ internal sealed class MemoryBudgetTests
     private const string Call = "return redis.pcall(unpack(ARGV))";
 
     [Test]
+    public void ALongString_MovesIntoABufferThatItsLastWritesHavePrepared()
+    {
+        const int length = NextStringBuffer.MinLength;
+        long capacity = RedisValue.CapacityFor(length + 1);
+        using Replica node = new();
+        node.SetMemory(1 << 30);
+        node.Run($"SETRANGE text {length - 1} a");
+        node.Run("APPEND text b");
+        Assert.That(node.Budget.NextString.IsHeld, Is.False);
+        node.Run($"SETRANGE text {capacity - 1} c");
+
+        long allocated = GC.GetAllocatedBytesForCurrentThread();
+        node.Run($"SETRANGE text {capacity + 1} d");
+
+        Assert.That(GC.GetAllocatedBytesForCurrentThread() - allocated, Is.LessThan(length / 10));
+        Assert.That(node.Run($"GETRANGE text {length - 1} {length + 1}"), Is.EqualTo("$3\r\nab\0"));
+        Assert.That(node.Run("GETRANGE text -3 -1"), Is.EqualTo("$3\r\nc\0d"));
+        Assert.That(node.Budget.NextString.IsHeld, Is.False);
+    }
+
+    [Test]
+    public void APreparedBuffer_NeedsFreeMemory_AndIsDroppedWhenItsStringStopsGrowing()
+    {
+        const int length = NextStringBuffer.MinLength;
+        NextStringBuffer next = new();
+        next.OnGrowing(length, growth: 1, capacity: length, available: length);
+        Assert.That(next.IsHeld, Is.False);
+        next.OnGrowing(length, growth: 1, capacity: length, available: 2 * length);
+        Assert.That((next.TakeFor(length / 2), next.TakeFor(2 * length), next.IsHeld),
+            Is.EqualTo(((byte[]?)null, (byte[]?)null, true)));
+
+        for (int tick = 0; tick < 1000; tick++)
+            next.OnTick();
+
+        Assert.That(next.IsHeld, Is.False);
+    }
+
+    [Test]
     public void ASmallRequestWithALargeResult_GetsOomBeforeItAllocates(
         [Values(
             "SETBIT new 4000000000 1", "SETBIT text 4000000000 1", "SETRANGE new 500000000 x", "APPEND text x",

@@ -54,6 +54,8 @@ internal sealed class MemoryBudget(CommandContext context)
 
     public GroupMemory Members { get; } = new();
 
+    public NextStringBuffer NextString { get; } = new();
+
     /// <summary>The bytes of cached scripts and function libraries.</summary>
     public Func<long> ScriptBytes { get; set; } = static () => 0;
 
@@ -229,12 +231,22 @@ internal sealed class MemoryBudget(CommandContext context)
         // Whether the old buffer has space depends on the node's history, so the charge assumes that it has none.
         long bytes = value.IsNone ? length : length > value.Length ? RedisValue.CapacityFor(length) : 0;
         Take(bytes);
-        if (length > value.Buffer.Length)
-            Announce(bytes);
 
         // In older logs, scripts may have stored the capacity that MEMORY USAGE showed on each node.
-        return Retry((value, length, asRedis: context.Version < GroupVersion.AgreedLocalReplies),
-            static call => call.value.Resize(call.length, call.asRedis));
+        bool asRedis = context.Version < GroupVersion.AgreedLocalReplies;
+        int capacity = value.Buffer.Length;
+        if (capacity >= NextStringBuffer.MinLength && length > value.Length && !asRedis)
+        {
+            if (length <= capacity)
+                NextString.OnGrowing(length, length - value.Length, capacity, Available / BufferCopies);
+            else if (NextString.TakeFor(length) is { } prepared)
+                return value.MoveTo(prepared, length);
+        }
+
+        if (length > capacity)
+            Announce(bytes);
+
+        return Retry((value, length, asRedis), static call => call.value.Resize(call.length, call.asRedis));
     }
 
     /// <summary>Charges and allocates an array of zeros.</summary>

@@ -268,6 +268,9 @@ internal static class GroupVersion
     /// </summary>
     public const int Skips = 6;
 
+    /// <summary>The handshake names a connection for large frames. The link's version decides.</summary>
+    public const int NamedLanes = 6;
+
     /// <summary>Memory is judged when an entry is applied (<see cref="Commands.MemoryBudget"/>).</summary>
     public const int MemoryBudget = 6;
 

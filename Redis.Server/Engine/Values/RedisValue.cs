@@ -234,6 +234,14 @@ internal readonly struct RedisValue
         return FromBuffer(grown, length);
     }
 
+    /// <summary>Like <see cref="Resize"/> for a long string that grows, into a buffer of any content.</summary>
+    public RedisValue MoveTo(byte[] buffer, int length)
+    {
+        Bytes.CopyTo(buffer);
+        buffer.AsSpan(Length..length).Clear();
+        return FromBuffer(buffer, length);
+    }
+
     /// <summary>
     /// The buffer for a string that has grown. A share of the length makes growth amortized O(1), and a small share
     /// keeps the heap near the <see cref="CountedBytes"/>.

@@ -67,8 +67,8 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
     }
 
     /// <summary>
-    /// Validates <c>RAFT.PEER version cluster-id from-id to-id address [PROXY]</c>. Returns false with the reason if
-    /// the peer is refused.
+    /// Validates <c>RAFT.PEER version cluster-id from-id to-id address [PROXY|LANE]</c>. Returns false with the reason
+    /// if the peer is refused.
     /// </summary>
     public bool TryAccept(CommandArgs args, ClientConnection client,
         [NotNullWhen(true)] out InboundPeer? handshake, out string refusal)
@@ -83,7 +83,8 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
 
         string clusterId = Encoding.Latin1.GetString(args[2]);
         refusal = FindRefusal(args, client, version, clusterId, (int)from, to) ?? "";
-        PeerPurpose purpose = args.Count > 6 ? PeerPurpose.Proxy : PeerPurpose.Raft;
+        PeerPurpose purpose = args.Count <= 6 ? PeerPurpose.Raft
+            : args.Is(6, "lane"u8) ? PeerPurpose.Lane : PeerPurpose.Proxy;
         if (purpose == PeerPurpose.Raft && group.IsStarted && clusterId != group.Self.ClusterId)
             membership.ReportForeignCluster(clusterId, Encoding.Latin1.GetString(args[5]));
 
@@ -184,7 +185,7 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
         if (transport.Remote is IPEndPoint source && HostPort.TryParse(address, out string host, out _))
             TcpDialer.AddHint(host, source.Address);
 
-        return control.ServePeerAsync(transport, from, address, logger);
+        return control.ServePeerAsync(transport, from, address, isLane: purpose == PeerPurpose.Lane, logger);
     }
 
     private string? FindRefusal(
@@ -210,7 +211,7 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
         if (to != group.Self.NodeId && from != PeerHandshake.OtherGroup)
             return $"this node is {group.Self.NodeId}, not {to}";
 
-        if (args.Count > 6 && !args.Is(6, "proxy"u8))
+        if (args.Count > 6 && !args.Is(6, "proxy"u8) && !args.Is(6, "lane"u8))
             return $"connections for {Encoding.Latin1.GetString(args[6])} are not known here: run the same version on all nodes";
 
         return FindTlsRefusal(client);

@@ -29,14 +29,15 @@ internal interface INodeControl
     void AnnounceAddress();
 
     /// <summary>Serves a member's Raft connection after its handshake, until it ends.</summary>
-    Task ServePeerAsync(Transport transport, int from, string address, ILogger logger);
+    Task ServePeerAsync(Transport transport, int from, string address, bool isLane, ILogger logger);
 
     /// <summary>The term of an entry; 0 if the log does not have it.</summary>
     long TermAt(long index);
 
     /// <summary>
     /// Visits consecutive entries, whose payloads are valid only during the call. Returns false if the first one has
-    /// been compacted away, and null if the node has stopped.
+    /// been compacted away, and null if the node has stopped. While a large entry is being loaded, it waits briefly and
+    /// visits none.
     /// </summary>
     bool? ReadLog(long first, int maxCount, long maxBytes, Action<LogEntry> visit);
 

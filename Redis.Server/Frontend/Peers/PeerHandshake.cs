@@ -14,12 +14,15 @@ internal enum PeerPurpose
 
     /// <summary>Client requests that another node relays, and their replies.</summary>
     Proxy,
+
+    /// <summary>Large Raft messages, beside the main connection. Its end says nothing about the sender.</summary>
+    Lane,
 }
 
 /// <summary>
 /// The outbound side of the handshake that turns a client connection into a peer connection, so that a node needs only
 /// one port. The dialling node sends AUTH if it has a password, and <c>RAFT.PEER version cluster-id from to address
-/// [PROXY]</c>. The reply <c>+OK version</c> gives the negotiated version, and binary frames follow. The receiver
+/// [PROXY|LANE]</c>. The reply <c>+OK version</c> gives the negotiated version, and binary frames follow. The receiver
 /// checks the ids, so that a node never talks to an unrelated process that has taken over a member's old address.
 /// <see cref="Clients.PeerAcceptor"/> is the inbound side.
 /// </summary>
@@ -28,6 +31,8 @@ internal static class PeerHandshake
     public const string CommandName = "raft.peer";
 
     public const string ProxyWord = "PROXY";
+
+    public const string LaneWord = "LANE";
 
     /// <summary>
     /// The placeholder for both node ids in a handshake between nodes of different shard groups (Raft groups).
@@ -104,7 +109,8 @@ internal static class PeerHandshake
         int replies = login.Length > 0 ? 2 : 1;
         string[] words = [CommandName, Text(GroupVersion.Newest), identity.ClusterId, Text(identity.NodeId), Text(to),
             identity.Address];
-        byte[] request = RespClient.Request(purpose == PeerPurpose.Proxy ? [.. words, ProxyWord] : words);
+        byte[] request = RespClient.Request(
+            purpose == PeerPurpose.Raft ? words : [.. words, purpose == PeerPurpose.Proxy ? ProxyWord : LaneWord]);
         await transport.SendAsync((byte[])[.. login, .. request]).ConfigureAwait(false);
 
         string reply = "";

@@ -20,7 +20,8 @@ internal sealed record PipelineContext(
 internal sealed class RequestPipeline
 {
     // If a client's requests in flight exceed this many bytes, its next request waits until they are answered.
-    private const long MaxInFlightBytes = 64 * 1024 * 1024;
+    // Another client's write waits behind them in the log, and Raft by default sends no more in one round trip.
+    private const long MaxInFlightBytes = 4 * 1024 * 1024;
 
     // Under backpressure, an incomplete request is read up to this length. Handshakes and health checks are shorter.
     private const int MaxInputUnderBackpressure = 16 * 1024;

@@ -32,7 +32,8 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
             {
                 using (file)
                 {
-                    write(file);
+                    using SyncingStream synced = new(file);
+                    write(synced);
                     FileSync.Sync(file);
                 }
 
@@ -63,7 +64,12 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
 
     public void Delete(string name) => WithIoErrors(() =>
     {
-        File.Delete(Path.Combine(directory, name));
+        string path = Path.Combine(directory, name);
+        if (BackupName.IsUnfinished(name + BackupName.Unfinished))
+            FileSync.DeleteGradually(path, path + BackupName.Unfinished);
+        else
+            File.Delete(path);
+
         return true;
     });
 
@@ -99,6 +105,34 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
             FileInfo file = new(Path.Combine(directory, name));
             if (Platform.UtcNow.UtcDateTime - file.LastWriteTimeUtc > AbandonedAfter)
                 Delete(name);
+        }
+    }
+
+    /// <summary>
+    /// Syncs in small steps. The directory may share a device with a node's log, whose syncs wait for all writes that
+    /// are queued before them.
+    /// </summary>
+    private sealed class SyncingStream(FileStream file) : StreamBase
+    {
+        private const int MaxUnsyncedBytes = 4 * 1024 * 1024;
+
+        private int _unsynced;
+
+        public override bool CanRead => false;
+
+        public override bool CanWrite => true;
+
+        public override void Write(ReadOnlySpan<byte> buffer)
+        {
+            while (!buffer.IsEmpty)
+            {
+                int count = Math.Min(buffer.Length, MaxUnsyncedBytes - _unsynced);
+                file.Write(buffer[..count]);
+                buffer = buffer[count..];
+                _unsynced = (_unsynced + count) % MaxUnsyncedBytes;
+                if (_unsynced == 0)
+                    FileSync.Sync(file);
+            }
         }
     }
 }

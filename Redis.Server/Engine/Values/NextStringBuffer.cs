@@ -1,0 +1,84 @@
+namespace Redis.Server.Engine.Values;
+
+/// <summary>
+/// The buffer into which a long string is about to move, because its own is nearly full. Moving into fresh memory
+/// takes several times as long as the copy alone, because of the page faults, and all clients wait for it. So each of
+/// the last writes before the move touches a part of this buffer.
+/// </summary>
+/// <remarks>There is one for the whole node. No reply depends on it, so the node may drop it at any time.</remarks>
+internal sealed class NextStringBuffer
+{
+    /// <summary>A shorter string moves within a few milliseconds anyway.</summary>
+    public const int MinLength = 4 << 20;
+
+    // The buffer is prepared while the last 1/32 of the old one fills up, and is an eighth longer than that one. Pace
+    // is the bytes that are therefore touched for each byte of growth.
+    private const int LastShare = 32;
+    private const int Pace = LastShare + (LastShare / 8);
+    private const int PageBytes = 4096;
+    private const int MaxIdleTicks = 100;
+
+    private volatile byte[]? _buffer;
+    private volatile int _idleTicks;
+    private long _touched;
+
+    public bool IsHeld => _buffer is not null;
+
+    /// <summary>Called when a string grows within its buffer.</summary>
+    /// <param name="length">The string's new length.</param>
+    /// <param name="growth">The bytes that it grows by.</param>
+    /// <param name="capacity">The length of its buffer.</param>
+    /// <param name="available">The most memory that may be taken.</param>
+    public void OnGrowing(int length, int growth, int capacity, long available)
+    {
+        if (length < MinLength || capacity - length > capacity / LastShare)
+            return;
+
+        long wanted = Math.Min(RedisValue.CapacityFor(capacity), Array.MaxLength);
+        if ((_buffer ?? (wanted <= available ? TryAllocate((int)wanted) : null)) is not { } buffer
+            || buffer.Length != wanted)
+        {
+            return;
+        }
+
+        _idleTicks = 0;
+        long end = Math.Min(_touched + ((long)Pace * growth), buffer.Length);
+        for (long at = (_touched + PageBytes - 1) / PageBytes * PageBytes; at < end; at += PageBytes)
+            buffer[at] = 0;
+
+        _touched = end;
+    }
+
+    /// <summary>Takes the buffer, whose content is undefined, if it suits a string of this length.</summary>
+    public byte[]? TakeFor(int length)
+    {
+        if (_buffer is not { } buffer || buffer.Length < length || buffer.Length > RedisValue.CapacityFor(length))
+            return null;
+
+        Release();
+        return buffer;
+    }
+
+    /// <summary>Drops the buffer of a string that has stopped growing. Thread-safe.</summary>
+    public void OnTick()
+    {
+        if (IsHeld && ++_idleTicks > MaxIdleTicks)
+            Release();
+    }
+
+    /// <summary>Thread-safe.</summary>
+    public void Release() => _buffer = null;
+
+    private byte[]? TryAllocate(int length)
+    {
+        try
+        {
+            (_touched, _idleTicks) = (0, 0);
+            return _buffer = GC.AllocateUninitializedArray<byte>(length);
+        }
+        catch (OutOfMemoryException)
+        {
+            return null; // the string moves without preparation
+        }
+    }
+}
