@@ -100,8 +100,10 @@ BenchmarkTask("StorageBenchmark", "storage", ["keys", "rounds"],
     "Measures snapshots under load, restarts and memory on three nodes; --keys=N, --rounds=N.");
 BenchmarkTask("LargeData", "large-data", ["gigabytes", "only"],
     "Compares memory, pauses and bytes written with redis-server on large data; --gigabytes=N, --only=NAME.");
-BenchmarkTask("LargeCluster", "large-cluster", ["gigabytes"],
-    "Takes three large nodes through failover, catch-up, backup, expiry and a join; --gigabytes=N.");
+BenchmarkTask("LargeCluster", "large-cluster", ["gigabytes", "only"],
+    "Takes three large nodes through failover, catch-up, backup, expiry and a join; --gigabytes=N, --only=NAME.");
+BenchmarkTask("Bystander", "bystander", ["rounds", "only"],
+    "Compares the longest wait of a small request beside large work with redis-server's; --rounds=N, --only=NAME.");
 BenchmarkTask("EvictionBenchmark", "eviction", ["seconds", "rounds"],
     "Compares the hit rates of LRU and LFU with redis-server's, and writes at maxmemory with those below it; --seconds=N, --rounds=N.");
 BenchmarkTask("MemoryBenchmark", "memory", ["only", "keys", "wait"],

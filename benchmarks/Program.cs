@@ -21,6 +21,7 @@ using Benchmarks.Workloads;
 // (scaling), "embedded" (RaftNode), "storage" (snapshots and restarts), "memory" (small values), "streams", "tokens"
 // (RAFT.ONCE), "subscriptions", "endurance" (memory over an hour) or "sockets" (epoll against System.IO.Pipelines).
 // "large-data" and "large-cluster" measure gigabytes of data in one node and in three, and "eviction" hit rates.
+// "bystander" measures how long small requests wait while another client does something large.
 // "round-trips" measures latency over delayed links, and "workloads" the processor time of applications' requests.
 // "allocations" runs the BenchmarkDotNet classes briefly, and compares their allocations with the recorded ones.
 // "bare-loop" and "embedded-node" are child processes of "cluster" and "embedded". Anything else goes to
@@ -33,6 +34,8 @@ try
         return ClusterBenchmark.Run(rest);
     if (args is ["budget", .. string[] costs])
         return BudgetBenchmark.Run(costs);
+    if (args is ["bystander", .. string[] work])
+        return BystanderBenchmark.Run(work);
     if (args is ["embedded", .. string[] programs])
         return EmbeddedBenchmark.Run(programs);
     if (args is ["embedded-node", .. string[] program])

@@ -14,6 +14,8 @@ namespace Benchmarks.LargeData;
 /// </summary>
 internal sealed class LargeClusterBenchmark(LargePlan plan, LocalClusterPlan layout)
 {
+    private const double BackupPauseMilliseconds = 100;
+
     private static readonly TimeSpan Limit = TimeSpan.FromMinutes(10);
 
     private readonly List<LocalNode> _nodes = [];
@@ -49,11 +51,14 @@ internal sealed class LargeClusterBenchmark(LargePlan plan, LocalClusterPlan lay
             Join(2);
             Join(3);
             Fill();
-            KillAndRestartLeader();
-            CatchUp();
-            Phase("backup", Backup);
-            Expire();
-            Phase("new member, until it votes", () => Join(4));
+            (string Name, Action Run)[] events =
+            [
+                ("failover", KillAndRestartLeader), ("catch-up", CatchUp), ("backup", Backup), ("expiry", Expire),
+                ("join", () => Phase("new member, until it votes", () => Join(4))),
+            ];
+            foreach ((_, Action run) in events.Where(one => one.Name.Contains(plan.Only, StringComparison.Ordinal)))
+                run();
+
             Console.WriteLine($"{_misses} goals missed");
             return _misses == 0 ? 0 : 1;
         }
@@ -126,7 +131,10 @@ internal sealed class LargeClusterBenchmark(LargePlan plan, LocalClusterPlan lay
     private void Backup()
     {
         DirectoryInfo store = Directory.CreateDirectory(Path.Combine(layout.Directory, "backups"));
-        Execute(plan.Server, "backup", $"{LocalClusterPlan.Host}:{Leader.Port}", "--to", store.FullName);
+        string address = $"{LocalClusterPlan.Host}:{Leader.Port}";
+        string[] arguments = ["backup", address, "--to", store.FullName, "--keep", "1"];
+        foreach (string name in (string[])["backup", "backup that replaces it"])
+            Phase(name, () => Execute(plan.Server, arguments), longestPause: BackupPauseMilliseconds);
     }
 
     private void Expire()
@@ -156,7 +164,8 @@ internal sealed class LargeClusterBenchmark(LargePlan plan, LocalClusterPlan lay
     }
 
     /// <summary>Runs one event under the steady load, and prints its figures.</summary>
-    private void Phase(string name, Action action, LocalNode? affected = null, bool mayElect = false)
+    private void Phase(string name, Action action, LocalNode? affected = null, bool mayElect = false,
+        double longestPause = double.MaxValue)
     {
         LocalNode[] serving = [.. _nodes.Where(node => node != affected)];
         long term = Info(serving[0]).Term;
@@ -179,7 +188,7 @@ internal sealed class LargeClusterBenchmark(LargePlan plan, LocalClusterPlan lay
         double[] latencies = [.. probes.SelectMany(probe => probe.Latencies)];
         string[] failures = [.. probes.SelectMany(probe => probe.Failures)];
         Console.WriteLine(string.Create(CultureInfo.InvariantCulture, $"{name}: {time.Elapsed.TotalSeconds:0.0} s"));
-        Check(failures.Length == 0 && (elections == 0 || mayElect),
+        Check(failures.Length == 0 && (elections == 0 || mayElect) && latencies.All(pause => pause <= longestPause),
             $"{elections} elections, {failures.Length} of {latencies.Length} requests failed, longest pause "
             + $"{latencies.DefaultIfEmpty().Max():0} ms, peak memory "
             + $"{_nodes.Max(node => ProcessMemory.Peak(node.ProcessId)) >> 20} MB {failures.FirstOrDefault()}");

@@ -4,14 +4,17 @@ using Benchmarks.Measuring;
 
 namespace Benchmarks.LargeData;
 
-/// <summary>The options of LargeData and LargeCluster.</summary>
+/// <summary>The options of LargeData, LargeCluster and Bystander.</summary>
 internal sealed record LargePlan
 {
     /// <summary>The approximate size of a node's data.</summary>
     public double Gigabytes { get; private init; } = 1;
 
-    /// <summary>For LargeData: a part of the names of the rows to measure.</summary>
+    /// <summary>A part of the names of the rows or events to measure.</summary>
     public string Only { get; private init; } = "";
+
+    /// <summary>For Bystander: the number of interleaved rounds.</summary>
+    public int Rounds { get; private init; } = 3;
 
     public string Server { get; private init; } =
         Path.GetFullPath(Path.Combine("Redis.Server", "bin", "Release", "net10.0", "Redis.Server"));
@@ -31,6 +34,8 @@ internal sealed record LargePlan
         "--gigabytes" when double.Parse(value(), CultureInfo.InvariantCulture) is >= 0.01 and <= 100 and var size =>
             plan with { Gigabytes = size },
         "--only" => plan with { Only = value() },
+        "--rounds" when int.Parse(value(), CultureInfo.InvariantCulture) is >= 1 and var rounds =>
+            plan with { Rounds = rounds },
         "--server" => plan with { Server = Path.GetFullPath(value()) },
         _ => null,
     };
