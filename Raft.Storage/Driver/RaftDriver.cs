@@ -297,6 +297,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     public void DeliverNow()
     {
         _links.Flush();
+        Steps.OnSent();
         _owner.OnFlushed();
     }
 

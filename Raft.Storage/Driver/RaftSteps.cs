@@ -21,7 +21,10 @@ internal interface IStepHost
     /// <summary>Called after each input, under the lock.</summary>
     void OnStepCompleted(RaftServer server);
 
-    /// <summary>Called after the lock is released, to send what the step has queued.</summary>
+    /// <summary>
+    /// Called after the lock is released, to send what the step has queued, and then to call
+    /// <see cref="RaftSteps.OnSent"/>.
+    /// </summary>
     void Deliver();
 
     /// <summary>Called when an input has thrown, which leaves the server in an unknown state.</summary>
@@ -40,6 +43,7 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     private long _reportedApplied;
     private long _syncStartedThrough;
     private bool _isClockAsleep;
+    private volatile bool _isSyncDue;
 
     /// <summary>Null before <see cref="Start"/>, and after <see cref="Stop"/> or a failure.</summary>
     public RaftServer? Server { get; private set; }
@@ -176,10 +180,30 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
 
         // A leader syncs entries when it sends them, not when it appends them, so that one sync covers a whole batch.
         // Its SyncTarget is the last index that it has sent.
-        if (server.Role != RaftRole.Leader || server.SyncTarget > _syncStartedThrough)
-        {
+        if (server.Role != RaftRole.Leader)
             Log!.StartSync();
-            _syncStartedThrough = Log.Last.Index;
+        else if (server.SyncTarget > _syncStartedThrough)
+            _isSyncDue = true;
+        else
+            return;
+
+        _syncStartedThrough = Log!.Last.Index;
+    }
+
+    /// <summary>
+    /// Starts a leader's sync once the entries have left. The followers have the longer way to go, and the log's thread
+    /// could take the processor from the thread that sends to them. Outside the lock.
+    /// </summary>
+    public void OnSent()
+    {
+        if (!_isSyncDue)
+            return;
+
+        using (Lock())
+        {
+            _isSyncDue = false;
+            if (Server is not null)
+                Log!.StartSync();
         }
     }
 

@@ -31,6 +31,32 @@ internal sealed class RaftStepsTests
         Assert.That(taken, Is.EqualTo(1));
     }
 
+    [Test]
+    public void A_follower_syncs_at_once_and_a_leader_once_its_entries_have_left([Values] bool isLeader)
+    {
+        using ReplicaFiles files = new("/data", "log", "snapshot", new FaultyDisk());
+        files.SaveIdentity("cluster", 1, isFounding: false);
+        RaftLog log = files.OpenLog(static options => options with { HasThread = false }, NullLogger.Instance);
+        LoneServer lone = new(term: 1, votedFor: 0);
+        if (isLeader)
+            lone.BecomeLeader();
+
+        RaftSteps steps = new(new Host(), TimeProvider.System);
+        using (steps.Lock())
+            steps.Start(log, () => lone.Server);
+
+        steps.Step(server =>
+        {
+            log.Append(LoneServer.Entry(term: 1, index: 1));
+            if (isLeader)
+                server.Receive(2, new AppendReply(server.Term, true, lone.Last.Index, default, 0, 2));
+        });
+        bool startsAtOnce = log.Syncer.TakeRequest();
+        steps.OnSent();
+
+        Assert.That((startsAtOnce, log.Syncer.TakeRequest()), Is.EqualTo((!isLeader, isLeader)));
+    }
+
     private sealed class Host : IStepHost
     {
         public Exception? Failure { get; private set; }
