@@ -20,6 +20,9 @@ internal static partial class LuaLibrary
     /// <summary>LoadLibrary appends ".dll" to a name without an extension.</summary>
     private const string WindowsFileName = LuaApi.Library + ".dll";
 
+    private static readonly Lock Gate = new();
+    private static nint _loaded;
+
     /// <summary>Call before the first script runs. Does nothing if the library is not embedded.</summary>
     public static void UseEmbedded()
     {
@@ -33,8 +36,17 @@ internal static partial class LuaLibrary
 
     private static nint Load(Assembly program)
     {
-        using Stream library = program.GetManifestResourceStream(ResourceName)!;
-        return OperatingSystem.IsLinux() ? LoadFromMemory(library) : LoadFromFile(library);
+        // The runtime asks again for each function that it binds.
+        lock (Gate)
+        {
+            if (_loaded == 0)
+            {
+                using Stream library = program.GetManifestResourceStream(ResourceName)!;
+                _loaded = OperatingSystem.IsLinux() ? LoadFromMemory(library) : LoadFromFile(library);
+            }
+
+            return _loaded;
+        }
     }
 
     /// <summary>

@@ -67,6 +67,7 @@ internal sealed class NodeProcess(
             await node.StartAsync().ConfigureAwait(false);
             WritePidFile(logger); // only once the directory is locked
             sink.DetachFromLauncher();
+            ScriptWarmUp.Begin(logger);
             using IdleCompaction compaction = new(new RuntimeHeap(), () => options.Raft.ElectionTimeout / 4);
             compaction.Start();
             // Full collections run in the background, unless memory is short.
