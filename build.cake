@@ -76,12 +76,14 @@ void BenchmarkTask(string name, string command, string[] options, string descrip
 
 BenchmarkTask("Allocations", "allocations", ["record"],
     "Runs the microbenchmarks briefly, and fails if one crashes or allocates more than benchmarks/allocations.json; --record rewrites that file.");
-BenchmarkTask("ClusterBenchmark", "cluster", ["rounds", "quick", "wide", "tls", "open-loop", "baseline", "etcd", "recorded", "only", "output", "draw"],
-    "Measures three nodes against one fsyncing redis-server; --rounds=N, --quick, --wide, --tls, --open-loop, --baseline=SERVER, --etcd=PROGRAM, --recorded=FILE, --output=FILE; --draw=FILE draws the chart of earlier figures.");
+BenchmarkTask("ClusterBenchmark", "cluster", ["rounds", "quick", "wide", "tls", "replicated", "open-loop", "baseline", "etcd", "recorded", "only", "output", "draw"],
+    "Measures three nodes against one fsyncing redis-server; --rounds=N, --quick, --wide, --tls, --replicated, --open-loop, --baseline=SERVER, --etcd=PROGRAM, --recorded=FILE, --output=FILE; --draw=FILE draws the chart of earlier figures.");
 BenchmarkTask("RoundTrips", "round-trips", ["link", "nodes", "only", "quick", "etcd", "server"],
     "Measures latency in round trips between nodes, beside etcd if it is installed; --link=MILLISECONDS, --nodes=5, --only=NAME, --quick, --etcd=PROGRAM, --server=SERVER.");
 BenchmarkTask("Workloads", "workloads", ["rounds", "only", "quick", "baseline", "server"],
     "Measures the leader's processor time for scripts and common commands against redis-server; --rounds=N, --only=NAME, --quick, --baseline=SERVER, --server=SERVER.");
+BenchmarkTask("WarmUp", "warm-up", ["rounds", "only", "quick", "server"],
+    "Measures the latency of one client's scripts in a node's first seconds, and later; --rounds=N, --only=NAME, --quick, --server=SERVER.");
 BenchmarkTask("TokenBenchmark", "tokens", ["rounds", "quick", "only"],
     "Measures how much longer writes take with a token (RAFT.ONCE); --rounds=N, --quick, --only=NAME.");
 BenchmarkTask("SubscriptionBenchmark", "subscriptions", ["rounds"],

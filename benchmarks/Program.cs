@@ -23,6 +23,7 @@ using Benchmarks.Workloads;
 // "large-data" and "large-cluster" measure gigabytes of data in one node and in three, and "eviction" hit rates.
 // "bystander" measures how long small requests wait while another client does something large.
 // "round-trips" measures latency over delayed links, and "workloads" the processor time of applications' requests.
+// "warm-up" compares the latency of scripts at a new node with their later latency.
 // "allocations" runs the BenchmarkDotNet classes briefly, and compares their allocations with the recorded ones.
 // "bare-loop" and "embedded-node" are child processes of "cluster" and "embedded". Anything else goes to
 // BenchmarkDotNet (--filter '*Name*', --list flat).
@@ -66,6 +67,8 @@ try
         return SubscriptionBenchmark.Run(rounds);
     if (args is ["tokens", .. string[] writes])
         return TokenBenchmark.Run(writes);
+    if (args is ["warm-up", .. string[] nodes])
+        return WarmUpBenchmark.Run(nodes);
     if (args is ["workloads", .. string[] loads])
         return WorkloadBenchmark.Run(loads);
 }

@@ -44,6 +44,18 @@ internal static class ClusterFigures
             cpu.Append(CultureInfo.InvariantCulture, $"| {label} | {redis:F1} | {leader:F1} | {leader / redis:F2} |\n");
         }
 
+        if (Replicated(root) is { Length: > 0 } replicated)
+        {
+            text.Append("\n| load | Redis with two replicas, requests/s | three nodes, requests/s | ratio |\n");
+            text.Append("|---|---|---|---|\n");
+            foreach (JsonElement load in replicated)
+            {
+                text.Append(CultureInfo.InvariantCulture, $"| {LoadLabel.Of(load.GetProperty("name").GetString()!)} | "
+                    + $"{Rate(load, "redis"):N0} | {Rate(load, "cluster"):N0} | "
+                    + $"{load.GetProperty("ratio").GetDouble():F2} |\n");
+            }
+        }
+
         text.Append(cpu);
         text.Append("\n| load at a fixed rate | server | requests/s | p50, ms | p99, ms | p99.9, ms |\n");
         text.Append("|---|---|---|---|---|---|\n");
@@ -63,11 +75,17 @@ internal static class ClusterFigures
     public static IEnumerable<string> OnTheChart(string json)
     {
         using JsonDocument report = JsonDocument.Parse(json);
-        return [.. report.RootElement.GetProperty("loads").EnumerateArray()
+        return [.. report.RootElement.GetProperty("loads").EnumerateArray().Concat(Replicated(report.RootElement))
             .Where(load => load.GetProperty("goal").ValueKind == JsonValueKind.Number).SelectMany(load => (string[])[
             LoadLabel.Of(load.GetProperty("name").GetString()!),
             string.Create(CultureInfo.InvariantCulture, $"{load.GetProperty("ratio").GetDouble():F2}")])];
     }
+
+    private static JsonElement[] Replicated(JsonElement root) =>
+        root.TryGetProperty("replicated", out JsonElement loads) ? [.. loads.EnumerateArray()] : [];
+
+    private static double Rate(JsonElement load, string target) =>
+        Medians.Of(load.GetProperty(target).EnumerateArray().Select(round => round.GetDouble()));
 
     private static double Median(JsonElement load, string target, string figure = "PerSecond") =>
         Medians.Of(load.GetProperty(target).EnumerateArray().Select(round => round.GetProperty(figure).GetDouble()));

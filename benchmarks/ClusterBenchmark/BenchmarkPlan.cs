@@ -20,6 +20,9 @@ internal sealed record BenchmarkPlan
     /// <summary>Also measures latency at a fixed request rate (<see cref="LatencyBenchmark"/>).</summary>
     public bool HasOpenLoop { get; private init; }
 
+    /// <summary>Also compares with Redis and its replicas (<see cref="ReplicatedBenchmark"/>).</summary>
+    public bool HasReplicated { get; private init; }
+
     /// <summary>Uses TLS for clients and nodes, and for redis-server.</summary>
     public bool WithTls { get; private init; }
 
@@ -57,14 +60,20 @@ internal sealed record BenchmarkPlan
     private int? RoundsGiven { get; init; }
 
     /// <summary>The selected loads.</summary>
-    public IEnumerable<Load> Loads =>
-        (IsWide ? Load.Wide : Load.Goals).Where(l => l.Name.Contains(Only, StringComparison.OrdinalIgnoreCase));
+    public IEnumerable<Load> Loads => Select(IsWide ? Load.Wide : Load.Goals);
+
+    /// <summary>The loads that <see cref="Only"/> selects.</summary>
+    public IEnumerable<Load> Select(IEnumerable<Load> loads) =>
+        loads.Where(load => load.Name.Contains(Only, StringComparison.OrdinalIgnoreCase));
 
     /// <exception cref="ArgumentException">An argument is unknown or lacks its value.</exception>
     public static BenchmarkPlan Parse(IReadOnlyList<string> arguments)
     {
         (BenchmarkPlan plan, IReadOnlyList<string> others) = PlanArguments.Read("ClusterBenchmark", new BenchmarkPlan(),
             arguments, With);
+        if (plan.HasReplicated && (plan.WithTls || plan.Address is not null))
+            throw new ArgumentException("--replicated works neither with --tls nor with --address");
+
         return plan with { NodeOptions = others };
     }
 
@@ -88,6 +97,7 @@ internal sealed record BenchmarkPlan
         "--wide" => plan with { IsWide = true },
         "--tls" => plan with { WithTls = true, HasLimit = false },
         "--open-loop" => plan with { HasOpenLoop = true },
+        "--replicated" => plan with { HasReplicated = true },
         "--rounds" when int.Parse(value(), CultureInfo.InvariantCulture) is > 0 and int rounds =>
             plan with { RoundsGiven = rounds },
         "--nodes" => plan with { Nodes = int.Parse(value(), CultureInfo.InvariantCulture) },

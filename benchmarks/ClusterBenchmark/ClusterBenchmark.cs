@@ -24,8 +24,10 @@ internal static class ClusterBenchmark
             using Targets targets = Targets.Start(plan, directory);
             List<Measurement> measurements = Measure(plan, targets, plan.Loads);
             Report.Print(measurements, Console.Out);
+            List<ReplicatedFigures> replicated =
+                plan.HasReplicated ? ReplicatedBenchmark.Run(plan, targets, directory) : [];
             List<OpenLoopFigures> openLoop = plan.HasOpenLoop ? LatencyBenchmark.Run(plan, targets, measurements) : [];
-            Report.Write(plan, measurements, openLoop);
+            Report.Write(plan, measurements, replicated, openLoop);
             Console.WriteLine($"\nWritten to {plan.Output}");
             return plan.Recorded is { } recorded
                 && IsCollapse(RecordedRatios.Read(recorded), plan, targets, measurements) ? 2 : 0;

@@ -17,7 +17,7 @@ internal static class LatencyBenchmark
     public static List<OpenLoopFigures> Run(BenchmarkPlan plan, Targets targets, List<Measurement> measurements)
     {
         Console.WriteLine("\nAt a fixed rate: p50, p99 and p99.9 in ms, medians of the rounds");
-        int[] compared = [.. targets.Started.Where(target => target != Targets.Etcd)];
+        int[] compared = [.. targets.Started.Where(target => target is not (Targets.Etcd or Targets.BareLoop))];
         List<OpenLoopFigures> all = [];
         foreach (Measurement m in measurements.Where(
             m => m.Load is { Command: "SET" or "GET", Clients: 50, Pipeline: 1, ValueBytes: 64 }))
@@ -29,7 +29,6 @@ internal static class LatencyBenchmark
         if (plan.Address is not null)
             return all;
 
-        compared = [.. compared.Where(target => target != Targets.BareLoop)]; // it takes no snapshots
         foreach (int target in compared)
         {
             new Dataset(SnapshotKeys, valueLength: 64).Fill(targets.AddressOf(target).Port);

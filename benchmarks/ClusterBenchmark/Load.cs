@@ -45,6 +45,18 @@ internal sealed record Load(string Command, int Clients, int Pipeline, int Reque
                Keys = size > 1024 ? 1000 : 100_000 },
     ];
 
+    /// <summary>
+    /// The loads of <see cref="ReplicatedBenchmark"/>, which run for a fixed time. Their goals are multiples of Redis's
+    /// throughput.
+    /// </summary>
+    public static IReadOnlyList<Load> Replicated { get; } =
+    [
+        new("SET", 1, 1, 0, 1.5),
+        new("SET", 50, 1, 0, 2),
+        new("SET", 500, 1, 0, 2),
+        new("SET", 50, 1, 0, 4) { ValueBytes = 4096 },
+    ];
+
     public string Name => $"{Command} c={Clients} P={Pipeline}" + (ValueBytes == 64 ? "" : $" {Size(ValueBytes)}");
 
     /// <summary>Formats a size, such as 3 B or 16 KiB.</summary>

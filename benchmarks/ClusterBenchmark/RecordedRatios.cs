@@ -10,23 +10,28 @@ internal sealed class RecordedRatios
     private const double Collapse = 0.6;
 
     private readonly IReadOnlyList<RecordedRatio> _ratios;
+    private readonly IReadOnlyList<RecordedRatio> _replicated;
 
-    private RecordedRatios(IReadOnlyList<RecordedRatio> ratios) => _ratios = ratios;
+    private RecordedRatios(JsonElement report)
+    {
+        _ratios = RatiosIn(report.GetProperty("loads"));
+        _replicated = report.TryGetProperty("replicated", out JsonElement loads) ? RatiosIn(loads) : [];
+    }
 
     /// <summary>Reads what <see cref="Report.Write"/> wrote.</summary>
     public static RecordedRatios Read(string path)
     {
         using JsonDocument report = JsonDocument.Parse(File.ReadAllText(path));
-        return new RecordedRatios(
-            [.. report.RootElement.GetProperty("loads").EnumerateArray().Select(load => new RecordedRatio(
-            load.GetProperty("name").GetString()!,
-            load.GetProperty("ratio").GetDouble(),
-            load.GetProperty("goal") is { ValueKind: JsonValueKind.Number } goal ? goal.GetDouble() : null))]);
+        return new RecordedRatios(report.RootElement);
     }
 
-    public string Chart() => RatioChart.Draw(_ratios);
+    public string Chart() => RatioChart.Draw([.. _ratios.Where(r => r.Goal is not null)], _replicated);
 
     /// <summary>Whether a load reached less than 60 % of what is recorded for it.</summary>
     public bool IsFarBelow(Measurement m) =>
         _ratios.FirstOrDefault(r => r.Load == m.Load.Name) is { } recorded && m.Ratio < recorded.Ratio * Collapse;
+
+    private static RecordedRatio[] RatiosIn(JsonElement loads) => [.. loads.EnumerateArray().Select(load =>
+        new RecordedRatio(load.GetProperty("name").GetString()!, load.GetProperty("ratio").GetDouble(),
+            load.GetProperty("goal") is { ValueKind: JsonValueKind.Number } goal ? goal.GetDouble() : null))];
 }

@@ -29,12 +29,12 @@ internal static class Report
     private static double? LimitOf(Measurement m) => m.ShareOfLimit is null ? null : m.PerSecond(Targets.BareLoop);
 
     public static void Write(BenchmarkPlan plan, IReadOnlyList<Measurement> measurements,
-        IReadOnlyList<OpenLoopFigures> openLoop)
+        IReadOnlyList<ReplicatedFigures> replicated, IReadOnlyList<OpenLoopFigures> openLoop)
     {
         string path = Path.GetFullPath(plan.Output);
         Directory.CreateDirectory(Path.GetDirectoryName(path)!);
-        File.WriteAllText(path, Text(plan, measurements, openLoop) + "\n");
-        if (measurements.Any(m => m.Load.Goal is not null))
+        File.WriteAllText(path, Text(plan, measurements, replicated, openLoop) + "\n");
+        if (replicated.Count > 0 || measurements.Any(m => m.Load.Goal is not null))
             Draw(path);
     }
 
@@ -43,8 +43,8 @@ internal static class Report
         File.WriteAllText(Path.ChangeExtension(path, ".svg"), RecordedRatios.Read(path).Chart());
 
     private static string Text(BenchmarkPlan plan, IReadOnlyList<Measurement> measurements,
-        IReadOnlyList<OpenLoopFigures> openLoop) => JsonSerializer.Serialize(
-        new
+        IReadOnlyList<ReplicatedFigures> replicated, IReadOnlyList<OpenLoopFigures> openLoop) =>
+        JsonSerializer.Serialize(new
         {
             circumstances = BenchmarkEnvironment.Now(),
             redis = Yardstick.Version(),
@@ -63,6 +63,14 @@ internal static class Report
                 shareOfLimit = m.ShareOfLimit is { } share ? Math.Round(share, 3) : (double?)null,
                 goal = m.Load.Goal,
                 pass = m.ReachesGoal,
+            }),
+            replicated = replicated.Select(row => new
+            {
+                name = row.Name,
+                redis = row.Redis,
+                cluster = row.Cluster,
+                ratio = row.Ratio,
+                goal = row.Goal,
             }),
             openLoop,
         },

@@ -34,22 +34,45 @@ internal sealed class PipelinedLoad : IDisposable
             [.. Enumerable.Range(0, count).Chunk(_pipeline).Select(numbers => Encode(numbers.Select(request)))];
         long started = Stopwatch.GetTimestamp();
         for (int i = 0; i < batches.Length; i++)
-        {
-            int client = i % _clients.Length;
-            Await(client);
-            _clients[client].Send(batches[i]);
-            _awaited[client] = lines * Math.Min(_pipeline, count - i * _pipeline);
-        }
+            Send(i % _clients.Length, batches[i], lines * Math.Min(_pipeline, count - i * _pipeline));
 
-        for (int client = 0; client < _clients.Length; client++)
-            Await(client);
-        return count / Stopwatch.GetElapsedTime(started).TotalSeconds;
+        return count / Finish(started);
+    }
+
+    /// <summary>Sends batches round-robin for a time, and returns the batches per second.</summary>
+    /// <param name="duration">How long to send.</param>
+    /// <param name="lines">Lines of the replies to a batch.</param>
+    /// <param name="next">Returns the bytes of the next batch, and may reuse them for the one after.</param>
+    /// <exception cref="IOException">A request was refused.</exception>
+    public double RunFor(TimeSpan duration, int lines, Func<byte[]> next)
+    {
+        long started = Stopwatch.GetTimestamp();
+        int sent = 0;
+        for (; Stopwatch.GetElapsedTime(started) < duration; sent++)
+            Send(sent % _clients.Length, next(), lines);
+
+        return sent / Finish(started);
     }
 
     public void Dispose()
     {
         foreach (Socket client in _clients)
             client.Dispose();
+    }
+
+    private void Send(int client, byte[] batch, int lines)
+    {
+        Await(client);
+        _clients[client].Send(batch);
+        _awaited[client] = lines;
+    }
+
+    /// <summary>Waits for the last replies, and returns the seconds since <paramref name="started"/>.</summary>
+    private double Finish(long started)
+    {
+        for (int client = 0; client < _clients.Length; client++)
+            Await(client);
+        return Stopwatch.GetElapsedTime(started).TotalSeconds;
     }
 
     private void Await(int client)

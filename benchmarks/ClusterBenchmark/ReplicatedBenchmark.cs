@@ -1,0 +1,66 @@
+using System.Globalization;
+using Benchmarks.Measuring;
+using Redis.Server.Frontend.Peers;
+using Redis.Server.Protocol;
+using Redis.Server.Tools;
+
+namespace Benchmarks.ClusterBenchmark;
+
+/// <summary>
+/// Compares durable writes with the nearest that Redis offers: <see cref="ReplicatedRedis"/>, with WAIT 1 after each
+/// SET. redis-benchmark cannot send two commands, so both sides get their load from <see cref="PipelinedLoad"/>.
+/// </summary>
+internal static class ReplicatedBenchmark
+{
+    private static readonly TimeSpan Duration = TimeSpan.FromSeconds(2);
+    private static readonly byte[] Wait = RespClient.Request("WAIT", "1", "0");
+
+    public static List<ReplicatedFigures> Run(BenchmarkPlan plan, Targets targets, string directory)
+    {
+        Load[] loads = [.. plan.Select(Load.Replicated)];
+        if (loads.Length == 0)
+            return [];
+
+        Console.WriteLine("\nBeside a primary with two replicas and WAIT 1: requests a second, medians of the rounds");
+        using ReplicatedRedis redis = ReplicatedRedis.Start(directory);
+        List<ReplicatedFigures> all = [];
+        foreach (Load load in loads)
+        {
+            // The first round warms up.
+            (double Redis, double Cluster)[] rounds = [.. Enumerable.Range(0, 1 + plan.Rounds).Select(_ =>
+                (Measure(load, redis.Port, Wait), Measure(load, targets.AddressOf(Targets.Cluster).Port, [])))];
+            ReplicatedFigures figures = new(load.Name, [.. rounds.Skip(1).Select(round => round.Redis)],
+                [.. rounds.Skip(1).Select(round => round.Cluster)], load.Goal);
+            Console.WriteLine(string.Create(CultureInfo.InvariantCulture,
+                $"  {load.Name,-20} {Medians.Of(figures.Redis),12:N0} {Medians.Of(figures.Cluster),12:N0} "
+                + $"{figures.Ratio,7:F2}   goal {load.Goal:F1} {(figures.Ratio >= load.Goal ? "pass" : "short")}"));
+            all.Add(figures);
+        }
+
+        // The large values would slow the snapshots of later measurements.
+        using RespClient leader =
+            RespDialer.Open(LocalClusterPlan.Host, targets.AddressOf(Targets.Cluster).Port, TimeSpan.FromSeconds(30));
+        return leader.Call("FLUSHALL") is { IsError: true } refusal
+            ? throw new IOException($"FLUSHALL was answered '{refusal.Text}'") : all;
+    }
+
+    /// <summary>Returns the SETs per second. Each is followed by <paramref name="suffix"/>.</summary>
+    private static double Measure(Load load, int port, byte[] suffix)
+    {
+        byte[] request = [.. RespClient.Request("SET", $"key:{0:D12}", new string('x', load.ValueBytes)), .. suffix];
+        int digits = request.AsSpan().IndexOf("key:"u8) + "key:".Length;
+        using PipelinedLoad clients = new(port, load.Clients, pipeline: 1);
+        return Math.Round(clients.RunFor(Duration, lines: suffix.Length > 0 ? 2 : 1, () =>
+        {
+            _ = Random.Shared.Next(load.Keys)
+                .TryFormat(request.AsSpan(digits), out _, "D12", CultureInfo.InvariantCulture);
+            return request;
+        }));
+    }
+}
+
+/// <summary>The requests per second of each round, and the goal for the ratio of their medians.</summary>
+internal sealed record ReplicatedFigures(string Name, double[] Redis, double[] Cluster, double? Goal)
+{
+    public double Ratio => Math.Round(Medians.Of(Cluster) / Medians.Of(Redis), 3);
+}
