@@ -30,14 +30,32 @@ internal static class EvictionPayload
     public static void Apply(ReadOnlySpan<byte> payload, CommandContext context)
     {
         bool needsExpiry = context.Options.Eviction == EvictionScope.Volatile;
-        for (ReadOnlySpan<byte> left = payload[1..]; !left.IsEmpty && context.Budget.MeasureBytesToEvict() > 0;)
+        ByteReader reader = new(payload, 1);
+        for (int prefetched = 0; !reader.IsAtEnd && context.Budget.MeasureBytesToEvict() > 0; prefetched--)
         {
-            ByteReader reader = new(left, 0);
+            if (Prefetch.IsSupported && prefetched == 0)
+                prefetched = PrefetchNext(reader, context.Databases);
             int database = reader.Int();
             ReadOnlySpan<byte> key = reader.Take(reader.Int());
-            left = left[((2 * sizeof(int)) + key.Length)..];
             if (context.State.Slots?.IsSettled(key) != false && context.Databases[database].Evict(key, needsExpiry))
                 ReservedKeys.Of(context)?.OnDeleted(database, key);
         }
+    }
+
+    /// <summary>
+    /// Victims are cold, so their removal is mostly cache misses. This overlaps those of the next few keys of one
+    /// database, and returns their number.
+    /// </summary>
+    private static int PrefetchNext(ByteReader reader, Databases databases)
+    {
+        Span<uint> hashes = stackalloc uint[Prefetch.MaxKeys];
+        int database = reader.Int(), count = 0;
+        do
+        {
+            hashes[count++] = KeyTable.HashOf(reader.Take(reader.Int()));
+        }
+        while (count < hashes.Length && !reader.IsAtEnd && reader.Int() == database);
+        databases.Find(database)?.PrefetchRemovals(hashes[..count]);
+        return count;
     }
 }

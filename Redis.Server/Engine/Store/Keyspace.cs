@@ -97,6 +97,19 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// </summary>
     public void PrefetchKeys(ReadOnlySpan<uint> hashes) => _keys.PrefetchValues(hashes);
 
+    /// <summary>Like <see cref="PrefetchKeys"/>, for keys that are about to be removed.</summary>
+    public void PrefetchRemovals(ReadOnlySpan<uint> hashes)
+    {
+        _keys.PrefetchLast(hashes.Length);
+        _keys.PrefetchValues(hashes);
+    }
+
+    /// <summary>Prefetches the usage and expiry slot of the key at an index.</summary>
+    public void PrefetchEntryAt(int index) => _keys.PrefetchEntry(index);
+
+    /// <summary>Prefetches the name and value of the key at an index.</summary>
+    public void PrefetchValueAt(int index) => _keys.PrefetchValue(index);
+
     /// <summary>Returns the key's value for reading; none if the key is absent or expired.</summary>
     public RedisValue Find(ReadOnlySpan<byte> key)
     {

@@ -17,6 +17,7 @@ internal sealed class VictimSampler(Databases databases, Func<ReadOnlySpan<byte>
 
     private const int MinSamples = 64;
     private const int TieBits = 20;
+    private const int PrefetchDistance = 16;
 
     private readonly DeterministicRandom _random = DeterministicRandom.From(databases.Now);
     private readonly List<Victim> _victims = [];
@@ -62,9 +63,13 @@ internal sealed class VictimSampler(Databases databases, Func<ReadOnlySpan<byte>
             _samples[i] = new Victim(keyspace, scope == EvictionScope.Volatile ? keyspace.ExpiringAt(index) : index);
         }
 
-        // A loop of its own lets the processor overlap the cache misses.
         for (int i = 0; i < count; i++)
+        {
+            if (Prefetch.IsSupported && i + PrefetchDistance < count)
+                _samples[i + PrefetchDistance].PrefetchEntry();
             _worths[i] = (WorthOf(_samples[i], order) << TieBits) + _random.Next(1 << TieBits);
+        }
+
         _worths.AsSpan(0, count).Sort(_samples.AsSpan(0, count));
     }
 
@@ -74,6 +79,13 @@ internal sealed class VictimSampler(Databases databases, Func<ReadOnlySpan<byte>
         long freed = 0, nameBytes = 0;
         for (int i = 0; i < samples && _victims.Count < most && freed < bytes && nameBytes < MaxNameBytes; i++)
         {
+            // The address of a name is in the key's entry, so that is fetched earlier.
+            if (Prefetch.IsSupported && i + PrefetchDistance < samples)
+            {
+                _samples[i + PrefetchDistance].PrefetchEntry();
+                _samples[i + (PrefetchDistance / 2)].PrefetchValue();
+            }
+
             (Keyspace keyspace, int index) = _samples[i];
             ReadOnlySpan<byte> key = keyspace.KeyAt(index);
             if (!mayEvict(key))
@@ -96,4 +108,9 @@ internal sealed class VictimSampler(Databases databases, Func<ReadOnlySpan<byte>
 }
 
 /// <summary>A key, by its index in its database.</summary>
-internal readonly record struct Victim(Keyspace Keyspace, int Index);
+internal readonly record struct Victim(Keyspace Keyspace, int Index)
+{
+    public void PrefetchEntry() => Keyspace.PrefetchEntryAt(Index);
+
+    public void PrefetchValue() => Keyspace.PrefetchValueAt(Index);
+}

@@ -94,6 +94,16 @@ internal abstract class HashTable<TItem>
         }
     }
 
+    /// <summary>Prefetches the entry at an index.</summary>
+    public void PrefetchEntry(int index) => Prefetch.Struct(ref At(index));
+
+    /// <summary>Prefetches the buckets of the last entries, which this many removals will move.</summary>
+    public void PrefetchLast(int count)
+    {
+        for (int index = Math.Max(0, Count - count); index < Count; index++)
+            Prefetch.Struct(ref Bucket(At(index).Hash));
+    }
+
     /// <summary>Removes the entry at <paramref name="index"/> and moves the last entry into its place.</summary>
     public virtual void RemoveAt(int index)
     {

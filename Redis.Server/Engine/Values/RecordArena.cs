@@ -351,6 +351,8 @@ internal sealed class RecordArena
         _freeLists[units] = MemoryMarshal.Read<uint>(block.AsSpan(offset + RecordHeader.Size));
         if (_freeLists[units] == NullAddress)
             _hasFree[units / 64] &= ~(1UL << (units & 63));
+        else if (Prefetch.IsSupported)
+            PrefetchAt(_freeLists[units]); // free ranges lie anywhere, and the next record of this size goes there
         _freeUnits -= units;
     }
 }
