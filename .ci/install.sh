@@ -37,6 +37,7 @@ from_conda() { # folder package...
 retry timeout 300 npm install --no-audit --no-fund --prefix "$tools/node" ioredis redis bull bullmq bee-queue kue \
     socket.io socket.io-client @socket.io/redis-adapter @socket.io/redis-streams-adapter &
 # Debian 12 lacks these.
+[ -x "${REDIS6_SERVER:-}" ] || retry from_conda redis6 redis-server=6.2
 [ -x "${REDIS8_SERVER:-}" ] || retry from_conda redis8 redis-server=8.8
 command -v valkey-server >/dev/null || retry from_conda valkey valkey-server
 command -v helm >/dev/null || retry from_conda helm kubernetes-helm

@@ -162,6 +162,15 @@ internal sealed class ContainerTests
             + Path.GetRelativePath(_root, options.Directory), Is.EqualTo(values));
     }
 
+    [Test]
+    public async Task InPlaceOfRedis_ADirectoryForTheFile_IsReportedAndLeftOut()
+    {
+        Fake("redis-raft-server", "echo \"$@\"");
+        string file = Directory.CreateDirectory(Path.Combine(_root, "redis.conf")).FullName;
+        Assert.That(await StandaloneAsync($"redis-server {file} --hz 1", ("RAFT_STANDALONE", "yes")),
+            Is.EqualTo(["--hz 1", $"{file} is a directory, so the server starts without a configuration file."]));
+    }
+
     /// <summary>A node's address and files show that such a variable was meant for it, as 0.4.0 allowed.</summary>
     [Test]
     public async Task InPlaceOfRedis_TheVariablesOfAnApplication_AreIgnored([Values] bool areMeant)

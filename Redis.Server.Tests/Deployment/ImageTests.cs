@@ -27,6 +27,10 @@ internal sealed class ImageTests
     /// <summary>The options that keep the server on a port of its own.</summary>
     private string Listen => $"--port {_port} --bind 127.0.0.1";
 
+    /// <summary>The engine cannot make the root read-only, so this covers what the server's user can write.</summary>
+    private string ReadOnly => string.Join(' ', ((string[])["usr", "var", "tmp", "backup", "run/lock", "run/valkey"])
+        .Select(directory => $"--volume {_root}/{directory}:/{directory}:ro"));
+
     [OneTimeSetUp]
     public async Task CreateContainerAsync()
     {
@@ -73,13 +77,13 @@ internal sealed class ImageTests
     /// <param name="command">What follows the entry point.</param>
     /// <param name="user">The user that the server must have.</param>
     [TestCase("", 0, "redis-server --appendonly yes --save 60 1", 999)]
-    [TestCase("", 1000, "/usr/local/bin/valkey-server --loglevel warning", 999)]
-    [TestCase("--user redis", 999, "", 999)]
+    [TestCase("", 1000, "/usr/local/bin/valkey-server --loglevel warning", 999, Category = "Nightly")]
+    [TestCase("--user redis", 999, "", 999, Category = "Nightly")]
     [TestCase("--user valkey:valkey --cap-drop ALL", 999, "valkey-server", 999)]
-    [TestCase("--user 1234:1234", 1234, "redis-server", 1234)]
+    [TestCase("--user 1234:1234", 1234, "redis-server", 1234, Category = "Nightly")]
     [TestCase("--cap-drop ALL", 0, "redis-server", 0)]
-    [TestCase("--cap-drop CAP_CHOWN,CAP_SETPCAP", 999, "valkey-server", 999)]
-    [TestCase("--env SKIP_DROP_PRIVS=1", 0, "redis-server", 0)]
+    [TestCase("--cap-drop CAP_CHOWN,CAP_SETPCAP", 999, "valkey-server", 999, Category = "Nightly")]
+    [TestCase("--env SKIP_DROP_PRIVS=1", 0, "redis-server", 0, Category = "Nightly")]
     public async Task ItServes_AsTheRightUser_WithPrivateFiles(string options, int owner, string command, int user)
     {
         await OutputAsync(new ProcessStartInfo("chown", [$"{owner}", _volume]));
@@ -96,25 +100,112 @@ internal sealed class ImageTests
             [_volume, "-type", "f", "(", "-perm", "/077", "-o", "!", "-uid", $"{user}", ")"])), Is.Empty);
     }
 
-    /// <summary>The engine cannot make the root read-only, so this checks that nothing there is written.</summary>
-    [Test]
-    public async Task ItTakesOverAVolumeOfRedis_AndWritesNowhereElse()
+    [TestCase(RealRedis.Redis6, "yes")]
+    [TestCase(RealRedis.Redis8, "yes")]
+    [TestCase(RealRedis.RedisServer, "yes", Category = "Nightly")]
+    [TestCase(RealRedis.Valkey, "yes", Category = "Nightly")]
+    [TestCase(RealRedis.Redis6, "no", Category = "Nightly")]
+    [TestCase(RealRedis.RedisServer, "no", Category = "Nightly")]
+    [TestCase(RealRedis.Redis8, "no", Category = "Nightly")]
+    [TestCase(RealRedis.Valkey, "no", Category = "Nightly")]
+    public async Task ItTakesOverAVolume(string program, string appendOnly)
     {
-        using (RealRedis redis = await RealRedis.StartAsync("--appendonly", "yes", "--appendfsync", "always"))
+        using RealRedis redis = await RealRedis.StartAsync(
+            program, ClientProfile.Plain, "--appendonly", appendOnly, "--appendfsync", "always");
+        await redis.RunAsync(WritesOf(1));
+        await redis.RunAsync(appendOnly == "yes" ? ["BGREWRITEAOF"] : [.. WritesOf(2), "SAVE"]);
+        await Eventually.TrueAsync("a new base", async () => await redis.InfoAsync("aof_rewrite_in_progress") == "0");
+        await redis.RunAsync(appendOnly == "yes" ? WritesOf(2) : []);
+        await OutputAsync(new ProcessStartInfo("cp", ["-a", $"{redis.Directory}/.", _volume]));
+
+        await StartAsync("", $"entrypoint.sh redis-server --appendonly {appendOnly} {Listen}");
+
+        foreach (string read in (string[])["DBSIZE", "GET count", "LRANGE list 0 -1", "HGETALL hash", "SMEMBERS set",
+            "ZRANGE ranks 0 -1 WITHSCORES", "XRANGE stream - +", "XPENDING stream group2", "PERSIST session2"])
         {
-            await OutputAsync(new ProcessStartInfo("redis-cli", ["-p", $"{redis.Port}", "INCR", "count"]));
-            await OutputAsync(new ProcessStartInfo("cp", ["-a", $"{redis.Directory}/.", _volume]));
+            Assert.That(await AskAsync(read.Split(' ')), Is.EqualTo(
+                await OutputAsync(new ProcessStartInfo("redis-cli", ["-p", $"{redis.Port}", .. read.Split(' ')]))));
         }
 
-        string readOnly = Directory.CreateDirectory(Path.Combine(_volume, "tmp")).FullName;
-        foreach ((string signal, string count) in new[] { ("INT", "2"), ("TERM", "3") })
+        static string[] WritesOf(int n) =>
+        [
+            "INCR count", $"SET session{n} v EX 9000", $"RPUSH list a {n}", $"HSET hash f{n} v", $"SADD set {n}",
+            $"ZADD ranks {n}.5 m{n}", $"XADD stream {n}-1 f v", $"XGROUP CREATE stream group{n} 0",
+            $"XREADGROUP GROUP group{n} worker STREAMS stream >",
+        ];
+    }
+
+    /// <summary>
+    /// The container has no process ids of its own, so tini is told to run as any other process. It gets the signals.
+    /// </summary>
+    [Test]
+    public async Task UnderItsInit_WithReadOnlyDirectories_ItStopsAtASignal()
+    {
+        const string writable = @"find / -regex '/\(dev\|proc\|sys\|data\|srv\)' -prune -o ! -type l -writable -print";
+        Assert.That(await OutputAsync(Run($"--user redis {ReadOnly}", $"{writable} 2>/dev/null; :")), Is.Empty);
+
+        foreach ((string signal, int count) in new[] { ("INT", 1), ("TERM", 2) })
         {
-            await StartAsync($"--volume {readOnly}:/tmp:ro", $"entrypoint.sh redis-server --appendonly yes {Listen}");
-            Assert.That(await AskAsync("EVAL", "return redis.call('INCR', 'count')", "0"), Is.EqualTo(count));
-            await StopAsync(signal);
+            await StartAsync($"--env TINI_SUBREAPER=1 {ReadOnly}", $"entrypoint.sh redis-server {Listen}");
+            Assert.That(await AskAsync("EVAL", "return redis.call('INCR', 'count')", "0"), Is.EqualTo($"{count}"));
+            string server = await File.ReadAllTextAsync($"/proc/{await ProcessIdAsync()}/status");
+            string init = Regex.Match(server, @"PPid:\s+(\d+)").Groups[1].Value;
+            Assert.That(await File.ReadAllTextAsync($"/proc/{init}/status"),
+                Does.Match(@"Name:\s+tini\n").And.Match(@"Uid:\s+999\s"));
+            await StopAsync(signal, init);
+        }
+    }
+
+    /// <summary>The image's programs run as plain processes here, in a namespace of process ids.</summary>
+    [TestCase("ABRT", 134)]
+    [TestCase("TERM", 0, Category = "Nightly")]
+    public async Task AsProcess1_TheEntryPointEndsWithTheServer(string signal, int code)
+    {
+        ProcessStartInfo start = new("unshare", ["--pid", "--kill-child", "entrypoint.sh", .. Listen.Split(' ')])
+        {
+            Environment = { ["RAFT_STANDALONE"] = "yes" },
+            WorkingDirectory = _volume,
+            RedirectStandardInput = true,
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+        };
+        start.Environment["PATH"] = $"{_root}/usr/local/bin:{start.Environment["PATH"]}:{_root}/usr/bin";
+        await StartAsync(start);
+
+        string init = ChildOf($"{_running!.Id}");
+        Assert.That(await File.ReadAllTextAsync($"/proc/{init}/status"),
+            Does.Match(@"Name:\s+tini\n").And.Match(@"NSpid:.*\s1\n"));
+        await StopAsync(signal, signal == "ABRT" ? ChildOf(init) : init, code);
+
+        static string ChildOf(string id) => File.ReadAllText($"/proc/{id}/task/{id}/children").Trim();
+    }
+
+    [Category("Nightly")]
+    [TestCaseSource(typeof(ComposeService), nameof(ComposeService.All))]
+    public async Task ItStarts_WithTheSettingsOfAnApplication(ComposeService service)
+    {
+        // As a new volume, which the engine fills from the image.
+        await OutputAsync(new ProcessStartInfo("sh", ["-c", $"chown 999 . && {service.Mount}"])
+        {
+            WorkingDirectory = _volume,
+        });
+        string engine = service.IsReadOnly ? $"{service.Engine} {ReadOnly}" : service.Engine;
+
+        await StartAsync(engine, $"VALKEY_EXTRA_FLAGS='{service.ExtraFlags} {Listen}' entrypoint.sh {service.Command}");
+
+        await OutputAsync(
+            Run(engine, service.HealthCheck.Replace("-cli", $"-cli -p {_port}", StringComparison.Ordinal)));
+        using TestClient client = await TestClient.ConnectAsync(_port);
+        if (service.Command.Contains(ComposeService.Password, StringComparison.Ordinal)
+            || service.Engine.Contains(ComposeService.Password, StringComparison.Ordinal))
+        {
+            Assert.That(await client.AskAsync("PING"), Does.StartWith("-NOAUTH"));
+            Assert.That(await client.AskAsync("AUTH", ComposeService.Password), Is.EqualTo("+OK"));
         }
 
-        Assert.That(await OutputAsync(new ProcessStartInfo("find", [_root, "-type", "f", "-uid", "999"])), Is.Empty);
+        string[] option = service.Expected.Split(' ', 2);
+        Assert.That(await client.AskAsync("CONFIG", "GET", option[0]), Is.EqualTo($"[${option[0]}, ${option[1]}]"));
+        Assert.That(await client.AskAsync("EVAL", "return redis.call('INCR', 'count')", "0"), Is.EqualTo(":1"));
     }
 
     /// <summary>As NetBox and others start Valkey: through a shell, where root stays root, with a password.</summary>
@@ -183,21 +274,25 @@ internal sealed class ImageTests
         ["run", .. options.Split(' ', StringSplitOptions.RemoveEmptyEntries), "--volume", $"{_volume}:/srv",
             "--workingdir", "/srv", _container!, "--", "sh", "-c", $"umask 022; {script}"]);
 
-    private async Task StartAsync(string options, string command)
+    /// <summary>Restores SIGINT, which the tests ignore if a shell has started them in the background.</summary>
+    private Task StartAsync(string options, string command) =>
+        StartAsync(Run(options, $"exec env --default-signal=INT {command}"));
+
+    private async Task StartAsync(ProcessStartInfo start)
     {
-        // A shell that starts the tests in the background makes them ignore SIGINT.
-        _running = Process.Start(Run(options, $"exec env --default-signal=INT {command}"))!;
+        _running = Process.Start(start)!;
         _ended = InstalledProgram.EndAsync(_running, 2 * Eventually.Limit);
         await Eventually.TrueAsync("the health check to pass", async () => _ended.IsCompleted
             ? throw new InvalidOperationException($"The container has ended: {(await _ended).Output}")
             : Regex.IsMatch(await AskAsync("PING"), "^(PONG|NOAUTH)"));
     }
 
-    private async Task StopAsync(string signal)
+    private async Task StopAsync(string signal, string? process = null, int expected = 0)
     {
-        await OutputAsync(new ProcessStartInfo("sh", ["-c", $"kill -{signal} {await ProcessIdAsync()}"]));
+        process ??= $"{await ProcessIdAsync()}";
+        await OutputAsync(new ProcessStartInfo("sh", ["-c", $"kill -{signal} {process}"]));
         (int code, string output) = await _ended!;
-        Assert.That(code, Is.Zero, output);
+        Assert.That(code, Is.EqualTo(expected), output);
         _running!.Dispose();
         (_running, _ended) = (null, null);
     }

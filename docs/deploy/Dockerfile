@@ -20,7 +20,7 @@ RUN for name in redis redis-raft valkey; do \
         && useradd --system --non-unique --uid 999 --gid 999 --no-create-home $name || exit; \
     done \
     && apt-get update \
-    && apt-get install -y --no-install-recommends libssl3 redis-tools tzdata \
+    && apt-get install -y --no-install-recommends libssl3 redis-tools tini tzdata \
     && rm -rf /var/lib/apt/lists/* \
     && install -d -o redis -g redis /backup \
     && install -d -o redis -g redis -m 1777 /data /run/valkey \

@@ -64,9 +64,15 @@ fix_permissions() {
 }
 
 run_server() {
-    drops_privileges || exec redis-raft-server "$@"
-    [ -n "${SKIP_FIX_PERMS:-}" ] || fix_permissions
     set -- redis-raft-server "$@"
+    # Process 1 ignores the SIGABRT with which .NET ends after a crash, and may then hang instead of being restarted
+    # (https://github.com/dotnet/runtime/issues/118049). So tini takes that place, as the server's user: root may lack
+    # the capability to signal another. TINI_SUBREAPER is its switch for running as any other process.
+    if [ $$ = 1 ] || [ -n "${TINI_SUBREAPER:-}" ]; then
+        ! command -v tini >/dev/null || set -- tini -- "$@"
+    fi
+    drops_privileges || exec "$@"
+    [ -n "${SKIP_FIX_PERMS:-}" ] || fix_permissions
     if setpriv --bounding-set=-all true 2>/dev/null; then set -- --bounding-set=-all "$@"; fi
     exec setpriv --reuid "$RUN_AS" --regid "$group" --clear-groups --no-new-privs --inh-caps=-all "$@"
 }
@@ -125,6 +131,11 @@ case "$name" in
 esac
 
 if [ -n "${RAFT_STANDALONE:-}" ]; then
+    # An engine mounts a directory in place of a file that the host lacks. Redis reads that as an empty file.
+    if [ -d "$file" ]; then
+        echo "$file is a directory, so the server starts without a configuration file." >&2
+        file=
+    fi
     # The server reads these before the configuration file, which therefore wins. No image sets another value than
     # "yes", so that is the operator's choice.
     REDIS_RAFT_DEFAULTS=$(printf 'raft.standalone yes\nprotected-mode no\n'; config_line dir "$data")

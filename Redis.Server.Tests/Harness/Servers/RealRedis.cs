@@ -9,6 +9,9 @@ internal sealed class RealRedis : IDisposable
     public const string RedisServer = "redis-server";
     public const string Valkey = "valkey-server";
 
+    /// <summary>A redis-server 6.2, whose path is in this environment variable.</summary>
+    public const string Redis6 = "REDIS6_SERVER";
+
     /// <summary>A redis-server 8.8, whose path is in this environment variable.</summary>
     public const string Redis8 = "REDIS8_SERVER";
 
