@@ -1,3 +1,4 @@
+using Redis.Server.Engine.Acl;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
@@ -316,15 +317,15 @@ internal sealed class BlockingCommands
 
     private void Serve(BlockedClient client, byte[] key)
     {
-        if (client.PendingError.Length > 0)
+        _parser.Parse(client.Frame, out _);
+        CommandArgs args = _parser.Args(client.Frame);
+        if (RefusalOf(client, args) is { Length: > 0 } refusal)
         {
             Replies!.OnRefused(client);
-            End(client, reply => reply.Error(client.PendingError), isRefused: true);
+            End(client, reply => reply.Error(refusal), isRefused: true);
             return;
         }
 
-        _parser.Parse(client.Frame, out _);
-        CommandArgs args = _parser.Args(client.Frame);
         RespWriter reply = _context.Reply = Replies!.Begin(client.Id);
         _servedKey = key;
         IsWaiting = false;
@@ -338,6 +339,20 @@ internal sealed class BlockingCommands
             Reserve(reservation);
         else
             End(client, reply, isRefused: false);
+    }
+
+    /// <summary>The error for a waiter whose user has lost the permission, as in Redis 7.2; otherwise empty.</summary>
+    private byte[] RefusalOf(BlockedClient client, CommandArgs args)
+    {
+        if (client.User.Length == 0 || !ReplicatedUsers.Of(_context).TryFind(client.User, out AclRights? rights)
+            || rights is null)
+        {
+            return client.PendingError;
+        }
+
+        Command command = _context.Table.Find(args[0])!;
+        return rights.Check(command, args, _context.Version) is { IsDenied: true } denial
+            ? AclText.Bytes(denial.Reply(client.User, command)) : [];
     }
 
     /// <summary>Whether the waiter has a node that can claim, and its key stays in this group until then.</summary>

@@ -168,6 +168,8 @@ internal sealed class CommandRunner
         _context.Step.BeginEntry(entry, time, ordinal);
         CompareMaxMemory();
         Run(request, client);
+        if (_context.State.Waiting.IsWaiting && _context.Version >= GroupVersion.UsersOfWaiters)
+            _context.Databases.Blocked.Find(entry)?.User = AclText.Decode(request.UserName);
     }
 
     /// <summary>The second half, which lets waiters and Redis replicas see the request's changes.</summary>

@@ -16,6 +16,7 @@ internal ref struct PreparedRequest
     public int Database;
     public CurrentRequest? Circumstances; // null if the payload has no headers
     public UserToCheck? User; // null unless the users have changed since the request was received
+    public ReadOnlySpan<byte> UserName; // empty if no header names one
     public bool HasToken; // the request runs at most once (RAFT.ONCE); retries get its stored reply
     public bool IsSkipped; // the request only stores an error for its token
     public int StoredReplyVersion; // the RESP version of the stored reply; 0 if unspecified
@@ -45,6 +46,7 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
         {
             payload = payload[header..]; // the usual case: no user has ever changed, so there is nothing to check
             bytes = bytes[header..];
+            request.UserName = "default"u8;
         }
 
         if (!Envelope.IsBareCommand(bytes))
@@ -136,6 +138,7 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
 
         ICaller? caller = envelope.HasCaller ? _callers.Parse(envelope.Caller) : null;
         request.User = envelope.HasUser ? rights.Prepare(envelope.User, ref caller) : null;
+        request.UserName = envelope.HasUser ? envelope.User.Name : request.UserName;
         request.Database = database;
         request.ResumedFingerprint = envelope.ResumedFingerprint;
         request.Watched = Envelope.AsMemory(envelope.Watched, payload);

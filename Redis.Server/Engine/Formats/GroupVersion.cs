@@ -33,6 +33,9 @@ internal static class GroupVersion
     /// <summary>An RDB file may have the empty records of modules that were loaded but not used.</summary>
     public const int UnusedModules = 6;
 
+    /// <summary>A waiter knows its user, whose replicated rights decide whether it is served.</summary>
+    public const int UsersOfWaiters = 6;
+
     /// <summary>A set's encoding is chosen up front when many members are added at once.</summary>
     public const int PresizedSets = 2;
 

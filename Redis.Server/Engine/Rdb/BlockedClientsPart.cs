@@ -1,3 +1,4 @@
+using Redis.Server.Engine.Acl;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Once;
 using Redis.Server.Engine.Store;
@@ -33,6 +34,9 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
     // the client is still connected. Omitted if no waiter is suspended.
     private const string SuspendedField = "raft-blocked-suspended";
 
+    // The name of each waiter's user, length-prefixed. Omitted if none is known.
+    private const string UsersField = "raft-blocked-users";
+
     public void Save(RdbExtras extras)
     {
         ByteBuilder main = new ByteBuilder().Put(clients.Count);
@@ -52,6 +56,7 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
         Add(IncarnationsField, client => client.IncarnationId != 0, (to, client) => to.Put(client.IncarnationId));
         Add(SuspendedField, client => client.IsSuspended, (to, client) => to.PutFlag(client.IsSuspended));
         Add(DatabasesField, client => client.Database > 0, (to, client) => to.Put(client.Database));
+        Add(UsersField, client => client.User.Length > 0, (to, client) => to.PutWord(AclText.Bytes(client.User)));
 
         void Add(string name, Func<BlockedClient, bool> needsIt, Func<ByteBuilder, BlockedClient, ByteBuilder> put)
         {
@@ -69,6 +74,7 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
         bool hasErrors = TryOpen(extras, ErrorsField, out ByteReader errors);
         bool hasIncarnations = TryOpen(extras, IncarnationsField, out ByteReader incarnations);
         bool hasSuspended = TryOpen(extras, SuspendedField, out ByteReader suspended);
+        bool hasUsers = TryOpen(extras, UsersField, out ByteReader users);
         try
         {
             for (int left = main.Int(); left > 0; left--)
@@ -79,6 +85,7 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
                 {
                     WritesSecondKey = IsMove(frame),
                     Database = hasDatabases ? databases.Int() : 0,
+                    User = hasUsers ? AclText.Decode(users.Word()) : "",
                     PendingError = hasErrors ? errors.Word() : [],
                     IncarnationId = hasIncarnations ? incarnations.Long() : 0,
                     IsSuspended = hasSuspended && suspended.Byte() != 0,

@@ -57,7 +57,13 @@ internal sealed record BlockedClient(
     /// </summary>
     public bool IsSuspended { get; set; }
 
-    /// <summary>The error to reply with instead of serving the command, or empty.</summary>
+    /// <summary>The name of the client's user; empty if the entry names none, as with an aclfile.</summary>
+    public string User { get; set; } = "";
+
+    /// <summary>
+    /// The error to reply with instead of serving the command, or empty. The client's node has proposed it, so it
+    /// counts only if the log does not know the rights of <see cref="User"/>.
+    /// </summary>
     public byte[] PendingError { get; set; } = [];
 
     /// <summary>The deduplication state if the request has an idempotency token; otherwise null.</summary>
