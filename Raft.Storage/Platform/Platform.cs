@@ -51,7 +51,7 @@ public static class Platform
     internal static Random NewRandom() => Simulation is { } simulation ? new(simulation.Random.Next()) : new();
 
     /// <summary><see cref="RandomNumberGenerator.GetBytes(int)"/>.</summary>
-    internal static byte[] RandomBytes(int count)
+    public static byte[] RandomBytes(int count)
     {
         if (Simulation is not { } simulation)
             return RandomNumberGenerator.GetBytes(count);

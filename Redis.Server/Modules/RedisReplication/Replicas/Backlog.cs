@@ -11,7 +11,7 @@ internal sealed class Backlog
     private readonly Lock _lock = new();
     private readonly List<byte[]> _chunks = [];
     private readonly List<BacklogReader> _readers = [];
-    private TaskCompletionSource? _dataAvailable;
+    private Completion? _dataAvailable;
     private long _end;
 
     /// <summary>Bytes retained for replicas that reconnect (repl-backlog-size).</summary>
@@ -124,8 +124,7 @@ internal sealed class Backlog
             if (reader.ReplicationId != ReplicationId || reader.Offset < _end)
                 return Task.CompletedTask;
 
-            TaskCompletionSource more = Volatile.Read(ref _dataAvailable)
-                ?? new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            Completion more = Volatile.Read(ref _dataAvailable) ?? new Completion();
             Volatile.Write(ref _dataAvailable, more);
             return more.Task;
         }

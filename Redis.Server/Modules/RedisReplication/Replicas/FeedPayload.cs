@@ -14,7 +14,7 @@ internal static class FeedPayload
     {
         byte[] payload = new byte[ReplicationIdOffset + ReplicationIdSize];
         new ByteWriter(payload).Put(EntryPayload.Feed).Put(until);
-        System.Security.Cryptography.RandomNumberGenerator.Fill(payload.AsSpan(ReplicationIdOffset));
+        Platform.RandomBytes(ReplicationIdSize).CopyTo(payload, ReplicationIdOffset);
         return payload;
     }
 

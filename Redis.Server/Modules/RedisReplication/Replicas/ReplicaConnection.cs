@@ -133,7 +133,7 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
             await SendFileAsync(transport, WithoutKeys(preamble.Extras), cancellation).ConfigureAwait(false);
         }
         else if (_description.SupportsEofMarker && replicas.RdbIncludesFieldExpiries && await AwaitWithKeepaliveAsync(
-            Task.Run(() => HashFieldExpiries.MayOccurIn(snapshot), cancellation),
+            OnPoolAsync(() => HashFieldExpiries.MayOccurIn(snapshot), cancellation),
             transport, cancellation).ConfigureAwait(false))
         {
             await SendWithFieldExpiriesAsync(transport, snapshot, cancellation).ConfigureAwait(false);
@@ -199,12 +199,12 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
         using Stream file = hasKeys ? snapshot : WithoutKeys(preamble.Extras);
         await SendFileAsync(transport, file, cancellation).ConfigureAwait(false);
         if (hasSupplement)
-            await Task.Run(() => SendSupplement(BlockingSend(transport)), cancellation).ConfigureAwait(false);
+            await OnPoolAsync(() => SendSupplement(BlockingSend(transport)), cancellation).ConfigureAwait(false);
 
         long SendSupplement(Action<ReadOnlyMemory<byte>> send) => FullSyncSupplement.Send(snapshot, send, cancellation);
 
         Task<T> ParseAsync<T>(Func<T> parse) =>
-            AwaitWithKeepaliveAsync(Task.Run(parse, cancellation), transport, cancellation);
+            AwaitWithKeepaliveAsync(OnPoolAsync(parse, cancellation), transport, cancellation);
     }
 
     private static async Task SendFileAsync(Transport transport, Stream file, CancellationToken cancellation)
@@ -234,15 +234,26 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
     {
         string marker = Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(20));
         await SendAsync(transport, $"$EOF:{marker}\r\n").ConfigureAwait(false);
-        await Task.Run(
-            () => FieldExpiryRdbConverter.Send(snapshot, BlockingSend(transport), cancellation), cancellation)
-            .ConfigureAwait(false);
+        await Platform.Yield();
+        FieldExpiryRdbConverter.Send(snapshot, BlockingSend(transport), cancellation);
         await SendAsync(transport, marker).ConfigureAwait(false);
     }
 
+    /// <summary>Like Task.Run, which the simulator cannot replace.</summary>
+    private static async Task<T> OnPoolAsync<T>(Func<T> work, CancellationToken cancellation)
+    {
+        await Platform.Yield();
+        cancellation.ThrowIfCancellationRequested();
+        return work();
+    }
+
     /// <summary>A blocking send, for the parsers that run on a pool thread.</summary>
-    private static Action<ReadOnlyMemory<byte>> BlockingSend(Transport transport) =>
-        bytes => transport.SendAsync(bytes).AsTask().GetAwaiter().GetResult();
+    private static Action<ReadOnlyMemory<byte>> BlockingSend(Transport transport) => bytes =>
+    {
+        Task sent = transport.SendAsync(bytes).AsTask();
+        _ = Platform.TryWait(sent, Timeout.InfiniteTimeSpan);
+        sent.GetAwaiter().GetResult();
+    };
 
     /// <summary>Awaits a slow operation, and sends newlines meanwhile so that the replica does not time out.</summary>
     private static async Task<T> AwaitWithKeepaliveAsync<T>(Task<T> work, Transport transport,

@@ -189,7 +189,7 @@ internal sealed class Replicas : IDisposable
 
         if (_group.Members.Leader?.Address is { } leader)
         {
-            using CancellationTokenSource limit = new(_options.Raft.ProxyResponseTimeout);
+            using CancellationTokenSource limit = Platform.NewTimeout(_options.Raft.ProxyResponseTimeout);
             try
             {
                 await _nodeClient.CallAsync(leader, ["RAFT.NODE", "REPLICAS"], limit.Token).ConfigureAwait(false);
