@@ -33,6 +33,19 @@ internal static class ArchiveSteps
         step();
     }
 
+    /// <summary>A restore may read a file as soon as it is stored, so all of it must be committed by then.</summary>
+    public static void CheckUpload(SimulatedCluster cluster, RunHistory history, string name, byte[] bytes)
+    {
+        using MemoryStream file = new(bytes);
+        if (ArchiveName.Parse(name) is { } upload && (upload.Last > history.Log.Count
+            || (!upload.IsBase && !ArchiveSegment.Read(file).Entries.All(entry => IsCommitted(history, entry)))))
+        {
+            // The archiver would take an exception for a fault of the store.
+            cluster.Scheduler.Fail(new SimulationException(
+                "archive", $"{name} has entries that are not among the {history.Log.Count} committed ones"));
+        }
+    }
+
     /// <summary>
     /// Once faults have ended, the archive leads from a snapshot to the last write, with exactly the committed entries.
     /// The snapshot is compared with the oracle, as node 0. So are a random moment after it and one before.
@@ -56,15 +69,8 @@ internal static class ArchiveSteps
                 history.Digests.Add((Math.Max(start, 1), 0, StateDigest.Of(restored.Context)));
             }
 
-            foreach (LogEntry entry in entries)
-            {
-                LogEntry committed = history.Log[(int)entry.Index - 1];
-                if ((entry.Id, entry.Type, entry.Time) != (committed.Id, committed.Type, committed.Time)
-                    || !entry.Payload.Span.SequenceEqual(committed.Payload.Span))
-                {
-                    throw new SimulationException("archive", $"entry {entry.Id} is not the one that was committed");
-                }
-            }
+            if (entries.Exists(entry => !IsCommitted(history, entry)))
+                throw new SimulationException("archive", $"a replay from {start} has entries that were not committed");
 
             if (start + entries.Count >= history.SettledIndex)
             {
@@ -93,6 +99,11 @@ internal static class ArchiveSteps
         foreach (SimulatedNode node in cluster.Nodes)
             Array.ForEach(options, option => node.Configure(option.Name, option.Value));
     }
+
+    private static bool IsCommitted(RunHistory history, LogEntry entry) =>
+        history.Log.ElementAtOrDefault((int)entry.Index - 1) is var committed
+        && (entry.Id, entry.Type, entry.Time) == (committed.Id, committed.Type, committed.Time)
+        && entry.Payload.Span.SequenceEqual(committed.Payload.Span);
 
     /// <summary>
     /// Replays the archive up to an entry with the code of <c>restore --before</c>, on real files. Before

@@ -5,8 +5,8 @@ namespace Redis.Server.Tests.Simulation;
 
 /// <summary>
 /// The features of a generated run by which data enters and leaves the group: <see cref="ArchiveSteps"/>,
-/// <see cref="BackupSteps"/>, <see cref="SimulatedSource"/> and <see cref="OtherGroups"/>. Their steps are scattered
-/// over a finished schedule, so they meet all its faults.
+/// <see cref="BackupSteps"/>, <see cref="SimulatedSource"/>, <see cref="SimulatedReplica"/> and
+/// <see cref="OtherGroups"/>. Their steps are scattered over a finished schedule, so they meet all its faults.
 /// </summary>
 internal sealed class DataFeatures(SimulatedCluster cluster, RunHistory history, Operators operators, Faults faults)
     : IDisposable
@@ -14,9 +14,12 @@ internal sealed class DataFeatures(SimulatedCluster cluster, RunHistory history,
     private readonly SimulatedTools _tools = new(cluster);
     private readonly BackupSteps _backups = new(cluster, history);
     private SimulatedSource? _source;
+    private SimulatedReplica? _replica;
     private OtherGroups? _groups;
 
     private SimulatedSource Source => _source ??= new SimulatedSource(cluster, history);
+
+    private SimulatedReplica Replica => _replica ??= new SimulatedReplica(cluster, history, operators);
 
     public static string GroupIdOf(SimulatedNode node) => node.Server.Host.Self.ClusterId;
 
@@ -47,6 +50,9 @@ internal sealed class DataFeatures(SimulatedCluster cluster, RunHistory history,
             Scatter(random.Next(4), () => $"source {Pick("follow", "leave")} {Node()} {Pick("REPLICAOF", "SLAVEOF")}",
                 start);
         }
+
+        if (features.HasFlag(Features.RedisReplica))
+            Scatter(random.Next(3, 15), () => $"replica {Node()} {Pick("resume", "resume", "resume", "anew")}");
 
         if (features.HasFlag(Features.Backups))
             Scatter(1, () => $"backups {random.Next(3)}");
@@ -99,6 +105,7 @@ internal sealed class DataFeatures(SimulatedCluster cluster, RunHistory history,
             ("source", ["leave", string node, string command]) =>
                 () => operators.Send(faults.NodeOf(node), $"{command} NO ONE"),
             ("source", _) => () => Source.Execute(step.Words),
+            ("replica", [string node, string how]) => () => Replica.Connect(faults.NodeOf(node), how == "anew"),
             ("groups", ["count", string node, string number]) => () => _groups!.Count(faults.NodeOf(node), number),
             _ => () => _groups!.Execute(step.Words),
         };
@@ -129,6 +136,12 @@ internal sealed class DataFeatures(SimulatedCluster cluster, RunHistory history,
                 operators.Send(faults.NodeOf("leader"), "REPLICAOF NO ONE");
                 return false;
             });
+        }
+
+        if (_replica is not null)
+        {
+            Await("redis replica", () => "it does not catch up", _replica.TryCatchUp);
+            _replica.Disconnect();
         }
 
         if (_backups.IsOn)

@@ -115,6 +115,7 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
                 node.StallApply(false);
                 node.WithholdEntries(false);
                 node.StallSnapshotLoading(false);
+                node.StallSnapshotWriting(false);
             }
 
             node.Start();
@@ -139,7 +140,7 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
     private void Inject(string verb, SimulatedNode node, string[] words)
     {
         int Other() => NodeOf(words[1]).Id;
-        if (verb is "pause" or "stall-apply" or "withhold-entries" or "stall-loading")
+        if (verb is "pause" or "stall-apply" or "withhold-entries" or "stall-loading" or "stall-saving")
         {
             _stalled.Add(node);
             history.EverStalled.Add(node);
@@ -167,6 +168,7 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
             "stall-apply" => () => node.StallApply(),
             "withhold-entries" => () => node.WithholdEntries(),
             "stall-loading" => () => node.StallSnapshotLoading(),
+            "stall-saving" => () => node.StallSnapshotWriting(),
             "isolate" => () => cluster.Network.Partition([.. words.Select(word => NodeOf(word).Id)]),
             "cut" => () => cluster.Network.Cut(node.Id, Other()),
             "delay" => () => cluster.Network.Delay(node.Id, Other(), Milliseconds(words[2])),

@@ -39,6 +39,7 @@ internal sealed class GeneratedRun : IDisposable
     private readonly FatalEntries _fatalEntries;
     private readonly Dictionary<ClientHistory, TimeSpan> _inContactAt = [];
     private readonly Dictionary<int, (Node? Server, long Snapshots, long Index)> _sampled = [];
+    private readonly HashSet<SnapshotId> _seenSnapshots = [];
     private TimeSpan _disturbedAt;
     private long _term;
 
@@ -53,6 +54,7 @@ internal sealed class GeneratedRun : IDisposable
         _procedures = new Procedures(_cluster, _history, _operators, _faults);
         _fatalEntries = new FatalEntries(_cluster, _history, _operators, _faults);
         _cluster.Stepped += Observe;
+        _cluster.Store.Writing = (name, file) => ArchiveSteps.CheckUpload(_cluster, _history, name, file);
     }
 
     public static ClusterSettings SettingsOf(int seed)
@@ -252,7 +254,7 @@ internal sealed class GeneratedRun : IDisposable
             case "connect":
                 _clients.Connect(step.Words[0], _faults.NodeOf(step.Words[1]));
                 break;
-            case "archive" or "backups" or "source" or "groups":
+            case "archive" or "backups" or "source" or "groups" or "replica":
                 _data.Execute(step);
                 break;
             case "procedure":
@@ -362,6 +364,12 @@ internal sealed class GeneratedRun : IDisposable
         {
             CopyEntries(host, committed);
             _fatalEntries.OnCommitted();
+        }
+
+        if (node is { IsLoaded: true, Damage.HasOccurred: false }
+            && host.Replica.Snapshots.Latest is { Last.Index: > 0 } snapshot && _seenSnapshots.Add(snapshot))
+        {
+            _history.Snapshots.Add((node.Id, node.ReadSnapshot()));
         }
 
         if (node.ClockSkew != TimeSpan.Zero && (node.IsLeader || node.ClockSkew.Duration().TotalSeconds >= 4))

@@ -12,7 +12,7 @@ public sealed class GeneratedScheduleTests
     public void FurtherSchedulesBreakNoRule([Range(2, 4)] int part)
     {
         List<RunResult> results = [];
-        ServerProperties.Of(ServerProperties.WithSomeFeatures, Run).Check(TestScale.Of(15), part);
+        ServerProperties.Of(ScheduleShape.Any, Run).Check(TestScale.Of(4), part);
 
         Assert.That(results.Select(result => result.Requests), Has.All.GreaterThan(100));
 
@@ -69,8 +69,19 @@ public sealed class GeneratedScheduleTests
         Assert.That(GeneratedRun.Run(schedule).Failure, Is.Null);
     }
 
+    [Test]
+    [Category(ScheduleProperty.Category)]
+    public void ADeposedLeader_AnswersNoReadFromItsOwnState() =>
+        ServerProperties.Of(races => races.ReadsAtDeposedLeader(), times: 8).Check(4);
+
+    [Test]
+    [Category(ScheduleProperty.Category)]
+    public void NothingLeavesTheGroup_BeforeItIsCommitted() => ServerProperties
+        .Of(races => races.UncommittedEntries(), times: 1, "archive on 0", "backups 1", "replica leader anew").Check(2);
+
     [TestCase("Restore, Archive, Backups", "The cluster is backed up")]
     [TestCase("ReplicaOf", "the source gets REPLCONF ACK")]
+    [TestCase("RedisReplica", "the replica gets +CONTINUE")]
     [TestCase("Groups", "the tool ends: done")]
     [Category("Long")]
     public void FeaturesThatMoveData_RunAndRepeatExactly(string features, string evidence)

@@ -1,13 +1,25 @@
+using FsCheck;
 using NUnit.Framework;
 
 namespace Redis.Server.Tests.Simulation;
 
 /// <summary>
 /// The server's guarantees over a few generated schedules, each of which runs once for all properties. A property
-/// names the rules (<see cref="SimulationException.Rule"/>) that make it up.
+/// names the rules (<see cref="SimulationException.Rule"/>) that make it up. The first schedule combines memory limits,
+/// eviction, fatal entries, an outage and narrow links.
 /// </summary>
 public sealed class GuaranteeProperties
 {
+    private static readonly Gen<ScheduleShape>[] Shapes =
+    [
+        ScheduleShape.Short(Features.All & ~Features.Groups & ~Features.Upgrade & ~Features.ReplicaOf,
+            Episode.LoseLeader, Episode.OverlapSnapshots, Episode.JobsThroughOutage, Episode.LargeValueOnNarrowLinks),
+        ScheduleShape.Short(Features.ReplicaOf | Features.Upgrade | Features.Password | Features.RedisReplica,
+            Episode.LoseLeader, Episode.InstallSnapshot, Episode.Disks),
+        ScheduleShape.Short(Features.Subscribers | Features.TinyLimits | Features.RedisReplica | Features.LargeValues,
+            Episode.OverlapSnapshots, Episode.LateFrames, Episode.SnapshotUnderClient, Episode.CleanStop),
+    ];
+
     private readonly Dictionary<string, RunResult> _results = [];
 
     [Test]
@@ -31,7 +43,7 @@ public sealed class GuaranteeProperties
 
     [Test]
     public void ReplicasAndTheArchive_EqualTheHistory() =>
-        Check("replicas differ", "options differ", "archive", "backup");
+        Check("replicas differ", "options differ", "snapshot", "archive", "backup", "redis replica", "effects");
 
     [Test]
     public void RestoredFollowedAndMovedData_ArrivesWhole() => Check("restore", "source", "groups");
@@ -58,8 +70,8 @@ public sealed class GuaranteeProperties
 
     private void Check(Predicate<string> counts)
     {
-        ServerProperties.Of(ServerProperties.WithSomeFeatures, RunOnce).Check(2, part: 0, Violates);
-        ServerProperties.Of(ServerProperties.WithAllFeatures, RunOnce).Check(1, part: 1, Violates);
+        foreach ((int part, Gen<ScheduleShape> shapes) in Shapes.Index())
+            ServerProperties.Of(shapes, RunOnce).Check(1, part, Violates);
 
         bool Violates(Exception failure) => counts(((SimulationException)failure).Rule);
     }

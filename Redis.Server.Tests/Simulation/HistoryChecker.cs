@@ -2,6 +2,7 @@ using System.Text;
 using Raft.Core;
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Frontend.Cluster;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -27,9 +28,29 @@ internal sealed class HistoryChecker
     {
         history.Clients.ForEach(client => SessionModel.Check(client, history.Features));
         using OracleEngine engine = new(history.Log, history.ImportedFile);
+        int entries = history.Log.Count;
+        using SnapshotTwin twin = new(history.Log, engine, snapshotEvery: 4 + (entries / 20), seed: entries);
+        using EffectReplica replica = new(engine, compareEvery: 16);
+        history.StateRules.Add(_ => twin.OnApplied());
+        history.StateRules.Add(_ => replica.OnApplied());
+        SampleSnapshots(history);
         JobChecker jobs = new(history, engine);
         new HistoryChecker(history, engine).Run();
         jobs.Check();
+    }
+
+    /// <summary>Every snapshot has the state of the committed entry that it names.</summary>
+    private static void SampleSnapshots(RunHistory history)
+    {
+        using OracleEngine loaded = new(history.Log, file: null);
+        foreach ((int node, byte[] file) in history.Snapshots)
+        {
+            loaded.Install(file);
+            if (history.Log.ElementAtOrDefault((int)loaded.Last.Index - 1).Id != loaded.Last.Id)
+                throw new SimulationException("snapshot", $"n{node} has stored {loaded.Last}, which is not committed");
+
+            history.Digests.Add((loaded.Last.Index, node, StateDigest.Of(loaded.Context)));
+        }
     }
 
     /// <summary>Whether the entry ran its request, or made it wait.</summary>

@@ -31,7 +31,7 @@ internal sealed class Operators(SimulatedCluster cluster, RunHistory history)
     public static readonly TimeSpan MaxWait = 2 * GeneratedRun.ElectionTimeout;
 
     /// <summary>During a rotation, operators try both passwords.</summary>
-    private string[] Logins => history.Features.HasFlag(Features.Password)
+    public string[] Logins => history.Features.HasFlag(Features.Password)
         ? [.. ((string[])[Swarm.Login, history.Login]).Distinct()] : [];
 
     /// <summary>Opens a connection that has logged in. Time passes until then.</summary>

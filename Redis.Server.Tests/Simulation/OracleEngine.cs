@@ -13,6 +13,7 @@ using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Loading;
 using Redis.Server.Frontend.Requests;
 using Redis.Server.Protocol;
+using Redis.Server.Snapshots;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -31,6 +32,7 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
     private readonly Dictionary<EntryPosition, byte[]> _reserved = [];
     private readonly Dictionary<string, Operation> _interrupted = [];
     private readonly List<EntryPart> _skipped;
+    private ClusterConfiguration _members = ClusterConfiguration.Empty;
 
     /// <param name="log">Where scripts find the leader's answers.</param>
     /// <param name="file">An imported file or a snapshot to begin with.</param>
@@ -72,8 +74,8 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
         return _parser.Args(frame);
     }
 
-    /// <summary>Applies the next entry, and notes the outcomes of the requests that it carries.</summary>
-    public void Apply(LogEntry entry, Operation?[] operations)
+    /// <summary>Applies the next entry, and notes the outcomes of the requests that it carries, if given.</summary>
+    public void Apply(LogEntry entry, Operation?[]? operations = null)
     {
         ReadOnlyMemory<byte> payload = entry.Payload;
         ProposalId name = entry.Type == EntryType.Application ? ProposalIdPayload.Header.Remove(ref payload) : default;
@@ -84,7 +86,7 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
         {
             _runner.Observe(entry);
             if (entry.Type == EntryType.Configuration)
-                Context.Observe(ClusterConfiguration.Decode(payload.Span));
+                Context.Observe(_members = ClusterConfiguration.Decode(payload.Span));
 
             return;
         }
@@ -92,14 +94,49 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
         for (int ordinal = 0, offset = 0; offset < payload.Length; ordinal++)
         {
             LogEntry request = entry with { Payload = payload[PipelinePayload.Next(payload.Span, ref offset)] };
-            ApplyRequest(request, ordinal, name, operations[ordinal]);
+            ApplyRequest(request, ordinal, name, operations);
         }
     }
 
-    private void ApplyRequest(LogEntry entry, int ordinal, ProposalId name, Operation? operation)
+    /// <summary>The reply to the last request that was applied.</summary>
+    public ReadOnlySpan<byte> LastReply => _reply.Written;
+
+    /// <summary>The reply to a read, which stays valid until the next call.</summary>
+    public ReadOnlySpan<byte> Ask(int database, Request request)
     {
+        Begin(_reply, operation: null);
+        request.WriteTo(_reply);
+        byte[] frame = _reply.Written.ToArray();
+        _reply.Clear();
+        _runner.Read(_runner.Prepare(DatabasePayload.Wrap(database, frame)),
+            Last, Time, Time, isByClusterTime: true, client: null);
+        return _reply.Written;
+    }
+
+    /// <summary>Begins a snapshot of the state as of <see cref="Last"/>, as a node does.</summary>
+    public SnapshotView BeginSnapshot(SnapshotSink sink)
+    {
+        RdbExtras extras = [];
+        new SnapshotFields(Last.Id, Time, ClusterId: "oracle", _members).AddTo(extras);
+        foreach (ISnapshotPart part in Context.State.SnapshotParts)
+            part.Save(extras);
+
+        return SnapshotView.Begin(Context.Databases, extras, sink, compress: true);
+    }
+
+    /// <summary>Replaces the state by a snapshot, as a node does with the leader's.</summary>
+    public void Install(byte[] snapshot)
+    {
+        SnapshotFields fields = Load(snapshot)!;
+        (Last, Time) = (fields.Last.Position, fields.Time);
+        Context.Observe(_members = fields.Configuration);
+    }
+
+    private void ApplyRequest(LogEntry entry, int ordinal, ProposalId name, Operation?[]? operations)
+    {
+        Operation? operation = operations?[ordinal];
         Outcome? outcome = operation?.Outcomes.Find(one => one.Index == entry.Index && one.Ordinal == ordinal);
-        if (new Envelope(entry.Payload.Span) is { ResumedDeadline: not 0 } resumed)
+        if (operations is not null && new Envelope(entry.Payload.Span) is { ResumedDeadline: not 0 } resumed)
         {
             operation = _interrupted.GetValueOrDefault(ResumeKey(name.Session, resumed))
                 ?? throw new SimulationException("entry without request", $"{entry.Id} resumes nobody's command");
@@ -186,16 +223,22 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
         }
     }
 
-    private void Load(byte[] file)
+    private SnapshotFields? Load(byte[] file)
     {
         using MemoryStream stream = new(file);
-        RdbReader reader = new(stream, new DataOptions());
-        Databases loaded = new();
+        RdbReader header = new(stream, new DataOptions());
+        header.ReadFields();
+        SnapshotFields? fields = SnapshotFields.Read(header.Extras);
+        stream.Position = 0;
+        RdbReader reader = new(stream, DataOptionsPart.Read(header.Extras));
+        Databases loaded = new() { Now = fields?.Time ?? 0 };
         reader.Load(loaded);
         Context.Databases.ReplaceWith(loaded);
-        Context.Databases.Now = SnapshotFields.Read(reader.Extras)?.Time ?? 0; // the digest omits expired tokens
+        Context.Databases.Now = fields?.Time ?? 0; // the digest omits expired tokens
         foreach (ISnapshotPart part in Context.State.SnapshotParts)
             part.Restore(reader.Extras);
+
+        return fields;
     }
 
     private static string ResumeKey(long run, Envelope envelope) =>

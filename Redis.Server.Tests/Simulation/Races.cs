@@ -278,6 +278,81 @@ internal sealed class Races(Random random, ClusterSettings settings, Action<stri
         }
     }
 
+    /// <summary>
+    /// A leader is replaced without learning of it, while the replies to its last heartbeats are under way. Clients
+    /// read from it, and from a follower that it still reaches, after its successor has acknowledged a write.
+    /// </summary>
+    public void ReadsAtDeposedLeader()
+    {
+        string[] readers = [Client, $"{Client}1", $"{Client}2"];
+        bool keepsFollower = settings.Nodes > 3 && random.Next(2) == 0;
+        Connect("leader");
+        add($"connect {readers[1]} leader");
+        add($"connect {readers[2]} {(keepsFollower ? "f4" : "leader")}");
+        add($"connect {Other} f1");
+        add($"run {5 * RoundTrip}");
+        for (int follower = 1; follower < (keepsFollower ? 4 : settings.Nodes); follower++)
+            add($"hold f{follower} leader");
+
+        for (int early = random.Next(3); early > 0; early--)
+        {
+            Send(readers[random.Next(readers.Length)], Read());
+            add($"run {RoundTrip}");
+        }
+
+        add(keepsFollower ? "isolate leader f4" : "isolate leader");
+        bool isPaused = random.Next(4) == 0;
+        add(isPaused ? "pause leader" : "command f1 RAFT.TIMEOUT_NOW");
+        add($"run {(isPaused ? 3 * Election : 3 * RoundTrip)}");
+        Send(Other, Write());
+        add($"run {3 * RoundTrip}");
+        foreach (string reader in readers)
+            Send(reader, Read());
+
+        add($"run {RoundTrip}");
+        add("heal");
+        add($"run {Election}");
+    }
+
+    /// <summary>
+    /// Writes come faster than the followers' disks take them, for longer than the archive's interval, so the leader
+    /// always has entries that are not committed. Then it may be replaced, and these entries with it.
+    /// </summary>
+    public void UncommittedEntries()
+    {
+        Connect("leader");
+        add($"connect {Other} {random.Next(settings.Nodes) + 1}");
+        add($"run {5 * RoundTrip}");
+        for (int follower = 1; follower < settings.Nodes; follower++)
+            add($"slow-disk f{follower} {Election / 2 / Millisecond}");
+
+        for (int left = 28, compactAt = random.Next(left); left >= 0; left--)
+        {
+            add($"run {Election / 4}");
+            Send(Client, $"APPEND w1 {left}");
+            if (left == compactAt)
+            {
+                Send(Other, Read());
+                add("compact leader");
+            }
+        }
+
+        add($"run {RoundTrip}");
+        for (int node = random.Next(2) * settings.Nodes; node > 0; node--)
+            add($"crash {node} Lost");
+
+        add("heal");
+        add($"run {2 * Election}");
+    }
+
+    private string[] Read() => random.Next(6) switch
+    {
+        0 => Transaction("GET w1"),
+        1 => [$"EVAL_RO \"{Workload.ReadingScript}\" 1 w1"],
+        2 => ["PING", "MGET w1 w1"],
+        _ => ["GET w1"],
+    };
+
     private void Connect(string node)
     {
         add("heal");

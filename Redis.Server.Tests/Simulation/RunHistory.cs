@@ -68,6 +68,9 @@ internal sealed class RunHistory
     /// <summary>Samples of the replicas' states.</summary>
     public List<(long Index, int Node, StateDigest Digest)> Digests { get; } = [];
 
+    /// <summary>The snapshots that nodes have stored or sent to a Redis replica.</summary>
+    public List<(int Node, byte[] File)> Snapshots { get; } = [];
+
     /// <summary>Further rules, which see the oracle after each entry of its replay.</summary>
     public List<Action<OracleEngine>> StateRules { get; } = [];
 

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Raft.Core.Tests.Harness;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -44,11 +45,17 @@ internal sealed record ServerSchedule(int Seed, IReadOnlyList<ServerStep> Steps)
     }
 
     /// <summary>
-    /// A shorter schedule for which <paramref name="fails"/> still holds, by removing ever smaller parts.
+    /// A shorter schedule for which <paramref name="fails"/> still holds, by removing features and ever smaller parts.
     /// </summary>
     public ServerSchedule Shrink(Func<ServerSchedule, bool> fails, int maxRuns)
     {
         ServerSchedule best = this;
+        foreach (Features feature in Swarm.Each.Where(feature => Features.HasFlag(feature)))
+        {
+            ServerSchedule plainer = best with { Features = best.Features & ~feature };
+            best = maxRuns-- > 0 && fails(plainer) ? plainer : best;
+        }
+
         for (int size = Math.Max(1, Steps.Count / 2); maxRuns > 0; size = (size + 1) / 2)
         {
             int before = best.Steps.Count;
@@ -65,10 +72,16 @@ internal sealed record ServerSchedule(int Seed, IReadOnlyList<ServerStep> Steps)
         return best;
     }
 
-    /// <summary>Shorter schedules for FsCheck, largest cuts first. <see cref="Shrink"/> is more thorough.</summary>
+    /// <summary>
+    /// Smaller schedules for FsCheck: fewer features, then fewer steps. <see cref="Shrink"/> is more thorough.
+    /// </summary>
     public IEnumerable<ServerSchedule> Shorter()
     {
         const int mostParts = 16;
+        Features[] used = [.. Swarm.Each.Where(feature => Features.HasFlag(feature))];
+        foreach (Features[] fewer in ScheduleProperty.Shorten(used).Take(6))
+            yield return this with { Features = fewer.Aggregate(Features.None, (all, one) => all | one) };
+
         for (int size = Steps.Count / 2; size > Steps.Count / mostParts; size /= 2)
         {
             for (int end = Steps.Count; end >= size; end -= size)

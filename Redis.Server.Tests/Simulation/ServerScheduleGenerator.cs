@@ -3,14 +3,20 @@ using Raft.Core.Tests.Harness;
 namespace Redis.Server.Tests.Simulation;
 
 /// <summary>
-/// Makes the schedule of a seed: traffic of clients at all nodes, through several episodes of faults.
+/// Makes the schedule of a shape: traffic of clients at all nodes, through several episodes of faults.
 /// </summary>
 internal sealed class ServerScheduleGenerator
 {
     private const int Millisecond = 1000;
     private const int Election = 200 * Millisecond;
 
-    private readonly Features _features;
+    private static readonly (Features, Episode)[] EpisodesOfFeatures =
+    [
+        (Features.RollingRestarts, Episode.RollingRestart), (Features.Administration, Episode.Administer),
+        (Features.Replacements, Episode.ReplaceNode),
+    ];
+
+    private readonly ScheduleShape _shape;
     private readonly Random _random;
     private readonly Workload _workload;
     private readonly Races _races;
@@ -20,18 +26,16 @@ internal sealed class ServerScheduleGenerator
     // The rest of what a client has begun to send, such as the transaction after a WATCH.
     private readonly Dictionary<string, Request[]> _unsent = [];
     private readonly int _nodes;
-    private readonly int _pipeline;
     private int _added;
 
-    private ServerScheduleGenerator(int seed, Features features)
+    private ServerScheduleGenerator(ScheduleShape shape)
     {
-        _features = features;
-        _random = new Random(~seed);
-        _nodes = GeneratedRun.SettingsOf(seed).Nodes;
-        _workload = new Workload(seed, _random, features);
-        _races = new Races(_random, GeneratedRun.SettingsOf(seed), Add);
-        _pipeline = Pick(1, 4, 8, 16);
-        _clients = [.. Enumerable.Range(1, _random.Next(3, 12)).Select(number => $"{Workload.General}{number}")];
+        _shape = shape;
+        _random = new Random(~shape.Seed);
+        _nodes = GeneratedRun.SettingsOf(shape.Seed).Nodes;
+        _workload = new Workload(shape.Seed, _random, shape.Features);
+        _races = new Races(_random, GeneratedRun.SettingsOf(shape.Seed), Add);
+        _clients = [.. Enumerable.Range(1, shape.Clients).Select(number => $"{Workload.General}{number}")];
         if (_random.Next(3) == 0)
             _clients.AddRange($"{Workload.Restricted}1", $"{Workload.Restricted}2", $"{Workload.Administrator}1");
 
@@ -39,13 +43,16 @@ internal sealed class ServerScheduleGenerator
             _clients.AddRange($"{Workload.Subscriber}1", $"{Workload.Tracker}1");
     }
 
-    public static ServerSchedule Generate(int seed) => Generate(seed, Swarm.FeaturesOf(seed));
+    public static ServerSchedule Generate(int seed) => Generate(ScheduleShape.Of(seed));
 
-    public static ServerSchedule Generate(int seed, Features features)
+    public static ServerSchedule Generate(int seed, Features features) =>
+        Generate(ScheduleShape.Of(seed) with { Features = features });
+
+    public static ServerSchedule Generate(ScheduleShape shape)
     {
-        features = Swarm.Supported(features);
-        List<ServerStep> steps = new ServerScheduleGenerator(seed, features).Generate();
-        return new ServerSchedule(seed, DataFeatures.AddTo(steps, seed, features)) { Features = features };
+        Features features = Swarm.Supported(shape.Features);
+        List<ServerStep> steps = new ServerScheduleGenerator(shape with { Features = features }).Generate();
+        return new ServerSchedule(shape.Seed, DataFeatures.AddTo(steps, shape.Seed, features)) { Features = features };
     }
 
     private List<ServerStep> Generate()
@@ -60,31 +67,16 @@ internal sealed class ServerScheduleGenerator
             Add($"skew {Follower()} {Pick(-3000, -200, 200, 3000)}");
 
         Traffic(Election, 60);
-        Action[] episodes =
-        [
-            CleanStop, _races.JobsOfDepartingWorkers, _races.WritesBeforeExec,
-            LoseLeader, LoseLeader, InstallSnapshot, InstallSnapshot, LateFrames, Lag, LoseMajority, Disks, Restart,
-            Links, Settings, ReplaceNode, () => Add($"transfer {Follower()}"),
-            _races.SnapshotUnderClient, _races.ReadThatNeedsAnEntry, _races.WaitWithoutMajority, _races.NearMisses,
-            _races.JobsThroughOutage, _races.PublishAfterSubscribe, _races.LargeValueOnNarrowLinks,
-            _races.JobsInSnapshot,
-        ];
-        Action[] chosen = [.. Enumerable.Range(0, _random.Next(1, 5)).Select(_ => Pick(episodes))];
-        if (chosen.Length == 1)
-            chosen = [.. chosen, _races.CommitAtFollower];
-
-        if (Has(Features.RollingRestarts))
-            chosen = [.. chosen, RollingRestart];
-
-        if (Has(Features.Administration))
-            chosen = [.. chosen, Administer];
-
-        if (Has(Features.Replacements))
-            chosen = [.. chosen, ReplaceNode];
-
-        for (int count = _random.Next(4, 10); count > 0; count--)
+        List<Episode> episodes = [.. _shape.Episodes];
+        foreach ((Features feature, Episode episode) in EpisodesOfFeatures)
         {
-            Pick(chosen)();
+            if (Has(feature))
+                episodes.Insert(_random.Next(episodes.Count + 1), episode);
+        }
+
+        foreach (Episode episode in episodes)
+        {
+            ActionOf(episode)();
             Traffic(_random.Next(Election), 30);
             if (_random.Next(5) > 0)
                 Add("heal");
@@ -92,8 +84,8 @@ internal sealed class ServerScheduleGenerator
             Traffic(_random.Next(3 * Election), 60);
         }
 
-        if (_random.Next(3) == 0)
-            DamageDisks(Pick(chosen));
+        if (_shape.DamagesDisks)
+            DamageDisks(ActionOf(Pick(_shape.Episodes)));
 
         for (int count = Has(Features.FatalEntries) ? _random.Next(1, 3) : 0; count > 0; count--)
             InsertFatalRequest(count);
@@ -115,7 +107,40 @@ internal sealed class ServerScheduleGenerator
         return _steps;
     }
 
-    private bool Has(Features feature) => _features.HasFlag(feature);
+    private Action ActionOf(Episode episode) => episode switch
+    {
+        Episode.CleanStop => CleanStop,
+        Episode.LoseLeader => LoseLeader,
+        Episode.InstallSnapshot => InstallSnapshot,
+        Episode.OverlapSnapshots => OverlapSnapshots,
+        Episode.LateFrames => LateFrames,
+        Episode.Lag => Lag,
+        Episode.LoseMajority => LoseMajority,
+        Episode.Disks => Disks,
+        Episode.Restart => Restart,
+        Episode.Links => Links,
+        Episode.Settings => Settings,
+        Episode.ReplaceNode => ReplaceNode,
+        Episode.RollingRestart => RollingRestart,
+        Episode.Administer => Administer,
+        Episode.Transfer => () => Add($"transfer {Follower()}"),
+        Episode.JobsOfDepartingWorkers => _races.JobsOfDepartingWorkers,
+        Episode.WritesBeforeExec => _races.WritesBeforeExec,
+        Episode.SnapshotUnderClient => _races.SnapshotUnderClient,
+        Episode.ReadThatNeedsAnEntry => _races.ReadThatNeedsAnEntry,
+        Episode.WaitWithoutMajority => _races.WaitWithoutMajority,
+        Episode.NearMisses => _races.NearMisses,
+        Episode.JobsThroughOutage => _races.JobsThroughOutage,
+        Episode.PublishAfterSubscribe => _races.PublishAfterSubscribe,
+        Episode.LargeValueOnNarrowLinks => _races.LargeValueOnNarrowLinks,
+        Episode.JobsInSnapshot => _races.JobsInSnapshot,
+        Episode.CommitAtFollower => _races.CommitAtFollower,
+        Episode.ReadsAtDeposedLeader => _races.ReadsAtDeposedLeader,
+        Episode.UncommittedEntries => _races.UncommittedEntries,
+        _ => throw new ArgumentOutOfRangeException(nameof(episode)),
+    };
+
+    private bool Has(Features feature) => _shape.Features.HasFlag(feature);
 
     private T Pick<T>(params T[] choices) => choices[_random.Next(choices.Length)];
 
@@ -145,6 +170,7 @@ internal sealed class ServerScheduleGenerator
     /// <summary>So many actions of clients over so many microseconds, in bursts.</summary>
     private void Traffic(int duration, int actions)
     {
+        actions = Math.Max(1, actions * _shape.TrafficPercent / 100);
         while (actions > 0)
         {
             int burst = Math.Min(actions, _random.Next(1, 12));
@@ -206,7 +232,7 @@ internal sealed class ServerScheduleGenerator
         }
         else
         {
-            int count = client[0] == Workload.Administrator ? 1 : _random.Next(1, _pipeline + 1);
+            int count = client[0] == Workload.Administrator ? 1 : _random.Next(1, _shape.Pipeline + 1);
             Request[] requests = _unsent.Remove(client, out Request[]? rest)
                 ? rest : [.. Enumerable.Range(0, count).SelectMany(_ => _workload.Next(client))];
             int watch = Array.FindLastIndex(requests, request => request.Args[0].AsSpan().SequenceEqual("TYPE"u8));
@@ -225,9 +251,10 @@ internal sealed class ServerScheduleGenerator
     }
 
     /// <summary>A follower that keeps its clients misses entries that are then compacted.</summary>
-    private void InstallSnapshot()
+    private void InstallSnapshot() => InstallSnapshot(AnyNode());
+
+    private void InstallSnapshot(string victim)
     {
-        string victim = AnyNode();
         Add(Pick($"isolate {victim}", $"isolate {victim}", $"pause {victim}"));
         Traffic(3 * Election, 50);
         for (int node = 1; node <= _nodes; node++)
@@ -244,6 +271,22 @@ internal sealed class ServerScheduleGenerator
 
         Add($"reconnect {victim}");
         Traffic(Election, 50);
+    }
+
+    /// <summary>
+    /// While a node writes its snapshot, keys change and the leader's snapshot may arrive. The power may fail when the
+    /// node goes on.
+    /// </summary>
+    private void OverlapSnapshots()
+    {
+        string victim = AnyNode();
+        Add($"stall-saving {victim}");
+        Add($"compact {victim}");
+        Traffic(Election / 2, 30);
+        Pick(() => InstallSnapshot(victim), () => InstallSnapshot(victim), () => Add($"compact {victim}"), Restart)();
+        Add("heal");
+        if (_random.Next(2) == 0)
+            Add($"cut-power {victim} {_random.Next(1, 20)}");
     }
 
     /// <summary>What a node sent before it was killed arrives after its restart.</summary>
@@ -264,7 +307,7 @@ internal sealed class ServerScheduleGenerator
     private void Lag()
     {
         Add(Pick($"withhold-entries {Follower()}", $"stall-apply {Victim()}",
-            $"delay leader {Follower()} {Pick(10, 50, 150)}",
+            $"delay leader {Follower()} {Pick(10, 50, 150)}", $"throttle leader {Follower()} {Pick(50_000, 500_000)}",
             $"slow-disk {Victim()} {Pick(10, 100, 500)}"));
         Traffic(_random.Next(3 * Election), 60);
     }

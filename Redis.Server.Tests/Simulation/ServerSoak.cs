@@ -18,12 +18,13 @@ internal static class ServerSoak
         (int seed, int failures, long requests) = (firstSeed, 0, 0);
         for (; watch.Elapsed < duration && failures < mostFailures; seed++)
         {
-            RunResult result = GeneratedRun.Run(ServerScheduleGenerator.Generate(seed));
+            ServerSchedule schedule = ServerScheduleGenerator.Generate(seed);
+            RunResult result = GeneratedRun.Run(schedule);
             requests += result.Requests;
             if (result.Failure is { } failure)
             {
                 failures++;
-                output.WriteLine($"seed {seed} ({Swarm.FeaturesOf(seed)}) FAILS after "
+                output.WriteLine($"seed {seed} ({schedule.Features}) FAILS after "
                     + $"{watch.Elapsed.TotalSeconds:0} s: {failure.Message}");
             }
         }

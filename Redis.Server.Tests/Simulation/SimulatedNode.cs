@@ -19,7 +19,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
 {
     public const int Port = 6379;
 
-    private const string InstallThread = "snapshot install";
+    private const string InstallThread = "snapshot install", WriterThread = "snapshot";
 
     // The option dir must name a directory that exists. No file is ever written there.
     private static readonly string EmptyDirectory =
@@ -261,6 +261,10 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
         else
             HeldThreads.Remove(InstallThread);
     }
+
+    /// <summary>Holds the writing of its own snapshots after their start, or lets it continue.</summary>
+    public void StallSnapshotWriting(bool isStalled = true) =>
+        _ = isStalled ? HeldThreads.Add(WriterThread) : HeldThreads.Remove(WriterThread);
 
     /// <summary>Takes a snapshot and drops the log before it. Time passes until that is done.</summary>
     public void Compact() => WaitForSnapshot(() => Server.Host.Snapshots.TakeAsync(keepsTail: false, waits: true));

@@ -17,6 +17,9 @@ internal sealed class SimulatedStore : IBackupStore
     /// <summary>Options that a node gets when it starts with this store.</summary>
     public IReadOnlyList<(string Name, string Value)> Options { get; set; } = [];
 
+    /// <summary>Called with each file before any of it is stored.</summary>
+    public Action<string, byte[]>? Writing { get; set; }
+
     /// <summary>Called with each file that was written and verified.</summary>
     public Action<string, byte[]>? Stored { get; set; }
 
@@ -96,6 +99,7 @@ internal sealed class SimulatedStore : IBackupStore
             throw new IOException("No space left on device");
 
         byte[] bytes = file.ToArray();
+        Writing?.Invoke(name, bytes);
         Files[name] = bytes[..(bytes.Length / 2)];
         Transfer();
         Files[name] = bytes;

@@ -91,10 +91,19 @@ internal enum Features
     /// <summary>Some writes end or hang every node, until an operator skips them.</summary>
     FatalEntries = 1 << 25,
 
-    All = (2 * FatalEntries) - 1,
+    /// <summary>A Redis replica follows one node after another.</summary>
+    RedisReplica = 1 << 26,
+
+    /// <summary>Strings and collections are so large that snapshots and digests take them in pieces.</summary>
+    LargeValues = 1 << 27,
+
+    /// <summary>Clients run the generated scripts that are also compared with redis-server.</summary>
+    GeneratedScripts = 1 << 28,
+
+    All = (2 * GeneratedScripts) - 1,
 }
 
-/// <summary>Draws the features of a seed, and configures a cluster for them.</summary>
+/// <summary>Configures a cluster for the features of a run.</summary>
 internal static class Swarm
 {
     public const string Password = "secret";
@@ -130,21 +139,11 @@ internal static class Swarm
         "acl-pubsub-default allchannels", "slowlog-log-slower-than -1 0", "slowlog-max-len 0 2",
         "slowlog-entry-max-argc 2", "slowlog-entry-max-string-len 1", "latency-monitor-threshold 1",
         "latency-tracking no", "latency-tracking-info-percentiles 10", "raft.client-scope group",
+        "repl-backlog-size 16kb",
     ], row => row.Split(' '));
 
     /// <summary>Each feature of <see cref="Features"/> alone.</summary>
     public static IEnumerable<Features> Each => Enum.GetValues<Features>().Except([Features.None, Features.All]);
-
-    /// <summary>Some seeds have few features and some have most, since one feature may hide another's faults.</summary>
-    public static Features FeaturesOf(int seed)
-    {
-        Random random = RandomOf(seed, purpose: 1);
-        int percent = random.Next(10, 80);
-
-        // Several groups are rarer, because they rule out databases, most transactions and REPLICAOF.
-        return Each.Where(one => random.Next(one == Features.Groups ? 250 : 100) < percent)
-            .Aggregate(Features.None, (all, one) => all | one);
-    }
 
     /// <summary>Leaves out what the simulated operators can do only with a single group.</summary>
     public static Features Supported(Features features) => !features.HasFlag(Features.Groups) ? features : features

@@ -67,6 +67,7 @@ internal sealed class Workload
     private readonly bool _isSharded;
     private int _counter;
     private int _longScripts;
+    private int _largeValues = 6;
 
     public Workload(int seed, Random random, Features features)
     {
@@ -94,6 +95,12 @@ internal sealed class Workload
         if (features.HasFlag(Features.StoredReplies) && !features.HasFlag(Features.Upgrade))
             _mix = [.. _mix, WastefulScript];
 
+        if (features.HasFlag(Features.GeneratedScripts) && !features.HasFlag(Features.Upgrade))
+            _mix = [.. _mix, GeneratedScript];
+
+        if (features.HasFlag(Features.LargeValues))
+            _mix = [.. _mix, LargeValues];
+
         if (features.HasFlag(Features.TinyLimits))
             _mix = [.. _mix, BeyondTinyLimits];
 
@@ -111,7 +118,11 @@ internal sealed class Workload
     }
 
     /// <summary>What every run begins with.</summary>
-    public Request[] Setup => [.. Lines(Grant, "GEOADD gg 1 1 here"), Library()];
+    public Request[] Setup =>
+    [
+        .. Lines(Grant, "GEOADD gg 1 1 here", "ACL SETUSER unused off >b >a %R~n* %W~m* &o* +@read -get (~w* +set)"),
+        Library(),
+    ];
 
     /// <summary>What a client sends first on each connection.</summary>
     public static Request[] Greeting(string client) => client[0] switch
@@ -151,7 +162,7 @@ internal sealed class Workload
             .Where(IsCheap)];
 
     /// <summary>Huge values and replies cost processor time, and are the subject of other tests.</summary>
-    private static bool IsCheap(Request request) => request.Args.Sum(arg => arg.Length + 8) < 4000
+    public static bool IsCheap(Request request) => request.Args.Sum(arg => arg.Length + 8) < 4000
         && request.Name is not ("pfselftest" or "pfdebug")
         && (request.Name is not ("setbit" or "setrange" or "bitfield" or "srandmember" or "hrandfield" or "zrandmember")
             || !request.Args.Any(arg => long.TryParse(Encoding.Latin1.GetString(arg).TrimStart('#', '-'),
@@ -231,6 +242,31 @@ internal sealed class Workload
         return _random.Next(3) == 0
             ? [.. Enumerable.Repeat(new Request("EVAL_RO", $"local os = {{clock = gcinfo}} {script}", "0"), 3)]
             : [new("EVAL", script, "1", "gs", $"{++_counter}")];
+    }
+
+    /// <summary>The write comes first, so that the script cannot run as a read.</summary>
+    private Request[] GeneratedScript()
+    {
+        string script = ScriptGenerator.Script.Sample(1, new Rnd((ulong)_random.Next()), 100)[0];
+        return [new("EVAL", $"redis.call('incr', KEYS[1]) {script}", "1", "n2", "word", $"{++_counter}")];
+    }
+
+    /// <summary>A few requests create values of up to 200 KB. The others change or read small parts.</summary>
+    private Request[] LargeValues()
+    {
+        if (_random.Next(8) > 0 || _largeValues-- <= 0)
+        {
+            int number = ++_counter;
+            return Lines(Pick($"APPEND Ls {number}", $"SETRANGE Ls {_random.Next(70_000)} {number}",
+                $"GETRANGE Ls -{number} -1", $"LSET Ll {number % 40} {number}", "RPOPLPUSH Ll Ll", "LINDEX Ll 20",
+                $"HSET Lh {number % 60} {number}", $"HPEXPIRE Lh {number} FIELDS 1 {number % 60}", "HLEN Lh", "SPOP Le",
+                $"ZADD Lz {number % 60} m", "ZPOPMIN Lz", $"COPY {Pick("Ls", "Ll", "Lh", "Le", "Lz")} Lc REPLACE"));
+        }
+
+        string[] pieces = [.. Enumerable.Range(0, _random.Next(35, 100)).Select(_ => _random.GetHexString(2000))];
+        string numbered = string.Join(' ', pieces.Select((piece, number) => $"{number} {piece}"));
+        return Lines(Pick($"SET Ls {string.Concat(pieces)}", $"RPUSH Ll {numbered}", $"HSET Lh {numbered}",
+            $"SADD Le {numbered}", $"ZADD Lz {numbered}"));
     }
 
     private Request[] BeyondTinyLimits() => _random.Next(8) switch

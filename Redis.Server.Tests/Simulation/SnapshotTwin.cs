@@ -1,0 +1,157 @@
+using System.Text;
+using Raft.Core;
+using Redis.Server.Engine.Acl;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Rdb;
+using Redis.Server.Engine.Scripting;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+using Redis.Server.Frontend.Loading;
+using Redis.Server.Protocol;
+using Redis.Server.Snapshots;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>
+/// An engine that again and again installs a snapshot of another. It must then equal the original in every field of
+/// every <see cref="ISnapshotPart"/>, and in the order of keys and elements. It must still do so after further entries.
+/// </summary>
+/// <param name="log">What the original applies.</param>
+/// <param name="original">Half of its snapshots are written in small slices, between which it applies entries.</param>
+/// <param name="snapshotEvery">The mean number of entries between snapshots.</param>
+/// <param name="seed">Decides when they are taken.</param>
+internal sealed class SnapshotTwin(List<LogEntry> log, OracleEngine original, int snapshotEvery, int seed) : IDisposable
+{
+    private static readonly Type[] Services =
+    [
+        typeof(CommandContext), typeof(CommandTable), typeof(Databases), typeof(Keyspace), typeof(Scripts),
+        typeof(ISnapshotPart), typeof(AclRules), typeof(RequestParser), typeof(RespWriter), typeof(IncomingCopy),
+        typeof(Delegate), typeof(Lock),
+    ];
+
+    // The fields that a snapshot need not preserve.
+    private static readonly HashSet<string> Unsaved =
+    [
+        .. ((string[])
+        [
+            // Caches, and bounds that only save work.
+            "AclRights._rules SubscriberCounts._saved ReplicatedWatches._nextDeadline ScriptCache._lookupCache",
+            "ScriptCache._digestCache CachedScript.Compiled CachedScript.IsInferredReadOnly FunctionLibrary.Compiled",
+            "FunctionLibrary.Parts FunctionLibrary.PartBytes BlockedClients._lastWakeCheck",
+
+            // Counters of which only the order matters, which is compared.
+            "ScriptCache._uses CachedScript.LastUse CachedScript.LruNode Reservations._sequence Reservation.Sequence",
+
+            // Buffers with unused space. StateDigest has their content.
+            "RecentChanges._hashes RecentChanges._indexes",
+
+            // A waiter that has been served needs none. StateDigest has those of the others.
+            "BlockedClient.User",
+
+            // What one node has seen or keeps for its clients.
+            "ScriptCache._evicted ReplicaFeed._offsets ReplicaFeed._effects Backlog._chunks Backlog._readers",
+            "Backlog.First BackupTimes._beganAt BackupTimes._scheduledAt ShardState.Changes ShardState.Refusal",
+            "PublishedMessages._buffer PublishedMessages._bytes PublishedMessages._firstRetained",
+        ]).SelectMany(names => names.Split(' ')),
+    ];
+
+    private static readonly ObjectGraph Graph = new((type, name) =>
+        Unsaved.Contains(name) || Array.Exists(Services, service => service.IsAssignableFrom(type)));
+
+    private readonly Random _random = new(seed);
+    private readonly OracleEngine _twin = new(log, file: null);
+    private (SnapshotView View, SnapshotSink Sink, int SliceBytes)? _running;
+
+    /// <summary>Call it after each entry of the original.</summary>
+    /// <exception cref="SimulationException">The twin differs.</exception>
+    public void OnApplied()
+    {
+        // Earlier versions leave out what their releases cannot read, and no node saves a copy that is under way.
+        if (_running is null && _random.Next(snapshotEvery) == 0 && original.Context.Version == GroupVersion.Newest
+            && DataReplacement.Of(original.Context).Copy is null)
+        {
+            SnapshotSink next = new(long.MaxValue);
+            int slice = _random.Next(2) == 0 ? int.MaxValue : 1 + (int)(original.Context.Databases.UsedMemory / 200);
+            _running = (original.BeginSnapshot(next), next, slice);
+        }
+
+        if (_running is not var (view, sink, sliceBytes) || !view.Step(sliceBytes))
+            return;
+
+        view.Dispose();
+        _running = null;
+        using MemoryStream file = new();
+        if (sink.WriteTo(file) is null)
+            return;
+
+        // Otherwise the snapshot has to replace a state that is out of date.
+        if (_twin.Last.Index > 0 && _random.Next(2) == 0)
+            CatchUpAndCompare();
+
+        _twin.Install(file.ToArray());
+        CatchUpAndCompare();
+    }
+
+    public void Dispose()
+    {
+        _running?.View.Dispose();
+        _twin.Dispose();
+    }
+
+    private static object[] StateOf(CommandContext context) =>
+    [
+        context.Version, context.Options, context.Databases.Blocked.Reservations.NewestFirst(),
+        context.State.SnapshotParts,
+    ];
+
+    private static IEnumerable<Request> ReadsOf(Keyspace keyspace)
+    {
+        yield return new("KEYS", "*");
+        yield return new("SCAN", "0", "COUNT", "5");
+        for (int i = 0; i < keyspace.Count; i++)
+        {
+            string key = Encoding.Latin1.GetString(keyspace.KeyAt(i));
+            Request[] reads = keyspace.ValueAt(i).Type switch
+            {
+                RedisType.Hash => [new("HKEYS", key), new("HSCAN", key, "0")],
+                RedisType.Set => [new("SMEMBERS", key), new("SSCAN", key, "0")],
+                RedisType.SortedSet => [new("ZSCAN", key, "0")],
+                RedisType.Stream => [new("XINFO", "STREAM", key, "FULL", "COUNT", "0")],
+                _ => [],
+            };
+            foreach (Request read in reads)
+                yield return read;
+        }
+    }
+
+    private void CatchUpAndCompare()
+    {
+        long restored = _twin.Last.Index;
+        while (_twin.Last.Index < original.Last.Index)
+            _twin.Apply(log[(int)_twin.Last.Index]);
+
+        if (DataReplacement.Of(original.Context).Copy is null && FindDifference() is { } difference)
+            throw new SimulationException("snapshot", $"restored at {restored}, at {original.Last}: {difference}");
+    }
+
+    private string? FindDifference()
+    {
+        StateDigest expected = StateDigest.Of(original.Context), actual = StateDigest.Of(_twin.Context);
+        if (actual != expected)
+            return actual.DescribeDifference(expected);
+
+        foreach (Keyspace keyspace in original.Context.Databases.Used.ToArray())
+        {
+            foreach (Request read in ReadsOf(keyspace))
+            {
+                ReadOnlySpan<byte> wanted = original.Ask(keyspace.Number, read);
+                ReadOnlySpan<byte> found = _twin.Ask(keyspace.Number, read);
+                if (!found.SequenceEqual(wanted))
+                    return $"{read} gives {Request.Quote([.. found])} instead of {Request.Quote([.. wanted])}";
+            }
+        }
+
+        return Graph.FindDifference(StateOf(original.Context), StateOf(_twin.Context));
+    }
+}
