@@ -19,6 +19,9 @@ internal sealed class EngineStep(CommandContext context)
     /// <summary>The entry being applied; for a read, the last applied one.</summary>
     public EntryPosition Entry { get; private set; }
 
+    /// <summary>Changes with each entry, also with one that is applied again after an earlier snapshot.</summary>
+    public long EntriesBegun { get; private set; }
+
     /// <summary>True while an entry is applied, false during a read. Only entries may change state.</summary>
     public bool IsApplying { get; private set; }
 
@@ -76,6 +79,7 @@ internal sealed class EngineStep(CommandContext context)
     public void BeginEntry(EntryPosition entry, long time, int ordinal = 0)
     {
         Entry = entry;
+        EntriesBegun += ordinal == 0 ? 1 : 0;
         _seed = entry.Index + ((long)ordinal << OrdinalShift);
         IsApplying = true;
         _databases.Now = time;

@@ -61,6 +61,7 @@ internal sealed class ScriptMonitor(CommandContext context)
 
     // The running script's log entry, and how many verdicts and leader replies that entry has waited for.
     private long _entryIndex;
+    private long _entriesBegun;
     private int _decisionCount;
 
     /// <summary>The BUSY error for other clients during a long script; otherwise null. Thread-safe.</summary>
@@ -95,11 +96,9 @@ internal sealed class ScriptMonitor(CommandContext context)
         _isKilled = false;
         LastVerdict = ScriptVerdict.Continue;
         _startedAt = _servedAt = Milliseconds;
-        if (_entryIndex != context.Step.Entry.Index)
-        {
-            _entryIndex = context.Step.Entry.Index;
-            _decisionCount = 0;
-        }
+        _entryIndex = context.Step.Entry.Index;
+        if (_entriesBegun != context.Step.EntriesBegun)
+            (_entriesBegun, _decisionCount) = (context.Step.EntriesBegun, 0);
     }
 
     public void End()
