@@ -87,6 +87,31 @@ internal sealed class EvictionTests
         Assert.That(client.Call("KEYS hot:*"), Is.EqualTo("[]"));
     }
 
+    /// <summary>The writes in flight take most of the space between maxmemory and the hard limit.</summary>
+    [Test]
+    public void AtTheLimitOfAContainer_ALongBacklogGetsNoOom()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(
+            new ClusterSettings { Memory = 56 << 20, Options = "--maxmemory 1gb --maxmemory-policy allkeys-random" });
+        string value = new('x', 10_000);
+        int sent = 0, answered = 0;
+        for (int number = 0; number < 65; number++)
+        {
+            SimulatedClient writer = cluster[1].Connect();
+            writer.Received = _ =>
+            {
+                answered++;
+                writer.Send(new Request("SET", $"k{sent++}", value));
+            };
+            writer.Send(new Request("SET", $"k{sent++}", value));
+        }
+
+        cluster.RunUntil(() => answered > 1200);
+
+        Assert.That(cluster[1].Server.Context.Databases.EvictedKeys, Is.GreaterThan(300));
+        Assert.That(cluster[1].Call("INFO errorstats"), Does.Not.Contain("OOM"));
+    }
+
     [Test]
     public void WithNothingLeftToEvict_TheAnswerIsOom()
     {

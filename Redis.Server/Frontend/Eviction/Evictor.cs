@@ -63,8 +63,12 @@ internal sealed class Evictor
         // As in Redis, the data does not change during CLIENT PAUSE.
         bool mayPropose =
             _context.Budget.IsEvictionDue && !_applyLoop.IsStateIncomplete && _pause.Kind == PauseKind.None;
+
+        // The writes that wait in the log come before this entry, so it names victims for them too. It deletes only as
+        // many as are needed then.
         IReadOnlyList<Victim> victims = !mayPropose ? [] : _sampler.Choose(
-            _context.Budget.MeasureBytesToEvict(), _context.Options.Eviction, _options.Order, _options.Samples);
+            _context.Budget.MeasureBytesToEvict() + _group.Statistics.UncommittedBytes, _context.Options.Eviction,
+            _options.Order, _options.Samples);
         _isBusy = victims.Count > 0
             && _proposer.Append(EvictionPayload.Build(victims), OnResolved) == ProposeResult.Accepted;
         _waitsForTick = !_isBusy && _context.Budget.IsEvictionDue;
