@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Numerics;
 
 // The server compiles this file too, into a project that must not reference Raft.
 #if REDIS_SERVER
@@ -13,16 +14,34 @@ namespace Raft.Storage;
 /// </summary>
 internal static class BufferPool
 {
-    private const int LargestPooled = 4 * 1024 * 1024;
+    // The pool keeps dozens of buffers of each size, which must not fill a small heap.
+    private static readonly int LargestPooled = 1 << BitOperations.Log2(
+        (ulong)Math.Clamp(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 1024, 64 * 1024, 4 * 1024 * 1024));
 
     /// <summary>Rents an uninitialized buffer of at least the given length.</summary>
-    public static byte[] Rent(int length) =>
-        length <= LargestPooled ? ArrayPool<byte>.Shared.Rent(length) : GC.AllocateUninitializedArray<byte>(length);
+    public static byte[] Rent(int length) => Get(length, isPooled: length <= LargestPooled);
+
+    /// <summary>Allocates an uninitialized buffer that is not returned.</summary>
+    public static byte[] Allocate(int length) => Get(length, isPooled: false);
 
     /// <summary>Returns a buffer to the pool. The caller must not use it afterwards.</summary>
     public static void Return(byte[] buffer)
     {
         if (buffer.Length <= LargestPooled)
             ArrayPool<byte>.Shared.Return(buffer);
+    }
+
+    private static byte[] Get(int length, bool isPooled, bool mayRetry = true)
+    {
+        try
+        {
+            return isPooled ? ArrayPool<byte>.Shared.Rent(length) : GC.AllocateUninitializedArray<byte>(length);
+        }
+        catch (OutOfMemoryException) when (mayRetry)
+        {
+            // Under a heap limit, the runtime keeps empty regions for small objects while it refuses a large one.
+            GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, blocking: true, compacting: true);
+            return Get(length, isPooled, mayRetry: false);
+        }
     }
 }

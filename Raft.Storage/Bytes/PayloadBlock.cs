@@ -43,7 +43,7 @@ public sealed class PayloadBlock : MemoryManager<byte>
     /// <param name="capacity">The minimum size. A block is never smaller than <see cref="StandardCapacity"/>.</param>
     public static PayloadBlock Rent(int capacity = StandardCapacity) => new(
         capacity <= StandardCapacity && Pool.TryDequeue(out byte[]? idle)
-            ? idle : GC.AllocateUninitializedArray<byte>(Math.Max(capacity, StandardCapacity)));
+            ? idle : BufferPool.Allocate(Math.Max(capacity, StandardCapacity)));
 
     /// <summary>Adds a reference to the block that backs the memory. Does nothing for other memory.</summary>
     public static void Retain(ReadOnlyMemory<byte> memory)

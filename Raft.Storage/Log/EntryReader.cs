@@ -119,7 +119,7 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
     /// <summary>Reads into a new array rather than a pooled one, because callers may keep the payloads.</summary>
     private ReadOnlyMemory<byte> Read(SegmentFile segment, long offset, int size)
     {
-        byte[] bytes = GC.AllocateUninitializedArray<byte>(size);
+        byte[] bytes = BufferPool.Allocate(size);
         try
         {
             return bytes.AsMemory(0, segment.File.Read(bytes, offset));

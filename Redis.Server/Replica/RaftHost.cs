@@ -46,7 +46,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         ServerDigests digests = new(ApplyLoop, context, options.Raft);
         engine.Observers.Allocating = Capacity.Heap.MakeSpaceFor;
         RespWriter reply = context.Reply;
-        reply.HasMemoryFor = Capacity.Heap.HasSpaceFor;
+        reply.HasMemoryFor = HeapPressure.HasSpaceFor;
         Capacity.Heap.Add(() => context.Budget.NextString.IsHeld, context.Budget.NextString.Release);
         Capacity.Heap.Add(() => digests.IsRunning, digests.Abandon);
         Capacity.Heap.Add(() => SnapshotFormat.IsCapturing, () =>

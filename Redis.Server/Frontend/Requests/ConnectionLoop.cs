@@ -2,6 +2,7 @@ using System.Net.Sockets;
 using System.Runtime.CompilerServices;
 using Microsoft.Extensions.Logging;
 using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Configuration;
 
 namespace Redis.Server.Frontend.Requests;
 
@@ -11,9 +12,6 @@ namespace Redis.Server.Frontend.Requests;
 /// </summary>
 internal sealed class ConnectionLoop(PipelineContext node, ClientConnection client)
 {
-    // The limit of unparsed input that is buffered while earlier requests are still in progress.
-    private const int MaxReadAhead = 1024 * 1024;
-
     // A client's disconnect is seen only after all its pipelined requests are read. A blocking command may wait
     // indefinitely, so a blocked client gets a higher limit, which lets the server read far enough to see a disconnect.
     private const int MaxReadAheadWhileBlocked = 64 * 1024 * 1024;
@@ -26,6 +24,9 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
 
     // How long such a client may stay at the limit of its input before it is disconnected.
     private const int DeadlockMilliseconds = 5000;
+
+    // The limit of unparsed input that is buffered while earlier requests are still in progress.
+    private static readonly long MaxReadAhead = Math.Clamp(HeapBudget.Memory / 2048, 64 * 1024, 1024 * 1024);
 
     private readonly ClientSocket _socket = client.Socket;
     private readonly RequestPipeline _pipeline = new(node, client);
@@ -125,7 +126,8 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
                 (client.WaitsFor, needsInput) = (WaitReason.None, false);
             }
 
-            if (_pipeline.AddsToBacklog && WaitForCapacityAsync() is { IsCompleted: false } capacity)
+            // All clients resume together, so each checks again: those before it may have used up the capacity.
+            while (_pipeline.AddsToBacklog && WaitForCapacityAsync() is { IsCompleted: false } capacity)
             {
                 node.Clients.Order.Leave(client.Place);
                 client.WaitsFor = WaitReason.Capacity;
