@@ -23,8 +23,7 @@ internal static class ScriptWarmUp
             return unpack(fields)
         end
         local job = cmsgpack.unpack(cmsgpack.pack(cjson.decode(ARGV[1])))
-        local time = call('time')
-        local now = time[1] * 1000 + math.floor(time[2] / 1000)
+        local now = math.floor(tonumber(ARGV[2]) / 1000) * 1000
         for i = 1, 3 do
             local id = call('incr', prefix .. 'id')
             local key = string.format('%s%d', prefix, id)
@@ -89,8 +88,8 @@ internal static class ScriptWarmUp
         using RespWriter reply = context.Reply;
         using Scripts scripts = Scripts.Of(context);
         CommandRunner runner = new(context, onDefect: ExceptionDispatchInfo.Throw);
-        runner.Apply(runner.Prepare(RespClient.Request("EVAL", Script, "1", "job", Job)), new EntryPosition(1, 1),
-            Platform.UtcNow.ToUnixTimeMilliseconds());
+        runner.Apply(runner.Prepare(RespClient.Request("EVAL", Script, "1", "job", Job, "1800000000123")),
+            new EntryPosition(1, 1), Platform.UtcNow.ToUnixTimeMilliseconds());
         return reply.Written.ToArray();
     }
 }

@@ -45,7 +45,7 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
     {
         // Only the client's node can build the reply to a local command.
         bool takes = request.Command?.Takes(request.Args) ?? (request.Payload.Span is [EntryPayload.Transaction, ..]
-            && _commands.Takes(payload) && !_commands.Any(payload, static command => command is LocalCommand));
+            && _commands.Takes(payload) && !_commands.Any(payload, static command => command.Has(CommandFlags.Local)));
         if (!takes || request.HasToken || !IsEnabled)
             return false;
 
