@@ -28,7 +28,7 @@ internal sealed class ImageTests
     private string Listen => $"--port {_port} --bind 127.0.0.1";
 
     /// <summary>The engine cannot make the root read-only, so this covers what the server's user can write.</summary>
-    private string ReadOnly => string.Join(' ', ((string[])["usr", "var", "tmp", "backup", "run/lock", "run/valkey"])
+    private string ReadOnly => string.Join(' ', "usr var tmp backup etc/redis run/lock run/valkey".Split(' ')
         .Select(directory => $"--volume {_root}/{directory}:/{directory}:ro"));
 
     [OneTimeSetUp]
@@ -157,7 +157,7 @@ internal sealed class ImageTests
     }
 
     /// <summary>The image's programs run as plain processes here, in a namespace of process ids.</summary>
-    [TestCase("ABRT", 134)]
+    [TestCase("KILL", 137)]
     [TestCase("TERM", 0, Category = "Nightly")]
     public async Task AsProcess1_TheEntryPointEndsWithTheServer(string signal, int code)
     {
@@ -175,7 +175,7 @@ internal sealed class ImageTests
         string init = ChildOf($"{_running!.Id}");
         Assert.That(await File.ReadAllTextAsync($"/proc/{init}/status"),
             Does.Match(@"Name:\s+tini\n").And.Match(@"NSpid:.*\s1\n"));
-        await StopAsync(signal, signal == "ABRT" ? ChildOf(init) : init, code);
+        await StopAsync(signal, signal == "KILL" ? ChildOf(init) : init, code);
 
         static string ChildOf(string id) => File.ReadAllText($"/proc/{id}/task/{id}/children").Trim();
     }

@@ -8,6 +8,7 @@ internal sealed class ClientHistory
 {
     private readonly Func<SimulatedNode, Moment> _now;
     private int _answered;
+    private bool _wasHeldAtEnd;
 
     public ClientHistory(string name, SimulatedNode node, Func<SimulatedNode, Moment> now)
     {
@@ -20,6 +21,7 @@ internal sealed class ClientHistory
             ClosedAt = now(node).Time;
             HasEndedWithNode = node is not { IsUp: true, IsStopping: false } || node.Server != server;
             SnapshotsAtEnd = now(node).Snapshots;
+            _wasHeldAtEnd = !HasEndedWithNode && node.Held is not null;
 
             // Subscribers are dismissed after a snapshot, and the connections of a deleted user are closed.
             if (!HasEndedWithNode && name[0] == Workload.General && !MayBeKilled && !HasTimedOutBehindScript
@@ -53,9 +55,13 @@ internal sealed class ClientHistory
     /// <summary>As <see cref="Moment.Snapshots"/>, when the node ended the connection.</summary>
     public long? SnapshotsAtEnd { get; private set; }
 
-    /// <summary>The blocking command that a running node has answered by ending the connection, if any.</summary>
-    public Operation? DismissedWhile => SnapshotsAtEnd is not null && !HasEndedWithNode
-        && Pending?.Command?.Has(CommandFlags.Blocking) == true ? Pending : null;
+    /// <summary>
+    /// The blocking command that a running node has answered by ending the connection, if any. A held node does so at
+    /// once, and the reset that unread input causes may discard its earlier errors.
+    /// </summary>
+    public Operation? DismissedWhile => SnapshotsAtEnd is null || HasEndedWithNode ? null
+        : Operations.Skip(_answered).Take(_wasHeldAtEnd ? int.MaxValue : 1)
+            .FirstOrDefault(one => one.Command?.Has(CommandFlags.Blocking) == true);
 
     /// <summary>Whether its node may know it as a worker, and so keeps the subscribers of its host.</summary>
     public bool IsWorker => Connection.Socket is { Peer.IsClosed: false }

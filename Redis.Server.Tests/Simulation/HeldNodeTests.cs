@@ -121,7 +121,7 @@ internal sealed class HeldNodeTests
             }
 
             foreach (string line in (string[])
-                ["BLPOP queue 1", "LPOP queue", "PUBLISH news x", "RAFT.ONCE token SET a 1", "ACL SETUSER other"])
+                ["LPOP queue", "PUBLISH news x", "RAFT.ONCE token SET a 1", "ACL SETUSER other"])
             {
                 Assert.That(CallAtOnce(line), Does.StartWith("-HELD "), line);
             }

@@ -38,7 +38,7 @@ internal sealed class SnapshotTwin(List<LogEntry> log, OracleEngine original, in
             // Caches, and bounds that only save work.
             "AclRights._rules SubscriberCounts._saved ReplicatedWatches._nextDeadline ScriptCache._lookupCache",
             "ScriptCache._digestCache CachedScript.Compiled CachedScript.IsInferredReadOnly FunctionLibrary.Compiled",
-            "FunctionLibrary.Parts FunctionLibrary.PartBytes BlockedClients._lastWakeCheck",
+            "FunctionLibrary.Parts FunctionLibrary.PartBytes BlockedClients._lastWakeCheck Reservations._byKey",
 
             // Counters of which only the order matters, which is compared.
             "ScriptCache._uses CachedScript.LastUse CachedScript.LruNode Reservations._sequence Reservation.Sequence",
@@ -53,6 +53,7 @@ internal sealed class SnapshotTwin(List<LogEntry> log, OracleEngine original, in
             "ScriptCache._evicted ReplicaFeed._offsets ReplicaFeed._effects Backlog._chunks Backlog._readers",
             "Backlog.First BackupTimes._beganAt BackupTimes._scheduledAt ShardState.Changes ShardState.Refusal",
             "PublishedMessages._buffer PublishedMessages._bytes PublishedMessages._firstRetained",
+            "PopReplies._sources PopReplies._index PopReplies._commands",
         ]).SelectMany(names => names.Split(' ')),
     ];
 

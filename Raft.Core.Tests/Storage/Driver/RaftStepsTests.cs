@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
+using Raft.Storage;
 using Raft.Storage.Driver;
 
 namespace Raft.Core.Tests.Storage.Driver;

@@ -70,7 +70,10 @@ public sealed class PermissionProperties
 
     private sealed class Run : IDisposable
     {
-        private readonly SimulatedCluster _cluster = SimulatedCluster.Start();
+        // The nodes' own account forms and repairs the cluster, so its local commands wait for no other node.
+        private readonly SimulatedCluster _cluster = SimulatedCluster.Start(
+            new ClusterSettings { Options = "--raft.cluster-user nodes --raft.cluster-password pw" });
+
         private readonly LocalExecutor _expected = new();
         private readonly string _user;
         private readonly SimulatedClient _admin;

@@ -65,6 +65,9 @@ internal sealed class LocalExecutor : IDisposable
     /// </summary>
     public RespWriter Writer { get; }
 
+    /// <summary>The engine, for parts of its state that have no property here.</summary>
+    public CommandContext Context => _context;
+
     /// <summary>The data.</summary>
     public Databases Databases => _context.Databases;
 

@@ -1,0 +1,63 @@
+using NUnit.Framework;
+using Redis.Server.Engine.Effects;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Tests.Modules.RedisReplication;
+
+/// <summary>A whole value gets a new key, and another engine replays the stream for Redis replicas later.</summary>
+internal sealed class CopiedValueEffectTests
+{
+    private static readonly string[] Values =
+    [
+        "SET from text", "RPUSH from a b c", "SADD from a b c", "ZADD from 1 a 2 b", "HSET from a 1 b 2",
+        "XADD from 1-1 f v, XGROUP CREATE from g 0", "HSET from a 1 b 2, HPEXPIRE from 50000 FIELDS 1 a",
+        "HSETEX from PX 50000 FIELDS 2 a 1 b 2, HPEXPIRE from 70000 FIELDS 1 b",
+    ];
+
+    private static readonly string[] Copies =
+    [
+        "RESTORE to 0 DUMP REPLACE", "RESTORE to 60000 DUMP REPLACE", "RESTORE to 9000000000000 DUMP REPLACE ABSTTL",
+        "RESTORE to 1 DUMP REPLACE ABSTTL", "COPY from to REPLACE", "PEXPIRE from 60000, COPY from to REPLACE",
+        "RENAME from to", "PEXPIRE from 60000, RENAME from to",
+    ];
+
+    [Test]
+    public void TheReplica_HasTheValueWithAllItsExpiries([Values(0, 3)] int database, [Values] bool isReplaced)
+    {
+        using LocalExecutor master = new() { Database = database }, replica = new() { Now = master.Now + 1000 };
+        List<byte> stream = [];
+        EffectStream.Of(master.Context).EntryApplied += commands => stream.AddRange(commands);
+        foreach ((string value, string copy) in Values.SelectMany(_ => Copies, (value, copy) => (value, copy)))
+        {
+            string lines = $"FLUSHALL, {(isReplaced ? "HSET to old 1, PEXPIRE to 90000, " : "")}{value}, {copy}";
+            foreach (string line in lines.Split(", "))
+            {
+                Request request = new([.. Request.Parse(line).Args.Select(word =>
+                    word.AsSpan().SequenceEqual("DUMP"u8) ? master.Run("DUMP", "from").Text : word)]);
+                Assert.That(master.Run(request).Kind, Is.Not.EqualTo('-'), line);
+            }
+
+            replica.Database = 0;
+            Replay([.. stream], replica);
+            stream.Clear();
+            replica.Database = database;
+            Assert.That(Describe(replica), Is.EqualTo(Describe(master)), lines);
+        }
+    }
+
+    private static void Replay(ReadOnlySpan<byte> stream, LocalExecutor replica)
+    {
+        for (; Reply.TryRead(stream, out int length) is { } frame; stream = stream[length..])
+        {
+            Request request = new([.. frame.Elements.Select(word => word.Text)]);
+            if (request.Name is not ("multi" or "exec"))
+                Assert.That(replica.Run(request).Kind, Is.Not.EqualTo('-'), $"{request}");
+        }
+    }
+
+    private static string Describe(LocalExecutor engine) =>
+        $"{ReplyText.Of(engine.Run("PEXPIRETIME", "to"))} "
+        + $"{ReplyText.Of(engine.Run("HPEXPIRETIME", "to", "FIELDS", "2", "a", "b"))} "
+        + $"{Digest.Of(engine.Databases[engine.Database])}";
+}
