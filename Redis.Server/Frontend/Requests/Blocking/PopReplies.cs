@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Diagnostics.CodeAnalysis;
 
 namespace Redis.Server.Frontend.Requests;
 
@@ -10,6 +11,7 @@ namespace Redis.Server.Frontend.Requests;
 /// No entry can see the replies, and members keep different ones. They are kept for each source, which is a session or
 /// a leader's term. A node that is cut off proposes nothing more, so the replies that it lacks are its last.
 /// </remarks>
+[SuppressMessage("Design", "CA1001", Justification = "The writer's buffer lives as long as the engine.")]
 internal sealed class PopReplies(CommandContext context) : ISnapshotPart
 {
     /// <summary>So many bytes of each source are kept at least, and twice as many at most.</summary>
