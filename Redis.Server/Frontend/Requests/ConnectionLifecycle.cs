@@ -54,7 +54,7 @@ internal enum EndReason : byte
 }
 
 /// <summary>
-/// The state machine of a connection's end. It alone decides whether a request may begin, and whether a reply is sent.
+/// The state machine of a connection's end, which alone decides when that end stops requests, and when replies.
 /// Any thread may report a reason, so reasons race: one that does not lead to a later state changes nothing.
 /// </summary>
 /// <remarks>
