@@ -139,20 +139,13 @@ internal sealed class OutageTests
     }
 
     [Test]
-    public void AFollower_PassesOperatorsCommandsToTheLeader()
+    public void AFollower_RedirectsOnlyWhatRedisRaftDoes()
     {
         Start("--enable-debug-command yes");
         SimulatedClient client = _cluster[2].Connect();
-        string[] lines =
-        [
-            "DEBUG POPULATE 1500", "DBSIZE", "RAFT.NODE REMOVE 99", $"RAFT.NODE ROLE {_cluster[3].MemberId} LEARNER",
-            $"RAFT.DEBUG NODECFG {_cluster[2].MemberId} +voting", $"RAFT.NODE REMOVE {_cluster[3].MemberId}",
-        ];
 
-        Assert.That(client.Pipeline(lines),
-            Is.EqualTo(["OK", "1500", "-ERR node id does not exist", "OK", "OK", "OK"]));
-        Assert.That(client.Call("RAFT.NODE ADD 0 10.0.0.9:6379 instance"), Does.StartWith("-MOVED 0 "), "a join");
-        Assert.That(client.Call($"RAFT.NODE REMOVE {_cluster[2].MemberId}"), Is.EqualTo("OK"));
+        Assert.That(client.Pipeline("DEBUG POPULATE 1500", "DBSIZE"), Is.EqualTo(["OK", "1500"]));
+        Assert.That(client.Call("RAFT.NODE REMOVE 99"), Does.StartWith("-MOVED 0 "));
     }
 
     [Test]

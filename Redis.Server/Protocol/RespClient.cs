@@ -11,9 +11,6 @@ namespace Redis.Server.Protocol;
 /// <param name="close">Closes the connection, and makes pending reads and writes fail. Must be thread-safe.</param>
 internal sealed class RespClient(IDuplexPipe pipe, Action close) : IDisposable
 {
-    // Collects the bytes of the reply that is being read, if they are wanted.
-    private List<byte>? _received;
-
     /// <summary>How long the blocking methods wait for a reply.</summary>
     public TimeSpan ReplyTimeout { get; init; } = Timeout.InfiniteTimeSpan;
 
@@ -68,15 +65,6 @@ internal sealed class RespClient(IDuplexPipe pipe, Action close) : IDisposable
             throw new IOException(
                 cancellation.IsCancellationRequested ? "no answer in time" : ReasonOf(exception), exception);
         }
-    }
-
-    /// <summary>Like <see cref="CallAsync(ReadOnlyMemory{byte}, CancellationToken)"/>, for the raw reply.</summary>
-    public async Task<byte[]> CallForBytesAsync(ReadOnlyMemory<byte> request, CancellationToken cancellation)
-    {
-        List<byte> received = _received = [];
-        await CallAsync(request, cancellation).ConfigureAwait(false);
-        _received = null;
-        return [.. received];
     }
 
     /// <summary>
@@ -179,7 +167,6 @@ internal sealed class RespClient(IDuplexPipe pipe, Action close) : IDisposable
         }
 
         string line = Encoding.UTF8.GetString(bytes);
-        _received?.AddRange(result.Buffer.Slice(start, reader.Position).ToArray());
         pipe.Input.AdvanceTo(reader.Position);
         return line;
     }
@@ -192,7 +179,6 @@ internal sealed class RespClient(IDuplexPipe pipe, Action close) : IDisposable
             if (result.Buffer.Length >= length + 2L)
             {
                 string text = Encoding.UTF8.GetString(result.Buffer.Slice(0, length));
-                _received?.AddRange(result.Buffer.Slice(0, length + 2L).ToArray());
                 pipe.Input.AdvanceTo(result.Buffer.GetPosition(length + 2L));
                 return text;
             }

@@ -64,26 +64,16 @@ internal sealed class RaftCommandTests() : SharedCluster(3)
     }
 
     [Test]
-    public async Task Follower_RefusesLeaderOnlyCommands_UnlessItForwards()
+    public async Task Follower_RefusesLeaderOnlyCommands()
     {
         TestNode leader = await Cluster.LeaderAsync();
         TestNode follower = await Cluster.FollowerAsync();
         using TestClient client = await follower.ConnectAsync();
-        Assert.That(await client.AskAsync("RAFT.NODE", "REMOVE", "99"), Is.EqualTo("-ERR node id does not exist"));
-
         string moved = $"-MOVED 0 {leader.Address}";
-        Assert.That(await client.AskAsync("CONFIG", "SET", "raft.follower-proxy", "no"), Is.EqualTo("+OK"));
-        try
+        foreach (string line in new[] { "RAFT.NODE ADD 9 127.0.0.1:1",
+            "RAFT.NODE REMOVE 1", $"RAFT.DEBUG NODECFG {(await leader.InfoAsync()).NodeId} -voting" })
         {
-            foreach (string line in new[] { "RAFT.NODE ADD 9 127.0.0.1:1",
-                "RAFT.NODE REMOVE 1", $"RAFT.DEBUG NODECFG {(await leader.InfoAsync()).NodeId} -voting" })
-            {
-                Assert.That(await client.AskAsync(line.Split(' ')), Is.EqualTo(moved), line);
-            }
-        }
-        finally
-        {
-            await client.AskAsync("CONFIG", "SET", "raft.follower-proxy", "yes");
+            Assert.That(await client.AskAsync(line.Split(' ')), Is.EqualTo(moved), line);
         }
 
         Assert.That(await client.AskAsync("RAFT.TRANSFER_LEADER"), Is.EqualTo("-ERR not leader"));

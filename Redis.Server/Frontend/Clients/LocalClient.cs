@@ -77,14 +77,6 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         if (request.Command is LocalCommand { Role: LocalRole.Observe })
             node.Clients.Order.EndChanges(connection.Place, request.Number); // writes do not wait for other nodes
 
-        if (result == LocalResult.Replied && request.Command is LocalCommand { IsRelayedIf: { } isRelayed }
-            && isRelayed(args) && Requests.LoginRefusal is null && node.Leader.LeaderIn(reply.Head) is { } leader)
-        {
-            _ = RelayAsync(leader, args.Frame.ToArray(), reply.Written.ToArray());
-            reply.Clear();
-            result = LocalResult.Deferred;
-        }
-
         RequestBytes = 0;
         ArgumentBytes = 0;
 
@@ -258,11 +250,5 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
             connection.LogOutOfMemory("reply");
 
         connection.End(lacksMemory ? EndReason.Killed : EndReason.OutputLimit);
-    }
-
-    private async Task RelayAsync(string leader, byte[] request, byte[] redirection)
-    {
-        byte[] answer = await node.Leader.CallAsync(leader, request, redirection).ConfigureAwait(false);
-        connection.Complete(reply => reply.Raw(answer));
     }
 }

@@ -135,8 +135,7 @@ internal sealed class NodeFrontend : IDisposable
         scripts.NodeLocalHandlers = command => handlers.Find(command)?.InScript is { } answer ? answer.Invoke : null;
 
         PipelineContext connections = new(
-            new(options, commands, handlers, context, applyLoop, users, clients, meter, hooks,
-                new LeaderRelay(group, nodeClient, options.Raft), _logger),
+            new(options, commands, handlers, context, applyLoop, users, clients, meter, hooks, _logger),
             group, readBarrier, submitter, control, nodeStatus, capacity, userEntries, logins, peers);
         Listener = new Listener(options, control, hooks, _logger, new ClientAcceptor(connections, tls, health.Reply));
     }

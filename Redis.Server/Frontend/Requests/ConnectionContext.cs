@@ -10,4 +10,4 @@ namespace Redis.Server.Frontend.Requests;
 internal record ConnectionContext(
     ServerOptions Options, CommandTable Commands, LocalHandlers Handlers, CommandContext Engine,
     ServerApplyLoop ApplyLoop, UserDirectory Users, ClientRegistry Clients, CommandMeter Meter, ModuleHooks Hooks,
-    LeaderRelay Leader, ILogger Logger);
+    ILogger Logger);

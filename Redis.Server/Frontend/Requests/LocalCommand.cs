@@ -71,11 +71,6 @@ internal abstract class LocalCommand(
     /// <inheritdoc cref="Ordering.Observer"/>
     public bool ChangesObserver => Subscription is not null || Role is LocalRole.Observe or LocalRole.Reset;
 
-    /// <summary>
-    /// Selects the calls that a follower passes on to the leader instead of answering MOVED (<c>LeaderRelay</c>).
-    /// </summary>
-    public CallPredicate? IsRelayedIf { get; init; }
-
     /// <summary>Whether a RESP2 client may call it in subscribed mode.</summary>
     public bool IsAllowedToSubscribers { get; init; }
 

@@ -26,10 +26,7 @@ internal sealed class RaftDebugCommands(ServerOptions options, CommandTable comm
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new LocalCommand<RaftDebugCommands>("raft.debug", -2, Flags, AclCategories.None, self => self.Debug)
-        {
-            NeedsAllWritesIf = static args => args.Is(1, "compact"u8) || args.Is(1, "exec"u8),
-            IsRelayedIf = static args => !args.Is(1, "exec"u8),
-        },
+        { NeedsAllWritesIf = static args => args.Is(1, "compact"u8) || args.Is(1, "exec"u8) },
     ];
 
     /// <summary>Runs a subcommand.</summary>

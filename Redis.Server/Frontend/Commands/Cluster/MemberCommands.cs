@@ -23,9 +23,6 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
         {
             // A pause concerns this node's clients, and not those of the member that asks.
             IgnoresPauseIf = static args => args.Is(1, "clients"u8),
-
-            // A node that joins learns the leader from the redirection.
-            IsRelayedIf = static args => !args.Is(1, "add"u8) || args.Count < 5 || args.Is(4, "learner"u8),
         },
     ];
 

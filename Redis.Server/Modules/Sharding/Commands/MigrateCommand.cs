@@ -16,7 +16,7 @@ internal sealed class MigrateCommand(IGroupView group, ShardingService sharding)
         self => self.Run,
         Keys.At(SingleKeyIndex, MigratedKeyFlags),
         Keys.RangeAfterKeyword("KEYS", -2, -1, MigratedKeyFlags | KeyFlags.Incomplete))
-    { IsForbiddenInMulti = true, KeyParser = ParseKeys, IsRelayedIf = Command.Always };
+    { IsForbiddenInMulti = true, KeyParser = ParseKeys };
 
     /// <summary>
     /// Finds the keys after KEYS, and the single-key argument unless it is just an empty placeholder.

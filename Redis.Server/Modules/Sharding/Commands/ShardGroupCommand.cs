@@ -41,10 +41,6 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
     {
         // The follower that sends AWAIT may have applied its change before this leader.
         NeedsAllWritesIf = static args => args.Is(1, "await"u8),
-
-        // Nodes and tools find a group's leader by the redirection of the subcommands that HELP does not list.
-        IsRelayedIf = static args => Help.Select(static row => row.Item1.Split(' ')[0])
-            .Contains(Encoding.Latin1.GetString(args[1]), StringComparer.OrdinalIgnoreCase),
     };
 
     private LocalResult Run(ClientConnection client, CommandArgs args, RespWriter reply)

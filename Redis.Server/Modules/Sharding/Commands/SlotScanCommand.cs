@@ -9,7 +9,7 @@ internal sealed class SlotScanCommand(ServerOptions options, Databases databases
 {
     public static Command Row { get; } = new LocalCommand<SlotScanCommand>(
         "raft.scan", 3, CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti | CommandFlags.NoBarrier,
-        AclCategories.None, self => self.Run) { IsRelayedIf = Command.Always };
+        AclCategories.None, self => self.Run);
 
     private LocalResult Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {
