@@ -125,6 +125,20 @@ internal sealed class ArrivalOrderTests
     }
 
     [Test]
+    public void AHandshakeThatWaitsForAFrozenNode_HoldsUpNoWrite()
+    {
+        Start();
+        SimulatedClient waiting = _cluster[2].Connect(), writer = Connect(2);
+        string target = Connect(3).Call("CLIENT ID");
+        _cluster[3].Pause();
+        waiting.Send("HELLO 3 AUTH app secret", $"CLIENT TRACKING ON REDIRECT {target}", "SET a 1");
+        _cluster.RunFor(20);
+        writer.Send("SET other v");
+
+        Assert.That(writer.Read(TimeSpan.FromMilliseconds(400)), Is.EqualTo("OK"));
+    }
+
+    [Test]
     public void PausedWrites_RunInOrder_AndHoldUpNoSubscription()
     {
         Start();

@@ -13,10 +13,12 @@ internal sealed class Lookahead(ClientConnection client)
     private readonly RequestParser _parser = new() { MaxBulkLength = MaxBytes };
 
     /// <summary>Whether a request takes a round trip at most. Redis, too, serves others during a longer one.</summary>
-    public static bool IsPrompt(Command command, CommandArgs args) => !command.IsForAllGroups
-        && (command is not LocalCommand local ? !command.Accepts(args.Count) || !command.MayWait(args)
-            : local.ChangesObserver
-                || !(local.Role == LocalRole.Wait || local.IsWrite || local.Has(CommandFlags.Admin)));
+    public static bool IsPrompt(Command command, CommandArgs args) => !command.IsForAllGroups && command switch
+    {
+        LocalCommand { ChangesObserver: true } local => local.Subscription is not null || !Redirects(args),
+        LocalCommand local => !(local.Role == LocalRole.Wait || local.IsWrite || local.Has(CommandFlags.Admin)),
+        _ => !command.Accepts(args.Count) || !command.MayWait(args),
+    };
 
     /// <summary>How much of the unread input reaches to the end of the last such request; 0 if there is none.</summary>
     /// <param name="includesWrites">Whether writes count, and not only the changes of an observer.</param>
@@ -44,5 +46,15 @@ internal sealed class Lookahead(ClientConnection client)
         }
 
         return found;
+    }
+
+    /// <summary>CLIENT TRACKING with a target may wait for that target's node.</summary>
+    private static bool Redirects(CommandArgs args)
+    {
+        bool redirects = false;
+        for (int i = 3; i < args.Count; i++)
+            redirects |= args.Is(i, "redirect"u8);
+
+        return redirects;
     }
 }

@@ -177,7 +177,10 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
             return true;
         }
 
-        byte[] payload = read.Payload.ToArray();
+        ReadOnlySpan<byte> request = read.Payload.Span;
+        UserPayload.Take(ref request, out _);
+        byte[] user = read.Payload.Span[..^request.Length].ToArray();
+        byte[] payload = [.. (read.Takes ? queue.HeaderOfPop(user, _context.Version) : user) ?? [], .. request];
         read.MarkProposed();
         submitter.ProposeAgain(queue, payload);
         return true;

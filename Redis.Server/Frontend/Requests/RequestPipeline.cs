@@ -226,7 +226,7 @@ internal sealed class RequestPipeline
     private bool TryHoldPlace()
     {
         if (_client.WaitsFor is not (WaitReason.Replies or WaitReason.Barrier) || _socket.Length == 0 || _mayWaitLong
-            || IsWindowFull || _requests.IsBackedUp || _client.Session.ModulePort is not null)
+            || IsWindowFull || _requests.IsBackedUp || _client.Session.ModulePort is not null || IsRoutedToOtherGroup)
         {
             return false;
         }
