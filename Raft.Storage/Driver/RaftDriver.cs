@@ -316,6 +316,12 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
             Write(to, message);
     }
 
+    public override void Send(int to, in TimeoutNow message)
+    {
+        if (_links.LinkTo(to)?.Appends.TryFollow(message) != true)
+            base.Send(to, message);
+    }
+
     public override void Send(int to, in ReadIndexRequest message)
     {
         _roundTrips.OnSent(to, message.Term, message.ReadId);

@@ -30,6 +30,9 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
     private AppendRequest _largeAppend;
     private EntryId _largeAppendEnd;
 
+    // The term in which the peer was told to campaign after the large appends; 0 if it never was.
+    private long _handedOverIn;
+
     /// <summary>Whether a large append is in flight.</summary>
     private bool IsInFlight => _largeAppendEnd != EntryId.None && _lane is { HasEnded: false };
 
@@ -86,10 +89,23 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
             _largeAppendEnd = EntryId.None;
     }
 
-    /// <summary>Stops sending the large appends that are in flight, because this member no longer leads.</summary>
+    /// <summary>Sends the message after the large appends in flight, if any: a successor needs them to win.</summary>
+    public bool TryFollow(in TimeoutNow message)
+    {
+        if (!IsInFlight || message.Term != _largeAppend.Term)
+            return false;
+
+        byte[] frame = new byte[PeerCodec.TimeoutNowSize];
+        PeerCodec.Write(frame, message);
+        _lane!.Send(frame, default, []);
+        _handedOverIn = message.Term;
+        return true;
+    }
+
+    /// <summary>This member no longer leads: stops the large appends in flight, except to its successor.</summary>
     public void Abandon()
     {
-        if (IsInFlight)
+        if (IsInFlight && _handedOverIn != _largeAppend.Term)
         {
             _lane!.Dispose();
             _lane = null;

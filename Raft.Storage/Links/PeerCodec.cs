@@ -93,6 +93,8 @@ internal static class PeerCodec
     /// <summary>Length and kind.</summary>
     public const int HeaderSize = 5;
 
+    public const int TimeoutNowSize = HeaderSize + sizeof(long) + sizeof(int);
+
     /// <summary>The largest valid frame length. A larger one indicates corruption.</summary>
     public const int MaxFrameSize = (1 << 30) + (1 << 20);
 
@@ -185,8 +187,10 @@ internal static class PeerCodec
             .Put(m.Round).Put(m.StoreId).End());
 
     public static void Write(IFrameQueue queue, in TimeoutNow message) =>
-        queue.Append(HeaderSize + 8 + 4, message, static (span, in m) =>
-        Begin(span, PeerFrame.TimeoutNow).Put(m.Term).Put(m.Leader).End());
+        queue.Append(TimeoutNowSize, message, static (span, in m) => Write(span, m));
+
+    public static void Write(Span<byte> frame, in TimeoutNow message) =>
+        Begin(frame, PeerFrame.TimeoutNow).Put(message.Term).Put(message.Leader).End();
 
     public static void Write(IFrameQueue queue, in ReadIndexRequest message) =>
         queue.Append(HeaderSize + 8 + 8, message, static (span, in m) =>

@@ -110,7 +110,7 @@ internal abstract class PeerMessages
             PeerCodec.Write(queue, message);
     }
 
-    public void Send(int to, in TimeoutNow message)
+    public virtual void Send(int to, in TimeoutNow message)
     {
         if (QueueTo(to, PeerFrame.TimeoutNow) is { } queue)
             PeerCodec.Write(queue, message);

@@ -75,6 +75,19 @@ public sealed class LongAppendsTests
     }
 
     [Test]
+    public void A_former_leader_finishes_a_long_append_only_for_its_successor([Values] bool isSuccessor)
+    {
+        Assert.That(_appends.TryFollow(new TimeoutNow(1, 1)), Is.False);
+        _appends.Route(Append(after: 5, size: Long), snapshotPermit: 0);
+        if (isSuccessor)
+            Assert.That((_appends.TryFollow(new TimeoutNow(1, 1)), _lane.Frames), Is.EqualTo((true, 2)));
+
+        _appends.Abandon();
+
+        Assert.That(_lane.HasEnded, Is.Not.EqualTo(isSuccessor));
+    }
+
+    [Test]
     public void When_the_second_connection_has_ended_nothing_is_held_back()
     {
         _appends.Route(Append(after: 5, size: Long), snapshotPermit: 0);
