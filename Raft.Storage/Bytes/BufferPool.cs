@@ -14,9 +14,10 @@ namespace Raft.Storage;
 /// </summary>
 internal static class BufferPool
 {
-    // The pool keeps dozens of buffers of each size, which must not fill a small heap.
+    // The pool keeps dozens of buffers of each size, which must not fill a small heap. The blocks of the log and of
+    // send queues are always pooled.
     private static readonly int LargestPooled = 1 << BitOperations.Log2(
-        (ulong)Math.Clamp(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 1024, 64 * 1024, 4 * 1024 * 1024));
+        (ulong)Math.Clamp(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 1024, 256 * 1024, 4 * 1024 * 1024));
 
     /// <summary>Rents an uninitialized buffer of at least the given length.</summary>
     public static byte[] Rent(int length) => Get(length, isPooled: length <= LargestPooled);

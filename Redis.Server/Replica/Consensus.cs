@@ -122,6 +122,13 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
 
     public void Receiving(int from, ReadOnlyMemory<byte> start) => Replica.Receiving(from, start);
 
+    /// <summary>A dead leader's last large frame may arrive after the end of its main connection.</summary>
+    public void OnLaneEnded(int from)
+    {
+        if (!Replica.Read((_, _) => Mesh.HasInbound(from), true))
+            Replica.Disconnected(from);
+    }
+
     /// <summary>Called after the handshake of a peer's connection.</summary>
     public void Connected(int from, string address)
     {

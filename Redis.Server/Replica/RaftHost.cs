@@ -199,7 +199,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
             return true;
         }, null);
         if (isLoaded == false)
-            Platform.Sleep(PollInterval);
+            Platform.Sleep(TimeSpan.FromMilliseconds(1)); // longer would limit the archive's rate
 
         Array.ForEach(entries, visit);
         Array.ForEach(entries, static entry => PayloadBlock.Release(entry.Payload));
@@ -362,16 +362,13 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     }
 
     /// <summary>Receives from a connection for large frames, whose end must not look like the sender's death.</summary>
-    private sealed class LaneReceiver(IPeerReceiver main) : IPeerReceiver
+    private sealed class LaneReceiver(Consensus main) : IPeerReceiver
     {
         public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch) =>
             main.Receive(from, frame, scratch);
 
         public void Receiving(int from, ReadOnlyMemory<byte> start) => main.Receiving(from, start);
 
-        public void Disconnected(int from)
-        {
-            // The sender resends what is lost.
-        }
+        public void Disconnected(int from) => main.OnLaneEnded(from);
     }
 }

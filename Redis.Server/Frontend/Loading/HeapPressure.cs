@@ -15,6 +15,9 @@ internal sealed class HeapPressure
     private const long MaxHeadroom = 128 << 20;
     private const long LargeBytes = 4 << 20;
 
+    // Compacting a larger heap could take an election timeout, so there only a large allocation is worth it.
+    private const long MaxSmallHeap = 1 << 30;
+
     private static readonly long Headroom = Math.Min(HeapBudget.Memory / 12, MaxHeadroom);
 
     private readonly List<(Func<bool> IsHolding, Action Release)> _holders = [];
@@ -39,7 +42,7 @@ internal sealed class HeapPressure
             return;
 
         // With little to gain, a collection for each small allocation would only stall the node.
-        bool mayGain = MeasureUnusedBytes() > Headroom || _holders.Exists(static one => one.IsHolding());
+        bool mayGain = MeasureUnusedBytes(bytes) > Headroom || _holders.Exists(static one => one.IsHolding());
         if ((bytes < LargeBytes && !mayGain) || HasSpaceFor(bytes))
             return;
 
@@ -55,9 +58,10 @@ internal sealed class HeapPressure
     }
 
     private static bool IsBelowLimit(long bytes) =>
-        bytes <= HeapBudget.Memory - Headroom - GC.GetTotalMemory(forceFullCollection: false) - MeasureUnusedBytes();
+        bytes <= HeapBudget.Memory - Headroom - GC.GetTotalMemory(false) - MeasureUnusedBytes(bytes);
 
-    /// <summary>The committed memory that held no object after the last collection.</summary>
-    private static long MeasureUnusedBytes() => GC.GetGCMemoryInfo(GCKind.Any) is var last
-        ? last.TotalCommittedBytes - last.HeapSizeBytes + last.FragmentedBytes : 0;
+    /// <summary>The committed memory without objects after the last collection, if it counts for these bytes.</summary>
+    private static long MeasureUnusedBytes(long bytes) =>
+        (bytes >= LargeBytes || HeapBudget.Memory <= MaxSmallHeap) && GC.GetGCMemoryInfo(GCKind.Any) is var last
+            ? last.TotalCommittedBytes - last.HeapSizeBytes + last.FragmentedBytes : 0;
 }
