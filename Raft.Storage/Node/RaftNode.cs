@@ -90,6 +90,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private readonly NodeMeter _meter;
     private readonly IdleHeartbeats _idleHeartbeats;
     private readonly CancellationTokenSource _stop = new();
+    private readonly CancellationTokenSource _ownReads = new();
     private readonly CancellationToken _stopping;
     private readonly Lock _opening = new();
     private readonly Task _ending;
@@ -123,9 +124,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _member.Replica.Driver.Forwarding.OnCovered = _loop.OnCovered;
         _requests = new RequestQueue(_member, options, TryReadLocally, request => _failures!.Describe(request));
         _drain = new CallDrain(_member, _requests, options.Timeout);
-        _membership = new NodeMembership(
-            options, _member, _network, EnterCluster,
-            () => _requests.ReadAsync(static _ => true, 0, isLocal: false, CancellationToken.None).AsTask(), _logger);
+        _membership = new NodeMembership(options, _member, _network, EnterCluster, CatchUpAsync, _logger);
         _stopping = _stop.Token;
         _failures = new(options, _member, _membership.Cluster, _loop, () => _isDisposed != 0);
         _calls = new(this, options, _member, _membership.Cluster, _requests, _drain, _failures, _stopping);
@@ -474,6 +473,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
         try
         {
+            await _ownReads.CancelAsync().ConfigureAwait(false);
             _loop.LimitStop(_options.Timeout - await _drain.RunAsync(cancellation).ConfigureAwait(false));
             lock (_opening)
                 _member.Dispose();
@@ -497,6 +497,9 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         EnsureHasState();
         return _watchers.Add(convert, cancellation);
     }
+
+    /// <summary>The node's own read barrier. No caller awaits it, so a stop does not wait for it either.</summary>
+    internal Task CatchUpAsync() => _requests.ReadAsync(static _ => true, 0, isLocal: false, _ownReads.Token).AsTask();
 
     internal void Open()
     {

@@ -126,6 +126,19 @@ public sealed class NodeStopTests
             Throws.InstanceOf<RaftOutcomeUnknownException>().Or.InstanceOf<RaftUnavailableException>());
     }
 
+    [Test]
+    public async Task A_stop_does_not_wait_for_the_nodes_own_reads()
+    {
+        await using RaftTestCluster<long> cluster = await StartAsync();
+        int leader = await cluster.LeaderAsync(), follower = (leader + 1) % 3;
+        cluster.Isolate(leader);
+        Task read = cluster[follower].CatchUpAsync();
+
+        await cluster.StopAsync(follower).WaitAsync(Limit);
+
+        Assert.That(() => read, Throws.InstanceOf<OperationCanceledException>());
+    }
+
     private static Task<RaftTestCluster<long>> StartAsync() =>
         RaftTestCluster.StartAsync(3, _ => new TestCounters(), Frozen);
 
