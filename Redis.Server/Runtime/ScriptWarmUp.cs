@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using System.Runtime.ExceptionServices;
 using Microsoft.Extensions.Logging;
 using Redis.Server.Engine.Scripting;
+using Redis.Server.Frontend.Configuration;
 
 namespace Redis.Server.Runtime;
 
@@ -60,10 +61,13 @@ internal static class ScriptWarmUp
 
     private const string Job = """{"name":"mail","attempts":3,"priority":2.5,"to":["a"],"isUrgent":true}""";
 
+    // The compiled code takes megabytes outside the heap, which the smallest containers lack.
+    private const long MinMemory = 128 << 20;
+
     /// <summary>Starts the warm-up in the background, unless the program was compiled ahead of time.</summary>
     public static void Begin(ILogger logger)
     {
-        if (!RuntimeFeature.IsDynamicCodeCompiled)
+        if (!RuntimeFeature.IsDynamicCodeCompiled || HeapBudget.Memory < MinMemory)
             return;
 
         new Thread(() =>

@@ -65,7 +65,8 @@ internal sealed class SharedOptionTests() : SharedCluster(3, "--enable-debug-com
         Assert.That(await client.AskAsync("GET", "all:2499"), Is.EqualTo("$value:2499"));
         await Cluster.AssertAlikeAsync();
         TestNode follower = await Cluster.FollowerAsync();
-        Assert.That(await follower.AskAsync("DEBUG", "POPULATE", "1", "all"), Does.StartWith("-MOVED 0 "));
+        Assert.That(await follower.AskAsync("DEBUG", "POPULATE", "2501", "all"), Is.EqualTo("+OK"));
+        Assert.That(await client.AskAsync("GET", "all:2500"), Is.EqualTo("$value:2500"));
     }
 
     [Test]
