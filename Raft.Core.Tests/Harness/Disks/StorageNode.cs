@@ -238,7 +238,7 @@ internal sealed class StorageNode
         EndSnapshot();
         Sync(); // applied entries are committed, so the only node must have them
         EntryId id = State.IdAt(Math.Max(State.Last.Index - kept, State.Base.Index));
-        if (id == State.Base)
+        if (id == State.Base || id.Index < Snapshots[^1].Index) // a crash may have undone the compaction
             return;
 
         _begun = (id, _snapshots.Create(id));

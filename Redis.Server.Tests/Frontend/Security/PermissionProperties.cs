@@ -134,6 +134,11 @@ public sealed class PermissionProperties
             bool isScript = round.Form is >= Form.Script and <= Form.Function;
             GuardedCall[] possible = [.. GuardedCall.All.Where(call => isScript
                 ? call.RunsInScripts : call.HasStorableReply || round.Form != Form.TransactionWithToken)];
+
+            // What SORT may read is checked while it runs, so its refusal is the reply that its token keeps.
+            if (round.Form == Form.RetriedToken)
+                possible = Array.FindAll(possible, call => call.Name != "sort");
+
             GuardedCall[] concerned = [.. possible.Where(call => Allows(before, call) != Allows(after, call))];
             GuardedCall call = concerned.Length > 0
                 ? concerned[round.Pick % concerned.Length] : possible[round.Pick % possible.Length];
