@@ -94,6 +94,23 @@ internal sealed class OutageTests
     }
 
     [Test]
+    public void ATransaction_WaitsThroughTheOutage_IfItsHostRunsAWorker(
+        [Values(0, 2500, 5000)] int arrival, [Values(1, 2)] int node, [Values] bool hasWorker)
+    {
+        Start();
+        SimulatedClient acknowledging = _cluster[node].Connect(), other = _cluster[node].Connect();
+        other.Call(hasWorker ? "BRPOP jobs 0.01" : "HSET other job 1");
+        acknowledging.Pipeline("HSET unacked job 1", "MULTI", "HDEL unacked job");
+        Isolate();
+        _cluster.RunFor(arrival);
+        acknowledging.Send("EXEC");
+        _cluster.RunFor(Outage);
+        _cluster.Network.Heal();
+
+        Assert.That(acknowledging.Read(), hasWorker ? Is.EqualTo("[1]") : Does.Match("^-(TIMEOUT|CLUSTERDOWN)"));
+    }
+
+    [Test]
     public void ASubscriber_IsSentAway_UnlessItsHostRunsAWorker([Values] bool hasWorker)
     {
         Start();

@@ -309,6 +309,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
             { Queue.Lifecycle.IsGone: true } => false,
             { Request.MayBlock: true, Queue: var queue } =>
                 mayCommit || !(queue.Blocking.IsWithdrawn || queue.Client.IsProxied),
+            { Request: { } request, Queue: var queue } when queue.WaitsThroughOutage(request) => true,
             _ => mayCommit && waiter.Takes,
         };
 

@@ -147,8 +147,8 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
         // the client's earlier requests, instead of being refused with LOADING.
         bool isUp = nodeStatus.State == NodeState.Up
             || (nodeStatus is { HasStarted: true, Held: null } && pause.IsActive);
-        bool waitsForLeader = queue[queue.LastStaged].MayBlock && !queue.Client.IsProxied;
-        return isUp && (server.Leader != 0 || replica.ExpectsLeader || waitsForLeader)
+        return isUp
+            && (server.Leader != 0 || replica.ExpectsLeader || queue.WaitsThroughOutage(queue[queue.LastStaged]))
             && (group.ForwardsRequests || (group.SupportsProposalIds && OnlyPublishes(queue)));
     }
 

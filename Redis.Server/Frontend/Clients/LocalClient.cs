@@ -27,6 +27,9 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
 
     public bool IsProxied => false;
 
+    public bool SharesHostWithWorker =>
+        node.Clients.InAnyOrder.Any(other => other.HasBlocked && other.Host == connection.Host);
+
     public ISubscriber Subscriber => this;
 
     public int ProtocolVersion => Requests.ProtocolVersion;

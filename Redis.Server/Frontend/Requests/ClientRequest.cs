@@ -128,6 +128,9 @@ internal sealed class ClientRequest
     /// </summary>
     public bool Takes { get; set; }
 
+    /// <summary>Whether it is a transaction that writes and has no token.</summary>
+    public bool IsPlainTransaction { get; set; }
+
     /// <summary>Whether it is a single command with an idempotency token (RAFT.ONCE).</summary>
     public bool HasToken { get; set; }
 
@@ -253,7 +256,8 @@ internal sealed class ClientRequest
     {
         Become(RequestState.Free);
         (Payload, Reply, Header, Watches, Database) = (default, default, null, null, 0);
-        CarriesWatches = MayBlock = Takes = HasToken = UsesClusterTime = IsFailedCall = WasRelayed = false;
+        CarriesWatches = MayBlock = Takes = IsPlainTransaction = HasToken = false;
+        UsesClusterTime = IsFailedCall = WasRelayed = false;
         _parsed.Clear();
         if (_rented is { } rented)
         {

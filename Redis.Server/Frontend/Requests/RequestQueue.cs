@@ -198,6 +198,13 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
         return false;
     }
 
+    /// <summary>
+    /// Whether a request waits even for a leader, without a deadline. Celery's workers exit at an error in reply to a
+    /// blocking command, and to the transactions with which their other connections acknowledge jobs.
+    /// </summary>
+    public bool WaitsThroughOutage(ClientRequest request) =>
+        !Client.IsProxied && (request.MayBlock || (request.IsPlainTransaction && Client.SharesHostWithWorker));
+
     /// <summary>Whether a pop in flight waits for its outcome, for a client that is there. Apply thread only.</summary>
     public bool AwaitsPop()
     {

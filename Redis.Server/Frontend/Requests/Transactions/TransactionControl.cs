@@ -200,8 +200,10 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
                 ? LimitsPayload.Wrap(node.Capacity.ScriptLimits, payload) : payload;
             client.Requests.LocalCommands = LocalCommandsOf(queue);
             queue.OnExecStaged();
-            pipeline.StageEndOfWatch(queue.HasWrite ? RequestKind.Write : RequestKind.Read, null, payload).Takes =
-                queue.Takes && !queue.HasIdempotencyToken;
+            ClientRequest exec =
+                pipeline.StageEndOfWatch(queue.HasWrite ? RequestKind.Write : RequestKind.Read, null, payload);
+            exec.IsPlainTransaction = queue.HasWrite && !queue.HasIdempotencyToken;
+            exec.Takes = queue.Takes && exec.IsPlainTransaction;
             pipeline.DrainAfterThis(); // a queued HELLO or AUTH may change what follows
         }
 
