@@ -24,8 +24,8 @@ internal static class ClusterFigures
             {Begin}
             Medians of {root.GetProperty("rounds").GetInt32()} interleaved rounds, Redis {root.GetProperty("redis").GetString()}, {circumstances.GetProperty("cores").GetInt32()} cores, {circumstances.GetProperty("os").GetString()}, {circumstances.GetProperty("runtime").GetString()}, {circumstances.GetProperty("time").GetString()![..10]}:
 
-            | load | one redis-server, requests/s | three nodes, requests/s | ratio to redis-server | ratio to a minimal replication loop | three etcd nodes, requests/s |
-            |---|---|---|---|---|---|
+            | load | one redis-server, requests/s | three nodes, requests/s | ratio to redis-server | ratio to a minimal replication loop |
+            |---|---|---|---|---|
 
             """);
         StringBuilder cpu = new("\n| CPU time per request | redis-server, µs | leader, µs | ratio |\n");
@@ -35,12 +35,10 @@ internal static class ClusterFigures
             string label = LoadLabel.Of(load.GetProperty("name").GetString()!);
             string share = load.GetProperty("shareOfLimit") is { ValueKind: JsonValueKind.Number } number
                 ? number.GetDouble().ToString("F2", CultureInfo.InvariantCulture) : "";
-            string etcd = load.GetProperty("etcd").GetArrayLength() > 0
-                ? Median(load, "etcd").ToString("N0", CultureInfo.InvariantCulture) : "";
             double redis = Median(load, "yardstick", "CpuMicroseconds");
             double leader = Median(load, "cluster", "CpuMicroseconds");
             text.Append(CultureInfo.InvariantCulture,
-                $"| {label} | {Median(load, "yardstick"):N0} | {Median(load, "cluster"):N0} | {load.GetProperty("ratio").GetDouble():F2} | {share} | {etcd} |\n");
+                $"| {label} | {Median(load, "yardstick"):N0} | {Median(load, "cluster"):N0} | {load.GetProperty("ratio").GetDouble():F2} | {share} |\n");
             cpu.Append(CultureInfo.InvariantCulture, $"| {label} | {redis:F1} | {leader:F1} | {leader / redis:F2} |\n");
         }
 
