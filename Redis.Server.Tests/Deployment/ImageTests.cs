@@ -127,6 +127,8 @@ internal sealed class ImageTests
                 await OutputAsync(new ProcessStartInfo("redis-cli", ["-p", $"{redis.Port}", .. read.Split(' ')]))));
         }
 
+        await StopAsync("TERM");
+
         static string[] WritesOf(int n) =>
         [
             "INCR count", $"SET session{n} v EX 9000", $"RPUSH list a {n}", $"HSET hash f{n} v", $"SADD set {n}",
@@ -206,6 +208,8 @@ internal sealed class ImageTests
         string[] option = service.Expected.Split(' ', 2);
         Assert.That(await client.AskAsync("CONFIG", "GET", option[0]), Is.EqualTo($"[${option[0]}, ${option[1]}]"));
         Assert.That(await client.AskAsync("EVAL", "return redis.call('INCR', 'count')", "0"), Is.EqualTo(":1"));
+        string process = Regex.Match((await client.CallAsync("INFO")).AsString, @"process_id:(\d+)").Groups[1].Value;
+        await StopAsync("TERM", process);
     }
 
     /// <summary>As NetBox and others start Valkey: through a shell, where root stays root, with a password.</summary>
