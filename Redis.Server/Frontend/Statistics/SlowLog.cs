@@ -37,7 +37,8 @@ internal sealed class SlowLog(DiagnosticsSection options, SecretArguments secret
         // lower case if the client's last MULTI or EXEC was in lower case.
         bool isLowerCase = client is { SentLowerCaseMultiExec: true };
         IReadOnlyList<byte[]> words = command.Form is { } form
-            ? [.. NamesOf(form.ClientCommand, isLowerCase || client is null), .. form.Arguments(args)]
+            ? [.. NamesOf(form.ClientCommand, isLowerCase || client is null),
+                .. args.Count > 0 ? form.Arguments(args) : []] // a relayed one has none here
             : args.Count > 0 ? Shorten(command, args)
             : [command.FullNameIn(isLowerCase)]; // MULTI and DISCARD arrive here without arguments
         _entries.AddFirst(
