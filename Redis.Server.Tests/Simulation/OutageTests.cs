@@ -111,6 +111,38 @@ internal sealed class OutageTests
     }
 
     [Test]
+    public void ASubscriptionLateInAnOutage_PrecedesTheFirstMessageAfterIt([Values(100, 400, 700)] int before)
+    {
+        Start();
+        SimulatedClient subscriber = _cluster[2].Connect(), publisher = _cluster[2].Connect();
+        Isolate();
+        _cluster.RunFor(Outage);
+        subscriber.Send("SUBSCRIBE news");
+        _cluster.RunFor(before);
+        _cluster.Network.Heal();
+        _cluster.RunUntil(() => _cluster[2].KnowsLeader);
+
+        string receivers = publisher.Call("PUBLISH news m");
+
+        Assert.That(receivers, Is.EqualTo(subscriber.Read().StartsWith('-') ? "0" : "1"));
+    }
+
+    [Test]
+    public void ARelayedChangeOfUsers_EntersTheSlowLog()
+    {
+        SimulatedShards shards = new(
+            new ClusterSettings { Options = "--slowlog-log-slower-than 0" }, "0:16000", "16001:16383");
+        _cluster = shards.Cluster;
+        shards.LinkAll();
+
+        foreach (int node in (int[])[2, 5])
+        {
+            Assert.That(_cluster[node].Call("ACL SETUSER ann on"), Is.EqualTo("OK"));
+            Assert.That(_cluster[node].Call("SLOWLOG GET"), Does.Contain("setuser").IgnoreCase);
+        }
+    }
+
+    [Test]
     public void ASubscriber_IsSentAway_UnlessItsHostRunsAWorker([Values] bool hasWorker)
     {
         Start();

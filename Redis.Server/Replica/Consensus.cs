@@ -305,7 +305,8 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     bool IReplicaHost<RaftWaiter>.AwaitsOutcome(in RaftWaiter waiter, ReadOnlySpan<byte> payload, bool mayCommit) =>
         Group.SupportsProposalIds && waiter switch
         {
-            { Queue: null } => mayCommit && payload is [EntryPayload.Claim or EntryPayload.Subscribers, ..],
+            { Queue: null } => payload is [EntryPayload.Subscribers, ..]
+                || (mayCommit && payload is [EntryPayload.Claim, ..]),
             { Queue.Lifecycle.IsGone: true } => false,
             { Request.MayBlock: true, Queue: var queue } =>
                 mayCommit || !(queue.Blocking.IsWithdrawn || queue.Client.IsProxied),
