@@ -414,7 +414,7 @@ internal sealed class GeneratedRun : IDisposable
         TimeSpan now = _cluster.Now;
         SimulatedNode? leader = _cluster.CurrentLeader;
         if (_faults.IsAnyActive || leader?.Term != _term || _cluster.Members.Any(node => node.IsStopping)
-            || _cluster.Members.Any(node => !node.IsLoaded || !node.KnowsLeader
+            || _cluster.Network.HasBacklog() || _cluster.Members.Any(node => !node.IsLoaded || !node.KnowsLeader
                 || (node != leader && !node.Server.Host.Consensus.Mesh.IsConnected(leader!.MemberId))))
         {
             if (now - _disturbedAt > ElectionTimeout)

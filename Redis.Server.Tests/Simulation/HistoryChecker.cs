@@ -126,8 +126,9 @@ internal sealed class HistoryChecker
         if (reply.Raw.AsSpan().StartsWith("-MOVED"u8) && !_history.Features.HasFlag(Features.Groups))
             throw new SimulationException("redirected", $"{operation} although its node forwards requests");
 
-        if (operation.MayBlockForever && (reply.Raw.AsSpan().StartsWith("-TIMEOUT"u8)
-            || reply.Raw.AsSpan().StartsWith("-CLUSTERDOWN No"u8)))
+        // WAIT takes no element, and a node that cannot forward it says so.
+        if (operation is { MayBlockForever: true, Name: not ("wait" or "waitaof") }
+            && (reply.Raw.AsSpan().StartsWith("-TIMEOUT"u8) || reply.Raw.AsSpan().StartsWith("-CLUSTERDOWN No"u8)))
         {
             throw new SimulationException("needless error", $"{operation}: a blocked client waits or is disconnected");
         }

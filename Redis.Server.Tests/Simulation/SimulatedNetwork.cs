@@ -61,6 +61,8 @@ internal sealed class SimulatedNetwork
         Between(from, to).Last(socket => socket.Peer.Local is IPEndPoint { Port: SimulatedNode.Port })
             .Reset(Latency(from, to));
 
+    public bool HasBacklog() => _sockets.Exists(static socket => socket.HasBacklog);
+
     /// <summary>Ends all cuts, delays, limits and holds.</summary>
     public void Heal()
     {

@@ -39,6 +39,9 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
         (_arrive, _wake) = (Arrive, Wake);
     }
 
+    /// <summary>Whether bytes still wait for a link of limited bandwidth, which a heal does not speed up.</summary>
+    public bool HasBacklog => _busyUntil > _cluster.Now;
+
     /// <summary>Null at a client's end.</summary>
     public SimulatedProcess? Process { get; }
 
