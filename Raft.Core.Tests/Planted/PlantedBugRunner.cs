@@ -16,13 +16,13 @@ internal sealed class PlantedBugRunner
 
     private static readonly string ServerTests = Path.Combine(ServerFolder, "Redis.Server.Tests.dll");
 
-    private readonly LibraryCompiler _core = new(Path.Combine(Work, "source"), "Raft.Core",
-        Path.Combine(Work, "tests"));
+    private static readonly Func<string?>[] CoreChecks = [SimulateCore, TestCore, TestDriver, TestStorage];
 
-    private readonly LibraryCompiler _storage = new(Path.Combine(Work, "source"), "Raft.Storage",
-        Path.Combine(Work, "tests"));
+    private static readonly Func<string?>[] StorageChecks = [SimulateNodes, TestDriver, TestStorage];
 
-    private readonly Dictionary<string, LibraryCompiler> _serverProjects = [];
+    private static readonly Func<string?>[] ServerChecks = [SimulateServer, TestServerInProcess, TestServer];
+
+    private readonly Dictionary<(string Project, string Destination), LibraryCompiler> _compilers = [];
 
     private readonly List<string> _table = [];
 
@@ -32,15 +32,14 @@ internal sealed class PlantedBugRunner
         bool IsChosen(PlantedBug bug) => numbers.Count == 0 || numbers.Contains(bug.Number);
 
         PlantedBugRunner runner = new();
-        if (numbers.Count == 0 && !runner.HoldsWithoutABug())
-            return 1;
-
+        BugHunt inLibraries = new(runner.BuildLibraries);
+        BugHunt inServer = new(runner.BuildServer);
         int survivors = 0;
         foreach (PlantedBug bug in PlantedBug.ReadAll(ListFile).Where(IsChosen))
-            survivors += runner.Plant(bug) ? 0 : 1;
+            survivors += runner.PlantInLibraries(inLibraries, bug) ? 0 : 1;
 
         foreach (PlantedBug bug in PlantedBug.ReadAll(ServerListFile).Where(IsChosen))
-            survivors += runner.PlantInServer(bug) ? 0 : 1;
+            survivors += runner.PlantInServer(inServer, bug) ? 0 : 1;
 
         Console.WriteLine();
         runner._table.ForEach(Console.WriteLine);
@@ -76,57 +75,34 @@ internal sealed class PlantedBugRunner
 
     private static string ServerListFile => Path.Combine(SourceTree.Root, "Raft.Core.Tests", "Planted", "server-bugs.txt");
 
-    /// <summary>The control run: a check that fails without any bug would appear to catch them all.</summary>
-    private bool HoldsWithoutABug()
-    {
-        PlantedBug none = new("0", "No bug", null, []);
-        string? failure = !PrepareSource(none) || !Build(none, _core, _storage)
-            ? "does not build" : HuntInCore() ?? HuntInNodes() ?? HuntInStorage();
-        failure ??= BuildServer(none) ? HuntInServer() : "the server does not build";
-        Console.WriteLine(failure is null ? "Without a bug everything holds."
-            : $"Without a bug something fails, so the hunt would prove nothing: {failure}");
-        return failure is null;
-    }
-
-    private bool Plant(PlantedBug bug)
+    private bool PlantInLibraries(BugHunt hunt, PlantedBug bug)
     {
         if (bug.Excluded is not null)
-            return Tell(bug, true, $"excluded: {bug.Excluded}");
-
-        if (!PrepareSource(bug))
-            return Tell(bug, false, "the list no longer fits the source");
+            return Tell(bug, (true, $"excluded: {bug.Excluded}"));
 
         // Raft.Storage is rebuilt only if the bug is in it; the regular build works with either Raft.Core.
-        bool isInCore = bug.Changes.All(c => c.File.StartsWith("Raft.Core", StringComparison.Ordinal));
-        if (!Build(bug, isInCore ? [_core] : [_core, _storage]))
-            return Tell(bug, false, "does not build");
-
-        string? how = (isInCore ? HuntInCore() : HuntInNodes()) ?? HuntInStorage();
-        return Tell(bug, how is not null, how ?? "SURVIVED");
+        return Tell(bug, bug.Changes.All(c => c.File.StartsWith("Raft.Core", StringComparison.Ordinal))
+            ? hunt.Run(bug, ["Raft.Core"], CoreChecks)
+            : hunt.Run(bug, ["Raft.Core", "Raft.Storage"], StorageChecks));
     }
 
-    private bool PlantInServer(PlantedBug bug)
+    /// <summary>Only the projects with a change are compiled; the others come from the regular build.</summary>
+    private bool PlantInServer(BugHunt hunt, PlantedBug bug) =>
+        Tell(bug, hunt.Run(bug, [.. bug.Changes.Select(change => ProjectOf(change.File)).Distinct()], ServerChecks));
+
+    private string? BuildLibraries(PlantedBug bug, IReadOnlyList<string> projects)
     {
-        if (!PrepareSource(bug))
-            return Tell(bug, false, "the list no longer fits the source");
-
-        if (!BuildServer(bug))
-            return Tell(bug, false, "does not build");
-
-        string? how = HuntInServer();
-        return Tell(bug, how is not null, how ?? "SURVIVED");
+        CopyFolder(AppContext.BaseDirectory, Path.Combine(Work, "tests"));
+        return Compile(bug, projects, Path.Combine(Work, "tests"));
     }
 
-    private bool BuildServer(PlantedBug bug)
+    private string? BuildServer(PlantedBug bug, IReadOnlyList<string> projects)
     {
         string built = Path.Combine(SourceTree.Root, "Redis.Server.Tests", "bin", "Release", "net10.0");
         foreach (string folder in Directory.EnumerateDirectories(built, "*", SearchOption.AllDirectories).Append(built))
             CopyFolder(folder, Path.Combine(ServerFolder, Path.GetRelativePath(built, folder)));
 
-        // Only the projects with a change are compiled; the others' assemblies come from the regular build.
-        IEnumerable<string> projects =
-            bug.Changes.Select(change => ProjectOf(change.File)).DefaultIfEmpty("Redis.Server");
-        return Compile(bug, [.. projects.Distinct().Select(ServerCompilerOf)]);
+        return Compile(bug, projects, ServerFolder);
     }
 
     /// <summary>The innermost folder above a source file that has a project file.</summary>
@@ -138,46 +114,41 @@ internal sealed class PlantedBugRunner
             : ProjectOf(folder);
     }
 
-    private LibraryCompiler ServerCompilerOf(string project) =>
-        _serverProjects.TryGetValue(project, out LibraryCompiler? known) ? known
-        : _serverProjects[project] = new LibraryCompiler(Path.Combine(Work, "source"), project, ServerFolder);
-
-    /// <summary>A minute of generated schedules, then the tests that run in process, then all that are not long.</summary>
-    private static string? HuntInServer()
+    private string? Compile(PlantedBug bug, IReadOnlyList<string> projects, string destination)
     {
-        (int simulated, string found) = ChildProcess.Run("dotnet", [ServerTests, "simulate", "60", "0"], SourceTree.Root);
-        if (simulated != 0)
+        if (!PrepareSource(bug))
+            return "the list no longer fits the source";
+
+        foreach (string project in projects)
         {
-            return "simulation: " + (found.Split('\n').FirstOrDefault(l => l.StartsWith("seed ", StringComparison.Ordinal))
-                ?? "it crashed or hung");
-        }
+            if (!_compilers.TryGetValue((project, destination), out LibraryCompiler? library))
+                _compilers[(project, destination)] = library = new(Path.Combine(Work, "source"), project, destination);
 
-        return HuntByTests("(FullyQualifiedName~Frontend.Requests&TestCategory!=Long)|FullyQualifiedName~Simulated",
-                ServerTests)
-            ?? HuntByTests("TestCategory!=Long", ServerTests);
-    }
-
-    private static bool Build(PlantedBug bug, params IReadOnlyList<LibraryCompiler> libraries)
-    {
-        CopyFolder(AppContext.BaseDirectory, Path.Combine(Work, "tests"));
-        return Compile(bug, libraries);
-    }
-
-    private static bool Compile(PlantedBug bug, IReadOnlyList<LibraryCompiler> libraries)
-    {
-        foreach (LibraryCompiler library in libraries)
-        {
             if (library.Compile() is not { } failure)
                 continue;
             Console.WriteLine($"{bug.Number}: {failure}");
-            return false;
+            return "does not build";
         }
 
-        return true;
+        return null;
     }
 
-    /// <summary>Returns the check that catches the bug, or null.</summary>
-    private static string? HuntInCore()
+    private static string? SimulateServer()
+    {
+        (int simulated, string found) = ChildProcess.Run("dotnet", [ServerTests, "simulate", "60", "0"], SourceTree.Root);
+        if (simulated == 0)
+            return null;
+
+        return "simulation: " + (found.Split('\n').FirstOrDefault(l => l.StartsWith("seed ", StringComparison.Ordinal))
+            ?? "it crashed or hung");
+    }
+
+    private static string? TestServerInProcess() => HuntByTests(
+        "(FullyQualifiedName~Frontend.Requests&TestCategory!=Long)|FullyQualifiedName~Simulated", ServerTests);
+
+    private static string? TestServer() => HuntByTests("TestCategory!=Long", ServerTests);
+
+    private static string? SimulateCore()
     {
         Stopwatch watch = Stopwatch.StartNew();
         (int simulated, string found) = ChildProcess.Run("dotnet", [Tests, "seeds", "0", $"{SuiteSeeds.Count}"],
@@ -190,11 +161,14 @@ internal sealed class PlantedBugRunner
             return $"simulation, {watch.Elapsed.TotalSeconds:F1} s with shrinking: {rule}";
         }
 
-        return HuntByTests("FullyQualifiedName!~SimulationProperties&FullyQualifiedName!~Storage");
+        return null;
     }
 
+    private static string? TestCore() =>
+        HuntByTests("FullyQualifiedName!~SimulationProperties&FullyQualifiedName!~Storage");
+
     /// <summary>Simulates complete nodes with the seeds of the suite.</summary>
-    private static string? HuntInNodes()
+    private static string? SimulateNodes()
     {
         Stopwatch watch = Stopwatch.StartNew();
         (int simulated, string found) = ChildProcess.Run("dotnet", [Tests, "nodes", "0", $"{SuiteSeeds.OfNodes}"],
@@ -209,8 +183,9 @@ internal sealed class PlantedBugRunner
     }
 
     /// <summary>The driver's own tests come first, because they take seconds and the others minutes.</summary>
-    private static string? HuntInStorage() => HuntByTests($"FullyQualifiedName~{nameof(Storage.Driver.RaftDriverTests)}")
-        ?? HuntByTests("FullyQualifiedName~Tests.Storage");
+    private static string? TestDriver() => HuntByTests($"FullyQualifiedName~{nameof(Storage.Driver.RaftDriverTests)}");
+
+    private static string? TestStorage() => HuntByTests("FullyQualifiedName~Tests.Storage");
 
     private static string? HuntByTests(string filter, string? tests = null)
     {
@@ -287,8 +262,9 @@ internal sealed class PlantedBugRunner
             File.Copy(file, Path.Combine(to, Path.GetFileName(file)), overwrite: true);
     }
 
-    private bool Tell(PlantedBug bug, bool caught, string how)
+    private bool Tell(PlantedBug bug, (bool IsCaught, string How) outcome)
     {
+        (bool caught, string how) = outcome;
         string line = $"{bug.Number,4} {(bug.Excluded is not null ? "excluded" : caught ? "caught" : "SURVIVED"),-8} {bug.Title}: {how}";
         Console.WriteLine(line);
         _table.Add(line);
