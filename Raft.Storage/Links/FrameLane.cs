@@ -15,6 +15,7 @@ internal sealed class FrameLane : IFrameLane
     private readonly Channel<QueuedFrame> _queue = Channel.CreateUnbounded<QueuedFrame>();
     private readonly CancellationTokenSource _stop = new();
     private volatile bool _hasEnded;
+    private volatile bool _wasAccepted;
 
     // Wakes the sender. The channel's own wait would continue on the thread pool, outside a simulator's control.
     private Completion? _wakeUp;
@@ -23,6 +24,8 @@ internal sealed class FrameLane : IFrameLane
     public FrameLane(Func<CancellationToken, Task<Transport>> connect) => _ = RunAsync(connect);
 
     public bool HasEnded => _hasEnded;
+
+    public bool WasAccepted => _wasAccepted;
 
     public void Send(byte[] head, ReadOnlyMemory<byte> payload, byte[] tail)
     {
@@ -66,6 +69,7 @@ internal sealed class FrameLane : IFrameLane
         try
         {
             transport = await connect(_stop.Token).ConfigureAwait(false);
+            _wasAccepted = true;
             using CancellationTokenRegistration closing = _stop.Token.Register(transport.Close);
             _ = DetectEndAsync(transport);
             while (await TakeAsync().ConfigureAwait(false) is { } frame)

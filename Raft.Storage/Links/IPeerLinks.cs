@@ -48,6 +48,9 @@ internal interface IFrameLane : IDisposable
     /// <summary>Whether the connection has ended. Thread-safe.</summary>
     bool HasEnded { get; }
 
+    /// <summary>Whether the peer has accepted the connection. Thread-safe.</summary>
+    bool WasAccepted => true;
+
     /// <summary>Queues a frame that consists of three parts. The payload is not copied.</summary>
     void Send(byte[] head, ReadOnlyMemory<byte> payload, byte[] tail);
 }

@@ -17,6 +17,10 @@ namespace Raft.Storage.Links;
 /// Heartbeats are also sent over the lane. If the acknowledgement of the large append is lost, the reply to such a
 /// heartbeat acknowledges it again. If the lane breaks, the reply to the next heartbeat shows Raft what is missing.
 /// </para>
+/// <para>
+/// A follower may be unable to accept a lane, for example because the leader's new password is in the entries that it
+/// lacks. After such a failure the main connection carries everything, until a lane is accepted.
+/// </para>
 /// </remarks>
 /// <param name="open">Opens the lane; returns null if the peer does not accept one.</param>
 /// <param name="minLargeBytes">The size from which an entry is large, and with it the append that carries it.</param>
@@ -25,6 +29,7 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
     // The unanswered frames that end with a large entry, oldest first: the index before each, and that entry.
     private readonly Queue<(long Previous, EntryId Last)> _unanswered = new(0);
     private IFrameLane? _lane;
+    private bool _wasLastLaneRefused;
 
     // The heartbeat that precedes those frames, and the last large entry (None if there is no such frame).
     private AppendRequest _largeAppend;
@@ -62,11 +67,12 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
         // earlier entries.
         if (IsInFlight || _lane is not { HasEnded: false })
         {
+            _wasLastLaneRefused = _lane is { HasEnded: true, WasAccepted: false };
             _lane?.Dispose(); // its queued frames are obsolete
-            _lane = open();
+            (_lane, _largeAppendEnd) = (open(), EntryId.None);
         }
 
-        if (_lane is null)
+        if (_lane is null || (_wasLastLaneRefused && !_lane.WasAccepted))
             return message;
 
         _largeAppend = message with { Entries = default };

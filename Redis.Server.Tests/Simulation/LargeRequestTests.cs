@@ -72,6 +72,23 @@ public sealed class LargeRequestTests
     }
 
     [Test]
+    public void AFollowerThatLacksTheLeadersNewPassword_GetsItBehindALargeEntry()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(
+            Settings with { Options = "--raft.connection-timeout 600 --raft.cluster-password old" });
+        using SimulatedClient client = cluster[1].Connect();
+        client.Call("ACL SETUSER default >old");
+        client.Call("AUTH default old");
+        cluster.Converge();
+        cluster.Network.Delay(1, 2, TimeSpan.FromMilliseconds(50));
+        client.Send($"SET k {new string('x', 300_000)}", "ACL SETUSER default >new",
+            "CONFIG SET raft.cluster-password new");
+
+        Assert.That((client.Read(), client.Read(), client.Read()), Is.EqualTo(("OK", "OK", "OK")));
+        cluster.RunUntil(() => cluster[2].AppliedIndex == cluster[1].AppliedIndex, TimeSpan.FromSeconds(2));
+    }
+
+    [Test]
     public void ALargeEntryForALaggingFollower_IsReadInTheBackground()
     {
         using SimulatedCluster cluster = SimulatedCluster.Start(

@@ -95,6 +95,23 @@ public sealed class LongAppendsTests
         Assert.That(_appends.Route(Append(after: 6, size: 10), snapshotPermit: 0).Previous.Index, Is.EqualTo(6));
     }
 
+    [Test]
+    public void After_a_refused_second_connection_the_first_carries_all_until_one_is_accepted()
+    {
+        _lane.WasAccepted = false;
+        _appends.Route(Append(after: 5, size: Long), snapshotPermit: 0);
+        _lane.Dispose();
+        _lane = new Lane { WasAccepted = false };
+
+        Assert.That(_appends.Route(Append(after: 5, size: Long), snapshotPermit: 0).Entries.Length, Is.EqualTo(1));
+        Assert.That(_appends.Route(Append(after: 6, size: Long), snapshotPermit: 0).Entries.Length, Is.EqualTo(1));
+        Assert.That(_lane.Frames, Is.Zero);
+
+        _lane.WasAccepted = true;
+        Assert.That(_appends.Route(Append(after: 7, size: Long), snapshotPermit: 0).Entries.Length, Is.Zero);
+        Assert.That(_lane.LastHasEntries);
+    }
+
     private static AppendRequest Append(long after, int size) => new(
         1, 1, new EntryId(1, after), after, 1,
         new[] { new LogEntry(new EntryId(1, after + 1), EntryType.Application, 0, new byte[size]) });
@@ -108,6 +125,8 @@ public sealed class LongAppendsTests
         public bool LastHasEntries { get; private set; }
 
         public bool HasEnded { get; private set; }
+
+        public bool WasAccepted { get; set; } = true;
 
         public void Send(byte[] head, ReadOnlyMemory<byte> payload, byte[] tail)
         {
