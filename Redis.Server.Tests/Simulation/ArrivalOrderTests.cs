@@ -63,6 +63,31 @@ internal sealed class ArrivalOrderTests
     }
 
     [Test]
+    public void ASubscriptionAtANodeThatLoadsItsData_KeepsItsPlace()
+    {
+        // With these timers the node has caught up before its clients' first periodic check.
+        _cluster = SimulatedCluster.Start(new ClusterSettings
+        {
+            ElectionTimeout = TimeSpan.FromMilliseconds(100),
+            NetworkLatency = TimeSpan.Zero,
+            Options = "--raft.reconnect-interval 10",
+        });
+        _cluster[2].Compact();
+        _cluster[2].HeldThreads.Add("restore");
+        _cluster[2].Restart();
+        SimulatedClient subscriber = _cluster[2].Connect(), publisher = _cluster[2].Connect();
+        subscriber.Send("SUBSCRIBE news");
+        _cluster.RunFor(1);
+        Assert.That(_cluster[2].IsLoaded, Is.False);
+        _cluster[2].HeldThreads.Clear();
+        _cluster.RunUntil(() => _cluster[2].IsLoaded);
+        publisher.Send("PUBLISH news m");
+
+        Assert.That(publisher.Read(), Is.EqualTo("1"));
+        Assert.That((subscriber.Read(), subscriber.Read()), Is.EqualTo(("[subscribe, news, 1]", "[message, news, m]")));
+    }
+
+    [Test]
     public void ARequestBehindAHandshake_KeepsItsPlace(
         [Values("healthy", "pause", "election", "slow link")] string circumstance, [Values(1, 2)] int node)
     {

@@ -165,12 +165,12 @@ internal sealed class SubscriptionBarrier
     {
         _isSubmitPosted = false;
         List<SubscriptionChange> batch = _waiting;
-        bool isSubmitted = !_hasFailed && TrySubmit(batch);
-        if (isSubmitted)
-            _waiting = [];
+        if (_hasFailed || !TrySubmit(batch))
+            return;
 
-        // Later writes now follow the entry. Without a leader they must get their error.
-        foreach (SubscriptionChange change in isSubmitted || !HasLeader ? batch : [])
+        // Later writes now follow the entry. A read barrier has no place in the log, so they wait for its end.
+        _waiting = [];
+        foreach (SubscriptionChange change in Reporter.IsSupported ? batch : [])
             _clients.Order.EndChanges(change.Client.Place, change.Through);
     }
 

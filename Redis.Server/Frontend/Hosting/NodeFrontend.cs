@@ -66,6 +66,7 @@ internal sealed class NodeFrontend : IDisposable
         SubscriptionBarrier barrier = new(group, proposer, readBarrier, applyLoop, nodeStatus, context, channels,
             clients, submitter.ElectionPause, options.Raft);
         clients.Order.IsAnyPauseActive = () => clients.Pause.Kind != PauseKind.None || submitter.ElectionPause.IsActive;
+        clients.Order.HasLeader = () => group.State.Leader != 0;
         GroupClients groupClients = new(group, applyLoop, nodeClient, clients, options.Raft);
         _relay = new InvalidationRelay(
             applyLoop, nodeClient, groupClients, group, readBarrier, clients, invalidations, options.Raft);

@@ -37,6 +37,9 @@ internal sealed class ArrivalOrder
     /// <summary>Whether CLIENT PAUSE or an election holds requests back.</summary>
     public Func<bool> IsAnyPauseActive { private get; set; } = static () => false;
 
+    /// <summary>Without a leader, writes get their error and wait for no change.</summary>
+    public Func<bool> HasLeader { private get; set; } = static () => true;
+
     /// <summary>If false, a write need not call <see cref="TryPass"/>.</summary>
     public bool IsBusy => _isBusy;
 
@@ -165,7 +168,8 @@ internal sealed class ArrivalOrder
         }
     }
 
-    private bool WaitsForChanges(Place place) => (place.Ordering & Ordering.Write) != 0 && _changing.Count > 0;
+    private bool WaitsForChanges(Place place) =>
+        (place.Ordering & Ordering.Write) != 0 && _changing.Count > 0 && HasLeader();
 
     private Ticket? First() => _parked == 0 || !IsAnyPauseActive() ? _queue.First?.Value
         : _parked == _places ? null : _queue.First(static ticket => !ticket.Place.IsParked);
