@@ -150,6 +150,10 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
 
     private Outcome? FindOutcome(Operation operation, Cursor after)
     {
+        // The leader may remove a waiter, as one of a silent node, before that node's own removal is committed.
+        if (operation is { MayBeCutShort: true, Outcomes: [{ Reply: [] } interrupted] })
+            return interrupted;
+
         Outcome? outcome = operation.Outcomes.Find(one => one.RepliedAt == engine.Last.Index
             && (one.Index > after.Point || (one.Index == after.Point && one.Ordinal > after.Ordinal))
             && one.Reply is { } expected && ReplyMatch.Matches(operation, expected));
