@@ -52,7 +52,7 @@ internal sealed class DiskFailureTests
         TestNode node = await FoundOnSmallDiskAsync();
         string[] counted = ["RAFT.ONCE", "counted", "INCR", "counter"];
         Assert.That(await node.AskAsync(counted), Is.EqualTo(":1"));
-        int acknowledged = await WriteUntilItFailsAsync(node);
+        int acknowledged = await FillAsync(node);
         Assert.That(acknowledged, Is.GreaterThan(50));
         using TestClient client = await node.ConnectAsync();
         string[][] refused = [["SET", "small", "1"], ["EVAL", "return redis.call('SET', 'small', 1)", "0"], counted];
@@ -201,6 +201,21 @@ internal sealed class DiskFailureTests
     }
 
     private static Task<int> WriteUntilItFailsAsync(TestNode node) => WriteAsync(node, 0, () => true);
+
+    /// <summary>Writes until no snapshot makes room for another value, and then takes the room for small ones.</summary>
+    private async Task<int> FillAsync(TestNode node)
+    {
+        int acknowledged = await WriteUntilItFailsAsync(node);
+        for (int before = 0; before < acknowledged;)
+        {
+            await Eventually.TrueAsync("a snapshot to succeed or fail", async () =>
+                !(await node.AskAsync("SAVE")).Contains("in progress", StringComparison.Ordinal));
+            (before, acknowledged) = (acknowledged, await WriteAsync(node, acknowledged, () => true));
+        }
+
+        _disk!.Take(2 * Value.Length);
+        return acknowledged;
+    }
 
     /// <summary>Writes keys one at a time, and returns the resulting number of keys.</summary>
     private static async Task<int> WriteAsync(TestNode node, int acknowledged, Func<bool> goesOn)

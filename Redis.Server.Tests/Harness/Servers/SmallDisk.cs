@@ -70,11 +70,10 @@ internal sealed class SmallDisk : IDisposable
     }
 
     /// <summary>Fills the disk with a file, leaving the given free space.</summary>
-    public void FillUpTo(int freeKilobytes)
-    {
-        long size = new DriveInfo(Path).AvailableFreeSpace - (freeKilobytes * 1024L);
-        File.WriteAllBytes(System.IO.Path.Combine(Path, "other"), new byte[Math.Max(0, size)]);
-    }
+    public void FillUpTo(int freeKilobytes) => Take(new DriveInfo(Path).AvailableFreeSpace - (freeKilobytes * 1024L));
+
+    public void Take(long bytes) =>
+        File.WriteAllBytes(System.IO.Path.Combine(Path, "other"), new byte[Math.Max(0, bytes)]);
 
     public void Resize(int megabytes) => Remount($"size={megabytes}m");
 
