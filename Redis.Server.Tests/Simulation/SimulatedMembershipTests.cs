@@ -21,6 +21,26 @@ public sealed class SimulatedMembershipTests
         Assert.That(cluster[1].Call("RAFT.NODE REMOVE 3"), Is.EqualTo("OK"));
     }
 
+    [Test]
+    public void ACopyOfAFollower_DoesNotTakeItsAddress_WhileItLooksForTheOriginal()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        SimulatedNode copy = cluster.AddNode();
+        cluster[3].Crash();
+        copy.CopyDisk(cluster[3]);
+        copy.MayFailOnDisk = true;
+        cluster[3].Start();
+        cluster.RunFor(1000);
+        cluster.Network.Delay(copy.Id, 3, TimeSpan.FromMilliseconds(200));
+
+        copy.Start();
+        cluster.RunUntil(() => !copy.IsUp);
+
+        Assert.That(cluster[1].Server.Host.Consensus.Read((server, _) => server.Configuration.Find(3)!.Address, ""),
+            Is.EqualTo(cluster[3].Address));
+        Assert.That(cluster[1].Warnings, Has.Some.Contains("has a copy of its data directory"));
+    }
+
     [TestCase(0, 4)]
     [TestCase(20_000, 3)]
     public void AReplacedMemberIsRemovedOnlyAfterTheConfiguredTime(int removeAfter, int votersInTheEnd)

@@ -169,6 +169,8 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
             _server = new Node(_options, new NodeLogger(cluster, process), sink: null);
             _server.Host.Upgrade.Limit = cluster.VersionLimit;
             _server.Host.ApplyLoop.ScriptAnswers.Overdue += () => ScriptOverdueAt = cluster.Now;
+            ScriptMonitor scripts = Scripts.Of(_server.Context).Monitor;
+            scripts.Host = new ObservedScriptHost(scripts.Host!, () => BusyAt = cluster.Now);
             _ = RunAsync(_server, process);
         }, "main");
     });
@@ -295,6 +297,9 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
         Disk.SyncDirectory(EmptyDirectory);
     }
 
+    /// <summary>Gives the machine a copy of another one's disk.</summary>
+    public void CopyDisk(SimulatedNode original) => Disk = original.Disk.Clone();
+
     public void FreeDisk() => Disk.Capacity = long.MaxValue;
 
     /// <summary>The disk has lost its power in the middle of an event.</summary>
@@ -402,6 +407,29 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
         {
             process.Kill();
             cluster.Scheduler.After(TimeSpan.Zero, null, () => Crash());
+        }
+    }
+
+    /// <summary>A node may become BUSY, serve clients and finish the script within one event.</summary>
+    private sealed class ObservedScriptHost(IScriptHost host, Action onBusy) : IScriptHost
+    {
+        public long BusyThreshold => host.BusyThreshold;
+
+        public long Milliseconds => host.Milliseconds;
+
+        public bool IsLeader => host.IsLeader;
+
+        public ScriptVerdict WaitForVerdict(long entry, int number) => host.WaitForVerdict(entry, number);
+
+        public byte[]? WaitForLeaderReply(long entry, int number, byte[] localReply) =>
+            host.WaitForLeaderReply(entry, number, localReply);
+
+        public IReadOnlyList<byte[]> GetCommandArguments() => host.GetCommandArguments();
+
+        public void ServeOtherClients(bool isFirst)
+        {
+            onBusy();
+            host.ServeOtherClients(isFirst);
         }
     }
 

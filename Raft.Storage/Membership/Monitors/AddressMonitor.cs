@@ -81,6 +81,7 @@ internal sealed class AddressMonitor(MembershipContext context, AddressVerifier 
         try
         {
             failure = await verifier.VerifyMemberAsync(moved.Id, moved.Address).ConfigureAwait(false)
+                ?? await RejectCopyAsync(moved).ConfigureAwait(false)
                 ?? await RequestChangeAsync(moved).ConfigureAwait(false);
         }
         catch (Exception exception)
@@ -100,6 +101,12 @@ internal sealed class AddressMonitor(MembershipContext context, AddressVerifier 
         Interlocked.Exchange(
             ref _nextCheck, context.Replica.Time.Milliseconds() + (failure is null ? 0 : RetryMilliseconds));
     }
+
+    /// <returns>Null unless the member still runs at its old address.</returns>
+    private async Task<string?> RejectCopyAsync(Member moved) =>
+        moved.Id != context.NodeId && context.Configuration.Find(moved.Id) is { Address.Length: > 0 } member
+        && await DuplicateIdentityCheck.RunsTwiceAsync(context, member, moved.Address).ConfigureAwait(false)
+            ? $"it still runs at {member.Address}, so the other process has a copy of its data directory" : null;
 
     /// <returns>Null if the change is done, is in progress, or is worth retrying soon; otherwise the failure.</returns>
     private async Task<string?> RequestChangeAsync(Member moved)

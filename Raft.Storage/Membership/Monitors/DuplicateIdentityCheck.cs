@@ -1,9 +1,11 @@
+using Raft.Core;
+
 namespace Raft.Storage.Membership;
 
 /// <summary>
 /// Detects a copied data directory. Two processes with one identity could vote twice in a term, and the directory's
 /// lock does not cover a copy. So a node that starts at a new address checks whether another process with its identity
-/// is running at its old address.
+/// is running at its old address. Its links are open meanwhile, so the others check that too before they move a member.
 /// </summary>
 internal static class DuplicateIdentityCheck
 {
@@ -14,28 +16,40 @@ internal static class DuplicateIdentityCheck
         if (string.IsNullOrEmpty(old) || context.Mesh.OwnAddress is not { } own || HostPort.AreSame(old, own))
             return;
 
-        using CancellationTokenSource limit = MembershipContext.NewTimeout(context.Options.ConnectTimeout, stopping);
-        try
-        {
-            // False means that the node there regards this node as removed from the cluster.
-            if (!await context.Protocol.HandshakeAsync(context.NodeId, old, limit.Token).ConfigureAwait(false))
-                return;
-
-            // The old address may be another name of this very process. To find out, ask for the instance id, which is
-            // random for each run of a node.
-            MembershipReply reply = await context.Protocol.GetInstanceAsync(old, limit.Token).ConfigureAwait(false);
-            if (reply is not { Status: MembershipStatus.Done, Text.Length: > 0 } || reply.Text == context.Instance)
-                return;
-        }
-        catch (IOException)
-        {
-            // No node with this identity answers at the old address, so this node has simply moved.
+        // The old address may be another name of this very process.
+        string? instance = await FindInstanceAsync(context, context.NodeId, old, stopping).ConfigureAwait(false);
+        if (instance is null || instance == context.Instance)
             return;
-        }
 
         throw new StorageException(
             $"Node {context.NodeId} of this cluster runs at {old} already: '{context.Replica.Files!.Path}' is a copy "
             + "of its data directory. Start this node with an empty directory and let it join, or stop the other one "
             + "for good.");
+    }
+
+    /// <summary>Whether two different processes answer as a member, at its address and at a new one.</summary>
+    public static async Task<bool> RunsTwiceAsync(MembershipContext context, Member member, string address) =>
+        await FindInstanceAsync(context, member.Id, member.Address, default).ConfigureAwait(false) is { } original
+        && await FindInstanceAsync(context, member.Id, address, default).ConfigureAwait(false) is { } other
+        && original != other;
+
+    /// <summary>The id of the run of a member at an address; null if it does not answer there, or hides the id.</summary>
+    private static async Task<string?> FindInstanceAsync(
+        MembershipContext context, int nodeId, string address, CancellationToken stopping)
+    {
+        using CancellationTokenSource limit = MembershipContext.NewTimeout(context.Options.ConnectTimeout, stopping);
+        try
+        {
+            // False means that the node there regards this node as removed from the cluster.
+            if (!await context.Protocol.HandshakeAsync(nodeId, address, limit.Token).ConfigureAwait(false))
+                return null;
+
+            MembershipReply reply = await context.Protocol.GetInstanceAsync(address, limit.Token).ConfigureAwait(false);
+            return reply is { Status: MembershipStatus.Done, Text.Length: > 0 } ? reply.Text : null;
+        }
+        catch (IOException)
+        {
+            return null;
+        }
     }
 }
