@@ -1,6 +1,8 @@
+using System.Text;
 using NUnit.Framework;
 using Raft.Core;
 using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Effects;
 using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Formats;
 
@@ -39,6 +41,52 @@ public sealed class SimulatorFindingTests
         cluster.RunFor(5000);
         Assert.That(reader.Pipeline("GET n", "RPUSH jobs a"), Is.EqualTo((string[])["2", "1"]));
         Assert.That(worker.Read(), Is.EqualTo("[jobs, a]"));
+    }
+
+    [Test]
+    public void AScriptThatIsAbandonedForASnapshot_ReachesNoReplicaAndNoWaiter([Values] bool isInTransaction)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new() { LinkDelay = TimeSpan.FromMilliseconds(10) });
+        SimulatedNode follower = cluster[2];
+        using SimulatedClient caller = cluster[1].Connect(), reader = follower.Connect(), watcher = follower.Connect();
+        StringBuilder effects = new();
+        follower.Post(() => EffectStream.Of(follower.Server.Context).EntryApplied +=
+            commands => effects.Append(Encoding.Latin1.GetString(commands)));
+        reader.Send("BLMOVE from to LEFT LEFT 0");
+        watcher.Call("SUBSCRIBE news");
+        cluster.RunFor(200);
+
+        const string script =
+            "EVAL \"redis.call('rpush', 'from', 'half') redis.call('info', 'keyspace') redis.call('del', 'from')\" 0";
+        caller.Send(isInTransaction ? ["MULTI", script, "PUBLISH news later", "EXEC"] : [script]);
+        cluster.RunUntil(() => follower.Server.Context.Databases[0].Count > 0); // it waits for the leader's answer
+        cluster.Network.Partition(2);
+        cluster.Network.Reset(1, 2);
+        cluster.RunFor(200);
+        cluster[1].Compact();
+        cluster.Network.Heal();
+        cluster.Converge();
+
+        Assert.That(follower.Server.Host.Snapshots.ReceivedCount, Is.EqualTo(1));
+        Assert.That(effects.ToString(), Does.Not.Contain("half"));
+        Assert.That(Enumerable.Range(0, reader.Available).Select(_ => reader.Read()), Has.None.EqualTo("half"));
+        Assert.That(watcher.Available, Is.Zero, "the script may have published before this message");
+    }
+
+    [Test]
+    public void ANodeWhoseDiskFailsAsItJoins_Stops([Range(1, 4)] int step)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        SimulatedNode node = cluster.AddNode();
+        (node.Arguments, node.MayFailOnDisk) = (["--raft.bootstrap", ""], true);
+        node.Start();
+        cluster.RunUntil(() => node.IsUninitialized);
+        node.Disk.FailAt = node.Disk.Steps + step;
+        using SimulatedClient client = node.Connect();
+
+        client.Send($"RAFT.CLUSTER JOIN {cluster[1].Address}");
+
+        cluster.RunUntil(() => !node.IsUp, TimeSpan.FromSeconds(5));
     }
 
     [Test]

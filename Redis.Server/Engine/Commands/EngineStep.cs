@@ -26,6 +26,12 @@ internal sealed class EngineStep(CommandContext context)
     public bool IsApplying { get; private set; }
 
     /// <summary>
+    /// Whether this node has given up the entry in the middle of a script, because a snapshot replaces the state or the
+    /// node stops. The other nodes go on with it, so nothing of this state may reach waiters or Redis replicas.
+    /// </summary>
+    public bool IsAbandoned { get; set; }
+
+    /// <summary>
     /// Records what commands change, for Redis replicas and slot migration; null while neither is active.
     /// </summary>
     public IEffects? Effects { get; set; }
@@ -81,7 +87,7 @@ internal sealed class EngineStep(CommandContext context)
         Entry = entry;
         EntriesBegun += ordinal == 0 ? 1 : 0;
         _seed = entry.Index + ((long)ordinal << OrdinalShift);
-        IsApplying = true;
+        (IsApplying, IsAbandoned) = (true, false);
         _databases.Now = time;
         _isSeeded = false;
         _databases.RecentChanges.BeginEntry(entry.Index, time);
@@ -97,13 +103,20 @@ internal sealed class EngineStep(CommandContext context)
     /// </summary>
     public void EndEntry(int maxExpiries)
     {
-        _state.Waiting.EndEntry();
-        _databases.RemoveExpired(maxExpiries);
-        _databases.StoredReplies.ExpireDue(context.Now);
-        _state.Waiting.EndEntry(); // a blocked consumer's stream may have just expired, along with its group
+        if (!IsAbandoned)
+        {
+            _state.Waiting.EndEntry();
+            _databases.RemoveExpired(maxExpiries);
+            _databases.StoredReplies.ExpireDue(context.Now);
+            _state.Waiting.EndEntry(); // a blocked consumer's stream may have just expired, along with its group
+        }
+
         _state.ReplicatedWatches.EndEntry();
         _databases.RecentChanges.EndEntry();
         _databases.EndEntry();
+        if (IsAbandoned)
+            return;
+
         Effects?.EndEntry();
         if (context.Budget.IsEvictionDue)
             context.Observers.OnEvictionDue();
@@ -116,7 +129,7 @@ internal sealed class EngineStep(CommandContext context)
     public void BeginRead(EntryPosition at, long time)
     {
         Entry = at;
-        IsApplying = false;
+        IsApplying = IsAbandoned = false;
         _databases.Now = time;
         _seed = long.MinValue + _reads++;
         _isSeeded = false;

@@ -27,7 +27,7 @@ internal sealed class TransactionRunner(
 
         context.Reply.ArrayHeader(count);
         context.Request = context.Request with { IsInTransaction = true };
-        for (int position = 0; !frames.IsEmpty; position++)
+        for (int position = 0; !frames.IsEmpty && !context.Step.IsAbandoned; position++)
         {
             CommandArgs args = decoder.Parse(frames, out int length);
             // If a request may contain a password, the Raft log holds only a placeholder for it. The client's node has

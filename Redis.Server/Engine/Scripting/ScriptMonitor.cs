@@ -103,6 +103,7 @@ internal sealed class ScriptMonitor(CommandContext context)
 
     public void End()
     {
+        context.Step.IsAbandoned |= LastVerdict == ScriptVerdict.Abandoned;
         _name = null;
         _busyError = null;
     }
