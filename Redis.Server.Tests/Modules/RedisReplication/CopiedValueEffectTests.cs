@@ -46,6 +46,32 @@ internal sealed class CopiedValueEffectTests
         }
     }
 
+    /// <summary>The replica's clock stands still, because a replica expires no key by itself.</summary>
+    [TestCase("SADD from a", "SUNIONSTORE to from set")]
+    [TestCase("SET from text", "SUNIONSTORE to from set")]
+    [TestCase("SADD from b", "SDIFFSTORE to set from")]
+    [TestCase("ZADD from 1 a", "ZUNIONSTORE to 2 from set")]
+    [TestCase("ZADD from 1 a", "ZADD to 1 x, ZRANGESTORE to from 0 -1")]
+    [TestCase("SET from text", "SET to old, BITOP OR to from")]
+    [TestCase("PFADD from a", "PFMERGE to from")]
+    [TestCase("SET from text", "MSETNX from new to new")]
+    public void AKeyThatHasJustExpired_IsAbsentAtTheReplicaToo(string value, string writes)
+    {
+        using LocalExecutor master = new(), replica = new() { Now = master.Now };
+        List<byte> stream = [];
+        EffectStream.Of(master.Context).EntryApplied += commands => stream.AddRange(commands);
+        string[] lines = ["SADD set b", value, "PEXPIRE from 10", .. writes.Split(", ")];
+        foreach ((int number, string line) in lines.Index())
+        {
+            master.Now += number == lines.Length - 1 ? 20 : 0;
+            Assert.That(master.Run(Request.Parse(line)).Kind, Is.Not.EqualTo('-'), line);
+        }
+
+        Replay([.. stream], replica);
+
+        Assert.That(ReplyText.Of(replica.Run("DUMP", "to")), Is.EqualTo(ReplyText.Of(master.Run("DUMP", "to"))));
+    }
+
     private static void Replay(ReadOnlySpan<byte> stream, LocalExecutor replica)
     {
         for (; Reply.TryRead(stream, out int length) is { } frame; stream = stream[length..])

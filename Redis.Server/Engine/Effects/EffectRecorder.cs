@@ -25,6 +25,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
 
     private readonly CommandContext _context;
     private readonly EffectStream _stream;
+    private readonly List<KeyPosition> _keys = [];
     private int _count;
     private int _poppedCount;
     private int _removedCount;
@@ -209,6 +210,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
                 RecordValue(_context.Keyspace.Number, args[1]);
                 break;
             case EffectForm.Verbatim or EffectForm.AlwaysVerbatim or EffectForm.BitOp or EffectForm.SortedSetStore:
+                DeleteExpiredSources(command, args);
                 Select(_context.Keyspace.Number);
                 Commands.Raw(args.CoversFrame ? args.Frame : FrameRewriting.ToFrame(args));
                 _count++;
@@ -276,6 +278,24 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             case EffectForm.Producers when BeginProducers(args[1], ids: 1):
                 With(args, 2, 5);
                 break;
+        }
+    }
+
+    /// <summary>
+    /// A write leaves an expired key that it only reads, such as a source of SUNIONSTORE. A replica expires nothing by
+    /// itself, and would use that key when it repeats the command.
+    /// </summary>
+    private void DeleteExpiredSources(Command command, CommandArgs args)
+    {
+        if (_context.Databases.EarliestExpiry >= _context.ExpiryCutoff || _context.Version < GroupVersion.ExpiredSources)
+            return;
+
+        _keys.Clear();
+        KeyFinder.TryFind(command, args, _keys, _context.Version);
+        foreach (KeyPosition key in _keys)
+        {
+            if (_context.Keyspace.HoldsExpired(args[key.Position]))
+                Delete(args[key.Position]);
         }
     }
 

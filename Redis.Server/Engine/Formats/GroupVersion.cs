@@ -283,6 +283,9 @@ internal static class GroupVersion
     /// <summary>The last change of such an option wins, also if it is an edit or comes with a backup.</summary>
     public const int OptionChanges = 6;
 
+    /// <summary>Redis replicas get DEL for an expired key before a write that has read it as absent.</summary>
+    public const int ExpiredSources = 6;
+
     /// <summary>The highest version that this release (0.5.0) supports.</summary>
     public const int Newest = 6;
 }

@@ -147,6 +147,10 @@ internal sealed class Keyspace : IFieldExpiryObserver
         return Unsafe.IsNullRef(ref entry) || AppearsAbsent(in entry, index) ? default : _keys.ValueAt(index);
     }
 
+    /// <summary>Whether the key has expired, but has not been removed yet.</summary>
+    public bool HoldsExpired(ReadOnlySpan<byte> key) =>
+        _keys.IndexOf(key) is >= 0 and int index && AppearsAbsent(in _keys.EntryAt(index), index);
+
     /// <summary>Returns the key's value for modifying in place; none if absent. Removes an expired key.</summary>
     public RedisValue FindForWrite(ReadOnlySpan<byte> key) => FindForWrite(key, out _);
 
