@@ -38,7 +38,17 @@ internal sealed class ClusterJoiner(MembershipContext context, CancellationToken
         }
 
         _logged.Clear();
-        context.Host.EnterCluster(reply.Text, reply.NodeId);
+        try
+        {
+            context.Host.EnterCluster(reply.Text, reply.NodeId);
+        }
+        catch (Exception exception)
+        {
+            // The files may hold a part of the new identity, so only a restart can tell whether this is a member.
+            context.Host.Fail(exception);
+            throw;
+        }
+
         context.Logger.LogInformation(
             "Joined cluster {ClusterId} as node {NodeId} through {Address}", reply.Text, reply.NodeId, from);
         await WaitForLeaderAsync(limit.Token).ConfigureAwait(false);

@@ -91,7 +91,7 @@ internal sealed class RaftCommands(ServerOptions options, IGroupView group, INod
             string id = await membership.BootstrapAsync(clusterId).ConfigureAwait(false);
             client.Complete(reply => reply.SimpleString(Encoding.Latin1.GetBytes("OK " + id)));
         }
-        catch (StorageException exception)
+        catch (Exception exception) when (exception is StorageException or IOException or UnauthorizedAccessException)
         {
             client.Complete(reply => reply.Error($"ERR {exception.Message}"));
         }
