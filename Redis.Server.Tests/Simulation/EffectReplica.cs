@@ -26,6 +26,9 @@ internal sealed class EffectReplica : IDisposable
     private readonly List<Request> _uncompared = [];
     private bool _needsFullSync = true;
 
+    // A group that began with a wrong ENTRIESREAD may count more than was added. As in Redis, a replica takes no more.
+    private bool _hasClampedEntriesRead;
+
     /// <param name="master">Records effects from now on.</param>
     /// <param name="compareEvery">A number of entries.</param>
     public EffectReplica(OracleEngine master, int compareEvery)
@@ -79,7 +82,7 @@ internal sealed class EffectReplica : IDisposable
     }
 
     /// <summary>Leaves out expired fields, and the times and idle consumers of streams, as Redis does.</summary>
-    private static Digest DigestOf(RedisValue value, long now)
+    private Digest DigestOf(RedisValue value, long now)
     {
         Digest digest = default;
         if (value.Object is HashValue hash)
@@ -100,7 +103,8 @@ internal sealed class EffectReplica : IDisposable
             StringBuilder text = new($"{entries} {stream.LastId} {stream.EntriesAdded}");
             foreach (StreamGroup group in stream.Groups)
             {
-                text.Append($" {Convert.ToHexString(group.Name)} {group.LastDeliveredId} {group.EntriesRead}");
+                long read = _hasClampedEntriesRead ? 0 : group.EntriesRead;
+                text.Append($" {Convert.ToHexString(group.Name)} {group.LastDeliveredId} {read}");
                 for (StreamGroup.PendingCursor at = group.Pending(StreamId.Min, StreamId.Max); at.MoveNext();)
                 {
                     PendingEntry pending = at.Current;
@@ -157,10 +161,16 @@ internal sealed class EffectReplica : IDisposable
         using RespWriter frame = new();
         command.WriteTo(frame);
         _uncompared.Add(command);
+        _hasClampedEntriesRead |= command is { Name: "xgroup", Args: [_, _, var key, _, _, _, var read] }
+            && _replica.Context.Databases[database].Peek(key).Object is StreamValue stream
+            && Numbers.TryParseInteger(read, out long count) && count > stream.EntriesAdded;
         _replica.Apply(new LogEntry(new EntryId(0, _replica.Last.Index + 1), EntryType.Application, Time: 1,
             DatabasePayload.Wrap(database, frame.Written.ToArray())));
         if (_replica.LastReply is [(byte)'-', ..] error)
-            throw new SimulationException("effects", $"entry {_master.Last}: {Request.Quote([.. error])}: {command}");
+        {
+            throw new SimulationException(
+                "effects", $"entry {_master.Last}: {Request.Quote([.. error])} after {string.Join("; ", _uncompared)}");
+        }
     }
 
     private void Compare()

@@ -132,6 +132,7 @@ internal sealed class GeneratedRun : IDisposable
 
         _cluster.RunFor(at);
         Settle();
+        CheckNoWaiterIsSuspended();
         _history.Clients.ForEach(client => client.Close());
         _cluster.RunFor(CleanUpTime + (2 * MonitorInterval));
         CheckSubscriberCounts();
@@ -144,6 +145,10 @@ internal sealed class GeneratedRun : IDisposable
         CheckAllServe();
         CheckOptionsAndPasswords();
     }
+
+    /// <summary>An election suspends the waiters. One that its node never confirms would miss every push.</summary>
+    private void CheckNoWaiterIsSuspended() => _cluster.RunUntil(() => _cluster.CurrentLeader is { } leader
+        && !leader.Server.Context.Databases.Blocked.InArrivalOrder.Any(waiter => waiter.IsSuspended), ReplyDeadline);
 
     /// <summary>Once clients have left, a node has no connection, subscription or tracking of theirs.</summary>
     private void CheckNothingRemains(SimulatedNode node)
@@ -234,10 +239,15 @@ internal sealed class GeneratedRun : IDisposable
 
     private void CheckNoFalseDamage()
     {
+        bool isAnyDamaged = _cluster.Nodes.Any(node => node.Damage.HasOccurred);
         foreach (SimulatedNode node in _cluster.Nodes.Where(node => !node.Damage.HasOccurred && !node.MayFailOnDisk))
         {
-            if (node.Warnings.Find(line => line.Contains("is damaged", StringComparison.Ordinal)) is { } warning)
+            // A backup is another node's snapshot file.
+            if (node.Warnings.Find(line => line.Contains("is damaged", StringComparison.Ordinal)
+                && !(isAnyDamaged && line.Contains("the stored backup", StringComparison.Ordinal))) is { } warning)
+            {
                 throw new SimulationException("false damage", $"n{node.Id}: {warning}");
+            }
         }
     }
 

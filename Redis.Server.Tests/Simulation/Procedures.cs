@@ -92,7 +92,20 @@ internal sealed class Procedures(SimulatedCluster cluster, RunHistory history, O
         }
 
         foreach (SimulatedNode node in cluster.Members.ToArray())
-            yield return Repeat(change, at: node);
+        {
+            Func<bool> isChanged = Repeat(change, at: node), isLate = Wait(JoinTimeout);
+            bool IsStuck() => isLate() && !faults.IsAnyActive && node.BusyAt > cluster.Now - Operators.MaxWait;
+            yield return () => isChanged() || IsStuck();
+            if (isChanged())
+                continue;
+
+            // Its script waits for a leader whose new password it does not know, and BUSY refuses CONFIG.
+            faults.IsChangingMembers = true;
+            history.Crashes.Add((node, cluster.Now));
+            node.Restart();
+            yield return isChanged;
+            faults.IsChangingMembers = false;
+        }
 
         yield return Repeat($"ACL SETUSER {user} resetpass >{password}");
     }

@@ -174,10 +174,11 @@ internal sealed class SimulatedReplica
             && next.Committed <= oracle.Last.Index)
         {
             (long start, List<byte>? bytes, _) = _expected.GetValueOrDefault(_received.Dequeue().Id);
-            if (bytes?.Skip((int)(next.Offset - start)).Take(next.Bytes.Length).SequenceEqual(next.Bytes) != true)
+            byte[] expected = [.. bytes?.Skip((int)(next.Offset - start)).Take(next.Bytes.Length) ?? []];
+            if (!expected.AsSpan().SequenceEqual(next.Bytes))
             {
-                throw new SimulationException("redis replica",
-                    $"by entry {oracle.Last} it has got {Request.Quote(next.Bytes)} at offset {next.Offset}");
+                throw new SimulationException("redis replica", $"by entry {oracle.Last} it has got "
+                    + $"{Request.Quote(next.Bytes)} at offset {next.Offset}, and not {Request.Quote(expected)}");
             }
         }
     }
