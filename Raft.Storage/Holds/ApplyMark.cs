@@ -151,6 +151,10 @@ internal sealed unsafe class ApplyMark
             ClearSuspect();
         }
 
+        // A kill on the way to the suspect, as during a promise, must not pass its evidence to an earlier command.
+        if (evidence == Evidence.None && position < Suspect)
+            position = Suspect;
+
         (_page->Running, _page->FailedAt, _page->SlowAt) = (0, 0, 0);
         (_page->Suspect, _page->Deaths, _page->Evidence) = (position, _page->Deaths + 1, Evidence | evidence);
     }

@@ -230,13 +230,15 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
         public long ProposedAt { get; set; }
 
         /// <summary>
-        /// The command to skip: the one at which the requester is stuck, or else the last one at which another member
-        /// is. It is the whole entry only if no member knows more. Null if none is at the entry.
+        /// The command to skip: the last one at which the requester or a held member is stuck, because the earlier ones
+        /// can be applied; or else the last one at which another member is. It is the whole entry only if no member
+        /// knows more. Null if none is at the entry.
         /// </summary>
         public EntryPart? Part => Reports
-            .Select(report => (Member: report.Key, Part: EntryPart.At(report.Value.Current)))
+            .Select(report => (Counts: report.Key == requester || report.Value.IsHeld,
+                Part: EntryPart.At(report.Value.Current)))
             .Where(stuck => stuck.Part?.Index == request.Index)
-            .OrderBy(stuck => (stuck.Part!.Ordinal != EntryPart.Whole, stuck.Member == requester, stuck.Part.Ordinal))
+            .OrderBy(stuck => (stuck.Part!.Ordinal != EntryPart.Whole, stuck.Counts, stuck.Part.Ordinal))
             .LastOrDefault().Part;
     }
 }

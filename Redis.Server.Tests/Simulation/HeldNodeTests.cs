@@ -1,5 +1,6 @@
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
+using Raft.Storage.Holds;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Modules.Backups;
 
@@ -60,6 +61,33 @@ internal sealed class HeldNodeTests
         Assert.That(_cluster.Leader.Call($"RAFT.HELD SKIP {index}"), Is.EqualTo("OK"));
         AssertAllServe(without: "fatal:throw");
         Assert.That(_cluster.Leader.Call("MGET n fatal:oom"), Is.EqualTo("[3, nil]"));
+    }
+
+    [Test]
+    public void ANodeThatWasKilledInAnEarlierRequestOfTheEntry_DoesNotHaveThatOneSkipped([Values] bool forgets)
+    {
+        Start();
+        long index = HoldAll("SET before 1", "SET fatal:throw 1");
+        if (forgets)
+        {
+            Nodes[0].Restart(CrashKind.Torn);
+            _cluster.RunUntil(() => Nodes[0].IsLoaded);
+        }
+
+        for (int deaths = 0; deaths < 2; deaths++)
+        {
+            Nodes[0].Crash();
+            new ApplyMark(Nodes[0].MappedFile).Running = EntryPart.PositionOf(index, 0);
+            Nodes[0].Start();
+            _cluster.RunUntil(() => Nodes[0].IsLoaded || Nodes[0].Held is not null);
+        }
+
+        _cluster.RunUntil(() => Nodes.All(node => node.KnowsLeader));
+        _cluster.RunFor(1000);
+        Assert.That(Nodes[0].Call($"RAFT.HELD SKIP {index} FORCE"), Is.EqualTo("OK"));
+
+        AssertAllServe(without: "fatal:throw");
+        Assert.That(Nodes[0].Call("GET before"), Is.EqualTo("1"));
     }
 
     [Test]
