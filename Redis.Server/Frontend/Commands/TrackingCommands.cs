@@ -52,6 +52,7 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
         else if (!clients.IsForeign(redirect))
         {
             Enable(client, modes, redirect, prefixes);
+            clients.Find(redirect)?.FetchInvalidationsAsync ??= static () => Task.CompletedTask; // a barrier suffices
             reply.Ok();
         }
         else

@@ -83,7 +83,7 @@ internal sealed class ClientConnection
     public ConnectionLifecycle Lifecycle => Requests.Lifecycle;
 
     /// <summary>
-    /// Set while other nodes redirect invalidations to this client. Its task completes once the client has been sent
+    /// Set once invalidations are redirected to this client. Its task completes once other nodes have sent it
     /// those of all acknowledged writes. Thread-safe.
     /// </summary>
     public Func<Task>? FetchInvalidationsAsync { get; set; }

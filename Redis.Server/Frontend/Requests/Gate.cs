@@ -235,7 +235,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
             (NeedsCurrentUsers(command, args, needsAuth, denial.IsDenied) && node.Users.AreReplicated(node.Status))
             || (!needsAuth && (MayLackMemory(command) || ShowsReplicatedState(command, args)));
         needsCurrentState |= !needsAuth && (MayMissFollowersWrite(command, args) || SeemsReadOnly(command));
-        if (needsCurrentState && Barrier.IsDue)
+        bool fetches = command is LocalCommand { Role: LocalRole.Ping } && client.FetchInvalidationsAsync is not null;
+        if (needsCurrentState && (fetches ? Barrier.IsDueWithoutLeader : Barrier.IsDue))
         {
             client.WaitsFor = WaitReason.Barrier;
             return false;

@@ -49,22 +49,26 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
     /// Whether the current request can wait for a barrier. False if an earlier barrier already covers it, or if none
     /// can complete now: the node is not serving, there is no leader, or a long script blocks the apply thread.
     /// </summary>
-    public bool IsDue => _requestEnd > _coveredBytes && nodeStatus.State == NodeState.Up && group.State.Leader != 0
-        && scripts.Monitor.BusyError is null;
+    public bool IsDue => IsDueWithoutLeader && nodeStatus.State == NodeState.Up && group.State.Leader != 0;
+
+    /// <summary>The same for a request that also waits for other nodes, which may well have a leader.</summary>
+    public bool IsDueWithoutLeader => _requestEnd > _coveredBytes && scripts.Monitor.BusyError is null;
 
     /// <summary>
     /// Completes when this node has applied all acknowledged ACL changes, or when the read barrier fails or times out.
     /// </summary>
     /// <param name="received">Bytes that the client has sent so far.</param>
-    public async Task WaitAsync(long received)
+    /// <returns>False if a barrier has begun, and has not passed.</returns>
+    public async Task<bool> WaitAsync(long received)
     {
         _coveredBytes = received;
-        Completion passed = new();
-        if (readBarrier.TryBegin(_ => passed.TrySetResult()))
-        {
-            await passed.Task.WaitAsync(options.Raft.ProxyResponseTimeout, Platform.Time)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        }
+        Completion<bool> ended = new();
+        if (!readBarrier.TryBegin(hasPassed => ended.TrySetResult(hasPassed)))
+            return true;
+
+        Task<bool> passed = ended.Task.WaitAsync(options.Raft.ProxyResponseTimeout, Platform.Time);
+        await ((Task)passed).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return passed is { IsCompletedSuccessfully: true, Result: true };
     }
 
     /// <summary>

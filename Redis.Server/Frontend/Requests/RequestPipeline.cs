@@ -189,13 +189,20 @@ internal sealed class RequestPipeline
     }
 
     /// <summary>Begins the barrier that the next request waits for. It covers all input received so far.</summary>
-    public Task BeginBarrier() => _client.FetchInvalidationsAsync is { } fetch
-        ? WaitForBothAsync(fetch(), _gate.Barrier.WaitAsync(Received)) : _gate.Barrier.WaitAsync(Received);
+    public Task BeginBarrier() => _client.FetchInvalidationsAsync is null && _requests.Tracking is not { Redirect: 0 }
+        ? _gate.Barrier.WaitAsync(Received) : WaitForInvalidationsAsync();
 
-    private static async Task WaitForBothAsync(Task first, Task second)
+    /// <summary>A client that may have missed an invalidation is told to flush its cache.</summary>
+    private async Task WaitForInvalidationsAsync()
     {
-        await first.ConfigureAwait(false);
-        await second.ConfigureAwait(false);
+        Task fetched = _client.FetchInvalidationsAsync?.Invoke() ?? Task.CompletedTask;
+        if (!await _gate.Barrier.WaitAsync(Received).ConfigureAwait(false))
+        {
+            _node.ApplyLoop.Post(() => _node.ApplyLoop.Observers.Invalidations
+                .SendRedirected(_client.ApplySide, keys: null, _requests.ProtocolVersion));
+        }
+
+        await fetched.ConfigureAwait(false);
     }
 
     /// <summary>Keeps or gives up the place in the order of arrival, once a batch is submitted.</summary>
