@@ -48,6 +48,9 @@ internal sealed record ClusterSettings
     /// <summary>The size from which an append uses a link's second connection; null for the usual size.</summary>
     public int? LongAppendBytes { get; init; }
 
+    /// <summary>The size above which a value moves to another group in chunks; null for the usual size.</summary>
+    public int? LargeValueBytes { get; init; }
+
     /// <summary>The size at which the queues of entries are full; null for the usual sizes.</summary>
     public int? QueueBytes { get; init; }
 

@@ -9,6 +9,7 @@ using Redis.Server.Engine.Values;
 using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Requests;
+using Redis.Server.Modules.Sharding;
 using Redis.Server.Replica;
 using Timeout = System.Threading.Timeout;
 
@@ -163,6 +164,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
             _options = CommandLine.Parse(ModuleList.All, CommandLineOf(), TextReader.Null);
             HeapBudget.Apply(_options, HeapLimit);
             _options.Raft.QueueBytes = cluster.Settings.QueueBytes;
+            _options.Sharding.LargeValueBytes = cluster.Settings.LargeValueBytes;
             _options.ProcessMemory = Memory;
             _options.Raft.RecentChangeBits = cluster.Settings.RecentChangeBits ?? _options.Raft.RecentChangeBits;
             Store.Attach(_options);

@@ -255,6 +255,25 @@ internal sealed class CoordinatorTests
     }
 
     [Test]
+    public void ARetryWhileAMigrationIsRevertedGetsTheFirstReply()
+    {
+        Start();
+        const string increment = "RAFT.ONCE token INCR b";
+        Assert.That(_shards[0].Call(increment), Is.EqualTo("1"));
+        Assert.That(_shards.Reshard([SlotOfB], to: 1, isInterrupted: () => _shards[0].Call("DBSIZE") == "0"), Is.False);
+        List<string?> replies = [];
+
+        _shards.Reshard([], to: 0, reverts: true, isInterrupted: () =>
+        {
+            replies.Add(_shards[1].Call(increment));
+            return false;
+        });
+
+        Assert.That(replies, Has.Some.EqualTo("1").And.None.EqualTo("2"));
+        Assert.That(_shards[0].Call("GET b"), Is.EqualTo("1"));
+    }
+
+    [Test]
     public void AGroupRestoredDuringAMigrationDoesNotServeKeysThatHadMoved()
     {
         Start();

@@ -58,6 +58,7 @@ internal sealed class ShardedRun : IDisposable
             Nodes = _random.Next(3) == 0 ? 3 : 1,
             Options = $"--raft.follower-proxy {(_random.Next(2) == 0 ? "yes" : "no")} "
                 + $"--raft.shardgroup-update-interval 2000{(_hasSteadyClocks ? "" : " --once-retention 86400")}",
+            LargeValueBytes = seed % 2 == 0 ? 100 : null,
             Trace = trace,
         });
         _cluster = _shards.Cluster;

@@ -40,6 +40,9 @@ internal sealed class ShardingOptions(OptionTable table)
 
     public MigrationFailure MigrationDebug => _migrationDebug.Value;
 
+    /// <summary>Replaces the size above which a value is copied unlocked. Only the simulator sets it.</summary>
+    public long? LargeValueBytes { get; set; }
+
     private static (string, MigrationFailure)[] MigrationFailures =>
     [
         ("none", MigrationFailure.None), ("fail-connect", MigrationFailure.Connect),

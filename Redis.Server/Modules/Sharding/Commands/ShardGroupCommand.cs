@@ -13,6 +13,7 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
     ShardingService sharding, ILogger logger)
 {
     public const string WrongArity = "ERR wrong number of arguments for 'raft.shardgroup' command";
+    public const string Unknown = "RAFT.SHARDGROUP supports GET/ADD/REPLACE/LINK only";
 
     private const int MaxGroups = 16383;
     private const string BadCount = "ERR invalid shard group message(1)";
@@ -74,6 +75,7 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
                 reply.Fail("ERR invalid address/port specified"),
             ("LINK", 3) => ShardCommands.Defer(client, LinkAsync(words[2])),
             ("MIGRATE", 3) => _slots.Run(client, words[2], reply),
+            ("TOKENS", 4) => _slots.CopyTokens(client, words[2], words[3], reply),
             ("HOLD", _) => Hold(client, reply),
             ("COORDINATOR", 2) => _coordinator.Show(client, reply),
             ("HANDOVER", 3) => ShardCommands.Defer(client, _coordinator.HandOverAsync(words[2])),
@@ -88,7 +90,7 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
             ("KNOWN", _) => _peers.Known(client, reply),
             ("ITEMS", _) => _peers.Items(client, reply),
             ("AWAIT", _) => _peers.Await(client, words, reply),
-            _ => reply.Fail("RAFT.SHARDGROUP supports GET/ADD/REPLACE/LINK only"),
+            _ => reply.Fail(Unknown),
         };
     }
 

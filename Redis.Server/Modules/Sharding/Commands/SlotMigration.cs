@@ -18,6 +18,29 @@ internal sealed class SlotMigration(ServerOptions options, Databases databases, 
         return ShardCommands.Defer(client, RunAsync(ranges));
     }
 
+    /// <summary>
+    /// RAFT.SHARDGROUP TOKENS slots group-id: copies the slots' stored replies to the group that serves these slots
+    /// while their migration is reverted.
+    /// </summary>
+    public LocalResult CopyTokens(ClientConnection client, string slots, string group, RespWriter reply)
+    {
+        if (!SlotRanges.TryParseDashed(slots, out List<SlotRange> ranges))
+            return reply.Fail("ERR couldn't parse slots");
+        if (sharding.State.Table?.Find(group) is not { } target)
+            return reply.Fail("ERR no such shard group");
+
+        return ShardCommands.Defer(client, CopyTokensAsync(ranges, target));
+    }
+
+    private async Task<string?> CopyTokensAsync(List<SlotRange> ranges, ShardGroup target)
+    {
+        Completion<bool> isCurrent = new();
+        return readBarrier.TryBegin(isCurrent.SetResult) && await isCurrent.Task.ConfigureAwait(false)
+            ? await new TokenMigration(options, databases, applyLoop, nodeClient, sharding).RunAsync(target, ranges)
+                .ConfigureAwait(false)
+            : Refusal.NoLeader.Text;
+    }
+
     private async Task<Action<RespWriter>> RunAsync(List<SlotRange> ranges)
     {
         try

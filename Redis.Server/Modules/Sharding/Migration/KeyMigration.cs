@@ -108,7 +108,7 @@ internal sealed class KeyMigration(
         foreach (byte[] key in keys)
         {
             long size = keyspace.MemoryOf(key);
-            if (size > BatchBytes)
+            if (size > (options.Sharding.LargeValueBytes ?? BatchBytes))
             {
                 large.Add(new KeyBatch([key], IsLarge: true));
                 continue;

@@ -199,11 +199,13 @@ internal sealed class Reshard
     {
         while (true)
         {
+            CopyTokens(batch); // the target may hear of the reversal from the source at once
             _plan.Begin(batch.Reversed);
             _session++;
             if (TrySendTable(batch.From) is not { } refusal)
             {
                 SendTable(batch.To);
+                CopyTokens(batch); // those of the requests in between
                 return;
             }
 
@@ -211,6 +213,25 @@ internal sealed class Reshard
                 throw new IOException($"{Name(batch.From)} answers: {refusal}");
 
             Drain(batch);
+        }
+    }
+
+    /// <summary>
+    /// Once a migration is reversed, its target gets the clients' retries first. So it needs the replies that the
+    /// source has stored. A source of an earlier release cannot send them.
+    /// </summary>
+    private void CopyTokens(SlotBatch batch)
+    {
+        string[] request =
+            ["RAFT.SHARDGROUP", "TOKENS", string.Join(',', SlotText.Format(batch.Slots)), _groups[batch.To].Group.Id];
+        long start = Platform.Timestamp;
+        while (!_groups[batch.To].IsGone && !_groups[batch.From].IsGone
+            && _groups[batch.From].Call(request) is { IsError: true, Text: not ShardGroupCommand.Unknown } reply)
+        {
+            if (Platform.ElapsedSince(start) > StallTimeout)
+                throw new IOException($"{Name(batch.From)} answers: {reply.Text}");
+
+            Platform.Sleep(RetryDelay, _stop);
         }
     }
 
