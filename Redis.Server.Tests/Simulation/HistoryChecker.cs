@@ -135,8 +135,15 @@ internal sealed class HistoryChecker
 
         // A BUSY node does not answer another's question about its clients.
         bool mayMeetBusyNode = operation.Name == "client" && _history.Features.HasFlag(Features.BusyScripts);
-        if (Replies.IsUnavailable(reply.Raw) && operation.Answered.Time < _history.FirstFaultAt && !mayMeetBusyNode)
+
+        // With a tiny log, a healthy follower may get its own write in a snapshot, and so without the reply.
+        bool isInSnapshot = Replies.IsUnknown(reply.Raw) && operation.Sent.Snapshots != operation.Answered.Snapshots
+            && _history.Features.HasFlag(Features.TinyLimits);
+        if (Replies.IsUnavailable(reply.Raw) && operation.Answered.Time < _history.FirstFaultAt && !mayMeetBusyNode
+            && !isInSnapshot)
+        {
             throw new SimulationException("needless error", $"{operation} before any fault");
+        }
 
         if ((reply.Raw.AsSpan().StartsWith("-READONLY"u8) && !_history.Features.HasFlag(Features.ReplicaOf))
             || (reply.Raw.AsSpan().StartsWith("-CROSSSLOT"u8) && !_history.Features.HasFlag(Features.Groups)))
