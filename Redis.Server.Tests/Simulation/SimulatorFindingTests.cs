@@ -49,6 +49,7 @@ public sealed class SimulatorFindingTests
         using SimulatedCluster cluster = SimulatedCluster.Start(new() { LinkDelay = TimeSpan.FromMilliseconds(10) });
         SimulatedNode follower = cluster[2];
         using SimulatedClient caller = cluster[1].Connect(), reader = follower.Connect(), watcher = follower.Connect();
+        caller.Call("FUNCTION LOAD \"#!lua name=l\\nredis.register_function('f', function() return 1 end)\"");
         StringBuilder effects = new();
         follower.Post(() => EffectStream.Of(follower.Server.Context).EntryApplied +=
             commands => effects.Append(Encoding.Latin1.GetString(commands)));
@@ -56,8 +57,8 @@ public sealed class SimulatorFindingTests
         watcher.Call("SUBSCRIBE news");
         cluster.RunFor(200);
 
-        const string script =
-            "EVAL \"redis.call('rpush', 'from', 'half') redis.call('info', 'keyspace') redis.call('del', 'from')\" 0";
+        const string script = "EVAL \"redis.call('rpush', 'from', 'half') redis.pcall('info', 'keyspace') "
+            + "redis.pcall('publish', 'news', 'inner') redis.call('del', 'from')\" 0";
         caller.Send(isInTransaction ? ["MULTI", script, "PUBLISH news later", "EXEC"] : [script]);
         cluster.RunUntil(() => follower.Server.Context.Databases[0].Count > 0); // it waits for the leader's answer
         cluster.Network.Partition(2);
@@ -71,10 +72,18 @@ public sealed class SimulatorFindingTests
         Assert.That(effects.ToString(), Does.Not.Contain("half"));
         Assert.That(Enumerable.Range(0, reader.Available).Select(_ => reader.Read()), Has.None.EqualTo("half"));
         Assert.That(watcher.Available, Is.Zero, "the script may have published before this message");
+
+        // A failed FUNCTION RESTORE runs the libraries again, outside of any script.
+        using SimulatedClient administrator = cluster[1].Connect();
+        administrator.Send("FUNCTION DUMP");
+        Request restore = new([[.. "FUNCTION"u8], [.. "RESTORE"u8], administrator.ReadReply().Text]);
+        administrator.Send(new Request("MULTI"), restore, new("INCR", "n"), new("EXEC"));
+        cluster.RunFor(200);
+        Assert.That(follower.Call("GET n"), Is.EqualTo("1"));
     }
 
     [Test]
-    public void ANodeWhoseDiskFailsAsItJoins_Stops([Range(1, 4)] int step)
+    public void ANodeWhoseDiskFailsAsItEntersACluster_Stops([Range(1, 4)] int step, [Values] bool joins)
     {
         using SimulatedCluster cluster = SimulatedCluster.Start();
         SimulatedNode node = cluster.AddNode();
@@ -84,7 +93,7 @@ public sealed class SimulatorFindingTests
         node.Disk.FailAt = node.Disk.Steps + step;
         using SimulatedClient client = node.Connect();
 
-        client.Send($"RAFT.CLUSTER JOIN {cluster[1].Address}");
+        client.Send(joins ? $"RAFT.CLUSTER JOIN {cluster[1].Address}" : "RAFT.CLUSTER INIT");
 
         cluster.RunUntil(() => !node.IsUp, TimeSpan.FromSeconds(5));
     }

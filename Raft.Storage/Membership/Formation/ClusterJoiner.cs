@@ -38,17 +38,7 @@ internal sealed class ClusterJoiner(MembershipContext context, CancellationToken
         }
 
         _logged.Clear();
-        try
-        {
-            context.Host.EnterCluster(reply.Text, reply.NodeId);
-        }
-        catch (Exception exception)
-        {
-            // The files may hold a part of the new identity, so only a restart can tell whether this is a member.
-            context.Host.Fail(exception);
-            throw;
-        }
-
+        context.Host.EnterCluster(reply.Text, reply.NodeId);
         context.Logger.LogInformation(
             "Joined cluster {ClusterId} as node {NodeId} through {Address}", reply.Text, reply.NodeId, from);
         await WaitForLeaderAsync(limit.Token).ConfigureAwait(false);

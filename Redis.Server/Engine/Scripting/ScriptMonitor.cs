@@ -103,7 +103,6 @@ internal sealed class ScriptMonitor(CommandContext context)
 
     public void End()
     {
-        context.Step.IsAbandoned |= LastVerdict == ScriptVerdict.Abandoned;
         _name = null;
         _busyError = null;
     }
@@ -129,6 +128,7 @@ internal sealed class ScriptMonitor(CommandContext context)
         if (_name is null)
             return true;
         LastVerdict = _isReplicated ? Host!.WaitForVerdict(_entryIndex, ++_decisionCount) : LocalVerdict;
+        context.Step.IsAbandoned |= LastVerdict == ScriptVerdict.Abandoned;
         return LastVerdict == ScriptVerdict.Continue;
     }
 
@@ -142,7 +142,7 @@ internal sealed class ScriptMonitor(CommandContext context)
             return localReply;
         byte[]? agreed = Host!.WaitForLeaderReply(_entryIndex, ++_decisionCount, localReply);
         if (agreed is null)
-            LastVerdict = ScriptVerdict.Abandoned;
+            (LastVerdict, context.Step.IsAbandoned) = (ScriptVerdict.Abandoned, true);
         return agreed;
     }
 

@@ -103,6 +103,8 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         return raises && isError ? 2 : 1;
     }
 
+    private static ReadOnlySpan<byte> Abandoned => "ERR this node gets a snapshot instead"u8;
+
     private void Execute(Command command, CommandArgs args)
     {
         RespWriter outer = context.Reply;
@@ -114,7 +116,9 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         context.Observers.OnCalling(isInScript: true);
         try
         {
-            if (command.Has(CommandTraits.NodeLocalReply) && context.Version >= command.LeaderReplySince)
+            if (context.Step.IsAbandoned)
+                _reply.Error(Abandoned); // with pcall, the script goes on until its next poll
+            else if (command.Has(CommandTraits.NodeLocalReply) && context.Version >= command.LeaderReplySince)
                 RunWithLeaderReply(command, args);
             else if (command.Handler is not null)
                 context.Budget.Run(command, args);
@@ -169,7 +173,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         if (Scripts.Of(context).Monitor.GetAgreedReply(localReply.Written.ToArray()) is { } agreed)
             _reply.Raw(agreed);
         else
-            _reply.Error("ERR this node gets a snapshot instead"u8); // the script is abandoned
+            _reply.Error(Abandoned);
     }
 
     /// <summary>Looks up the command. Returns the error if the script may not call it, or null if it may.</summary>
