@@ -159,9 +159,18 @@ internal sealed class NodeStartup(
 
     private void EnterCluster(string clusterId, int nodeId, bool isFounding)
     {
-        Files!.SaveIdentity(clusterId, nodeId, isFounding);
-        OpenLog();
-        StartServer(null);
+        try
+        {
+            Files!.SaveIdentity(clusterId, nodeId, isFounding);
+            OpenLog();
+            StartServer(null);
+        }
+        catch (Exception exception)
+        {
+            // The files may hold a part of the new identity, so only a restart can tell whether this is a member.
+            fail(exception);
+            throw;
+        }
     }
 
     private RaftLog OpenLog()
