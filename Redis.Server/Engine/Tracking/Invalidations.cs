@@ -161,6 +161,16 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         ClearKeys();
     }
 
+    /// <summary>Tells a client to flush its cache, if a session of this node sends it invalidations.</summary>
+    public void InvalidateAllOf(ISubscriber receiver)
+    {
+        if (_sessions.FirstOrDefault(one => (one.Redirect == 0 ? one.Client : FindClient(one.Redirect)) == receiver)
+            is { } session)
+        {
+            Send(session, keys: null);
+        }
+    }
+
     /// <summary>
     /// Sends the deferred invalidations of the running client: after its reply, or before it if
     /// <paramref name="beforeReply"/> is set.

@@ -197,10 +197,7 @@ internal sealed class RequestPipeline
     {
         Task fetched = _client.FetchInvalidationsAsync?.Invoke() ?? Task.CompletedTask;
         if (!await _gate.Barrier.WaitAsync(Received).ConfigureAwait(false))
-        {
-            _node.ApplyLoop.Post(() => _node.ApplyLoop.Observers.Invalidations
-                .SendRedirected(_client.ApplySide, keys: null, _requests.ProtocolVersion));
-        }
+            _node.ApplyLoop.Post(() => _node.ApplyLoop.Observers.Invalidations.InvalidateAllOf(_client.ApplySide));
 
         await fetched.ConfigureAwait(false);
     }
