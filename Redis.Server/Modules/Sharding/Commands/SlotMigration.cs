@@ -26,10 +26,10 @@ internal sealed class SlotMigration(ServerOptions options, Databases databases, 
     {
         if (!SlotRanges.TryParseDashed(slots, out List<SlotRange> ranges))
             return reply.Fail("ERR couldn't parse slots");
-        if (sharding.State.Table?.Find(group) is not { } target)
-            return reply.Fail("ERR no such shard group");
 
-        return ShardCommands.Defer(client, CopyTokensAsync(ranges, target));
+        // No key has moved to a group of which this one has never heard.
+        return ShardCommands.Defer(client, sharding.State.Table?.Find(group) is { } target
+            ? CopyTokensAsync(ranges, target) : Task.FromResult<string?>(null));
     }
 
     private async Task<string?> CopyTokensAsync(List<SlotRange> ranges, ShardGroup target)

@@ -199,13 +199,15 @@ internal sealed class Reshard
     {
         while (true)
         {
-            CopyTokens(batch); // the target may hear of the reversal from the source at once
+            bool hasTokens = TryCopyTokens(batch); // the target may hear of the reversal from the source at once
             _plan.Begin(batch.Reversed);
             _session++;
             if (TrySendTable(batch.From) is not { } refusal)
             {
                 SendTable(batch.To);
-                CopyTokens(batch); // those of the requests in between
+                if (hasTokens)
+                    TryCopyTokens(batch); // those of the requests in between
+
                 return;
             }
 
@@ -218,21 +220,28 @@ internal sealed class Reshard
 
     /// <summary>
     /// Once a migration is reversed, its target gets the clients' retries first. So it needs the replies that the
-    /// source has stored. A source of an earlier release cannot send them.
+    /// source has stored. A failure does not stop the reversal, which may be the way out of that very failure.
     /// </summary>
-    private void CopyTokens(SlotBatch batch)
+    private bool TryCopyTokens(SlotBatch batch)
     {
         string[] request =
             ["RAFT.SHARDGROUP", "TOKENS", string.Join(',', SlotText.Format(batch.Slots)), _groups[batch.To].Group.Id];
         long start = Platform.Timestamp;
         while (!_groups[batch.To].IsGone && !_groups[batch.From].IsGone
-            && _groups[batch.From].Call(request) is { IsError: true, Text: not ShardGroupCommand.Unknown } reply)
+            && _groups[batch.From].Call(request) is { IsError: true } reply)
         {
-            if (Platform.ElapsedSince(start) > StallTimeout)
-                throw new IOException($"{Name(batch.From)} answers: {reply.Text}");
+            bool isOld = reply.Text == ShardGroupCommand.Unknown;
+            if (isOld || Platform.ElapsedSince(start) > ConvergenceTimeout)
+            {
+                Report($"{Name(batch.From)} cannot send its stored replies, so a retry with a token may run twice "
+                    + $"until the slots are back: {(isOld ? "it runs an earlier release" : reply.Text)}");
+                return false;
+            }
 
             Platform.Sleep(RetryDelay, _stop);
         }
+
+        return true;
     }
 
     /// <summary>Marks the slots as migrating in both groups, and migrates all their keys.</summary>
