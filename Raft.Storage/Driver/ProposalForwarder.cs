@@ -386,8 +386,10 @@ internal sealed class ProposalForwarder<TWaiter>(
     {
         if (_lane is not { HasEnded: false } || _laneOwner != link)
         {
+            // After a refused lane, the main connection carries this proposal, and the next one tries again.
+            bool wasRefused = _laneOwner == link && _lane is { WasAccepted: false };
             _lane?.Dispose(); // it may lead to a former leader
-            (_lane, _laneOwner) = (link.OpenLane(), link);
+            (_lane, _laneOwner) = (wasRefused ? null : link.OpenLane(), link);
         }
 
         if (_lane is null)

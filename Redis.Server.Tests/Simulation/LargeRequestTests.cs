@@ -89,6 +89,20 @@ public sealed class LargeRequestTests
     }
 
     [Test]
+    public void AFollowerThatCannotOpenASecondConnection_StillForwardsALargeWrite()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(
+            Settings with { Options = "--requirepass old --raft.connection-timeout 600" });
+        using SimulatedClient client = cluster[2].Connect();
+        client.Call("AUTH old");
+        Assert.That(client.Call("CONFIG SET raft.cluster-password mistyped requirepass mistyped"), Is.EqualTo("OK"));
+
+        client.Send($"SET k {new string('x', 1_200_000)}");
+
+        Assert.That(client.Read(TimeSpan.FromSeconds(5)), Is.EqualTo("OK"));
+    }
+
+    [Test]
     public void ALargeEntryForALaggingFollower_IsReadInTheBackground()
     {
         using SimulatedCluster cluster = SimulatedCluster.Start(
