@@ -67,7 +67,7 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
         if (nodeStatus.State is (NodeState.Uninitialized or NodeState.Joining or NodeState.Held)
             && client.Session.ModulePort is null)
         {
-            return reply.Refuse(group.RefusalFor(Need.Leader)!);
+            return reply.Refuse(group.RefusalFor(Need.Leader) ?? Refusal.NoLeader.Reply);
         }
 
         if (kind == SubscriptionKind.ShardChannel

@@ -150,9 +150,10 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
         Field(text, "cache_memory_size", figures.CacheBytes);
         Field(text, "cache_entries", figures.CacheEntries);
         Field(text, "client_attached_entries", figures.PendingProposals);
-        Field(text, "fsync_count", figures.Syncs!.FsyncCount);
-        Field(text, "fsync_max_microseconds", figures.Syncs.FsyncMaxMicroseconds);
-        Field(text, "fsync_avg_microseconds", figures.Syncs.FsyncAverageMicroseconds);
+        // The figures may be from just before the log was opened.
+        Field(text, "fsync_count", figures.Syncs?.FsyncCount ?? 0);
+        Field(text, "fsync_max_microseconds", figures.Syncs?.FsyncMaxMicroseconds ?? 0);
+        Field(text, "fsync_avg_microseconds", figures.Syncs?.FsyncAverageMicroseconds ?? 0);
         // The index of an entry that this node acknowledged, but lost when its data was restored from an old copy.
         // Normally 0.
         Field(text, "forgotten_index", status.Forgotten.Index);
