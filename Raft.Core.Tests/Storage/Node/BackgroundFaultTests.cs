@@ -53,7 +53,7 @@ public sealed class BackgroundFaultTests
     {
         await TestCluster.UntilAsync(() =>
         {
-            _ = node.ProposeAsync(new byte[1]);
+            _ = node.ProposeAsync(new byte[4096]);
             return node.Completion.IsCompleted;
         });
         Assert.That(() => node.Completion,
