@@ -33,7 +33,7 @@ internal static class DuplicateIdentityCheck
         && await FindInstanceAsync(context, member.Id, address, default).ConfigureAwait(false) is { } other
         && original != other;
 
-    /// <summary>The id of the run of a member at an address; null if it does not answer there, or hides the id.</summary>
+    /// <summary>The instance of a member at an address; null if it does not answer there, or hides it.</summary>
     private static async Task<string?> FindInstanceAsync(
         MembershipContext context, int nodeId, string address, CancellationToken stopping)
     {

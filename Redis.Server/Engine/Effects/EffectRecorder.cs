@@ -287,7 +287,8 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     /// </summary>
     private void DeleteExpiredSources(Command command, CommandArgs args)
     {
-        if (_context.Databases.EarliestExpiry >= _context.ExpiryCutoff || _context.Version < GroupVersion.ExpiredSources)
+        bool isAnyExpired = _context.Databases.EarliestExpiry < _context.ExpiryCutoff;
+        if (!isAnyExpired || _context.Version < GroupVersion.ExpiredSources)
             return;
 
         _keys.Clear();
