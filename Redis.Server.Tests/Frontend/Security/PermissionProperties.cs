@@ -198,7 +198,7 @@ public sealed class PermissionProperties
             Change(round, () => late.Send(call.Line));
             Expect(round, call.Line, [late.Read()], _rights.Allows(call), hasEffect: false);
             _admin.Call($"PUBLISH {channel} m");
-            _cluster.RunFor(10);
+            _cluster.RunFor(50); // the other follower hears of a follower's commit after two delays
             bool stays = _rights.KeepsSubscriber(call);
             Assert.That((client.IsClosed, client.Available),
                 Is.EqualTo(before.Allows(call) ? (!stays, stays ? 1 : 0) : (false, 0)), $"{round}");
