@@ -30,8 +30,9 @@ internal sealed class LatencyChecks(NodeWorld world)
         foreach (SimulatedProcess node in world.Nodes.Where(_ => world.Settings.TimerDelay == 0))
         {
             AnswerTime([node], node.Clients.WriteShort);
+            long written = node.Applied; // a timer of typed state may add an entry meanwhile
             world.Run(Prompt);
-            Rule.Holds(world.Nodes.All(other => other.Applied == node.Applied),
+            Rule.Holds(world.Nodes.All(other => other.Applied >= written),
                 $"what n{node.Id} has written is applied by others only with a heartbeat");
         }
 
