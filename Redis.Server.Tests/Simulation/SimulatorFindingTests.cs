@@ -44,6 +44,25 @@ public sealed class SimulatorFindingTests
     }
 
     [Test]
+    public void APopBehindItsClientsStalledScript_WaitsForItsElement([Values("LPOP jobs", "BLPOP jobs 1")] string pop)
+    {
+        using SimulatedCluster cluster =
+            SimulatedCluster.Start(new() { Options = "--raft.proxy-response-timeout 2000" });
+        SimulatedNode node = cluster[1];
+        using SimulatedClient worker = node.Connect();
+        worker.Call("RPUSH jobs a");
+        long last = node.LastIndex;
+        worker.Send("EVAL \"redis.call('incr', 'n') redis.call('info', 'keyspace') return 1\" 0", pop);
+        cluster.RunUntil(() => node.Server.Context.Databases[0].Count == 2 && node.LastIndex > last + 1);
+        cluster.Network.Partition(1);
+        cluster.RunFor(5000);
+        cluster.Network.Heal();
+
+        Assert.That(worker.Read(), Is.EqualTo("1"));
+        Assert.That(worker.Read(), Is.AnyOf("a", "[jobs, a]"));
+    }
+
+    [Test]
     public void AScriptThatIsAbandonedForASnapshot_ReachesNoReplicaAndNoWaiter([Values] bool isInTransaction)
     {
         using SimulatedCluster cluster = SimulatedCluster.Start(new() { LinkDelay = TimeSpan.FromMilliseconds(10) });
