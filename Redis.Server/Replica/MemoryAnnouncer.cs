@@ -14,14 +14,14 @@ internal sealed class MemoryAnnouncer(
     /// <summary>Called at each tick, once an entry of the current term is applied.</summary>
     public void OnTick()
     {
-        if (context.Version < GroupVersion.MemoryBudget)
+        if (context.Version < GroupVersion.MemoryBudget || _isProposing)
             return;
 
         if (!context.Budget.Members.Differs(self.NodeId, options.ProcessMemory))
         {
             WarnIfLowered();
         }
-        else if (!_isProposing)
+        else
         {
             _isProposing = true;
             byte[] entry = [EntryPayload.MemberMemory, .. GroupMemory.Encode(self.NodeId, options.ProcessMemory)];

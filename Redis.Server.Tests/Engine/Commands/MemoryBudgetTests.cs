@@ -22,6 +22,27 @@ internal sealed class MemoryBudgetTests
     private const int Memory = 8 << 20;
     private const string Call = "return redis.pcall(unpack(ARGV))";
 
+    /// <summary>A node's clock thread asks while the apply thread applies the configuration that adds the node.</summary>
+    [Test]
+    public void ANewMember_NeverSeesItselfWithoutItsMemory()
+    {
+        GroupMemory memory = new();
+        memory.SetMembers([1]);
+        memory.Apply(GroupMemory.Encode(1, Memory));
+        int newest = 1;
+        Thread applying = new(() =>
+        {
+            while (newest < 1000)
+                memory.SetMembers([.. Enumerable.Range(1, Interlocked.Increment(ref newest))]);
+        });
+
+        bool differs = false;
+        for (applying.Start(); applying.IsAlive;)
+            differs |= memory.Differs(Volatile.Read(ref newest), Memory);
+
+        Assert.That((differs, memory.Differs(newest, Memory + 1)), Is.EqualTo((false, true)));
+    }
+
     [Test]
     public void ALongString_MovesIntoABufferThatItsLastWritesHavePrepared()
     {

@@ -17,9 +17,9 @@ internal sealed class GroupMemory : ISnapshotPart
     private const byte Format = 1;
     private const int MemberLength = sizeof(int) + sizeof(long);
 
-    // Replaced whole, because other threads read it.
+    // Replaced whole, because other threads read them.
     private volatile SortedList<int, long> _memory = [];
-    private int[] _members = [];
+    private volatile int[] _members = [];
 
     /// <summary>The least memory of a member; 0 while none is known. Thread-safe.</summary>
     public long Smallest { get; private set; }
@@ -38,8 +38,9 @@ internal sealed class GroupMemory : ISnapshotPart
     /// <summary>Applies a configuration.</summary>
     public void SetMembers(int[] members)
     {
+        // The records come first: a new member that saw itself without one would propose it needlessly.
+        Update(members, node => _memory.GetValueOrDefault(node, Smallest));
         _members = members;
-        Update(node => _memory.GetValueOrDefault(node, Smallest));
     }
 
     /// <summary>Applies what <see cref="Encode"/> returned. Members without a record get the same memory.</summary>
@@ -47,7 +48,7 @@ internal sealed class GroupMemory : ISnapshotPart
     {
         int sender = BinaryPrimitives.ReadInt32LittleEndian(encoded);
         long bytes = BinaryPrimitives.ReadInt64LittleEndian(encoded[sizeof(int)..]);
-        Update(node => node == sender ? bytes : _memory.GetValueOrDefault(node, bytes));
+        Update(_members, node => node == sender ? bytes : _memory.GetValueOrDefault(node, bytes));
     }
 
     public void Save(RdbExtras extras)
@@ -72,8 +73,8 @@ internal sealed class GroupMemory : ISnapshotPart
         Replace(memory);
     }
 
-    private void Update(Func<int, long> memoryOf) => Replace(new SortedList<int, long>(
-        _members.Where(node => memoryOf(node) > 0).ToDictionary(static node => node, memoryOf)));
+    private void Update(int[] members, Func<int, long> memoryOf) => Replace(new SortedList<int, long>(
+        members.Where(node => memoryOf(node) > 0).ToDictionary(static node => node, memoryOf)));
 
     private void Replace(SortedList<int, long> memory) =>
         (_memory, Smallest) = (memory, memory.Count == 0 ? 0 : memory.Values.Min());
