@@ -34,11 +34,12 @@ internal sealed class JobChecker : IKeyspaceObserver
 
         // A group of an earlier version reserves nothing.
         _reservesAfter = _history.IndexOfVersion(GroupVersion.Reservations);
-        Operation[] pops = [.. _history.Operations.Where(one => one.Name is "blpop" or "blmpop" or "lmpop")];
+        Operation[] pops = [.. _history.Operations.Where(one => one.Name is "blpop" or "blmpop" or "lmpop"
+            || (one is { Name: "eval", Request.Args: [_, _, _, var key, ..] } && IsQueue(key)))];
         foreach (Operation push in _history.Operations)
         {
             if (push is { Name: "rpush", Request.Args: [_, var key, var job], Outcomes: [{ Reply: [(byte)':', ..] }] }
-                && Encoding.Latin1.GetString(key).StartsWith(QueuePrefix, StringComparison.Ordinal))
+                && IsQueue(key))
             {
                 Check(push, key, job, pops);
             }
@@ -54,6 +55,9 @@ internal sealed class JobChecker : IKeyspaceObserver
     void IKeyspaceObserver.OnEvent(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
     {
     }
+
+    private static bool IsQueue(byte[] key) =>
+        Encoding.Latin1.GetString(key).StartsWith(QueuePrefix, StringComparison.Ordinal);
 
     private static bool Contains(byte[]? reply, byte[] job) => reply.AsSpan().IndexOf(job) >= 0;
 
@@ -90,9 +94,9 @@ internal sealed class JobChecker : IKeyspaceObserver
         if (wasGone && pop.Outcomes[^1].RepliedAt > pop.Outcomes[^1].Index && push.Outcomes[0].Index > _reservesAfter)
             return false;
 
-        // A node never learns the reply if it discards the entry for a snapshot, or its group is too old.
+        // Snapshots have no replies if the group is too old. They may lack those of a leader that was held.
         bool isKept = pop.Outcomes[^1].Index > _history.IndexOfVersion(GroupVersion.PopReplies)
-            && (_history.Features & (Features.BusyScripts | Features.FatalEntries)) == 0;
+            && !_history.Features.HasFlag(Features.FatalEntries);
         long? snapshots = pop.Reply is null ? worker.SnapshotsAtEnd : pop.Answered.Snapshots;
         if (snapshots is not null && (snapshots != pop.Sent.Snapshots || snapshots < 0) && !worker.HasEndedWithNode
             && (pop.Reply is null || Replies.IsUnknown(pop.Reply.Raw)) && !isKept)

@@ -71,6 +71,44 @@ internal sealed class PopInSnapshotTests
     }
 
     [Test]
+    public void AScriptThatIsAbandonedForASnapshot_AndThePopsBehindIt_GetTheirElements(
+        [Values(1, 2)] int node, [Values] bool isInTransaction)
+    {
+        const string script =
+            "EVAL \"local job = redis.call('lpop', KEYS[1]) redis.call('info', 'keyspace') return job\" 1 jobs";
+        _cluster = SimulatedCluster.Start(new ClusterSettings
+        {
+            Options = "--raft.proxy-response-timeout 1500",
+            LinkDelay = TimeSpan.FromMilliseconds(10),
+        });
+        _cluster[1].Connect().Pipeline("RPUSH jobs a", "RPUSH other b c");
+        SimulatedClient caller = _cluster[node].Connect(), worker = _cluster[node].Connect();
+        if (isInTransaction)
+            caller.Pipeline("MULTI", script);
+
+        _cluster.RunFor(200);
+        caller.Send(isInTransaction ? "EXEC" : script);
+        worker.Send("LPOP other", "INCR n", "RPOP other");
+        _cluster.RunUntil(() => _cluster[node].Server.Context.Databases[0].Count == 1); // the script has popped
+        MissEntries(node, () => { });
+
+        Assert.That(caller.Read(), Is.EqualTo(isInTransaction ? "[a]" : "a"));
+        Assert.That(worker.Read(), Is.EqualTo("b"));
+        Assert.That(worker.Read(), Does.StartWith("-TIMEOUT"));
+        Assert.That(worker.Read(), Is.EqualTo("c"));
+    }
+
+    [Test]
+    public void ThePopsOfALeadersClients_AreNotKept()
+    {
+        Start();
+        _cluster[1].Connect().Pipeline("RPUSH k a b", "LPOP k", "EVAL \"return redis.call('lpop', 'k')\" 0");
+        _cluster.Converge();
+
+        Assert.That(SavedBytes(node: 2), Is.Zero);
+    }
+
+    [Test]
     public void RepliesInSnapshots_AreBounded_AndExpire()
     {
         Start();
@@ -109,10 +147,10 @@ internal sealed class PopInSnapshotTests
     private void Start() =>
         _cluster = SimulatedCluster.Start(new ClusterSettings { Options = "--raft.proxy-response-timeout 1500" });
 
-    private int SavedBytes()
+    private int SavedBytes(int node = 1)
     {
         RdbExtras extras = [];
-        PopReplies.Of(_cluster[1].Server.Context).Save(extras);
+        PopReplies.Of(_cluster[node].Server.Context).Save(extras);
         return extras.Sum(field => field.Value.Length);
     }
 

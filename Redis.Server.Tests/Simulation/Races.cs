@@ -196,8 +196,7 @@ internal sealed class Races(Random random, ClusterSettings settings, Action<stri
                 add($"isolate {other}");
 
             add($"connect {Client}{worker} {(random.Next(2) == 0 ? "leader" : node)}");
-            Send($"{Client}{worker}",
-                random.Next(2) == 0 ? $"LMPOP 2 {queue} idle{++_counter} LEFT" : $"BLPOP {queue} idle{++_counter} 0");
+            Send($"{Client}{worker}", Pop(queue));
             Send(Client, $"RPUSH {queue} job{++_counter}");
             add($"run {random.Next(2 * RoundTrip)}");
         }
@@ -221,10 +220,7 @@ internal sealed class Races(Random random, ClusterSettings settings, Action<stri
         add($"run {10 * RoundTrip}");
         Array.ForEach(others, other => add($"cut {other} {node}"));
         for (int worker = 1; worker <= 3; worker++)
-        {
-            Send($"{Client}{worker}",
-                random.Next(2) == 0 ? $"LMPOP 2 {queue} idle{++_counter} LEFT" : $"BLPOP {queue} idle{++_counter} 0");
-        }
+            Send($"{Client}{worker}", Pop(queue));
 
         add($"run {2 * RoundTrip}");
         add($"isolate {node}");
@@ -359,6 +355,15 @@ internal sealed class Races(Random random, ClusterSettings settings, Action<stri
         add($"run {2 * Election}");
         add($"connect {Client} {node}");
     }
+
+    /// <summary>The script holds its job while it waits for the leader's reply to INFO.</summary>
+    private string Pop(string queue) => random.Next(3) switch
+    {
+        0 => $"LMPOP 2 {queue} idle{++_counter} LEFT",
+        1 => $"BLPOP {queue} idle{++_counter} 0",
+        _ => "EVAL \"local job = redis.call('lpop', KEYS[1]) redis.call('info', 'keyspace') return job\" "
+            + $"2 {queue} idle{++_counter}",
+    };
 
     private string Write() => $"SET w1 v{++_counter}";
 

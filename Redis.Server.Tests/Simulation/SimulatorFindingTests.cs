@@ -12,7 +12,7 @@ namespace Redis.Server.Tests.Simulation;
 public sealed class SimulatorFindingTests
 {
     [Test]
-    public void AScriptThatLosesItsMajority_LetsOnlyWorkersWaitBeyondTheDeadline([Values(1, 60_000)] int busyThreshold)
+    public void AScriptThatLosesItsMajority_LetsOnlyPopsWaitBeyondTheDeadline([Values(1, 60_000)] int busyThreshold)
     {
         using SimulatedCluster cluster = SimulatedCluster.Start(
             new() { Options = $"--raft.proxy-response-timeout 2000 --busy-reply-threshold {busyThreshold}" });
@@ -23,7 +23,7 @@ public sealed class SimulatorFindingTests
         subscriber.Call("SUBSCRIBE news");
         cluster.RunFor(100);
         long script = node.LastIndex + 1;
-        caller.Send("EVAL \"redis.call('incr', 'n') redis.call('info', 'keyspace') redis.call('incr', 'n')\" 0");
+        caller.Send("EVAL \"redis.call('incr', 'n') redis.call('info', 'keyspace') return redis.call('incr', 'n')\" 0");
         cluster.RunUntil(() => node.LastIndex > script); // the leader has proposed its answer
         cluster.Network.Partition(1);
         writer.Send("SET k v");
@@ -31,16 +31,15 @@ public sealed class SimulatorFindingTests
 
         cluster.RunFor(2500);
 
-        SimulatedClient[] waiting = [caller, writer];
-        Assert.That((worker.Available, worker.IsClosed), Is.EqualTo((0, false)));
-        Assert.That(waiting.Select(client => client.Read(TimeSpan.Zero)), Has.All.StartsWith("-TIMEOUT not committed"));
-        Assert.That(waiting.Append(subscriber).Select(client => client.IsClosed), Has.All.True);
+        Assert.That(new[] { worker, caller }.Select(one => (one.Available, one.IsClosed)), Has.All.EqualTo((0, false)));
+        Assert.That(writer.Read(TimeSpan.Zero), Does.StartWith("-TIMEOUT not committed"));
+        Assert.That(new[] { writer.IsClosed, subscriber.IsClosed }, Has.All.True);
         Assert.That(reader.Read(TimeSpan.Zero), Does.StartWith("-BUSY"));
 
         cluster.Network.Heal();
         cluster.RunFor(5000);
         Assert.That(reader.Pipeline("GET n", "RPUSH jobs a"), Is.EqualTo((string[])["2", "1"]));
-        Assert.That(worker.Read(), Is.EqualTo("[jobs, a]"));
+        Assert.That((caller.Read(), worker.Read()), Is.EqualTo(("2", "[jobs, a]")));
     }
 
     [Test]

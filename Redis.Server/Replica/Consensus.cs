@@ -328,13 +328,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         }
 
         for (int i = 0; i < waiter.Count; i++)
-        {
-            // What a script or a transaction has read there was not tracked here, and must not be cached.
-            bool isUsable = queue[waiter.Number + i] is { Takes: true } pop
-                && (queue.Tracking is null || pop.Command is not (null or ScriptCommand));
-            byte[] reply = isUsable ? PopReplies.Of(_context).Find(id, entry.Position, i, queue.ProtocolVersion) : [];
-            ApplyLoop.Add(Work.FailWrite(queue, waiter.Number + i, reply));
-        }
+            ApplyLoop.EndMissedWrite(new MissedWrite(queue, waiter.Number + i, id, entry.Position, i));
     }
 
     void IReplicaHost<RaftWaiter>.OnReadConfirmed(in RaftWaiter reader) => ApplyLoop.Add(

@@ -155,9 +155,8 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         if (Requests.Head is { State: RequestState.Confirming })
             node.ApplyLoop.Add(Work.Advance(Requests));
 
-        // These wait for their outcome, as in any outage. The script's own client is told that it has stalled, unless
-        // it has a later pop in flight.
-        if (Requests.Head is { MayBlock: true } || Requests.AwaitsPop(skipsHead: node.ApplyLoop.Running == Requests))
+        // These wait for their outcome, as in any outage.
+        if (Requests.Head is { MayBlock: true } || Requests.AwaitsPop())
             return;
 
         bool waits = Requests.Head is { WasRelayed: true }

@@ -206,9 +206,9 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
         !Client.IsProxied && (request.MayBlock || (request.IsPlainTransaction && Client.SharesHostWithWorker));
 
     /// <summary>Whether a pop in flight waits for its outcome, for a client that is there. Apply thread only.</summary>
-    public bool AwaitsPop(bool skipsHead = false)
+    public bool AwaitsPop()
     {
-        for (long number = _lastAnswered + (skipsHead ? 2 : 1); number <= LastPublished && !Lifecycle.IsGone; number++)
+        for (long number = _lastAnswered + 1; number <= LastPublished && !Lifecycle.IsGone; number++)
         {
             if (this[number] is { State: RequestState.Proposed, Takes: true })
                 return true;

@@ -27,6 +27,9 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     private readonly Responder _responder;
     private readonly PopReplies _pops;
     private readonly ConcurrentQueue<(RequestQueue Queue, byte[] Reply)> _urgentReplies = new();
+
+    // The pops of this node's clients whose entries were discarded. The snapshot brings their replies.
+    private readonly List<MissedWrite> _discardedPops = [];
     private volatile bool _isRunningRequestSkipped;
     private long _nextDue = long.MaxValue;
     private int _isDefragmentQueued;
@@ -70,9 +73,6 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
 
     /// <summary>The blocked commands of this node's clients. Apply thread only.</summary>
     public BlockedRequests Blocked { get; }
-
-    /// <inheritdoc cref="Responder.Running"/>
-    public RequestQueue? Running => _responder.Running;
 
     /// <summary>
     /// The leader's decisions for a running script, such as whether the script may continue. All nodes must follow
@@ -228,7 +228,12 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         _runner.BookkeepingEntries = JoinedRequests = 0;
         ScriptAnswers.Resume(isStateComplete: true);
         _context.Observe(snapshot.Configuration);
+        _discardedPops.ForEach(EndMissedWrite);
+        _discardedPops.Clear();
     }
+
+    /// <summary>Ends a write whose entry is in the snapshot that has just been loaded. Apply thread only.</summary>
+    public void EndMissedWrite(MissedWrite write) => Add(Work.FailWrite(write.Queue, write.Number, _pops.Find(write)));
 
     /// <summary>The snapshot that was to replace the state was rejected. Apply thread only.</summary>
     public void OnSnapshotRejected() => ScriptAnswers.Resume(isStateComplete: !ScriptAnswers.IsStale);
@@ -395,10 +400,12 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
                 return false;
             }
 
-            bool keepsReply = work.MayBeMissed && _pops.TryBeginReply(entry.Payload.Span, prepared);
+            // Whether a script waits for an answer is known only after it has run.
+            bool capturesReply = queue is null && (MayBeMissed(work) || prepared.Command is null or ScriptCommand)
+                && _pops.TryBeginReply(entry.Payload.Span, prepared);
             _runner.BeginApply(prepared, entry.Id.Position, entry.Time, queue, ordinal);
-            if (keepsReply)
-                _pops.EndReply(work.Proposal, entry.Id.Position, ordinal, _runner.IsUndecided);
+            if (capturesReply)
+                _pops.EndReply(work.Proposal, entry.Id.Position, ordinal, MayBeMissed(work) && !_runner.IsUndecided);
 
             if (isFaulty)
                 Faults!.Raise(entry.Payload.Span);
@@ -440,6 +447,12 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         PayloadBlock.Release(work.Entry.Payload);
         return true;
     }
+
+    /// <summary>
+    /// Whether another node may get its own entry in a snapshot. Even a leader that has committed the entry does, if it
+    /// is deposed while a script waits for an answer that comes later in the log.
+    /// </summary>
+    private bool MayBeMissed(in Work work) => work.MayBeMissed || ScriptAnswers.HasUnapplied;
 
     /// <summary>Applies an entry of Raft itself: a new leader's no-op, or a configuration change.</summary>
     private void ApplyRaftEntry(in LogEntry entry)
@@ -502,8 +515,14 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// <summary>Drops an entry, because a snapshot that includes the entry is about to replace the state.</summary>
     private void Discard(in Work work)
     {
-        for (int ordinal = _next.Ordinal; ordinal < RequestCountOf(work); ordinal++)
-            work.Queue?.FailInDoubtWrite(work.Number + ordinal);
+        for (int ordinal = _next.Ordinal; work.Queue is { } queue && ordinal < RequestCountOf(work); ordinal++)
+        {
+            long number = work.Number + ordinal;
+            if (queue.Find(number) is { Takes: true })
+                _discardedPops.Add(new MissedWrite(queue, number, work.Proposal, work.Entry.Id.Position, ordinal));
+            else
+                queue.FailInDoubtWrite(number);
+        }
 
         _next = default;
         PayloadBlock.Release(work.Entry.Payload);

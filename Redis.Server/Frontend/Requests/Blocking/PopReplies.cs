@@ -3,6 +3,10 @@ using System.Diagnostics.CodeAnalysis;
 
 namespace Redis.Server.Frontend.Requests;
 
+/// <summary>A write of this node's client whose entry a snapshot covers, and its place in that entry.</summary>
+internal readonly record struct MissedWrite(
+    RequestQueue Queue, long Number, ProposalId Proposal, EntryPosition Entry, int Ordinal);
+
 /// <summary>
 /// The latest replies to the pops of other nodes' clients. A node that gets a pop's entry inside a snapshot cannot
 /// compute the reply, and finds it here. Apply thread only.
@@ -60,10 +64,10 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
     /// <param name="id">The entry's proposal id.</param>
     /// <param name="entry">The entry.</param>
     /// <param name="ordinal">The request's place in the entry.</param>
-    /// <param name="isUndecided">Whether it is a transaction that its node may propose again.</param>
-    public void EndReply(ProposalId id, EntryPosition entry, int ordinal, bool isUndecided)
+    /// <param name="isNeeded">False if its node computes the reply for certain, or may propose it again.</param>
+    public void EndReply(ProposalId id, EntryPosition entry, int ordinal, bool isNeeded)
     {
-        if (!isUndecided && !context.State.Waiting.IsWaiting
+        if (isNeeded && !context.State.Waiting.IsWaiting
             && _reply is { IsDropped: false, Length: > 0 and <= MaxReplyBytes }
             && Refusal.Parse(_reply.Written)?.Has(RefusalTraits.Retryable) != true)
         {
@@ -81,9 +85,20 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
             Add(RecordId.OfClaim(waiter.IncarnationId, waiter.Id), []);
     }
 
-    /// <summary>Empty if the reply is not known in this RESP version.</summary>
-    public byte[] Find(ProposalId id, EntryPosition entry, int ordinal, int version) =>
-        (_index ??= BuildIndex()).GetValueOrDefault(RecordId.OfReply(id, entry, ordinal, version)).ToArray();
+    /// <summary>Empty if the write is no pop, or its reply is not known in the client's RESP version.</summary>
+    public byte[] Find(MissedWrite write)
+    {
+        // What a script or a transaction has read there was not tracked here, and must not be cached.
+        RequestQueue queue = write.Queue;
+        if (queue[write.Number] is not { Takes: true } pop
+            || (queue.Tracking is not null && pop.Command is null or ScriptCommand))
+        {
+            return [];
+        }
+
+        RecordId id = RecordId.OfReply(write.Proposal, write.Entry, write.Ordinal, queue.ProtocolVersion);
+        return (_index ??= BuildIndex()).GetValueOrDefault(id).ToArray();
+    }
 
     public bool WasClaimed(EntryPosition waiter) =>
         _sources.Keys.Any(source => (_index ??= BuildIndex()).ContainsKey(RecordId.OfClaim(source, waiter)));

@@ -26,6 +26,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
 
     private readonly object _lock = new();
     private readonly Dictionary<(long Entry, int Number), Answer> _answers = [];
+    private volatile bool _hasUnapplied;
     private bool _isAbandoned;
 
     // Holds until the script ends, because its later answers lie beyond the limit too. Apply thread only.
@@ -46,6 +47,9 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
     /// </summary>
     public bool IsStale { get; private set; }
 
+    /// <summary>Whether a committed answer comes after the entry that is being applied. Thread-safe.</summary>
+    public bool HasUnapplied => _hasUnapplied;
+
     /// <summary>Records a committed entry if it is an answer. Thread-safe.</summary>
     public void OnCommitted(in LogEntry answer)
     {
@@ -56,6 +60,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
         lock (_lock)
         {
             _answers.TryAdd((entry, number), new Answer(verdict, ScriptAnswerPayload.Reply(answer.Payload.Span)));
+            _hasUnapplied = true;
             Monitor.PulseAll(_lock);
         }
     }
@@ -148,7 +153,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
 
         lock (_lock)
         {
-            _isAbandoned = false;
+            (_isAbandoned, _hasUnapplied) = (false, false);
             _answers.Clear();
         }
 
@@ -171,7 +176,10 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
         {
             (long entry, int number, _) = ScriptAnswerPayload.Read(applied.Payload.Span);
             lock (_lock)
+            {
                 _answers.Remove((entry, number));
+                _hasUnapplied = _answers.Count > 0;
+            }
         }
 
         return !IsStale;
