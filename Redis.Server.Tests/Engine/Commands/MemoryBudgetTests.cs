@@ -22,25 +22,24 @@ internal sealed class MemoryBudgetTests
     private const int Memory = 8 << 20;
     private const string Call = "return redis.pcall(unpack(ARGV))";
 
-    /// <summary>A node's clock thread asks while the apply thread applies the configuration that adds the node.</summary>
+    /// <summary>A node's clock thread asks while its apply thread applies a configuration.</summary>
     [Test]
-    public void ANewMember_NeverSeesItselfWithoutItsMemory()
+    public void ANodeThatIsAddedOrRemoved_NeverSeesItselfWithoutItsMemory()
     {
         GroupMemory memory = new();
         memory.SetMembers([1]);
         memory.Apply(GroupMemory.Encode(1, Memory));
-        int newest = 1;
         Thread applying = new(() =>
         {
-            while (newest < 1000)
-                memory.SetMembers([.. Enumerable.Range(1, Interlocked.Increment(ref newest))]);
+            for (int change = 0; change <= 100_000; change++)
+                memory.SetMembers(change % 2 == 0 ? [1, 2] : [1]);
         });
 
         bool differs = false;
         for (applying.Start(); applying.IsAlive;)
-            differs |= memory.Differs(Volatile.Read(ref newest), Memory);
+            differs |= memory.Differs(2, Memory);
 
-        Assert.That((differs, memory.Differs(newest, Memory + 1)), Is.EqualTo((false, true)));
+        Assert.That((differs, memory.Differs(2, Memory + 1)), Is.EqualTo((false, true)));
     }
 
     [Test]

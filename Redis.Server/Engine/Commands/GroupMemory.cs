@@ -17,9 +17,8 @@ internal sealed class GroupMemory : ISnapshotPart
     private const byte Format = 1;
     private const int MemberLength = sizeof(int) + sizeof(long);
 
-    // Replaced whole, because other threads read them.
-    private volatile SortedList<int, long> _memory = [];
-    private volatile int[] _members = [];
+    // Replaced whole, because another thread that saw a member without its record would propose that needlessly.
+    private volatile State _state = new([], []);
 
     /// <summary>The least memory of a member; 0 while none is known. Thread-safe.</summary>
     public long Smallest { get; private set; }
@@ -33,28 +32,24 @@ internal sealed class GroupMemory : ISnapshotPart
     }
 
     /// <summary>Whether the node is a member for which other memory is recorded, or none. Thread-safe.</summary>
-    public bool Differs(int node, long bytes) => _members.Contains(node) && _memory.GetValueOrDefault(node) != bytes;
+    public bool Differs(int node, long bytes) =>
+        _state is var (members, memory) && members.Contains(node) && memory.GetValueOrDefault(node) != bytes;
 
     /// <summary>Applies a configuration.</summary>
-    public void SetMembers(int[] members)
-    {
-        // The records come first: a new member that saw itself without one would propose it needlessly.
-        Update(members, node => _memory.GetValueOrDefault(node, Smallest));
-        _members = members;
-    }
+    public void SetMembers(int[] members) => Update(members, node => _state.Memory.GetValueOrDefault(node, Smallest));
 
     /// <summary>Applies what <see cref="Encode"/> returned. Members without a record get the same memory.</summary>
     public void Apply(ReadOnlySpan<byte> encoded)
     {
         int sender = BinaryPrimitives.ReadInt32LittleEndian(encoded);
         long bytes = BinaryPrimitives.ReadInt64LittleEndian(encoded[sizeof(int)..]);
-        Update(_members, node => node == sender ? bytes : _memory.GetValueOrDefault(node, bytes));
+        Update(_state.Members, node => node == sender ? bytes : _state.Memory.GetValueOrDefault(node, bytes));
     }
 
     public void Save(RdbExtras extras)
     {
-        if (_memory.Count > 0)
-            extras.Add(Field, [Format, .. _memory.SelectMany(static member => Encode(member.Key, member.Value))]);
+        if (_state.Memory is { Count: > 0 } memory)
+            extras.Add(Field, [Format, .. memory.SelectMany(static member => Encode(member.Key, member.Value))]);
     }
 
     public void Restore(RdbExtras extras)
@@ -70,12 +65,14 @@ internal sealed class GroupMemory : ISnapshotPart
                 memory[reader.Int()] = reader.Long();
         }
 
-        Replace(memory);
+        Replace(_state.Members, memory);
     }
 
-    private void Update(int[] members, Func<int, long> memoryOf) => Replace(new SortedList<int, long>(
+    private void Update(int[] members, Func<int, long> memoryOf) => Replace(members, new SortedList<int, long>(
         members.Where(node => memoryOf(node) > 0).ToDictionary(static node => node, memoryOf)));
 
-    private void Replace(SortedList<int, long> memory) =>
-        (_memory, Smallest) = (memory, memory.Count == 0 ? 0 : memory.Values.Min());
+    private void Replace(int[] members, SortedList<int, long> memory) =>
+        (_state, Smallest) = (new State(members, memory), memory.Count == 0 ? 0 : memory.Values.Min());
+
+    private sealed record State(int[] Members, SortedList<int, long> Memory);
 }
