@@ -156,6 +156,53 @@ internal sealed class OutageTests
     }
 
     [Test]
+    public void AClientThatIsSentAway_FirstGetsItsPop_AndBeginsNoOtherRequest([Values] bool usesSentinel)
+    {
+        Start(usesSentinel ? "--raft.follower-proxy no --sentinel-port 26379" : "");
+        SimulatedClient worker = _cluster[1].Connect();
+        worker.Pipeline("HELLO 3", "RPUSH jobs a b", usesSentinel ? "PING" : "SUBSCRIBE news");
+        worker.Send("LPOP jobs", usesSentinel ? "BLPOP idle 0" : "PING"); // a subscriber that blocks may stay
+        Isolate();
+        _cluster.RunFor(Outage);
+        worker.Send("LPOP jobs");
+        _cluster.Network.Heal();
+
+        Assert.That(worker.Read(), Is.EqualTo("a"));
+        _cluster.RunUntil(() => worker.IsClosed, TimeSpan.FromSeconds(1));
+        Assert.That(_cluster.Leader.Call("LRANGE jobs 0 -1"), Is.EqualTo("[b]"));
+    }
+
+    [Test]
+    public void AClientThatWaitsForItsStalledScript_IsToldToFlushItsCache()
+    {
+        Start();
+        SimulatedClient caller = _cluster[1].Connect();
+        caller.Pipeline("HELLO 3", "CLIENT TRACKING ON", "GET cached");
+        Stall(_cluster[1], caller, Isolate);
+        _cluster.RunFor(2000);
+
+        Assert.That(caller.Read(TimeSpan.Zero), Does.Contain("invalidate"));
+    }
+
+    [Test]
+    public void ARelayedPop_WaitsForItsNodesStalledScript()
+    {
+        SimulatedShards shards = new(new ClusterSettings { Options = ShortTimeout }, "0:16000", "16001:16383");
+        _cluster = shards.Cluster;
+        shards.LinkAll();
+        SimulatedClient worker = _cluster[4].Connect();
+        worker.Call("RPUSH jobs a");
+        Stall(_cluster[4], _cluster[4].Connect(), () => PauseFollowers(true));
+        worker.Send("RPOP jobs");
+        _cluster.RunFor(Outage);
+        PauseFollowers(false);
+
+        Assert.That(worker.Read(), Is.EqualTo("a"));
+
+        void PauseFollowers(bool isPaused) => Array.ForEach([5, 6], node => _cluster[node].Pause(isPaused));
+    }
+
+    [Test]
     public void ABlockingCommand_ThatCannotWait_EndsItsConnectionWithoutAnError()
     {
         Start("--raft.follower-proxy no");
@@ -242,6 +289,15 @@ internal sealed class OutageTests
 
     private void Start(string options = "") =>
         _cluster = SimulatedCluster.Start(new ClusterSettings { Options = $"{ShortTimeout} {options}".Trim() });
+
+    /// <summary>The fault begins while a script waits for its leader's answer to be committed.</summary>
+    private void Stall(SimulatedNode leader, SimulatedClient caller, Action fault)
+    {
+        long script = leader.LastIndex + 1;
+        caller.Send("EVAL \"redis.call('del', KEYS[1]) redis.call('info', 'keyspace')\" 1 x");
+        _cluster.RunUntil(() => leader.LastIndex > script);
+        fault();
+    }
 
     private void Isolate()
     {

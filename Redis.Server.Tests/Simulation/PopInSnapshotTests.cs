@@ -99,6 +99,18 @@ internal sealed class PopInSnapshotTests
     }
 
     [Test]
+    public void ASubscriberThatGetsItsPopInASnapshot_IsDisconnectedAfterTheReply()
+    {
+        Start();
+        SimulatedClient worker = _cluster[2].Connect();
+        worker.Pipeline("HELLO 3", "RPUSH jobs a", "SUBSCRIBE news");
+        MissEntries(2, () => worker.Send("LPOP jobs"));
+
+        Assert.That(worker.Read(), Is.EqualTo("a"));
+        _cluster.RunUntil(() => worker.IsClosed, TimeSpan.FromSeconds(1));
+    }
+
+    [Test]
     public void ThePopsOfALeadersClients_AreNotKept()
     {
         Start();

@@ -161,6 +161,9 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         ClearKeys();
     }
 
+    /// <summary>Flushes one session's cache, ahead of the reply to a command of its client that still runs.</summary>
+    public void InvalidateAllNow(TrackingSession session) => Send(session, keys: null, beforeReply: true);
+
     /// <summary>Tells a client to flush its cache, if a session of this node sends it invalidations.</summary>
     public void InvalidateAllOf(ISubscriber receiver)
     {

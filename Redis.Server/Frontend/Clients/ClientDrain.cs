@@ -81,7 +81,7 @@ internal sealed class ClientDrain(ServerApplyLoop applyLoop, ClientRegistry clie
         foreach (ClientConnection client in clients.All.Where(GetsOnlyReplies))
         {
             if (client.Requests.InFlight == 0 && (client.IsPaused || !onlyHeldBack))
-                client.ApplySide.CloseAfterPending();
+                client.Output.ShutdownWhenSent();
         }
     }
 

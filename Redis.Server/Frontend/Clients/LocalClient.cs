@@ -155,9 +155,14 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         if (Requests.Head is { State: RequestState.Confirming })
             node.ApplyLoop.Add(Work.Advance(Requests));
 
-        // These wait for their outcome, as in any outage.
+        // These wait for their outcome, as in any outage. The flush for a lost leader is queued behind the script.
         if (Requests.Head is { MayBlock: true } || Requests.AwaitsPop())
+        {
+            if (Requests.Tracking is { } tracking)
+                node.ApplyLoop.Observers.Invalidations.InvalidateAllNow(tracking);
+
             return;
+        }
 
         bool waits = Requests.Head is { WasRelayed: true }
             or { State: not (RequestState.Confirming or RequestState.Ready or RequestState.Resolved) };
@@ -210,8 +215,15 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     }
 
     /// <inheritdoc cref="ISubscriber.CloseAfterPending"/>
-    /// <remarks>Thread-safe.</remarks>
-    public void CloseAfterPending() => connection.Output.ShutdownWhenSent();
+    /// <remarks>A pop in flight is answered first.</remarks>
+    public void CloseAfterPending()
+    {
+        Affinity.Require(ThreadRole.Apply);
+        if (Requests.AwaitsPop())
+            connection.End(EndReason.Dismissed);
+        else
+            connection.Output.ShutdownWhenSent();
+    }
 
     /// <summary>Ends the client's subscriptions, monitoring and tracking.</summary>
     public void EndPushes()

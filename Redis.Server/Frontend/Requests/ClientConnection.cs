@@ -272,7 +272,12 @@ internal sealed class ClientConnection
         if (Lifecycle.TryBecome(next, reason))
             ReportLimit(reason);
 
-        if (next < ConnectionState.Quiescing)
+        if (reason == EndReason.Dismissed)
+        {
+            Lifecycle.TryBecome(ConnectionState.Quiescing, reason);
+            _node.ApplyLoop.Blocked.Withdraw(Requests);
+        }
+        else if (next < ConnectionState.Quiescing)
         {
             EndIfIdle();
         }

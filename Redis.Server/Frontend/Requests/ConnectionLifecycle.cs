@@ -32,6 +32,9 @@ internal enum EndReason : byte
 {
     None,
     RoleChanged,
+
+    /// <summary>The client must connect again once its pop is answered, and begins no other request.</summary>
+    Dismissed,
     NodeStopping,
 
     /// <summary>QUIT, or a CLIENT KILL of the caller itself.</summary>
@@ -94,7 +97,7 @@ internal sealed class ConnectionLifecycle
     public static ConnectionState StateAfter(EndReason reason) => reason switch
     {
         EndReason.None => ConnectionState.Open,
-        EndReason.RoleChanged => ConnectionState.Retiring,
+        EndReason.RoleChanged or EndReason.Dismissed => ConnectionState.Retiring,
         EndReason.NodeStopping => ConnectionState.Stopping,
         EndReason.Quit or EndReason.ProtocolError or EndReason.InputEnded or EndReason.TooManyClients
             or EndReason.UserDeleted => ConnectionState.Closing,

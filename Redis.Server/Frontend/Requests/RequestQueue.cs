@@ -210,7 +210,9 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
     {
         for (long number = _lastAnswered + 1; number <= LastPublished && !Lifecycle.IsGone; number++)
         {
-            if (this[number] is { State: RequestState.Proposed, Takes: true })
+            if (this[number] is { Takes: true }
+                and ({ State: RequestState.Proposed } or { State: RequestState.Relayed, MayBlock: false }
+                    or { WasRelayed: true }))
                 return true;
         }
 

@@ -240,7 +240,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
 
     protected override void Dispose(bool disposing)
     {
-        ScriptAnswers.Abandon();
+        ScriptAnswers.Abandon(isStopping: true);
         base.Dispose(disposing);
     }
 

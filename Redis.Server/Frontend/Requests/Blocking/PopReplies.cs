@@ -49,10 +49,13 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
     /// <param name="request">The decoded request, which is about to run.</param>
     public bool TryBeginReply(ReadOnlySpan<byte> payload, in PreparedRequest request)
     {
+        if (request.HasToken || !IsEnabled)
+            return false;
+
         // Only the client's node can build the reply to a local command.
         bool takes = request.Command?.Takes(request.Args) ?? (request.Payload.Span is [EntryPayload.Transaction, ..]
             && _commands.Takes(payload) && !_commands.Any(payload, static command => command.Has(CommandFlags.Local)));
-        if (!takes || request.HasToken || !IsEnabled)
+        if (!takes)
             return false;
 
         (_reply.Version, _reply.ErrorWritten) = (new Envelope(payload).IsResp3 ? 3 : 2, context.Reply.ErrorWritten);

@@ -129,13 +129,18 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
         return answer.Value;
     }
 
-    /// <summary>
-    /// Abandons the waiting script, because a snapshot is about to replace the state or the node stops. Thread-safe.
-    /// </summary>
-    public void Abandon()
+    /// <summary>Abandons a script that lacks an answer, because no more entries will arrive. Thread-safe.</summary>
+    /// <param name="isStopping">
+    /// Whether to ignore the answers that have arrived. Before a snapshot they are used, because other nodes keep no
+    /// replies for the entries after them.
+    /// </param>
+    public void Abandon(bool isStopping = false)
     {
         lock (_lock)
         {
+            if (isStopping)
+                _answers.Clear();
+
             _isAbandoned = true;
             Monitor.PulseAll(_lock);
         }
@@ -192,8 +197,8 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
     {
         lock (_lock)
         {
-            return _isAbandoned ? new Answer(ScriptVerdict.Abandoned, null)
-                : _answers.TryGetValue((entry, number), out Answer answer) ? answer
+            return _answers.TryGetValue((entry, number), out Answer answer) ? answer
+                : _isAbandoned ? new Answer(ScriptVerdict.Abandoned, null)
                 : null;
         }
     }
