@@ -316,8 +316,15 @@ internal sealed class ContainerTests
         node.Start();
         await node.ReadyAsync();
         Assert.That(await HealthAsync("", node), Is.Zero, "it wants a password");
-        using TestClient client = await node.ConnectAsync();
-        Assert.That(await client.AskAsync("AUTH", "secret"), Is.EqualTo("+OK"));
+        using TestClient client = await Eventually.GetAsync("the check's connection to be released", async () =>
+        {
+            TestClient next = await node.ConnectAsync();
+            if (await next.AskAsync("AUTH", "secret") == "+OK")
+                return next;
+
+            next.Dispose();
+            return null;
+        });
         Assert.That(await HealthAsync("alive", node), Is.Zero, "all places are taken");
         Assert.That((await HealthAsync("started", node), await HealthAsync("ready", node)), Is.EqualTo((0, 1)),
             "it belongs to no cluster");

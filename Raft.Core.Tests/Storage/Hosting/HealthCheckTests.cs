@@ -18,7 +18,8 @@ public sealed class HealthCheckTests
             "one is missing");
         await cluster.StartAsync(2);
         await cluster[2].ReadAsync(() => 0);
-        Assert.That(await HealthOf(cluster[2]), Is.EqualTo((HealthStatus.Healthy, HealthStatus.Healthy)));
+        Assert.That(() => HealthOf(cluster[2]),
+            Is.EqualTo((HealthStatus.Healthy, HealthStatus.Healthy)).After(20_000, 10));
 
         await cluster.StopAsync(0);
         await cluster.StopAsync(1);

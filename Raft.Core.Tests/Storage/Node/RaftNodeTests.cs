@@ -109,7 +109,11 @@ public sealed class RaftNodeTests
     public async Task Without_a_majority_nothing_is_answered()
     {
         await using TestCluster cluster = new(3);
-        cluster.Options = cluster.Options with { Timeout = TimeSpan.FromSeconds(3) };
+        cluster.Options = cluster.Options with
+        {
+            Timeout = TimeSpan.FromSeconds(3),
+            Raft = cluster.Options.Raft with { ElectionTimeout = TimeSpan.FromSeconds(4) }, // it outlasts both stops
+        };
         await cluster.StartAsync(0, 1, 2);
         int leader = await cluster.LeaderAsync();
         await TestCluster.OnceAvailableAsync(() => cluster[leader].ProposeAsync(TestCounters.Add(1, 1)));

@@ -7,7 +7,7 @@ namespace Redis.Server.Tests.Cluster.Failover;
 /// <summary>Leadership, its transfer, and the replies of nodes that redirect clients to the leader.</summary>
 [TestFixture]
 [Category("Long")]
-internal sealed class LeadershipTests() : SharedCluster(3, "--raft.follower-proxy", "no")
+internal sealed class LeadershipTests() : SharedCluster(3, [.. TestCluster.Steady, "--raft.follower-proxy", "no"])
 {
     private const string Silent = "-ERR the node is no voter or does not answer";
 
@@ -174,6 +174,8 @@ internal sealed class LeadershipTests() : SharedCluster(3, "--raft.follower-prox
         RaftInfo[] others = await Task.WhenAll(Cluster.Running.Select(node => node.InfoAsync()));
         Assert.That(others.Count(info => info.IsLeader), Is.EqualTo(1),
             "another one leads by the time the process has ended");
+        await Cluster.SettledAsync();
+        others = await Task.WhenAll(Cluster.Running.Select(node => node.InfoAsync()));
         Assert.That(others.Select(info => info.Term), Is.All.EqualTo(before.Term + 1));
     }
 

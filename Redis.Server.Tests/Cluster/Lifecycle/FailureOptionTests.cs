@@ -67,7 +67,7 @@ internal sealed class FailureOptionTests() : SharedCluster(1)
     [Test]
     public async Task SnapshotDelay_KeepsASnapshotInProgress()
     {
-        using TestCluster cluster = await TestCluster.FormAsync(1, "--raft.snapshot-delay", "1");
+        using TestCluster cluster = await TestCluster.FormAsync(1, "--raft.snapshot-delay", "3");
         TestNode node = cluster.Nodes[0];
         using TestClient client = await node.ConnectAsync();
         Assert.That(await client.AskAsync("SET", "any", "2"), Is.EqualTo("+OK"));
@@ -77,7 +77,7 @@ internal sealed class FailureOptionTests() : SharedCluster(1)
             async () => (await node.InfoAsync()).Field("raft_snapshot_in_progress") == "yes");
         await Eventually.TrueAsync("the snapshot to end",
             async () => (await node.InfoAsync()).Number("raft_snapshots_created") == 1);
-        Assert.That(Stopwatch.GetElapsedTime(started), Is.GreaterThan(TimeSpan.FromSeconds(1)));
+        Assert.That(Stopwatch.GetElapsedTime(started), Is.GreaterThan(TimeSpan.FromSeconds(3)));
     }
 
     [Test]

@@ -84,7 +84,8 @@ internal sealed class ProcessTests() : FreshCluster(0)
     [Test]
     public async Task ASecondSignal_EndsTheProcessAtOnce()
     {
-        TestNode node = await Cluster.AddAsync("--pidfile", "redis.pid", "--shutdown-timeout", "1000");
+        TestNode node =
+            await Cluster.AddAsync([.. TestCluster.Steady, "--pidfile", "redis.pid", "--shutdown-timeout", "1000"]);
         TestNode other = await Cluster.AddAsync();
         await Cluster.FormAsync();
         Assert.That(await node.AskAsync("ROLE"), Does.StartWith("[$master"));
@@ -102,7 +103,7 @@ internal sealed class ProcessTests() : FreshCluster(0)
         TestNode node = await SingleAsync();
         using TestClient client = await node.ConnectAsync();
         await client.CallAsync("SET", "early", "1");
-        await client.CallAsync("CONFIG", "SET", "raft.snapshot-delay", "1");
+        await client.CallAsync("CONFIG", "SET", "raft.snapshot-delay", "3");
         await client.CallAsync("BGSAVE");
         await Eventually.TrueAsync("the snapshot to begin",
             async () => (await node.InfoAsync()).Number("raft_snapshot_in_progress_last_idx") > 0);

@@ -17,7 +17,7 @@ internal sealed class LongEntryTests
     [SetUp]
     public async Task FormAsync()
     {
-        _cluster = new TestCluster();
+        _cluster = new TestCluster("--raft.election-timeout", "2500");
         _relay = new Relay(Some) { LimitsEach = true };
         await _cluster.AddAsync();
         await _cluster.FormAsync();
@@ -40,7 +40,7 @@ internal sealed class LongEntryTests
     [TestCase(true, TestName = "A long entry is sent again when its connection ends")]
     public async Task ALongEntry_DoesNotDeposeTheLeader(bool isCut)
     {
-        const int Heartbeats = 15; // 3 seconds of them
+        const int Heartbeats = 30; // 6 seconds of them
         TestNode leader = _cluster.Nodes[0], follower = _cluster.Nodes[1];
         RaftInfo before = await leader.InfoAsync();
         using TestClient writer = await leader.ConnectAsync();

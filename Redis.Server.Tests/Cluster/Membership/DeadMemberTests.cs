@@ -23,7 +23,8 @@ internal sealed class DeadMemberTests
     [Category("Long")]
     public async Task ADeadMember_IsRemoved_OnceAReplacementIsAVoter()
     {
-        using TestCluster cluster = await TestCluster.FormAsync(3, "--raft.remove-dead-after", "600");
+        using TestCluster cluster =
+            await TestCluster.FormAsync(3, [.. TestCluster.Steady, "--raft.remove-dead-after", "600"]);
         TestNode dead = await cluster.FollowerAsync();
         long id = (await dead.InfoAsync()).NodeId;
         dead.Process.Kill();

@@ -216,7 +216,7 @@ internal sealed class FormationTests() : FreshCluster(0)
     [Test]
     public async Task TheLogGrowsWithEachOperation()
     {
-        IReadOnlyList<TestNode> nodes = await Cluster.AddAsync(3);
+        IReadOnlyList<TestNode> nodes = await Cluster.AddAsync(3, TestCluster.Steady);
         Assert.That(await nodes[0].AskAsync("RAFT.CLUSTER", "INIT"), Does.StartWith("+OK "));
         Assert.That(await AppliedIndexAsync(nodes[0]), Is.EqualTo(3),
             "own membership, the leader's first entry, and the group's version");

@@ -5,7 +5,7 @@ namespace Redis.Server.Tests.Cluster.Membership;
 
 /// <summary>RedisRaft's commands as its users and their scripts know them: arity, error texts, replies.</summary>
 [TestFixture]
-internal sealed class RaftCommandTests() : SharedCluster(3)
+internal sealed class RaftCommandTests() : SharedCluster(3, TestCluster.Steady)
 {
     [TestCase("RAFT.CLUSTER", "ERR wrong number of arguments for 'raft.cluster' command")]
     [TestCase("RAFT.CLUSTER INIT", "ERR Already cluster member")]

@@ -283,6 +283,7 @@ internal sealed class ClientLimitTests : SingleNode
         const int Length = 100 * Megabyte;
         using TestClient client = await ConnectAsync();
         using TestClient slow = await ConnectAsync();
+        await slow.AskAsync("PING"); // the server has accepted it
         await slow.SendAsync(Encoding.ASCII.GetBytes($"*3\r\n$3\r\nSET\r\n$4\r\nlong\r\n${Length}\r\n"));
         await Task.Delay(100); // it has been received whatever the machine does, or takes even less
         Assert.That(await FieldAsync(client, slow, "tot-mem"), Is.LessThan(100 * 1024));
@@ -305,6 +306,7 @@ internal sealed class ClientLimitTests : SingleNode
         using TestClient byId = await ConnectAsync();
         using TestClient byAddress = await ConnectAsync();
         using TestClient old = await ConnectAsync();
+        await Task.WhenAll(byAddress.AskAsync("PING"), old.AskAsync("PING")); // the server has accepted them
         string id = (await byId.CallAsync("CLIENT", "ID")).AsString;
         Assert.That(await client.AskAsync("CLIENT", "KILL", "ID", id), Is.EqualTo(":1"));
         Assert.That(await byId.IsClosedAsync());

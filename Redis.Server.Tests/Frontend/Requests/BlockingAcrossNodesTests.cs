@@ -5,7 +5,8 @@ namespace Redis.Server.Tests.Frontend.Requests;
 /// <summary>Blocking commands and WATCH, when nodes are restored from snapshots and leadership changes.</summary>
 [TestFixture]
 [Category("Long")]
-internal sealed class BlockingAcrossNodesTests() : SharedCluster(3, "--enable-debug-command", "yes")
+internal sealed class BlockingAcrossNodesTests()
+    : SharedCluster(3, [.. TestCluster.Steady, "--enable-debug-command", "yes"])
 {
     [Test]
     public async Task ANewNode_LearnsTheBlockedClientsFromTheSnapshot()

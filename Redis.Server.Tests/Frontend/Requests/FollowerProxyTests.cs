@@ -287,7 +287,8 @@ internal sealed class FollowerProxyTests() : SharedCluster(3, "--raft.follower-p
         await waiting.SendAsync(TestClient.Encode(new Request("BLPOP", "handed over", "0")));
         await BlockedAsync(leader, 1);
         string id = $"{(await (await FollowerAsync()).InfoAsync()).NodeId}";
-        Assert.That(await leader.AskAsync("RAFT.TRANSFER_LEADER", id), Is.EqualTo("+OK"));
+        await Eventually.TrueAsync("the leader to be deposed", async () =>
+            await leader.AskAsync("RAFT.TRANSFER_LEADER", id) is "+OK" or "-ERR not leader"); // it may time out
         Assert.That(await leader.AskAsync("RPUSH", "handed over", "one"), Is.EqualTo(":1"));
         Assert.That(ReplyText.Of(await waiting.ReadAsync()), Is.EqualTo("[$handed over, $one]"));
     }

@@ -21,7 +21,7 @@ internal sealed class FollowerReadTests
     [Test]
     public async Task A_follower_read_is_as_fresh_as_a_leader_read()
     {
-        _cluster = await TestCluster.FormAsync(3, "--raft.follower-proxy", "no");
+        _cluster = await TestCluster.FormAsync(3, _patient);
         using TestClient leader = await (await _cluster.LeaderAsync()).ConnectAsync();
         TestNode node = await _cluster.FollowerAsync();
         using TestClient follower = await node.ConnectAsync();

@@ -7,7 +7,7 @@ namespace Redis.Server.Tests.Frontend.Requests;
 /// </summary>
 [TestFixture]
 [Category("Long")]
-internal sealed class SharedOptionTests() : SharedCluster(3, "--enable-debug-command", "yes")
+internal sealed class SharedOptionTests() : SharedCluster(3, [.. TestCluster.Steady, "--enable-debug-command", "yes"])
 {
     [Test]
     public async Task The_leaders_thresholds_hold_on_all_nodes_and_in_snapshots()

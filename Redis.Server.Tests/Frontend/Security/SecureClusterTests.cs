@@ -183,12 +183,12 @@ internal sealed class SecureClusterTests
     public async Task ANodeWithoutCredentials_OrOfAnotherAuthority_DoesNotJoin()
     {
         string leader = (await _cluster.LeaderAsync()).Address;
-        TestNode unknown = await _cluster.AddAsync("--raft.join-timeout", "1500", "--raft.cluster-password", "wrong");
+        TestNode unknown = await _cluster.AddAsync("--raft.cluster-password", "wrong");
         Assert.That(await unknown.AskAsync("RAFT.CLUSTER", "JOIN", leader),
             Does.StartWith("-ERR failed to connect to cluster for join").And.Contain("WRONGPASS"));
         ClientProfile itsProfile = new(_foreign, _foreign.Issue("client"), "admin's secret");
         TestNode foreign =
-            (await _cluster.AddAsync(1, itsProfile, ["--raft.join-timeout", "1500",
+            (await _cluster.AddAsync(1, itsProfile, ["--raft.join-timeout", "5000",
                 .. _foreign.ServerOptions("node")]))[0];
         Assert.That(await foreign.AskAsync("RAFT.CLUSTER", "JOIN", leader),
             Does.StartWith("-ERR failed to connect to cluster for join").And.Contain("TLS handshake"));

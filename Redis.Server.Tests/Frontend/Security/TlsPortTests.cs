@@ -16,7 +16,7 @@ internal sealed class TlsPortTests
         using TestCluster cluster = await TestCluster.FormAsync(
             2,
             ["--tls-port", TestNode.SecondPortPlaceholder, "--raft.follower-proxy", "no",
-                .. authority.ServerOptions("node")]);
+                .. TestCluster.Steady, .. authority.ServerOptions("node")]);
         try
         {
             TestNode leader = await cluster.LeaderAsync(), follower = await cluster.FollowerAsync();

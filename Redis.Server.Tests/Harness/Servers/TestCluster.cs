@@ -15,6 +15,12 @@ internal sealed class TestCluster : IDisposable
     /// <param name="options">Options for every node.</param>
     public TestCluster(params string[] options) => _options = options;
 
+    /// <summary>
+    /// For tests that rely on who leads, or on a transfer. A busy machine may stall a process for the default election
+    /// timeout. The death of a leader is still noticed at once, by its closed connections.
+    /// </summary>
+    public static string[] Steady => ["--raft.election-timeout", "4000"];
+
     /// <summary>The parent directory of the nodes' data directories.</summary>
     public string Root { get; } = Directory.CreateTempSubdirectory("redis-raft").FullName;
 

@@ -181,8 +181,8 @@ internal sealed partial class PlainClientTests
         Assert.That(await patient.AskAsync("SET", There, "1"),
             Is.EqualTo("-CLUSTERDOWN No raft leader").Or.EqualTo("-NOTLEADER Failed to proxy command")
                 .Or.EqualTo("-TIMEOUT no reply from leader"));
-        Assert.That(await patient.AskAsync("SET", Here, "1"), Is.EqualTo("+OK"));
         Assert.That(await patient.AskAsync("CONFIG", "SET", "raft.proxy-response-timeout", "10000"), Is.EqualTo("+OK"));
+        Assert.That(await patient.AskAsync("SET", Here, "1"), Is.EqualTo("+OK"));
         await RestartAsync();
         await _groups.Groups[1].SettledAsync();
         Assert.That(await patient.AskAsync("INCR", There), Is.EqualTo(":3").Or.EqualTo(":2"), "the last SET may count yet");

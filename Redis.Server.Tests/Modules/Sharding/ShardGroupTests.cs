@@ -23,7 +23,7 @@ internal sealed class ShardGroupTests
     private TestNode Other => _groups[1];
 
     [OneTimeSetUp]
-    public async Task FormAsync() => _groups = await TestGroups.FormAsync(2, 1);
+    public async Task FormAsync() => _groups = await TestGroups.FormAsync(2, 1, "--raft.response-timeout", "4000");
 
     [SetUp]
     public async Task ResetAsync()
@@ -172,8 +172,8 @@ internal sealed class ShardGroupTests
         Task<string> moving = One.AskAsync("MIGRATE", "", "", "", "", "", "KEYS", "{key}large");
         int count = 0;
         string reply;
-        while ((reply = await client.AskAsync("HINCRBY", "{key}large", "count", "1")) == $":{count + 1}"
-            || reply == "-TRYAGAIN")
+        while (((reply = await client.AskAsync("HINCRBY", "{key}large", "count", "1")) == $":{count + 1}"
+            || reply == "-TRYAGAIN") && moving is not { IsCompleted: true, Result: not "+OK" })
         {
             count += reply == "-TRYAGAIN" ? 0 : 1;
         }
