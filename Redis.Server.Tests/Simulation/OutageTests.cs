@@ -1,5 +1,6 @@
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
+using Redis.Server.Frontend.Requests;
 using Redis.Server.Tests.Modules.Sharding;
 
 namespace Redis.Server.Tests.Simulation;
@@ -170,6 +171,42 @@ internal sealed class OutageTests
         Assert.That(worker.Read(), Is.EqualTo("a"));
         _cluster.RunUntil(() => worker.IsClosed, TimeSpan.FromSeconds(1));
         Assert.That(_cluster.Leader.Call("LRANGE jobs 0 -1"), Is.EqualTo("[b]"));
+    }
+
+    [Test]
+    public void AClientThatIsSentAway_FirstGetsTheElementThatItsNodeHasClaimed()
+    {
+        Start("--raft.follower-proxy no --sentinel-port 26379");
+        SimulatedClient worker = _cluster[1].Connect();
+        worker.Send("BRPOP jobs 0");
+        _cluster.RunFor(50);
+        _cluster[1].Connect().Send("LPUSH jobs a");
+        _cluster.RunUntil(() => _cluster[1].Server.Host.ApplyLoop.Blocked.Reconciler.IsClaiming);
+        Array.ForEach([2, 3], follower => _cluster.Network.Cut(follower, 1));
+        _cluster.RunFor(Outage);
+        _cluster.Network.Heal();
+        _cluster.RunUntil(() => worker.IsClosed);
+
+        string received = worker.Available > 0 ? worker.Read() : "";
+        Assert.That((received == "[jobs, a]" ? 1 : 0) + int.Parse(_cluster.Leader.Call("LLEN jobs"), null),
+            Is.EqualTo(1));
+    }
+
+    [Test]
+    public void AClientThatIsSentAway_RunsNoPopThatWasHeldBack()
+    {
+        Start();
+        SimulatedClient subscriber = _cluster[2].Connect();
+        subscriber.Pipeline("HELLO 3", "RPUSH jobs a", "SUBSCRIBE news");
+        _cluster[2].Call("CLIENT PAUSE 500 WRITE");
+        subscriber.Send("LPOP jobs");
+        subscriber.PauseReading(true); // it does not see the end, and stays
+        _cluster.RunFor(100);
+        ServerApplyLoop loop = _cluster[2].Server.Host.ApplyLoop;
+        _cluster[2].Post(() => loop.Post(loop.Observers.Channels.DisconnectAll));
+        _cluster.RunFor(1000);
+
+        Assert.That(_cluster[1].Call("LRANGE jobs 0 -1"), Is.EqualTo("[a]"));
     }
 
     [Test]

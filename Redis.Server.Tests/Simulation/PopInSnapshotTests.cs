@@ -1,6 +1,8 @@
 using NUnit.Framework;
+using Raft.Core;
 using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Scripting;
 using Redis.Server.Frontend.Requests;
 using Redis.Server.Frontend.Cluster;
 
@@ -104,10 +106,25 @@ internal sealed class PopInSnapshotTests
         Start();
         SimulatedClient worker = _cluster[2].Connect();
         worker.Pipeline("HELLO 3", "RPUSH jobs a", "SUBSCRIBE news");
-        MissEntries(2, () => worker.Send("LPOP jobs"));
+        MissEntries(2, () => worker.Send("LPOP jobs", "WAIT 9 0"));
 
         Assert.That(worker.Read(), Is.EqualTo("a"));
         _cluster.RunUntil(() => worker.IsClosed, TimeSpan.FromSeconds(1));
+    }
+
+    /// <summary>The snapshot would lack the replies of a leader's pops after the answer.</summary>
+    [Test]
+    public void AnAnswerThatHasArrived_IsUsedBeforeASnapshot_ButNotAtAStop([Values] bool isStopping)
+    {
+        Start();
+        ScriptAnswers answers = _cluster[2].Server.Host.ApplyLoop.ScriptAnswers;
+        answers.OnCommitted(new LogEntry(
+            default, EntryType.Application, 0, ScriptAnswerPayload.Build(100, 1, ScriptVerdict.Continue, [])));
+
+        answers.Abandon(isStopping);
+
+        Assert.That(answers.Await(100, 1), Is.EqualTo(isStopping ? ScriptVerdict.Abandoned : ScriptVerdict.Continue));
+        Assert.That(answers.Await(100, 2), Is.EqualTo(ScriptVerdict.Abandoned));
     }
 
     [Test]

@@ -135,12 +135,10 @@ public sealed class RedirectedTrackingProperties
                 "snapshot" when node.IsLoaded =>
                     () => node.Post(() => _ = node.Server.Host.Snapshots.TakeAsync(keepsTail: false)),
                 "heal" => Heal,
-                _ => Wait,
+                _ => static () => { },
             };
             execute();
         }
-
-        private void Wait() => _cluster.RunFor(0);
 
         private void Get(int key)
         {

@@ -18,8 +18,8 @@ internal interface ISubscriber
     void Push(ReadOnlySpan<byte> message, bool beforeReply = false);
 
     /// <summary>
-    /// Closes the connection after sending its queued messages. Used when the subscriber may have missed messages, so
-    /// that it notices the gap.
+    /// Closes the connection after sending its queued messages and the replies to its pops. Used when the subscriber
+    /// may have missed messages, so that it notices the gap.
     /// </summary>
     void CloseAfterPending();
 }

@@ -215,15 +215,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     }
 
     /// <inheritdoc cref="ISubscriber.CloseAfterPending"/>
-    /// <remarks>A pop in flight is answered first.</remarks>
-    public void CloseAfterPending()
-    {
-        Affinity.Require(ThreadRole.Apply);
-        if (Requests.AwaitsPop())
-            connection.End(EndReason.Dismissed);
-        else
-            connection.Output.ShutdownWhenSent();
-    }
+    public void CloseAfterPending() => connection.End(EndReason.Dismissed);
 
     /// <summary>Ends the client's subscriptions, monitoring and tracking.</summary>
     public void EndPushes()

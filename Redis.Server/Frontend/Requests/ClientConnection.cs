@@ -276,6 +276,7 @@ internal sealed class ClientConnection
         {
             Lifecycle.TryBecome(ConnectionState.Quiescing, reason);
             _node.ApplyLoop.Blocked.Withdraw(Requests);
+            EndIfIdle();
         }
         else if (next < ConnectionState.Quiescing)
         {
@@ -300,13 +301,13 @@ internal sealed class ClientConnection
     }
 
     /// <summary>
-    /// Ends a retiring connection between two requests. Every request either gets its reply or does not run, because a
-    /// pop without a reply would lose its element. Apply thread only.
+    /// Ends a retiring connection between two requests. Every pop either gets its reply or does not run, because it
+    /// would otherwise lose its element. Apply thread only.
     /// </summary>
     public void EndIfIdle()
     {
         ConnectionState state = Lifecycle.State;
-        if (state is ConnectionState.Open or > ConnectionState.Quiescing || Requests.InFlight > 0
+        if (state is ConnectionState.Open or > ConnectionState.Quiescing || OwesReply()
             || (state != ConnectionState.Quiescing && (IsPaused || ApplySide.ReceivesPushes)))
         {
             return;
@@ -317,7 +318,7 @@ internal sealed class ClientConnection
             // The network thread either sees the state, or is seen as submitting and then asks for another attempt.
             Lifecycle.TryBecome(ConnectionState.Quiescing, Lifecycle.Reason);
             Interlocked.MemoryBarrierProcessWide();
-            if (Requests.IsSubmitting || Requests.InFlight > 0
+            if (Requests.IsSubmitting || OwesReply()
                 || !Lifecycle.TryBecome(ConnectionState.Lingering, Lifecycle.Reason))
             {
                 return;
@@ -327,6 +328,9 @@ internal sealed class ClientConnection
         }
 
         Output.ShutdownWhenSent();
+
+        // A dismissed client must not be kept by a request that can wait forever, such as WAIT.
+        bool OwesReply() => Lifecycle.Reason == EndReason.Dismissed ? Requests.AwaitsPop() : Requests.InFlight > 0;
     }
 
     /// <summary>Logs that the connection is closed for lack of memory. Thread-safe.</summary>

@@ -14,7 +14,7 @@ internal enum ConnectionState : byte
     /// <summary>No request begins any more. One that has just begun is still answered.</summary>
     Quiescing,
 
-    /// <summary>All requests are answered and the stream ends. Input is discarded until the client closes.</summary>
+    /// <summary>All due replies are written and the stream ends. Input is discarded until the client closes.</summary>
     Lingering,
 
     /// <summary>The requests in flight are answered, and then the socket is closed.</summary>
@@ -33,7 +33,7 @@ internal enum EndReason : byte
     None,
     RoleChanged,
 
-    /// <summary>The client must connect again once its pop is answered, and begins no other request.</summary>
+    /// <summary>The client must connect again. It begins no more requests, and only its pops are awaited.</summary>
     Dismissed,
     NodeStopping,
 

@@ -210,9 +210,16 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
     {
         for (long number = _lastAnswered + 1; number <= LastPublished && !Lifecycle.IsGone; number++)
         {
-            if (this[number] is { Takes: true }
-                and ({ State: RequestState.Proposed } or { State: RequestState.Relayed, MayBlock: false }
-                    or { WasRelayed: true }))
+            ClientRequest request = this[number];
+            bool mayHaveTaken = request.State switch
+            {
+                RequestState.Proposed => true,
+                RequestState.Relayed => !request.MayBlock,
+                RequestState.Resolved => request.WasRelayed,
+                RequestState.Blocked => Blocking.Entry is null, // it was served, and its claim may commit
+                _ => false,
+            };
+            if (request.Takes && mayHaveTaken)
                 return true;
         }
 
