@@ -1,6 +1,5 @@
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
-using Redis.Server.Frontend.Requests;
 using Redis.Server.Tests.Modules.Sharding;
 
 namespace Redis.Server.Tests.Simulation;
@@ -190,23 +189,6 @@ internal sealed class OutageTests
         string received = worker.Available > 0 ? worker.Read() : "";
         Assert.That((received == "[jobs, a]" ? 1 : 0) + int.Parse(_cluster.Leader.Call("LLEN jobs"), null),
             Is.EqualTo(1));
-    }
-
-    [Test]
-    public void AClientThatIsSentAway_RunsNoPopThatWasHeldBack()
-    {
-        Start();
-        SimulatedClient subscriber = _cluster[2].Connect();
-        subscriber.Pipeline("HELLO 3", "RPUSH jobs a", "SUBSCRIBE news");
-        _cluster[2].Call("CLIENT PAUSE 500 WRITE");
-        subscriber.Send("LPOP jobs");
-        subscriber.PauseReading(true); // it does not see the end, and stays
-        _cluster.RunFor(100);
-        ServerApplyLoop loop = _cluster[2].Server.Host.ApplyLoop;
-        _cluster[2].Post(() => loop.Post(loop.Observers.Channels.DisconnectAll));
-        _cluster.RunFor(1000);
-
-        Assert.That(_cluster[1].Call("LRANGE jobs 0 -1"), Is.EqualTo("[a]"));
     }
 
     [Test]

@@ -112,6 +112,26 @@ internal sealed class PopInSnapshotTests
         _cluster.RunUntil(() => worker.IsClosed, TimeSpan.FromSeconds(1));
     }
 
+    [Test]
+    public void ASubscribersPopThatWaitsForASnapshot_DoesNotRunAfterItsDisconnection()
+    {
+        Start();
+        SimulatedClient worker = _cluster[2].Connect(), other = _cluster[2].Connect();
+        worker.Pipeline("HELLO 3", "RPUSH jobs a", "SUBSCRIBE news");
+        other.Call("BLPOP idle 0.01"); // a worker's subscriber stays through an outage
+        _cluster[2].StallSnapshotLoading();
+        MissEntries(2, () => { });
+        worker.Send("LPOP jobs");
+        _cluster.RunFor(100);
+        Assert.That(worker.IsClosed, Is.False);
+
+        _cluster[2].StallSnapshotLoading(false);
+        _cluster.RunFor(1000);
+
+        Assert.That((worker.IsClosed, worker.Available), Is.EqualTo((true, 0)));
+        Assert.That(_cluster.Leader.Call("LRANGE jobs 0 -1"), Is.EqualTo("[a]"));
+    }
+
     /// <summary>The snapshot would lack the replies of a leader's pops after the answer.</summary>
     [Test]
     public void AnAnswerThatHasArrived_IsUsedBeforeASnapshot_ButNotAtAStop([Values] bool isStopping)

@@ -115,7 +115,7 @@ internal sealed class ReadOrderTests
         cluster[1].Call("SET other 1");
         SendSnapshotToNode2(cluster);
 
-        Assert.That(client.Read(), Does.StartWith("-TIMEOUT"));
+        Assert.That(client.Read(), Is.EqualTo("2"));
         Assert.That(client.Call("GET n"), Is.EqualTo("2"));
     }
 

@@ -146,7 +146,7 @@ internal sealed class WriteRunTests
     }
 
     [Test]
-    public void ASnapshotInTheMiddleOfARun_FailsOnlyItsRemainingWrites()
+    public void ASnapshotInTheMiddleOfARun_BringsTheRepliesOfItsRemainingScripts()
     {
         SimulatedClient client = _cluster[2].Connect();
         _cluster[1].StallApply(); // so that node 2 gets the run, but not the leader's answer
@@ -159,7 +159,7 @@ internal sealed class WriteRunTests
         _cluster.Network.Reset(1, 2);
         _cluster.Network.Heal();
 
-        Assert.That(FirstWords(client, 3), Is.EqualTo("1|-TIMEOUT|-TIMEOUT"));
+        Assert.That(FirstWords(client, 3), Is.EqualTo("1|2|3"));
         AssertReplicasAgree();
         Assert.That(Run(2, "INCR n|INCR n"), Is.EqualTo("4|5"));
     }
