@@ -55,6 +55,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         _pops = PopReplies.Of(_context);
         ScriptAnswers = new ScriptAnswers(Scripts.Of(_context).Monitor, group, proposer, liftUnappliedLimit,
             options.Raft);
+        ScriptAnswers.Waiting += _pops.OnScriptWaits;
         Scripts.Of(_context).Monitor.Host =
             new ScriptHost(this, runner, _responder, ScriptAnswers, meter, group, options.Data);
         Observers.CallMeter = meter;
@@ -400,9 +401,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
                 return false;
             }
 
-            // Whether a script waits for an answer is known only after it has run.
-            bool capturesReply = queue is null && (MayBeMissed(work) || prepared.Command is null or ScriptCommand)
-                && _pops.TryBeginReply(entry.Payload.Span, prepared);
+            bool capturesReply = queue is null && _pops.TryBeginReply(entry.Payload.Span, prepared, MayBeMissed(work));
             _runner.BeginApply(prepared, entry.Id.Position, entry.Time, queue, ordinal);
             if (capturesReply)
                 _pops.EndReply(work.Proposal, entry.Id.Position, ordinal, MayBeMissed(work) && !_runner.IsUndecided);

@@ -47,9 +47,10 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
     /// <summary>Captures the reply if the request is a pop. <see cref="EndReply"/> must then follow.</summary>
     /// <param name="payload">Another node's request with its headers.</param>
     /// <param name="request">The decoded request, which is about to run.</param>
-    public bool TryBeginReply(ReadOnlySpan<byte> payload, in PreparedRequest request)
+    /// <param name="mayBeMissed">If false, the reply is needed only if a script in it waits for an answer.</param>
+    public bool TryBeginReply(ReadOnlySpan<byte> payload, in PreparedRequest request, bool mayBeMissed)
     {
-        if (request.HasToken || !IsEnabled)
+        if (!(mayBeMissed || request.Command is null or ScriptCommand) || request.HasToken || !IsEnabled)
             return false;
 
         // Only the client's node can build the reply to a local command.
@@ -59,9 +60,13 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
             return false;
 
         (_reply.Version, _reply.ErrorWritten) = (new Envelope(payload).IsResp3 ? 3 : 2, context.Reply.ErrorWritten);
+        _reply.IsMuted = !mayBeMissed && request.Command is ScriptCommand; // it writes its reply at its end
         (_replaced, context.Reply) = (context.Reply, _reply);
         return true;
     }
+
+    /// <summary>Called when the running script waits for an answer, which its own node may never get.</summary>
+    public void OnScriptWaits() => _reply.IsMuted = _reply.IsDropped;
 
     /// <summary>Called after the request has run, and before it wakes any waiter.</summary>
     /// <param name="id">The entry's proposal id.</param>

@@ -35,6 +35,9 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
     // The entry of the last skipped request, and what is added to the numbers of its later questions.
     private (long Entry, int Offset) _skipped;
 
+    /// <summary>Raised on the apply thread when a script needs an answer.</summary>
+    public event Action? Waiting;
+
     /// <summary>
     /// Raised on the apply thread each time a script has waited for raft.proxy-response-timeout. The script cannot end
     /// without its answer, but no client may wait with it.
@@ -87,6 +90,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
 
     private Answer Await(long entry, int number, byte[] reply)
     {
+        Waiting?.Invoke();
         number += entry == _skipped.Entry ? _skipped.Offset : 0;
         long proposedAt = long.MinValue / 2; // long ago, so that the first proposal is made at once
         long proposedInTerm = 0;
