@@ -113,6 +113,21 @@ internal sealed class PopInSnapshotTests
     }
 
     [Test]
+    public void ACachingClientThatGetsItsScriptsInASnapshot_IsDisconnectedAfterTheirReplies()
+    {
+        const string script = "EVAL \"return redis.call('lpop', KEYS[1])\" 1 jobs";
+        Start();
+        SimulatedClient worker = _cluster[2].Connect();
+        worker.Pipeline("HELLO 3", "RPUSH jobs a b", "CLIENT TRACKING ON");
+        MissEntries(2, () => worker.Send(script, script));
+        _cluster.RunUntil(() => worker.IsClosed, TimeSpan.FromSeconds(1));
+
+        string[] received = [.. Enumerable.Range(0, worker.Available).Select(_ => worker.Read())];
+        Assert.That(received.Where(one => !one.Contains("invalidate", StringComparison.Ordinal)),
+            Is.EqualTo(["a", "b"]));
+    }
+
+    [Test]
     public void ASubscribersPopThatWaitsForASnapshot_DoesNotRunAfterItsDisconnection()
     {
         Start();

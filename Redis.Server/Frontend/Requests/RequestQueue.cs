@@ -213,9 +213,8 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
             ClientRequest request = this[number];
             bool mayHaveTaken = request.State switch
             {
-                RequestState.Proposed => true,
+                RequestState.Proposed or RequestState.Resolved => true,
                 RequestState.Relayed => !request.MayBlock,
-                RequestState.Resolved => request.WasRelayed,
                 RequestState.Blocked => Blocking.Entry is null, // it was served, and its claim may commit
                 _ => false,
             };

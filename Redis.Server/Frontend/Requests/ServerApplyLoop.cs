@@ -234,7 +234,17 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     }
 
     /// <summary>Ends a write whose entry is in the snapshot that has just been loaded. Apply thread only.</summary>
-    public void EndMissedWrite(MissedWrite write) => Add(Work.FailWrite(write.Queue, write.Number, _pops.Find(write)));
+    public void EndMissedWrite(MissedWrite write)
+    {
+        (RequestQueue queue, ClientRequest request) = (write.Queue, write.Queue[write.Number]);
+        byte[] reply = request is { Takes: true } ? _pops.Find(write) : [];
+        Add(Work.FailWrite(queue, write.Number, reply));
+
+        // What a script or a transaction has read there was not tracked here. A client drops its cache with its
+        // connection.
+        if (reply.Length > 0 && queue.Tracking is { } tracking && request.Command is null or ScriptCommand)
+            Enqueue(tracking.Client.CloseAfterPending);
+    }
 
     /// <summary>The snapshot that was to replace the state was rejected. Apply thread only.</summary>
     public void OnSnapshotRejected() => ScriptAnswers.Resume(isStateComplete: !ScriptAnswers.IsStale);

@@ -93,18 +93,10 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
             Add(RecordId.OfClaim(waiter.IncarnationId, waiter.Id), []);
     }
 
-    /// <summary>Empty if the write is no pop, or its reply is not known in the client's RESP version.</summary>
+    /// <summary>Empty if the reply is not known in the client's RESP version.</summary>
     public byte[] Find(MissedWrite write)
     {
-        // What a script or a transaction has read there was not tracked here, and must not be cached.
-        RequestQueue queue = write.Queue;
-        if (queue[write.Number] is not { Takes: true } pop
-            || (queue.Tracking is not null && pop.Command is null or ScriptCommand))
-        {
-            return [];
-        }
-
-        RecordId id = RecordId.OfReply(write.Proposal, write.Entry, write.Ordinal, queue.ProtocolVersion);
+        RecordId id = RecordId.OfReply(write.Proposal, write.Entry, write.Ordinal, write.Queue.ProtocolVersion);
         return (_index ??= BuildIndex()).GetValueOrDefault(id).ToArray();
     }
 
