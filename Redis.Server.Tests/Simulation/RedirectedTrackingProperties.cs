@@ -120,7 +120,7 @@ public sealed class RedirectedTrackingProperties
         private void Execute(Step step, SimulatedNode node)
         {
             (int key, int other) = (step.Number % Keys, ((node.Id + (step.Number % 2)) % 3) + 1);
-            Action execute = step.Verb switch
+            Action? execute = step.Verb switch
             {
                 "get" when IsConnected => () => Get(key),
                 "ping" when IsConnected => Ping,
@@ -135,9 +135,9 @@ public sealed class RedirectedTrackingProperties
                 "snapshot" when node.IsLoaded =>
                     () => node.Post(() => _ = node.Server.Host.Snapshots.TakeAsync(keepsTail: false)),
                 "heal" => Heal,
-                _ => static () => { },
+                _ => null,
             };
-            execute();
+            execute?.Invoke();
         }
 
         private void Get(int key)
