@@ -54,6 +54,24 @@ public sealed class PermissionProperties
     [Category("Long")]
     public void TheSame_InMoreCases([Values("ann", "default")] string user) => Check(user, TestScale.Of(5));
 
+    /// <summary>These are queued as internal commands, for which nobody has or needs a permission.</summary>
+    [Test]
+    public void AQueuedChangeOfUsers_NeedsThePermissionOfItsAclCommand(
+        [Values("SETUSER other off", "DELUSER other")] string change, [Values] bool isRevoked)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        using SimulatedClient admin = cluster[1].Connect(), client = cluster[1].Connect();
+        string permission = $"acl|{change.Split(' ')[0]}";
+        admin.Pipeline("ACL SETUSER other on", $"ACL SETUSER ann >pw {Everything}");
+        client.Pipeline("AUTH ann pw", "MULTI", $"ACL {change}");
+
+        admin.Call($"ACL SETUSER ann {(isRevoked ? $"-{permission}" : $"-@all +exec +{permission}")}");
+
+        Assert.That((client.Call("EXEC").Contains("NOPERM", StringComparison.Ordinal),
+            admin.Call("ACL LIST").Contains("user other on", StringComparison.Ordinal)),
+            Is.EqualTo((isRevoked, isRevoked)));
+    }
+
     private static void Check(string user, int count) =>
         Prop.ForAll(Arb.From(Rounds.ArrayOf(120), ScheduleProperty.Shorten), rounds =>
         {

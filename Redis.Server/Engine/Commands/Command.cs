@@ -142,6 +142,9 @@ internal class Command
     /// <summary>For an internal log command, the client command that it replaces; otherwise null.</summary>
     public EntryForm? Form { get; init; }
 
+    /// <summary>The command that the client called, whose permission and statistics count.</summary>
+    public Command Called => Form?.ClientCommand ?? this;
+
     /// <summary>Null for containers and for commands handled outside the state machine.</summary>
     public CommandHandler? Handler { get; init; }
 

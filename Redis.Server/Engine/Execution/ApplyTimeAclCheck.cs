@@ -66,8 +66,7 @@ internal sealed class ApplyTimeAclCheck(CommandContext context)
         if (context.Table.Lookup(args) is not { } command || RefusalCommand.Rows.Contains(command))
             return null;
 
-        // An internal log command is checked as the client command that it replaces.
-        Command called = command.Form?.ClientCommand ?? command;
+        Command called = command.Called;
         AclDenial denial = user.Rights!.Check(called, args, context.Version);
         if (!denial.IsDenied)
         {

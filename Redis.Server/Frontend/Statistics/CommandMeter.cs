@@ -86,7 +86,7 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
             nanoseconds = ShareWithUntimedCalls(nanoseconds, client);
 
         // An internal log command (one with a Form) is counted as the client command that it replaces.
-        Statistics.OnExecuted(command.Form?.ClientCommand ?? command, nanoseconds, failed, _options.LatencyTracking);
+        Statistics.OnExecuted(command.Called, nanoseconds, failed, _options.LatencyTracking);
         client?.AddCommandTime(nanoseconds);
         if (HotKeys is not null && args.Count > 0)
             HotKeys.OnExecuted(command, args, nanoseconds, client is null ? 0 : args.Frame.Length + replyBytes);

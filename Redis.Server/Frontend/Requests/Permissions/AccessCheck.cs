@@ -50,7 +50,7 @@ internal sealed class AccessCheck(AclLog log, ClientConnection client)
 
         for (int i = 0; i < queue.Frames.Count; i++)
         {
-            (Command command, byte[] frame) = queue.Frames[i];
+            (Command command, byte[] frame) = (queue.Frames[i].Command.Called, queue.Frames[i].Frame);
             _parser.Parse(frame, out _);
             CommandArgs args = _parser.Args(frame);
             AclDenial denial = rights.Check(command, args);
