@@ -25,7 +25,7 @@ internal sealed class ClientHistory
 
             // Subscribers are dismissed after a snapshot, and the connections of a deleted user are closed.
             if (!HasEndedWithNode && name[0] == Workload.General && !MayBeKilled && !HasTimedOutBehindScript
-                && !KnowsRole && DismissedWhile is null)
+                && !KnowsRole && DismissedWhile is null && !MayBeResetAfterFailedLogin)
             {
                 throw new SimulationException("connection closed", $"n{node.Id} closed {name} without cause");
             }
@@ -98,6 +98,14 @@ internal sealed class ClientHistory
 
     /// <summary>A node disconnects such a client when its role changes.</summary>
     private bool KnowsRole => Operations.Exists(one => one.Name is "role" or "hello" or "info");
+
+    /// <summary>
+    /// A lagging node may refuse the new password. As in Redis, a long request after that is a protocol error, and the
+    /// reset that unread input causes may discard both errors.
+    /// </summary>
+    private bool MayBeResetAfterFailedLogin => _answered == 0 && Operations is [{ Name: "auth" } login, ..]
+        && Ascii.Equals(login.Request.Args[^1], Swarm.NewPassword) && login.Sent.Applied < login.Sent.Committed
+        && Operations.Exists(one => one.Request.Args.Length > 10 || one.Request.Args.Any(arg => arg.Length > 16384));
 
     private bool HasTimedOutBehindScript => _answered > 0 && Operations[_answered - 1] is var last
         && Replies.IsUnknown(last.Reply!.Raw) && Node.ScriptOverdueAt >= last.Sent.Time;

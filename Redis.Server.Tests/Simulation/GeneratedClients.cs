@@ -64,7 +64,11 @@ internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory hist
     private Moment Now(SimulatedNode node) => new(
         cluster.Now, history.Log.Count, node.AppliedIndex,
         node.IsInstallingSnapshot ? -1 : node.Server.Host.Snapshots.ReceivedCount,
-        cluster.Now - history.DisturbedSince);
+        IsSentSnapshot(node) ? TimeSpan.MaxValue : cluster.Now - history.DisturbedSince);
+
+    /// <summary>Such a node may lag for longer than any fault lasted.</summary>
+    private bool IsSentSnapshot(SimulatedNode node) => cluster.CurrentLeader?.Server.Host.Consensus.Group.Status?.Peers
+        .Any(peer => peer.Id == node.MemberId && peer.State == Raft.Core.PeerState.Snapshot) == true;
 
     private void Send(ClientHistory client, IReadOnlyList<Request> requests)
     {

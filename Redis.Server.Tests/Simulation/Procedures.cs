@@ -200,8 +200,10 @@ internal sealed class Procedures(SimulatedCluster cluster, RunHistory history, O
             if (until?.Invoke() ?? (hasSucceeded || at is { IsRemoved: true }))
                 return true;
 
-            // A stalled node could run a command long after the operator has gone on.
-            if (cluster.Now >= nextAt && (at ?? cluster.CurrentLeader) is { } node && !faults.IsStalled(node))
+            // A stalled node could run a command long after the operator has gone on. A node's own setting cannot
+            // wait for the end of a fatal entry, because the node may need it to catch up.
+            if (cluster.Now >= nextAt && (at ?? cluster.CurrentLeader) is { } node
+                && (!faults.IsStalled(node) || (at is not null && faults.IsStuck)))
             {
                 (_lastCommand, nextAt) = (line, cluster.Now + Operators.MaxWait);
                 operators.Send(node, line, () => hasSucceeded = true);
