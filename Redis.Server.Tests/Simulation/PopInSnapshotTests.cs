@@ -128,6 +128,22 @@ internal sealed class PopInSnapshotTests
     }
 
     [Test]
+    public void ASubscriptionThatASnapshotCoversWithItsMessage_EndsItsConnection()
+    {
+        _cluster = SimulatedCluster.Start();
+        SimulatedClient subscriber = _cluster[2].Connect(), publisher = _cluster[2].Connect();
+        MissEntries(2, () =>
+        {
+            subscriber.Send("SUBSCRIBE news");
+            _cluster.RunFor(1);
+            publisher.Send("PUBLISH news m");
+        });
+        _cluster.RunFor(1000);
+
+        Assert.That((subscriber.IsClosed, subscriber.Available), Is.EqualTo((true, 0)));
+    }
+
+    [Test]
     public void ASubscribersPopThatWaitsForASnapshot_DoesNotRunAfterItsDisconnection()
     {
         Start();

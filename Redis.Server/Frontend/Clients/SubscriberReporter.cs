@@ -90,10 +90,10 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
     /// <summary>Proposes a report, if one is needed and possible now. Returns whether it did.</summary>
     /// <param name="isAwaited">Whether clients wait for the entry, so that it is needed even without a change.</param>
     /// <param name="done">
-    /// Called with true directly after the report's entry, or else with false. If the leader had dropped this node's
+    /// Called directly after the report's entry, or when that has failed. If the leader had dropped this node's
     /// counts, they are right only after the next report, but no message is missed.
     /// </param>
-    public bool TryReport(bool isAwaited, Action<bool> done)
+    public bool TryReport(bool isAwaited, Action<ProposalFate> done)
     {
         Affinity.Require(ThreadRole.Apply);
         if (!IsSupported || _inFlight >= MaxInFlight)
@@ -124,7 +124,7 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
             _inFlight--;
             bool isAccepted = replicated.LastOf(node) == id;
             _isInSync &= isAccepted || _lastComplete > id.Number;
-            done(fate == ProposalFate.Committed);
+            done(fate);
         });
         _inFlight += _isInSync ? 1 : 0;
         return _isInSync;

@@ -1,3 +1,4 @@
+using Raft.Core;
 using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Requests;
@@ -176,8 +177,25 @@ internal sealed class SubscriptionBarrier
 
     /// <summary>A read barrier does not suffice if the group version is raised before it passes.</summary>
     private bool TrySubmit(List<SubscriptionChange> batch) => Reporter.IsSupported
-        ? Reporter.TryReport(isAwaited: batch.Count > 0, isCommitted => OnEnded(batch, isCommitted))
+        ? Reporter.TryReport(isAwaited: batch.Count > 0, fate => OnReported(batch, fate))
         : batch.Count > 0 && _readBarrier.TryBegin(isCaughtUp => OnEnded(batch, isCaughtUp && !Reporter.IsSupported));
+
+    private void OnReported(List<SubscriptionChange> batch, ProposalFate fate)
+    {
+        // A snapshot has covered the report, and may hold messages that arrived after it. Like the other subscribers,
+        // these clients must notice the gap.
+        foreach (SubscriptionChange change in fate == ProposalFate.Unknown ? batch : [])
+        {
+            if (change.Subscribes && _pending.Contains(change))
+            {
+                change.Client.ApplySide.CloseAfterPending();
+                Finish(change, refusal: []);
+            }
+        }
+
+        batch.RemoveAll(change => !_pending.Contains(change));
+        OnEnded(batch, hasPassed: fate == ProposalFate.Committed);
+    }
 
     private void OnEnded(List<SubscriptionChange> batch, bool hasPassed)
     {
