@@ -88,3 +88,16 @@ public sealed record PeerStatus(
     /// </summary>
     public long AnsweredRound { get; init; }
 }
+
+/// <summary>The replication state of a peer, as seen by the leader.</summary>
+public enum PeerState
+{
+    /// <summary>The leader searches for the last matching entry, one request at a time.</summary>
+    Probe,
+
+    /// <summary>The leader pipelines entries, up to the limit of requests in flight.</summary>
+    Replicate,
+
+    /// <summary>The leader sends a snapshot, because the entries that the peer needs are compacted.</summary>
+    Snapshot,
+}

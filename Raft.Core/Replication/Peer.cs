@@ -1,18 +1,5 @@
 namespace Raft.Core;
 
-/// <summary>The replication state of a peer, as seen by the leader.</summary>
-public enum PeerState
-{
-    /// <summary>The leader searches for the last matching entry, one request at a time.</summary>
-    Probe,
-
-    /// <summary>The leader pipelines entries, up to the limit of requests in flight.</summary>
-    Replicate,
-
-    /// <summary>The leader sends a snapshot, because the entries that the peer needs are compacted.</summary>
-    Snapshot,
-}
-
 /// <summary>The leader's view of another member: its replication progress and liveness.</summary>
 /// <remarks>
 /// A round is a numbered broadcast of heartbeats; replies echo the number. A store id is the random id of a member's
