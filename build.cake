@@ -244,7 +244,7 @@ Task("ApiCompatibility")
     .IsDependentOn("Build")
     .Does(() =>
 {
-    var commit = Argument("release", "3c98f16b");
+    var commit = Argument("release", "1fcecc38");
     var directory = MakeAbsolute(artifacts + Directory("api-compatibility"));
     CleanDirectory(directory);
     Call(".", "git", $"archive --output \"{directory}/sources.tar\" {commit}");

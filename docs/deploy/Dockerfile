@@ -3,7 +3,7 @@
 #   platform=linux-$(uname -m | sed 's/x86_64/x64/; s/aarch64/arm64/')
 #   dotnet cake --target=Publish --platforms=$platform
 #   cp docs/deploy/entrypoint.sh docs/deploy/health-check.sh artifacts/publish/$platform
-#   docker build -f docs/deploy/Dockerfile -t redis-on-raft -t redis-on-raft:0.5.0 artifacts/publish/$platform
+#   docker build -f docs/deploy/Dockerfile -t redis-on-raft -t redis-on-raft:0.6.0 artifacts/publish/$platform
 # With "--target standalone" the image takes the place of Redis's own: see docs/quick-start.md.
 
 # A stage of its own, because changing the mode in the final image would store the program twice.

@@ -286,6 +286,6 @@ internal static class GroupVersion
     /// <summary>Redis replicas get DEL for an expired key before a write that has read it as absent.</summary>
     public const int ExpiredSources = 6;
 
-    /// <summary>The highest version that this release (0.5.0) supports.</summary>
-    public const int Newest = 6;
+    /// <summary>The highest version that this release (0.6.0) supports.</summary>
+    public const int Newest = 7;
 }
