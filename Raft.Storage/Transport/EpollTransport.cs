@@ -1,5 +1,3 @@
-using System.IO.Pipelines;
-using System.Net;
 using System.Net.Sockets;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
@@ -7,20 +5,18 @@ using System.Runtime.InteropServices;
 namespace Raft.Storage.Links;
 
 /// <summary>
-/// An unencrypted connection that is driven by a <see cref="SocketLoop"/> (an epoll thread), with one system call per
-/// receive or send.
+/// A socket that is driven by the epoll instance of a <see cref="SocketLoop"/>, with one system call per receive or
+/// send.
 /// </summary>
 /// <remarks>
-/// <see cref="Transport.Reader"/> and <see cref="SendAsync"/> call the socket directly. The pipes are created only for
-/// callers that ask for them.
+/// <see cref="Transport.Reader"/> calls the socket directly. The pipes are created only for callers that ask for them.
 /// </remarks>
-internal sealed partial class EpollTransport : Transport
+internal sealed partial class EpollTransport : SocketTransport
 {
     private const int DoNotWait = 0x40; // MSG_DONTWAIT
     private const int NoSignal = 0x4000; // MSG_NOSIGNAL
 
     private readonly SocketLoop _loop;
-    private readonly Socket _socket;
     private readonly SafeSocketHandle _handle;
 
     // The first read waits for an epoll event instead of trying the socket at once, so that connections are served in
@@ -38,23 +34,12 @@ internal sealed partial class EpollTransport : Transport
     /// <param name="socket">The connected socket.</param>
     /// <param name="onAccepted">Called for the first event of an accepted socket; otherwise null.</param>
     public EpollTransport(SocketLoop loop, long key, Socket socket, Action<Transport>? onAccepted)
+        : base(socket)
     {
-        (_loop, Key, _socket, _handle, _onAccepted) = (loop, key, socket, socket.SafeHandle, onAccepted);
-        (Remote, Local) = SocketTransport.EndPointsOf(socket);
-        Handle = _handle.DangerousGetHandle();
+        (_loop, Key, _handle, _onAccepted) = (loop, key, socket.SafeHandle, onAccepted);
     }
 
     public long Key { get; }
-
-    public override PipeReader Input => field ??= CreateInput(new DelegateStream(ReceiveAsync, SendAsync));
-
-    public override PipeWriter Output => field ??= CreateOutput(new DelegateStream(ReceiveAsync, SendAsync));
-
-    public override EndPoint? Remote { get; }
-
-    public override EndPoint? Local { get; }
-
-    public override long Handle { get; }
 
     /// <summary>Handles an event on the loop's thread. A pending read or send continues inline.</summary>
     public void OnEvent(in SocketEvent ready)
@@ -75,13 +60,12 @@ internal sealed partial class EpollTransport : Transport
             _readable.Set();
     }
 
-    /// <summary>Waits for bytes and returns their number; 0 at the end of the stream.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    public async ValueTask<int> ReceiveAsync(Memory<byte> buffer)
+    public override async ValueTask<int> ReceiveAsync(Memory<byte> buffer, CancellationToken cancellation = default)
     {
         while (true)
         {
-            if (_readable.TryReset())
+            if (!buffer.IsEmpty && _readable.TryReset())
             {
                 int received = Receive(buffer.Span);
                 if (received >= 0)
@@ -96,28 +80,27 @@ internal sealed partial class EpollTransport : Transport
                 }
             }
 
-            await _readable.WaitAsync().ConfigureAwait(false);
+            using (_readable.SetOn(cancellation))
+                await _readable.WaitAsync().ConfigureAwait(false);
+
+            cancellation.ThrowIfCancellationRequested();
+            if (buffer.IsEmpty)
+                return 0;
         }
     }
 
-    public override ValueTask SendAsync(ReadOnlyMemory<byte> bytes)
+    public override ValueTask SendAsync(ReadOnlyMemory<byte> bytes, CancellationToken cancellation)
     {
         int sent = Send(bytes.Span);
-        return sent == bytes.Length ? ValueTask.CompletedTask : SendRestAsync(bytes[Math.Max(0, sent)..]);
+        return sent == bytes.Length ? ValueTask.CompletedTask : SendRestAsync(bytes[Math.Max(0, sent)..], cancellation);
     }
-
-    public override void SetUserTimeout(TimeSpan timeout) => SocketTransport.SetUserTimeout(_socket, timeout);
-
-    public override void Shutdown() => SocketTransport.Shutdown(_socket);
-
-    public override void ShutdownSend() => SocketTransport.Shutdown(_socket, SocketShutdown.Send);
 
     public override void Close()
     {
         if (Interlocked.Exchange(ref _isClosed, 1) != 0)
             return;
 
-        _socket.Dispose(); // before Unregister, so that a socket that reuses the key's slot gets no stale events
+        base.Close(); // before Unregister, so that a socket that reuses the key's slot gets no stale events
         _loop.Unregister(Key);
 
         // Pending operations fail on another thread, because the caller may hold a lock.
@@ -133,7 +116,7 @@ internal sealed partial class EpollTransport : Transport
         // There is no pipe to complete: the reader receives directly from the socket.
     }
 
-    private async ValueTask SendRestAsync(ReadOnlyMemory<byte> bytes)
+    private async ValueTask SendRestAsync(ReadOnlyMemory<byte> bytes, CancellationToken cancellation)
     {
         if (!_isWatchingWritable)
             _loop.Epoll.WatchWritable(_handle, Key);
@@ -151,7 +134,10 @@ internal sealed partial class EpollTransport : Transport
             }
             else
             {
-                await _writable.WaitAsync().ConfigureAwait(false);
+                using (_writable.SetOn(cancellation))
+                    await _writable.WaitAsync().ConfigureAwait(false);
+
+                cancellation.ThrowIfCancellationRequested();
             }
         }
     }

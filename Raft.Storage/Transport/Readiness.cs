@@ -26,6 +26,10 @@ internal sealed class Readiness(bool isReady) : IValueTaskSource
             _waiting.SetResult(true);
     }
 
+    /// <summary>Sets the event if the token is cancelled, which ends a wait.</summary>
+    public CancellationTokenRegistration SetOn(CancellationToken cancellation) =>
+        cancellation.UnsafeRegister(static readiness => ((Readiness)readiness!).Set(), this);
+
     /// <summary>Waits until the event is set, and leaves it set.</summary>
     public ValueTask WaitAsync()
     {

@@ -16,10 +16,9 @@ internal interface IDeferredWork
 }
 
 /// <summary>
-/// The fast path for sockets without TLS on Linux: an epoll event loop on a dedicated thread. Each iteration reads all
-/// ready connections, and then runs the deferred work (replicating, flushing) once for all of them. The higher the
-/// load, the larger the batch. The runtime's sockets complete each read separately, and so offer no point at which to
-/// batch.
+/// An event loop for sockets, on a dedicated thread. Each iteration reads all ready connections, and then runs the
+/// deferred work (replicating, flushing) once for all of them. The higher the load, the larger the batch. On Linux the
+/// events come from epoll. Elsewhere they are the reads that the runtime has completed.
 /// </summary>
 /// <remarks>
 /// The loop's thread may run work of unknown cost inline (<see cref="BeginInlineWork"/>). If that takes too long, a new
@@ -34,7 +33,7 @@ public sealed class SocketLoop
     /// </summary>
     public const string CountVariable = "DOTNET_SYSTEM_NET_SOCKETS_THREAD_COUNT";
 
-    /// <summary>If this environment variable is 0, Linux uses the portable path on System.IO.Pipelines, too.</summary>
+    /// <summary>If this environment variable is 0, Linux uses the runtime's socket operations, too.</summary>
     internal const string SwitchVariable = "RAFT_EPOLL";
 
     private const int MaxEventsPerIteration = 512;
@@ -80,10 +79,14 @@ public sealed class SocketLoop
         Running.Sum(static loop => Volatile.Read(ref loop._iterations)),
         Stopwatch.GetElapsedTime(0, Running.Sum(static loop => Volatile.Read(ref loop._busyTicks))));
 
-    internal static bool IsEnabled { get; } =
-        OperatingSystem.IsLinux() && Environment.GetEnvironmentVariable(SwitchVariable) != "0";
+    /// <summary>The source of events on Linux.</summary>
+    internal Epoll Epoll { get; } = UsesEpoll ? new(MaxEventsPerIteration) : null!;
 
-    internal Epoll Epoll { get; } = new(MaxEventsPerIteration);
+    /// <summary>The source of events elsewhere.</summary>
+    internal CompletionQueue Completions { get; } = UsesEpoll ? null! : new();
+
+    private static bool UsesEpoll { get; } =
+        OperatingSystem.IsLinux() && Environment.GetEnvironmentVariable(SwitchVariable) != "0";
 
     private static SocketLoop Next => All.Value[(uint)Interlocked.Increment(ref _registered) % All.Value.Length];
 
@@ -120,14 +123,27 @@ public sealed class SocketLoop
     }
 
     /// <summary>Takes ownership of a connected socket.</summary>
-    internal static EpollTransport Register(Socket socket) => Next.Add(socket, onAccepted: null);
+    internal static SocketTransport Register(Socket socket) =>
+        UsesEpoll ? Next.Add(socket, onAccepted: null) : new SocketTransport(socket, Next);
 
     /// <summary>
     /// Takes ownership of a socket that was just accepted, and runs the callback on the loop's thread. If the callback
     /// ran on another thread, the new connection's first request could overtake a request that arrived earlier on a
     /// different connection.
     /// </summary>
-    internal static void Register(Socket socket, Action<Transport> onAccepted) => Next.Add(socket, onAccepted);
+    internal static void Register(Socket socket, Action<Transport> onAccepted)
+    {
+        SocketLoop loop = Next;
+        if (UsesEpoll)
+        {
+            loop.Add(socket, onAccepted);
+        }
+        else
+        {
+            SocketTransport transport = new(socket, loop);
+            loop.Completions.OnCompleted(() => onAccepted(transport));
+        }
+    }
 
     /// <summary>
     /// Defers work to the end of the current iteration. Returns false if this thread is not running an iteration, or if
@@ -219,7 +235,7 @@ public sealed class SocketLoop
         {
             Volatile.Write(ref _iterations, _iterations + 1);
             Volatile.Write(ref _busyTicks, _busyTicks + Stopwatch.GetTimestamp() - startedAt);
-            (_eventCount, _nextEvent) = (Epoll.Wait(), 0);
+            (_eventCount, _nextEvent) = (UsesEpoll ? Epoll.Wait() : Completions.Wait(), 0);
             startedAt = _batchStartedAt = Stopwatch.GetTimestamp();
         }
     }
@@ -232,10 +248,11 @@ public sealed class SocketLoop
     {
         while (_current == this && _nextEvent < _eventCount)
         {
-            SocketEvent ready = Epoll[_nextEvent++];
-            EpollTransport? transport = Volatile.Read(ref _slots)[SlotOf(ready.Key)];
-            if (transport?.Key == ready.Key) // otherwise the socket was closed, and its slot may have been reused
-                transport.OnEvent(ready);
+            int next = _nextEvent++;
+            if (UsesEpoll)
+                Dispatch(Epoll[next]);
+            else
+                Completions.RunNext();
         }
 
         while (_current == this && _deferred.TryDequeue(out IDeferredWork? work))
@@ -249,6 +266,13 @@ public sealed class SocketLoop
 
         _isRunningDeferred = false;
         return true;
+    }
+
+    private void Dispatch(in SocketEvent ready)
+    {
+        EpollTransport? transport = Volatile.Read(ref _slots)[SlotOf(ready.Key)];
+        if (transport?.Key == ready.Key) // otherwise the socket was closed, and its slot may have been reused
+            transport.OnEvent(ready);
     }
 
     /// <summary>The result of <see cref="BeginInlineWork"/>.</summary>

@@ -1,39 +1,39 @@
 using System.IO.Pipelines;
 using System.Net;
 using System.Net.Sockets;
+using System.Runtime.CompilerServices;
 
 namespace Raft.Storage.Links;
 
 /// <summary>
-/// A connection over a TCP or Unix socket, using System.IO.Pipelines. It works on every operating system, and is the
-/// base class of the TLS transport.
+/// A connection over a TCP or Unix socket, using System.IO.Pipelines and the runtime's socket operations. It works on
+/// every operating system.
 /// </summary>
 internal class SocketTransport : Transport
 {
     private readonly Socket _socket;
+    private readonly SocketLoop? _loop;
 
-    public SocketTransport(Socket socket)
-        : this(socket, new NetworkStream(socket, ownsSocket: false))
+    /// <param name="socket">The connected socket.</param>
+    /// <param name="loop">The loop on which reads continue, in batches; null to continue where they complete.</param>
+    public SocketTransport(Socket socket, SocketLoop? loop = null)
     {
-    }
-
-    protected SocketTransport(Socket socket, Stream stream)
-    {
-        _socket = socket;
-        (Input, Output) = (CreateInput(stream), CreateOutput(stream));
+        (_socket, _loop) = (socket, loop);
         (Remote, Local) = EndPointsOf(socket);
         Handle = socket.SafeHandle.DangerousGetHandle();
     }
 
-    public override PipeReader Input { get; }
+    public override PipeReader Input => field ??= CreateInput(new DelegateStream(ReceiveAsync, SendAsync));
 
-    public override PipeWriter Output { get; }
+    public override PipeWriter Output => field ??= CreateOutput(new DelegateStream(ReceiveAsync, SendAsync));
 
     public override EndPoint? Remote { get; }
 
     public override EndPoint? Local { get; }
 
     public override long Handle { get; }
+
+    private NetworkStream Network => field ??= new NetworkStream(_socket, ownsSocket: false);
 
     /// <summary>The addresses of a socket. They may be unknown if the peer has already reset the connection.</summary>
     public static (EndPoint? Remote, EndPoint? Local) EndPointsOf(Socket socket)
@@ -50,38 +50,55 @@ internal class SocketTransport : Transport
         }
     }
 
-    /// <inheritdoc cref="Transport.SetUserTimeout"/>
-    public static void SetUserTimeout(Socket socket, TimeSpan timeout)
+    /// <summary>
+    /// Waits for bytes and returns their number; 0 at the end of the stream. With an empty buffer, it only waits.
+    /// </summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    public virtual async ValueTask<int> ReceiveAsync(Memory<byte> buffer, CancellationToken cancellation = default)
     {
-        const int protocolTcp = 6;
+        ValueTask<int> receiving = Network.ReadAsync(buffer, cancellation);
+        bool waits = !receiving.IsCompleted;
+        int received = await receiving.ConfigureAwait(false);
+        if (waits && _loop is not null)
+            await _loop.Completions;
+
+        return received;
+    }
+
+    public sealed override ValueTask SendAsync(ReadOnlyMemory<byte> bytes) => SendAsync(bytes, CancellationToken.None);
+
+    /// <summary>Sends all of the bytes.</summary>
+    public virtual ValueTask SendAsync(ReadOnlyMemory<byte> bytes, CancellationToken cancellation) =>
+        Network.WriteAsync(bytes, cancellation);
+
+    public override void SetUserTimeout(TimeSpan timeout)
+    {
+        const int tcp = 6;
         const int userTimeout = 18; // TCP_USER_TIMEOUT, tcp(7)
-        if (socket.AddressFamily == AddressFamily.Unix)
+        if (_socket.AddressFamily == AddressFamily.Unix)
             return;
 
         // The connection between two followers is idle, so only keep-alive probes can detect its failure.
-        socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
+        _socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
         if (OperatingSystem.IsLinux())
-            socket.SetRawSocketOption(protocolTcp, userTimeout, BitConverter.GetBytes((int)timeout.TotalMilliseconds));
+            _socket.SetRawSocketOption(tcp, userTimeout, BitConverter.GetBytes((int)timeout.TotalMilliseconds));
     }
 
-    /// <inheritdoc cref="Transport.Shutdown"/>
-    public static void Shutdown(Socket socket, SocketShutdown how = SocketShutdown.Both)
+    public override void Shutdown() => Shutdown(SocketShutdown.Both);
+
+    public override void ShutdownSend() => Shutdown(SocketShutdown.Send);
+
+    public override void Close() => _socket.Dispose();
+
+    private void Shutdown(SocketShutdown how)
     {
         try
         {
-            socket.Shutdown(how);
+            _socket.Shutdown(how);
         }
         catch (Exception exception) when (exception is SocketException or ObjectDisposedException)
         {
             // One side has already closed the connection.
         }
     }
-
-    public override void SetUserTimeout(TimeSpan timeout) => SetUserTimeout(_socket, timeout);
-
-    public override void Shutdown() => Shutdown(_socket);
-
-    public override void ShutdownSend() => Shutdown(_socket, SocketShutdown.Send);
-
-    public override void Close() => _socket.Dispose();
 }

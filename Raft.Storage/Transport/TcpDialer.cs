@@ -24,8 +24,8 @@ public static class TcpDialer
     /// <param name="tls">The TLS settings, or null for plain TCP.</param>
     /// <param name="cancellation">Cancels the attempt.</param>
     /// <param name="avoidsSocketLoop">
-    /// Whether to use .NET's own asynchronous socket I/O. By default, on Linux, this library serves its sockets with
-    /// its own epoll thread, which a command-line tool does not need.
+    /// Whether to use .NET's own asynchronous socket I/O. By default, this library serves its sockets on its own
+    /// event loop, which a command-line tool does not need.
     /// </param>
     /// <exception cref="SocketException">The host is unknown or unreachable, or refuses the connection.</exception>
     /// <exception cref="IOException">The attempt timed out, or the handshake failed.</exception>
@@ -46,11 +46,12 @@ public static class TcpDialer
             using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
             limit.CancelAfter(timeout);
             socket = await ConnectToAnyAsync(addresses, port, limit.Token).ConfigureAwait(false);
+            SocketTransport plain = avoidsSocketLoop ? new SocketTransport(socket) : SocketLoop.Register(socket);
             if (tls is null)
-                return avoidsSocketLoop ? new SocketTransport(socket) : Transport.ForSocket(socket);
+                return plain;
 
             limit.CancelAfter(timeout);
-            return await TlsHandshake.ConnectAsync(socket, tls, limit.Token).ConfigureAwait(false);
+            return await TlsHandshake.ConnectAsync(plain, tls, limit.Token).ConfigureAwait(false);
         }
         catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
         {

@@ -18,7 +18,7 @@ public static class TlsHandshake
     /// <exception cref="IOException">The handshake failed for another reason, or was cancelled.</exception>
     public static Task<Transport> AcceptAsync(
         Socket socket, SslServerAuthenticationOptions options, CancellationToken cancellation) =>
-        RunAsync(socket, stream => stream.AuthenticateAsServerAsync(options, cancellation));
+        RunAsync(SocketLoop.Register(socket), stream => stream.AuthenticateAsServerAsync(options, cancellation));
 
     /// <summary>
     /// Records why a certificate validation callback rejects a certificate, because <see cref="SslStream"/> does not
@@ -43,10 +43,10 @@ public static class TlsHandshake
 
     /// <summary>Runs the client's side of the handshake.</summary>
     internal static Task<Transport> ConnectAsync(
-        Socket socket, SslClientAuthenticationOptions options, CancellationToken cancellation) =>
+        SocketTransport socket, SslClientAuthenticationOptions options, CancellationToken cancellation) =>
         RunAsync(socket, stream => stream.AuthenticateAsClientAsync(options, cancellation));
 
-    private static async Task<Transport> RunAsync(Socket socket, Func<TlsStream, Task> authenticate)
+    private static async Task<Transport> RunAsync(SocketTransport socket, Func<TlsStream, Task> authenticate)
     {
         HandshakeStream plain = new(socket);
         TlsStream stream = new(plain);
@@ -57,9 +57,9 @@ public static class TlsHandshake
             return new TlsTransport(socket, stream);
         }
         catch (Exception exception) when (exception is AuthenticationException or OperationCanceledException
-            or InvalidOperationException or NotSupportedException or Win32Exception)
+            or InvalidOperationException or NotSupportedException or Win32Exception) // and so SocketException
         {
-            socket.Dispose();
+            socket.Close();
             throw stream.RefusalReason is { } reason
                 ? new CertificateRefusedException(reason, exception)
                 : new IOException($"TLS handshake: {exception.InnerException?.Message ?? exception.Message}",
@@ -67,7 +67,7 @@ public static class TlsHandshake
         }
         catch
         {
-            socket.Dispose();
+            socket.Close();
             throw;
         }
     }
@@ -81,14 +81,14 @@ public static class TlsHandshake
     /// Continues on the thread pool after each read of the handshake. Validating a certificate is slow, and the thread
     /// that completes the read also serves other sockets, including those that carry heartbeats.
     /// </summary>
-    private sealed class HandshakeStream(Socket socket) : NetworkStream(socket, ownsSocket: false)
+    private sealed class HandshakeStream(SocketTransport socket) : DelegateStream(socket.ReceiveAsync, socket.SendAsync)
     {
         private volatile bool _hasHandshakeEnded;
 
         public void EndHandshake() => _hasHandshakeEnded = true;
 
         public override ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default) =>
-            _hasHandshakeEnded
+            _hasHandshakeEnded || buffer.IsEmpty
                 ? base.ReadAsync(buffer, cancellationToken) : ReadAndYieldAsync(buffer, cancellationToken);
 
         private async ValueTask<int> ReadAndYieldAsync(Memory<byte> buffer, CancellationToken cancellation)

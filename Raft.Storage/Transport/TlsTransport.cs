@@ -1,3 +1,5 @@
+using System.IO.Pipelines;
+using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
 
@@ -9,7 +11,7 @@ namespace Raft.Storage.Links;
 /// was not truncated. They skip it while a send is pending: TLS allows one write at a time, and a peer that does not
 /// read must not keep the connection open.
 /// </remarks>
-internal sealed class TlsTransport(Socket socket, SslStream stream) : SocketTransport(socket, stream)
+internal sealed class TlsTransport(SocketTransport socket, SslStream stream) : Transport
 {
     private static readonly TimeSpan CloseNotifyTimeout = TimeSpan.FromSeconds(1);
 
@@ -19,6 +21,16 @@ internal sealed class TlsTransport(Socket socket, SslStream stream) : SocketTran
     private bool _isNotifying;
     private bool _closesAfterNotify;
     private volatile bool _stopsReceiving;
+
+    public override PipeReader Input { get; } = CreateInput(stream);
+
+    public override PipeWriter Output => field ??= CreateOutput(Stream);
+
+    public override EndPoint? Remote => socket.Remote;
+
+    public override EndPoint? Local => socket.Local;
+
+    public override long Handle => socket.Handle;
 
     public override bool IsEncrypted => true;
 
@@ -36,7 +48,7 @@ internal sealed class TlsTransport(Socket socket, SslStream stream) : SocketTran
 
         try
         {
-            await base.SendAsync(bytes).ConfigureAwait(false);
+            await Stream.WriteAsync(bytes).ConfigureAwait(false);
         }
         finally
         {
@@ -45,23 +57,25 @@ internal sealed class TlsTransport(Socket socket, SslStream stream) : SocketTran
         }
     }
 
+    public override void SetUserTimeout(TimeSpan timeout) => socket.SetUserTimeout(timeout);
+
     public override void Shutdown()
     {
         _stopsReceiving = true;
         if (!TryBeginCloseNotify(thenClose: false))
-            base.Shutdown();
+            socket.Shutdown();
     }
 
     public override void ShutdownSend()
     {
         if (!TryBeginCloseNotify(thenClose: false))
-            base.ShutdownSend();
+            socket.ShutdownSend();
     }
 
     public override void Close()
     {
         if (!TryBeginCloseNotify(thenClose: true))
-            base.Close();
+            socket.Close();
     }
 
     /// <summary>
@@ -99,7 +113,7 @@ internal sealed class TlsTransport(Socket socket, SslStream stream) : SocketTran
         }
         finally
         {
-            base.ShutdownSend();
+            socket.ShutdownSend();
             bool closes;
             lock (_lock)
             {
@@ -108,10 +122,10 @@ internal sealed class TlsTransport(Socket socket, SslStream stream) : SocketTran
             }
 
             if (closes || _stopsReceiving)
-                base.Shutdown();
+                socket.Shutdown();
 
             if (closes)
-                base.Close();
+                socket.Close();
         }
     }
 }

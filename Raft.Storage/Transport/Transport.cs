@@ -53,13 +53,7 @@ public abstract class Transport : IDuplexPipe, ISendTarget
     /// <param name="socket">The socket.</param>
     /// <param name="onAccepted">Called in the order in which the sockets were accepted. Must not block or
     /// throw.</param>
-    public static void Accept(Socket socket, Action<Transport> onAccepted)
-    {
-        if (SocketLoop.IsEnabled)
-            SocketLoop.Register(socket, onAccepted);
-        else
-            onAccepted(new SocketTransport(socket));
-    }
+    public static void Accept(Socket socket, Action<Transport> onAccepted) => SocketLoop.Register(socket, onAccepted);
 
     /// <inheritdoc/>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
@@ -93,10 +87,6 @@ public abstract class Transport : IDuplexPipe, ISendTarget
 
     /// <summary>Closes the connection immediately; pending operations fail. Thread-safe and idempotent.</summary>
     public abstract void Close();
-
-    /// <summary>Wraps a connected socket in the fastest transport that this system has.</summary>
-    internal static Transport ForSocket(Socket socket) =>
-        SocketLoop.IsEnabled ? SocketLoop.Register(socket) : new SocketTransport(socket);
 
     /// <summary>Reads from <see cref="Input"/> on behalf of <see cref="Reader"/>.</summary>
     internal virtual ValueTask<ReadResult> ReadAsync() => Input.ReadAsync();

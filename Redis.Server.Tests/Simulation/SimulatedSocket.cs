@@ -67,9 +67,11 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
         _reads.FindIndex(read => read.Total >= offset) is >= 0 and int index ? _reads[index].At : null;
 
     // These pipes continue inline, wherever the simulator completes a receive or a send.
-    public override PipeReader Input => field ??= CreateInput(new DelegateStream(ReceiveAsync, SendSegmentAsync));
+    public override PipeReader Input => field ??= CreateInput(Stream);
 
-    public override PipeWriter Output => field ??= CreateOutput(new DelegateStream(ReceiveAsync, SendSegmentAsync));
+    public override PipeWriter Output => field ??= CreateOutput(Stream);
+
+    private DelegateStream Stream => new((buffer, _) => ReceiveAsync(buffer), (bytes, _) => SendSegmentAsync(bytes));
 
     public override EndPoint Remote => Peer._local;
 

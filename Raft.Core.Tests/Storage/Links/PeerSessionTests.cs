@@ -66,7 +66,8 @@ internal sealed class PeerSessionTests
 
         public int CapacityAtEnd { get; private set; }
 
-        public override PipeReader Input => field ??= CreateInput(new DelegateStream(Receive, static _ => default));
+        public override PipeReader Input =>
+            field ??= CreateInput(new DelegateStream((buffer, _) => Receive(buffer), static (_, _) => default));
 
         public override PipeWriter Output => throw new NotSupportedException();
 

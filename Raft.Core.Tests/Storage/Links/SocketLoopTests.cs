@@ -11,7 +11,7 @@ internal sealed class SocketLoopTests
     private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(10);
 
     private Socket _client = null!;
-    private EpollTransport _transport = null!;
+    private SocketTransport _transport = null!;
 
     [SetUp]
     public async Task ConnectAsync()
@@ -151,7 +151,7 @@ internal sealed class SocketLoopTests
         async Task TakeAsync(Transport transport)
         {
             byte[] first = new byte[1];
-            await ((EpollTransport)transport).ReceiveAsync(first).ConfigureAwait(false);
+            await ((SocketTransport)transport).ReceiveAsync(first).ConfigureAwait(false);
             order.Add(first[0]);
             if (order.Count == 2)
                 both.SetResult();

@@ -1,3 +1,4 @@
+using System.IO.Pipelines;
 using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
@@ -12,23 +13,76 @@ internal sealed class TlsTransportTests
 {
     private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(30);
 
-    [Test]
-    public async Task ATransportThatHasEndedItsOutput_ReceivesUntilItIsShutDown()
+    private X509Certificate2 _certificate;
+    private Socket _client;
+    private Socket _accepted;
+
+    [SetUp]
+    public async Task ConnectAsync()
     {
         using X509Certificate2 authority = TestCertificates.Authority();
-        using X509Certificate2 certificate = TlsHandshake.PrepareCertificate(TestCertificates.Signed(authority));
+        _certificate = TlsHandshake.PrepareCertificate(TestCertificates.Signed(authority));
         using Socket listener = new(SocketType.Stream, ProtocolType.Tcp);
         listener.Bind(new IPEndPoint(IPAddress.Loopback, 0));
         listener.Listen();
-        using Socket socket = new(SocketType.Stream, ProtocolType.Tcp);
-        await socket.ConnectAsync(listener.LocalEndPoint!);
-        using Socket accepted = await listener.AcceptAsync();
-        Task<Transport> accepting = TlsHandshake.AcceptAsync(
-            accepted, new SslServerAuthenticationOptions { ServerCertificate = certificate }, CancellationToken.None);
-        await using SslStream client = new(
-            new NetworkStream(socket), leaveInnerStreamOpen: false, (_, shown, _, _) => certificate.Equals(shown));
-        await client.AuthenticateAsClientAsync("node").WaitAsync(MaxWait);
-        Transport server = await accepting.WaitAsync(MaxWait);
+        _client = new Socket(SocketType.Stream, ProtocolType.Tcp);
+        await _client.ConnectAsync(listener.LocalEndPoint!);
+        _accepted = await listener.AcceptAsync();
+    }
+
+    [TearDown]
+    public void Close()
+    {
+        _client.Dispose();
+        _accepted.Dispose();
+        _certificate.Dispose();
+    }
+
+    [Test]
+    public async Task AHandshakeWithASilentClient_EndsWhenItIsCancelled()
+    {
+        using CancellationTokenSource limit = new();
+        Task<Transport> accepting = AcceptAsync(limit.Token);
+
+        await limit.CancelAsync();
+
+        await Assert.ThrowsAsync<IOException>(() => accepting.WaitAsync(MaxWait));
+        Assert.That(await _client.ReceiveAsync(new byte[1]).WaitAsync(MaxWait), Is.Zero);
+    }
+
+    [Test]
+    public async Task AHandshakeThatIsReset_ThrowsAnIOException()
+    {
+        Task<Transport> accepting = AcceptAsync(CancellationToken.None);
+
+        _client.Close(timeout: 0);
+
+        await Assert.ThrowsAsync<IOException>(() => accepting.WaitAsync(MaxWait));
+    }
+
+    [Test]
+    public async Task ARead_ContinuesOnTheSocketLoop_AlsoAfterOneWasCancelled()
+    {
+        await using SslStream client = NewClient();
+        Transport server = await ShakeHandsAsync(client);
+        Task<ReadResult> cancelled = server.Input.ReadAsync().AsTask();
+        server.Input.CancelPendingRead();
+        Assert.That((await cancelled.WaitAsync(MaxWait)).IsCanceled);
+
+        Task<(long, string?)> reading = ReadAsync();
+        await client.WriteAsync(new byte[5]);
+
+        Assert.That(await reading.WaitAsync(MaxWait), Is.EqualTo((5L, "sockets")));
+
+        async Task<(long, string?)> ReadAsync() =>
+            ((await server.Input.ReadAsync().ConfigureAwait(false)).Buffer.Length, Thread.CurrentThread.Name);
+    }
+
+    [Test]
+    public async Task ATransportThatHasEndedItsOutput_ReceivesUntilItIsShutDown()
+    {
+        await using SslStream client = NewClient();
+        Transport server = await ShakeHandsAsync(client);
         await using Stream input = server.Input.AsStream();
         Task<int> receiving = input.ReadAsync(new byte[8]).AsTask();
 
@@ -46,5 +100,18 @@ internal sealed class TlsTransportTests
 
         server.Shutdown();
         Assert.That(await receiving.WaitAsync(MaxWait), Is.Zero);
+    }
+
+    private SslStream NewClient() =>
+        new(new NetworkStream(_client), leaveInnerStreamOpen: false, (_, shown, _, _) => _certificate.Equals(shown));
+
+    private Task<Transport> AcceptAsync(CancellationToken cancellation) => TlsHandshake.AcceptAsync(
+        _accepted, new SslServerAuthenticationOptions { ServerCertificate = _certificate }, cancellation);
+
+    private async Task<Transport> ShakeHandsAsync(SslStream client)
+    {
+        Task<Transport> accepting = AcceptAsync(CancellationToken.None);
+        await client.AuthenticateAsClientAsync("node").WaitAsync(MaxWait);
+        return await accepting.WaitAsync(MaxWait);
     }
 }

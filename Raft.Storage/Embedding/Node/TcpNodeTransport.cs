@@ -96,7 +96,7 @@ internal sealed class TcpNodeTransport(RaftNodeOptions options) : INodeTransport
     {
         socket.NoDelay = true;
         return WithUserTimeout(_certificate is null
-            ? Transport.ForSocket(socket)
+            ? SocketLoop.Register(socket)
             : await TlsHandshake.AcceptAsync(socket, new SslServerAuthenticationOptions
             {
                 ServerCertificateContext = _certificate,

@@ -13,6 +13,8 @@ internal sealed class PortableSocketTests
         await cluster.AddAsync(3);
         await cluster.FormAsync();
         using TestClient client = await (await cluster.FollowerAsync()).ConnectAsync();
+        string info = (await client.CallAsync("CLIENT", "INFO")).AsString;
+        Assert.That(info, Does.Contain(" qbuf-free=16"), "only a pipe has a whole segment");
 
         // Large enough for the second connection between nodes, in both directions.
         string large = string.Concat(Enumerable.Range(0, 900_000));
@@ -24,7 +26,7 @@ internal sealed class PortableSocketTests
         for (int i = 1; i <= requests; i++)
             Assert.That(ReplyText.Of(await client.ReadAsync()), Is.EqualTo($":{i}"));
 
-        Assert.That((await client.CallAsync("INFO", "stats")).AsString, Does.Contain("eventloop_cycles:0\r\n"));
+        Assert.That((await client.CallAsync("INFO", "stats")).AsString, Does.Match("eventloop_cycles:[1-9]"));
         await cluster.AssertAlikeAsync();
     }
 }

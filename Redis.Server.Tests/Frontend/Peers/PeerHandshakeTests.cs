@@ -74,9 +74,11 @@ internal sealed class PeerHandshakeTests
 
         public string Sent { get; private set; } = "";
 
-        public override PipeReader Input => field ??= CreateInput(new DelegateStream(Receive, Send));
+        public override PipeReader Input => field ??= CreateInput(Stream);
 
-        public override PipeWriter Output => field ??= CreateOutput(new DelegateStream(Receive, Send));
+        public override PipeWriter Output => field ??= CreateOutput(Stream);
+
+        private DelegateStream Stream => new((buffer, _) => Receive(buffer), (bytes, _) => Send(bytes));
 
         public override void Shutdown() => Close();
 
