@@ -74,6 +74,18 @@ internal sealed class WaitingTests
         Assert.That(local.Databases.Blocked.EarliestDeadline, Is.EqualTo(long.MaxValue));
     }
 
+    [TestCase("0.401", 1500)]
+    [TestCase("0.5", 1500)]
+    [TestCase("0.501", 1600)]
+    [TestCase("0", long.MaxValue)]
+    public void Timeouts_within_a_tenth_of_a_second_share_one_entry(string timeout, long due)
+    {
+        using LocalExecutor local = new() { Now = 1000 };
+        local.Waiting.Replies = new Received();
+        local.RunRaw(new Request("BLPOP", "a", timeout));
+        Assert.That(local.Databases.Blocked.NextDueTime, Is.EqualTo(due));
+    }
+
     [Test]
     public void Nothing_waits_where_no_late_reply_can_be_delivered()
     {

@@ -104,6 +104,9 @@ internal sealed class BlockedClients
     // XREADGROUP with CLAIM (claiming waiters).
     private const long MinWakeInterval = 100;
 
+    // Timeouts are checked ten times a second, as by an idle Redis, so that those in between share an entry and a sync.
+    private const long TimeoutResolution = 100;
+
     private static readonly Comparer<(long Deadline, EntryPosition Id)> EarliestFirst =
         Comparer<(long Deadline, EntryPosition Id)>.Create(
         (a, b) => a.Deadline != b.Deadline ? a.Deadline.CompareTo(b.Deadline) : a.Id.CompareTo(b.Id));
@@ -139,14 +142,17 @@ internal sealed class BlockedClients
     /// The next time at which a waiter times out or may be able to claim a pending stream entry. When the leader's
     /// clock passes this time, the leader proposes a log entry, which advances cluster time on all replicas.
     /// </summary>
-    public long NextDueTime => _byWake.Count == 0 ? EarliestDeadline
-        : Math.Min(EarliestDeadline, Math.Max(_byWake.Min.Time, _lastWakeCheck + MinWakeInterval));
+    public long NextDueTime => _byWake.Count == 0 ? NextTimeoutCheck
+        : Math.Min(NextTimeoutCheck, Math.Max(_byWake.Min.Time, _lastWakeCheck + MinWakeInterval));
 
     /// <summary>How many waiters have a deadline.</summary>
     public int CountWithDeadline => _byDeadline.Count;
 
     /// <summary>How many keys are waited for.</summary>
     public int KeyCount => _byKey.Values.Sum(static byKey => byKey.Count);
+
+    private long NextTimeoutCheck => EarliestDeadline > long.MaxValue - TimeoutResolution
+        ? long.MaxValue : (EarliestDeadline + TimeoutResolution - 1) / TimeoutResolution * TimeoutResolution;
 
     /// <summary>The number of keys that an XREADGROUP is blocked on.</summary>
     public int GroupKeyCount => _byKey.Values.Sum(static byKey => Enumerable.Range(0, byKey.Count)
