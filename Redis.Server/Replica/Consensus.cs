@@ -273,10 +273,12 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
 
     /// <summary>
     /// How long Raft may wait before its next tick: raft.periodic-interval, or less if a key expires or a blocked
-    /// command times out earlier.
+    /// command times out earlier. Only a leader acts on that.
     /// </summary>
-    TimeSpan IReplicaHost.TickInterval => TimeSpan.FromMilliseconds(
-        Math.Clamp(ApplyLoop.NextDueTime - Clock.Now + 1, 0, (long)_options.PeriodicInterval.TotalMilliseconds));
+    TimeSpan IReplicaHost.TickInterval => State.Role != RaftRole.Leader
+        ? _options.PeriodicInterval
+        : TimeSpan.FromMilliseconds(
+            Math.Clamp(ApplyLoop.NextDueTime - Clock.Now + 1, 0, (long)_options.PeriodicInterval.TotalMilliseconds));
 
     long IReplicaHost.EntryTime => Clock.Now;
 

@@ -16,16 +16,12 @@ internal sealed class GarbageLimit(IManagedHeap heap) : IDisposable
     // The smallest size of the heap since the last collection began.
     private long _floor = heap.UsedBytes;
     private long _lastUsed;
-    private Timer? _timer;
+    private volatile bool _isStopped;
 
-    /// <summary>Starts the periodic checks.</summary>
-    public void Start()
-    {
-        _timer = new Timer(_ => OnTimer());
-        _timer.Change(IdleInterval, Timeout.InfiniteTimeSpan);
-    }
+    /// <summary>Starts the periodic checks on a thread of their own, because a timer wakes several threads.</summary>
+    public void Start() => new Thread(Run) { Name = "garbage", IsBackground = true }.Start();
 
-    public void Dispose() => _timer?.Dispose();
+    public void Dispose() => _isStopped = true;
 
     /// <summary>Starts a collection if one is due, and returns the time until the next check.</summary>
     public TimeSpan Check()
@@ -42,15 +38,9 @@ internal sealed class GarbageLimit(IManagedHeap heap) : IDisposable
         return isIdle ? IdleInterval : BusyInterval;
     }
 
-    private void OnTimer()
+    private void Run()
     {
-        try
-        {
-            _timer!.Change(Check(), Timeout.InfiniteTimeSpan);
-        }
-        catch (ObjectDisposedException)
-        {
-            // The node is stopping.
-        }
+        while (!_isStopped)
+            Thread.Sleep(Check());
     }
 }

@@ -39,7 +39,7 @@ internal sealed class IdleCompaction : IDisposable
     private long _allocatedAtCompaction;
     private long _allocatedAtCollection;
     private double _secondsPerByte = InitialSecondsPerByte;
-    private Timer? _timer;
+    private IDisposable? _timer;
 
     /// <param name="heap">The heap to compact.</param>
     /// <param name="maxPause">The longest predicted pause that is acceptable.</param>
@@ -52,7 +52,7 @@ internal sealed class IdleCompaction : IDisposable
     }
 
     /// <summary>Starts the periodic checks.</summary>
-    public void Start() => _timer = new Timer(_ => OnTimer(), null, Interval, Timeout.InfiniteTimeSpan);
+    public void Start() => _timer = Platform.Repeat("compaction", Interval, Check);
 
     public void Dispose() => _timer?.Dispose();
 
@@ -85,19 +85,6 @@ internal sealed class IdleCompaction : IDisposable
             && _heap.UsedBytes * _secondsPerByte < _maxPause().TotalSeconds)
         {
             Compact();
-        }
-    }
-
-    private void OnTimer()
-    {
-        Check();
-        try
-        {
-            _timer!.Change(Interval, Timeout.InfiniteTimeSpan);
-        }
-        catch (ObjectDisposedException)
-        {
-            // The node is stopping.
         }
     }
 
