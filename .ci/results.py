@@ -1,4 +1,4 @@
-"""Reads the NUnit results of .ci/run: the default tests with only the SDK, the rest, and the new schedules.
+"""Reads the NUnit results of .ci/run: the default tests with only the SDK, the rest, and the simulators' schedules.
 
 results.py remaining DEFAULT_DIR        prints the selection of tests for the second run
 results.py report DEFAULT_DIR DIR...    prints the summary, and fails on a failure or an unexpected skip

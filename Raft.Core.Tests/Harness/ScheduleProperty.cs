@@ -79,7 +79,7 @@ internal sealed record ScheduleProperty<T>(Arbitrary<T> Schedules, Func<T, Excep
 /// <summary>What the generators of schedules share.</summary>
 internal static class ScheduleProperty
 {
-    /// <summary>The tests that <c>.ci/run</c> repeats with a seed from the commit.</summary>
+    /// <summary>The tests that <c>.ci/run</c> runs in the background, with a second fixed seed.</summary>
     public const string Category = "Schedules";
 
     /// <summary>Seeds for the parts of a run that a schedule does not list, such as the delays of messages.</summary>
