@@ -35,8 +35,8 @@ internal struct CurrentRequest()
     public bool RepliesToScript { get; set; }
 
     /// <summary>
-    /// The work of the command that a script is calling, in Lua instructions. A handler adds what it has searched, if
-    /// neither its reply nor the size of its keys shows that. The sum must be the same on every node.
+    /// The work of the command that a script is calling, in Lua instructions. A handler adds the steps that it
+    /// takes (<see cref="WorkCost"/>). The sum must be the same on every node.
     /// </summary>
     public long Work { get; set; }
 

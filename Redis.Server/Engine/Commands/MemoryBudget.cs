@@ -1,5 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
+using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
@@ -15,7 +16,8 @@ namespace Redis.Server.Engine.Commands;
 /// <para>
 /// <see cref="MaxMemory"/> works as in Redis: it is compared with the data once, before a request, which may pass it.
 /// While a policy has keys to evict, it refuses nothing, and the leader proposes their deletion instead.
-/// <see cref="HardLimit"/> bounds the data together with what a command is about to allocate, for each command.
+/// <see cref="HardLimit"/> is compared before each command, and bounds the results that commands store. All that a
+/// command allocates, also for a moment, must fit into the heap that the data leaves.
 /// </para>
 /// <para>
 /// Memory in proportion to the request is charged here. A handler that may need more calls <see cref="Charge"/> before
@@ -32,6 +34,13 @@ internal sealed class MemoryBudget(CommandContext context)
     // An argument is in memory as input, in the entry and in the value. In a table it also needs an entry.
     private const int ArgumentCopies = 3;
     private const int BytesPerArgument = CountedSize.PendingEntry;
+    private const int BytesPerListArgument = 24;
+
+    // The most that a byte of a request is charged. The shortest argument has six.
+    private const int MaxChargePerByte = ArgumentCopies + (BytesPerArgument / 6);
+
+    // The part of BaselineBytes that a collection cannot free.
+    private const long PermanentBytes = 16 << 20;
 
     // What any write may add: a dense HyperLogLog, or the conversion of a listpack to a table.
     private const int BytesPerWrite = 32 * 1024;
@@ -49,6 +58,10 @@ internal sealed class MemoryBudget(CommandContext context)
     private const int MaxEvictionSlack = 256 * 1024;
 
     private readonly Databases _databases = context.Databases;
+
+    // What the running command may still allocate, and how much of that may remain as data.
+    private long _heapLeft = Unlimited;
+    private long _dataLeft = Unlimited;
     private long _resultBytes;
     private long _unreportedBytes;
 
@@ -75,8 +88,8 @@ internal sealed class MemoryBudget(CommandContext context)
     public bool IsEvictionDue =>
         context.Options.Eviction != EvictionScope.None && UsedBytes > MaxMemory && CanEvict(context.Options.Eviction);
 
-    /// <summary>The bytes that the running command may still allocate.</summary>
-    public long Available { get; private set; } = Unlimited;
+    /// <summary>The bytes that the running command may still add to the data.</summary>
+    public long Available => Math.Min(_heapLeft, _dataLeft);
 
     // Beyond this, data and buffers would exhaust the smallest member's heap.
     private long UsableHeap => Members.Smallest / 8 * 7;
@@ -104,7 +117,7 @@ internal sealed class MemoryBudget(CommandContext context)
     public long MeasureBufferLimit()
     {
         Settle();
-        return Members.Smallest == 0 ? Unlimited : AvailableFor(addsData: false) / BufferCopies;
+        return Members.Smallest == 0 ? Unlimited : MeasureSpace(addsData: false).Heap / BufferCopies;
     }
 
     /// <summary>Whether a buffer may grow to a length, which is then announced.</summary>
@@ -144,11 +157,33 @@ internal sealed class MemoryBudget(CommandContext context)
     /// <summary>Whether the hard limit leaves space for a few more bytes of data.</summary>
     public bool HasSpaceForWrite => UsedBytes + BytesPerWrite <= HardLimit;
 
+    /// <summary>Judges the arguments of a transaction before its first command, so that it runs whole.</summary>
+    /// <param name="payload">The transaction.</param>
+    /// <param name="commands">Parses it.</param>
+    /// <param name="admittedBytes">The data that its arguments may add, for <see cref="Run"/>.</param>
+    public bool TryAdmit(ReadOnlySpan<byte> payload, PayloadCommands commands, out long admittedBytes)
+    {
+        admittedBytes = 0;
+        if (HardLimit == Unlimited || context.Version < GroupVersion.TemporaryMemory)
+            return true;
+
+        Settle();
+        (long heap, long data) = MeasureSpace(addsData: true);
+        admittedBytes = payload.Length;
+        if (admittedBytes * MaxChargePerByte <= data)
+            return true;
+
+        // The entry stays in memory beside the data that it adds. Other copies last for one command.
+        (admittedBytes, long largest) = MeasureArguments(payload, commands);
+        return admittedBytes == 0
+            || (data >= 0 && largest <= heap && 2 * admittedBytes <= Math.Max(heap, FreeHeap(UsedBytes)));
+    }
+
     /// <summary>
     /// Runs a command, which changes nothing and gets OOM if it does not fit. Values that were looked up earlier must
-    /// not be used afterwards.
+    /// not be used afterwards. With <paramref name="admittedBytes"/>, <see cref="TryAdmit"/> has judged its arguments.
     /// </summary>
-    public void Run(Command command, in CommandArgs args)
+    public void Run(Command command, in CommandArgs args, long admittedBytes = 0)
     {
         Settle();
         if (Members.Smallest == 0)
@@ -157,22 +192,23 @@ internal sealed class MemoryBudget(CommandContext context)
             return;
         }
 
-        bool addsData = command.MayAddData
-            || (command.Has(CommandTraits.TakesScriptSource) && args[1].Length > MaxUnchargedScript);
-        long requestBytes = !addsData ? 0
-            : ((long)args.TotalLength * ArgumentCopies) + ((long)args.Count * BytesPerArgument);
-        long available = AvailableFor(addsData);
-        if (requestBytes > available)
+        bool addsData = AddsData(command, args);
+        long requestBytes = addsData ? RequestBytes(command, args) : 0;
+        (long heap, long data) = MeasureSpace(addsData);
+        if (addsData && admittedBytes > 0)
+            (heap, data) = (Math.Max(heap, BytesPerWrite) + requestBytes, data + admittedBytes);
+
+        if (requestBytes > heap || data < 0)
         {
             context.Reply.Error(Errors.OverHardLimit);
             return;
         }
 
-        (Available, _resultBytes) = (available, 0);
+        (_heapLeft, _dataLeft, _resultBytes) = (heap, data, 0);
         int replyAt = context.Reply.Length;
         try
         {
-            Charge(requestBytes);
+            ChargeTemporary(requestBytes);
             context.Run(command, args);
         }
         catch (BudgetExceededException)
@@ -182,15 +218,29 @@ internal sealed class MemoryBudget(CommandContext context)
         }
         finally
         {
-            Available = Unlimited;
+            _heapLeft = _dataLeft = Unlimited;
         }
     }
 
     /// <summary>Charges memory that the running command is about to allocate, or ends the command.</summary>
     public void Charge(long bytes)
     {
-        Take(bytes);
+        Take(bytes, dataBytes: bytes);
         Announce(bytes);
+    }
+
+    /// <summary>Like <see cref="Charge"/>, for memory that is garbage once the command has ended.</summary>
+    public void ChargeTemporary(long bytes)
+    {
+        Take(bytes, dataBytes: 0);
+        Announce(bytes);
+    }
+
+    /// <summary>Notes that the running command's result will replace this key, so only the excess is new.</summary>
+    public void OnReplacing(Keyspace keyspace, ReadOnlySpan<byte> key)
+    {
+        if (_dataLeft < _heapLeft && keyspace.Peek(key) is { IsNone: false } value)
+            _dataLeft += value.CountedBytes;
     }
 
     /// <summary>Tells the node that memory is about to be allocated, so that it can free some.</summary>
@@ -222,7 +272,7 @@ internal sealed class MemoryBudget(CommandContext context)
     public void ChargeEffect(long bytes)
     {
         if (context.State.FeedsReplicas)
-            Charge(BufferCopies * bytes);
+            ChargeTemporary(BufferCopies * bytes);
     }
 
     /// <summary>Like <see cref="RedisValue.Resize"/>, after charging the new buffer.</summary>
@@ -230,7 +280,7 @@ internal sealed class MemoryBudget(CommandContext context)
     {
         // Whether the old buffer has space depends on the node's history, so the charge assumes that it has none.
         long bytes = value.IsNone ? length : length > value.Length ? RedisValue.CapacityFor(length) : 0;
-        Take(bytes);
+        Take(bytes, dataBytes: value.IsNone ? length : Math.Max(length - value.Length, 0));
 
         // In older logs, scripts may have stored the capacity that MEMORY USAGE showed on each node.
         bool asRedis = context.Version < GroupVersion.AgreedLocalReplies;
@@ -238,7 +288,7 @@ internal sealed class MemoryBudget(CommandContext context)
         if (capacity >= NextStringBuffer.MinLength && length > value.Length && !asRedis)
         {
             if (length <= capacity)
-                NextString.OnGrowing(length, length - value.Length, capacity, Available / BufferCopies);
+                NextString.OnGrowing(length, length - value.Length, capacity, _heapLeft / BufferCopies);
             else if (NextString.TakeFor(length) is { } prepared)
                 return value.MoveTo(prepared, length);
         }
@@ -250,10 +300,12 @@ internal sealed class MemoryBudget(CommandContext context)
     }
 
     /// <summary>Charges and allocates an array of zeros.</summary>
-    public T[] NewArray<T>(int length)
+    public T[] NewArray<T>(int length, bool isTemporary = false)
         where T : unmanaged
     {
-        Charge((long)length * Unsafe.SizeOf<T>());
+        long bytes = (long)length * Unsafe.SizeOf<T>();
+        Take(bytes, dataBytes: isTemporary ? 0 : bytes);
+        Announce(bytes);
         return Retry(length, static length => new T[length]);
     }
 
@@ -267,12 +319,13 @@ internal sealed class MemoryBudget(CommandContext context)
     // Packing values early shows in MEMORY USAGE, which scripts of older logs may have stored.
     private void Settle() => _databases.Settle(mayRepack: context.Version >= GroupVersion.AgreedLocalReplies);
 
-    private void Take(long bytes)
+    private void Take(long bytes, long dataBytes)
     {
-        if (bytes > Available)
+        if (bytes > _heapLeft || dataBytes > _dataLeft)
             ThrowExceeded();
 
-        Available -= bytes;
+        _heapLeft -= bytes;
+        _dataLeft -= dataBytes;
     }
 
     /// <summary>Repeats an allocation that has failed, after the node has freed all that it can.</summary>
@@ -292,13 +345,50 @@ internal sealed class MemoryBudget(CommandContext context)
     [DoesNotReturn]
     private static void ThrowExceeded() => throw new BudgetExceededException();
 
-    private long AvailableFor(bool addsData)
+    private static bool AddsData(Command command, in CommandArgs args) => command.MayAddData
+        || (command.Has(CommandTraits.TakesScriptSource) && args.Count > 1 && args[1].Length > MaxUnchargedScript);
+
+    private int BytesPerArgumentOf(Command command) =>
+        (command.Categories & (AclCategories.List | AclCategories.HyperLogLog)) != 0
+        && context.Version >= GroupVersion.TemporaryMemory ? BytesPerListArgument : BytesPerArgument;
+
+    private long RequestBytes(Command command, in CommandArgs args) =>
+        ((long)args.TotalLength * ArgumentCopies) + ((long)args.Count * BytesPerArgumentOf(command));
+
+    /// <summary>The data that a transaction's arguments may become, and the charge of its largest command.</summary>
+    private (long Data, long Largest) MeasureArguments(ReadOnlySpan<byte> payload, PayloadCommands commands)
+    {
+        long data = 0, largest = 0;
+        commands.ForEach(payload, (command, args) =>
+        {
+            if (!AddsData(command, args))
+                return;
+
+            data += args.TotalLength + ((args.Count - 1L) * BytesPerArgumentOf(command) / ArgumentCopies);
+            largest = Math.Max(largest, RequestBytes(command, args));
+        });
+        return (data, largest);
+    }
+
+    /// <summary>The heap beside the collector's reserve and the data, which may take more than it counts.</summary>
+    private long FreeHeap(long usedBytes) => (Members.Smallest / 16 * 15) - PermanentBytes - (usedBytes / 4 * 5);
+
+    /// <summary>What a command may allocate now, and how much of that may remain as data.</summary>
+    private (long Heap, long Data) MeasureSpace(bool addsData)
     {
         // A refusal ends the replication from an upstream Redis, whose commands the leader has checked already. They
         // fail only where the heap would.
         long limit = context.Request.IsFromSource ? UsableHeap : HardLimit;
-        long free = limit - UsedBytes - (BufferCopies * context.State.Once.CapturedBytes);
-        return addsData ? free - BytesPerWrite : Math.Max(free, limit / WorkingShare);
+        long used = UsedBytes, captured = BufferCopies * context.State.Once.CapturedBytes;
+        long data = limit - used - captured, heap = data;
+        if (context.Version >= GroupVersion.TemporaryMemory)
+        {
+            heap = Math.Max(data, Math.Min(FreeHeap(used), limit) - captured);
+            data = Math.Min(heap, limit - used - (captured / BufferCopies));
+        }
+
+        return addsData ? (heap - BytesPerWrite, data - BytesPerWrite)
+            : (Math.Max(heap, limit / WorkingShare), Unlimited);
     }
 
     [SuppressMessage("Design", "CA1064", Justification = "It never leaves Run.")]

@@ -263,7 +263,7 @@ internal sealed class CommandRunner
     }
 
     /// <summary>Runs one data command of the current request.</summary>
-    public void RunMeasured(Command command, in CommandArgs args, EngineClient? client)
+    public void RunMeasured(Command command, in CommandArgs args, EngineClient? client, long admittedBytes = 0)
     {
         if (_context.State.Forbids(command))
         {
@@ -278,7 +278,7 @@ internal sealed class CommandRunner
 
         long started = _meter?.Start() ?? 0;
         int replyStart = _context.Reply.Length;
-        _context.Budget.Run(command, args);
+        _context.Budget.Run(command, args, admittedBytes);
         client?.Database = _context.Keyspace.Number; // SELECT in a transaction may have changed it
         Observers.CallObserver = null;
         if (!_context.Step.WillRunAgain)
@@ -481,7 +481,7 @@ internal sealed class CommandRunner
 
     private void RefuseForMemory(in PreparedRequest request, EngineClient? client)
     {
-        ReadOnlySpan<byte> prefix = request.Command is null ? "EXECABORT Transaction discarded because of: "u8 : [];
+        ReadOnlySpan<byte> prefix = request.Command is null ? TransactionRunner.AbortPrefix : [];
         _context.Reply.Error([.. prefix, .. OutOfMemoryError]);
         if (client is not null && request.Command is { } command)
             Observers.OnBlockedCommandFailed(command, isRefused: true);

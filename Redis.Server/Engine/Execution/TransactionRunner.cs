@@ -8,6 +8,9 @@ internal sealed class TransactionRunner(
     CommandContext context, CommandRunner runner, RequestDecoder decoder, ICommandMeter? meter)
 {
     private readonly Command? _exec = context.Table.Find("exec"u8);
+    private readonly PayloadCommands _commands = new(context.Table);
+
+    public static ReadOnlySpan<byte> AbortPrefix => "EXECABORT Transaction discarded because of: "u8;
 
     public void Run(ReadOnlySpan<byte> payload, EngineClient? client)
     {
@@ -25,6 +28,13 @@ internal sealed class TransactionRunner(
         if (!AreConditionsMet(ref frames))
             return;
 
+        if (!context.Budget.TryAdmit(payload, _commands, out long admittedBytes))
+        {
+            // A token does not keep a plain OOM, so a retry can succeed.
+            context.Reply.Error([.. context.State.Once.IsRecording ? [] : AbortPrefix, .. Errors.OverHardLimit]);
+            return;
+        }
+
         context.Reply.ArrayHeader(count);
         context.Request = context.Request with { IsInTransaction = true };
         for (int position = 0; !frames.IsEmpty && !context.Step.IsAbandoned; position++)
@@ -35,7 +45,7 @@ internal sealed class TransactionRunner(
             if (client?.UnloggedRequestAt(position) is { } unlogged)
                 args = decoder.Parse(unlogged, out _);
 
-            RunQueued(decoder.Resolve(args), args, client);
+            RunQueued(decoder.Resolve(args), args, client, admittedBytes);
             frames = frames[length..];
         }
 
@@ -62,11 +72,11 @@ internal sealed class TransactionRunner(
     /// <summary>
     /// Runs one command of a transaction. A node-local command touches no data, so only the client's own node runs it.
     /// </summary>
-    private void RunQueued(Command? command, CommandArgs args, EngineClient? client)
+    private void RunQueued(Command? command, CommandArgs args, EngineClient? client, long admittedBytes)
     {
         if (command?.Handler is not null)
         {
-            runner.RunMeasured(command, args, client);
+            runner.RunMeasured(command, args, client, admittedBytes);
         }
         else if (command is not null && client is not null)
         {

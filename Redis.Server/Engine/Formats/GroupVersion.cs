@@ -265,6 +265,12 @@ internal static class GroupVersion
     /// </summary>
     public const int ScriptCosts = 6;
 
+    /// <summary>Commands and library functions that can end early cost a script only the work that they did.</summary>
+    public const int ActualWork = 7;
+
+    /// <summary>Temporary memory may take the free heap, and a transaction's arguments are judged together.</summary>
+    public const int TemporaryMemory = 7;
+
     /// <summary>
     /// Entries can be skipped (<see cref="Entries.EntryPayload.Skip"/>). All members must have announced this version,
     /// but the group need not have reached it.

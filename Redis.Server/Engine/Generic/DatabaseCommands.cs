@@ -53,7 +53,9 @@ internal static class DatabaseCommands
             return;
         }
 
+        context.Budget.OnReplacing(to, target);
         RedisValue copy = context.Budget.Clone(value);
+        context.Request.Work += WorkCost.OfCopy(value);
         long expiry = from.ExpiryOf(source);
         RedisType replaced = to.Peek(target).Type;
         to.Remove(target); // as in Redis, an overwritten target counts as a new key

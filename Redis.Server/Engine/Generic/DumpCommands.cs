@@ -32,6 +32,7 @@ internal static class DumpCommands
 
         // The payload's buffer doubles as it grows.
         context.Budget.Charge((value.IsString ? 2 : 3) * value.CountedBytes);
+        context.Request.Work += WorkCost.OfCopy(value);
         using DumpPayload payload = new();
         context.Reply.BulkString(payload.Write(value));
     }
@@ -48,6 +49,8 @@ internal static class DumpCommands
 
         if (!context.TryInteger(args[2], out long expiry))
             return;
+        context.Budget.OnReplacing(context.Keyspace, args[1]);
+        context.Request.Work += args[3].Length * 4L;
         if (expiry < 0)
             context.Reply.Error("ERR Invalid TTL value, must be >= 0"u8);
         else if (!DumpPayload.IsIntact(args[3], context.Options, context.Version))

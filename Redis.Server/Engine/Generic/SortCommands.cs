@@ -1,3 +1,4 @@
+using System.Numerics;
 using System.Runtime.CompilerServices;
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
@@ -117,6 +118,7 @@ internal static class SortCommands
         }
 
         ReadOnlySpan<SortItem> wanted = mustSort ? items.AsSpan()[limit] : items;
+        context.Request.Work += (long)wanted.Length * options.Get.Count * 2 * WorkCost.Lookup;
         if (options.StoreKeyIndex == 0)
             Reply(context, options, wanted);
         else
@@ -131,12 +133,13 @@ internal static class SortCommands
         int length = source.Object?.Count ?? 0;
         (int first, int count) = range.GetOffsetAndLength(length);
         first = isReversed ? length - first - count : first;
-        context.Budget.Charge((long)count * Unsafe.SizeOf<SortItem>());
+        context.Budget.ChargeTemporary((long)count * Unsafe.SizeOf<SortItem>());
         SortItem[] items = new SortItem[count];
         int next = 0;
         switch (source.Object)
         {
             case QuickList list:
+                context.Request.Work += Math.Min(first, length - first) / WorkCost.SkippedElements;
                 for (QuickListCursor at = list.Seek(first); next < count; at = at.Next())
                     items[next++].Element = Copy(context, at.Element);
                 break;
@@ -188,6 +191,7 @@ internal static class SortCommands
 
         if (!areAllNumbers)
             return false;
+        context.Request.Work += 3L * items.Length * BitOperations.Log2((uint)items.Length);
         int direction = options.IsDescending ? -1 : 1;
         Comparison<SortItem> compare = options.IsAlphabetic ? CompareBytes : CompareScores;
         (int start, int count) = wanted.GetOffsetAndLength(items.Length);
@@ -264,6 +268,7 @@ internal static class SortCommands
     private static void Store(CommandContext context, ReadOnlySpan<byte> key, SortOptions options,
         ReadOnlySpan<SortItem> items)
     {
+        context.Budget.OnReplacing(context.Keyspace, key);
         QuickList list = new(context.Options.ListMaxListpackSize);
         foreach (ref readonly SortItem item in items)
         {
@@ -291,12 +296,14 @@ internal static class SortCommands
     private static void Push(CommandContext context, QuickList list, PackedElement element)
     {
         context.Budget.ChargeResult(list, element.Text.Length);
+        context.Request.Work += WorkCost.Of(WorkCost.Lookup, element.Text);
         list.PushTail(element.AsText(stackalloc byte[Numbers.MaxIntegerLength]), context.Options);
     }
 
     private static byte[] Copy(CommandContext context, PackedElement element)
     {
-        context.Budget.Charge(HeapSize.Array(element.IsInteger ? sizeof(long) : element.Text.Length));
+        context.Budget.ChargeTemporary(HeapSize.Array(element.IsInteger ? sizeof(long) : element.Text.Length));
+        context.Request.Work += WorkCost.Of(WorkCost.SetElement, element.Text);
         return element.ToArray();
     }
 

@@ -190,7 +190,7 @@ internal static class FunctionCommands
 
     // Finding a function's part of a library also keeps all tokens.
     private static void ChargeCompilation(CommandContext context, long length) =>
-        context.Budget.Charge(2 * length * ScriptEngine.MemoryPerSourceByte);
+        context.Budget.ChargeTemporary(2 * length * ScriptEngine.MemoryPerSourceByte);
 
     private static string[] LibraryNames(CommandContext context) =>
         [.. Scripts.Of(context).Libraries.All.Select(library => library.Name)];

@@ -191,7 +191,7 @@ internal static class ScriptCommands
             return null;
         }
 
-        context.Budget.Charge((long)body.Length * ScriptEngine.MemoryPerSourceByte);
+        context.Budget.ChargeTemporary((long)body.Length * ScriptEngine.MemoryPerSourceByte);
         CachedScript script = new(sha, body.ToArray(), header);
         if (Scripts.Of(context).Compile(script, out error) is not null)
             return script;

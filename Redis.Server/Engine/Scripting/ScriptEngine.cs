@@ -314,6 +314,7 @@ internal sealed class ScriptEngine : IDisposable
         _machine.LimitsResultLength = !_context.Step.IsApplying || _context.Version >= GroupVersion.ScriptResultLimit;
         _machine.MeasureBufferLimit = _measureBufferLimit;
         _machine.StopsByErrors = _hasShortcuts;
+        _machine.ChargesActualWork = IsMetered && _context.Version >= GroupVersion.ActualWork;
         _redis.Begin(run);
         _json.Begin();
         _math.Begin();

@@ -1,54 +1,42 @@
 using System.Numerics;
 using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Values;
+using static Redis.Server.Engine.Commands.WorkCost;
 
 namespace Redis.Server.Engine.Scripting.Libraries;
 
 /// <summary>
-/// The instructions that a command counts as for a script, beyond those for its arguments and its reply. Commands that
-/// read whole values are charged here, by the size of their keys. A search that can end early reports its own work
-/// (<see cref="CurrentRequest.Work"/>). Removing elements is paid for by adding them.
+/// The instructions that a command counts as for a script, beyond those for its arguments and its reply. A command
+/// that can end early reports its own work (<see cref="CurrentRequest.Work"/>). The others are charged here, by their
+/// arguments and the size of their keys. Removing elements is paid for by adding them.
 /// </summary>
 /// <remarks>The figures decide where a script stops, so a change needs a group version.</remarks>
 internal sealed class CommandCost(CommandContext context)
 {
-    // The cost of an element that is looked up, added to a hash table, or added to a sorted set.
-    private const int Lookup = 5;
-    private const int SetElement = 15;
-    private const int SortedElement = 50;
-
-    private const int CopiedBytes = 24;
-    private const int HyperLogLogCost = 3000;
-
     private readonly List<KeyPosition> _keys = [];
     private long _lengthBefore;
+
+    // If set, it counts instead of the work that the handler reports.
+    private long? _fixedCost;
 
     /// <summary>Call before the command runs.</summary>
     public void Begin(Command command, CommandArgs args)
     {
         _lengthBefore = MayGrowString(command) ? BytesOf(context.Keyspace.Peek(args[1])) : 0;
+        _fixedCost = context.Version < GroupVersion.ActualWork ? WorstCase(command, args)
+            : SubtractsItself(command, args) ? 0 : null;
         context.Request.Work = command.Name switch
         {
-            "sunion" or "sunionstore" => Sum(command, args, SetElement),
-            "zunion" or "zunionstore" => Sum(command, args, SortedElement),
-            "sinter" or "sinterstore" or "sintercard" => Filter(command, args, SetElement, isOfFirst: false),
-            "zinter" or "zinterstore" or "zintercard" => Filter(command, args, SortedElement, isOfFirst: false),
-            "sdiff" or "sdiffstore" => Filter(command, args, SetElement, isOfFirst: true),
-            "zdiff" or "zdiffstore" => Filter(command, args, SortedElement, isOfFirst: true),
-            "sort" or "sort_ro" => Sort(args),
-            "copy" or "dump" => Whole(context.Keyspace.Peek(args[1]), SetElement) * 2,
             "bitop" or "digest" => Sum(command, args, 0) * 2,
-            "delex" when args.Count > 3 => Sum(command, args, 0),
+            "delex" when args.Count > 3 && (args.Is(2, "ifdeq"u8) || args.Is(2, "ifdne"u8)) => Sum(command, args, 0),
             "set" when args.Count > 4 && (args.Is(3, "ifdeq"u8) || args.Is(3, "ifdne"u8)) => Sum(command, args, 0),
-            "restore" or "restore-asking" => args[3].Length * 4L,
-            "lcs" => Math.Min(BytesOf(context.Keyspace.Peek(args[1])) * BytesOf(context.Keyspace.Peek(args[2])),
-                int.MaxValue) / 2,
             "keys" => context.Keyspace.Count * (4L + args[1].Length / 4),
             "scan" => Scan(args, 2, context.Keyspace.Count),
             "hscan" or "sscan" or "zscan" => Scan(args, 3, CountOf(context.Keyspace.Peek(args[1]))),
             "lindex" or "lset" or "lrange" => Seek(args),
             "pfadd" or "incrbyfloat" or "hincrbyfloat" => 200,
-            "pfcount" or "pfmerge" or "pfdebug" => (args.Count - 1L) * HyperLogLogCost,
+            "pfdebug" => (args.Count - 1L) * Registers,
             "pfselftest" => 100_000_000,
             "flushall" or "flushdb" or "swapdb" => 1000,
             _ => 0,
@@ -58,10 +46,10 @@ internal sealed class CommandCost(CommandContext context)
     /// <summary>Returns the cost of the command that has just run.</summary>
     public long End(Command command, CommandArgs args)
     {
-        long cost = context.Request.Work;
+        long cost = _fixedCost ?? context.Request.Work;
         if (MayGrowString(command))
             return cost + (BytesOf(context.Keyspace.Peek(args[1])) - _lengthBefore) / 8;
-        return command.Name is "zrangestore" ? cost + Whole(context.Keyspace.Peek(args[1]), SortedElement) : cost;
+        return command.Name is "zrangestore" ? cost + OfValue(context.Keyspace.Peek(args[1]), SortedElement) : cost;
     }
 
     private static bool MayGrowString(Command command) => command.Name is "setbit" or "setrange" or "bitfield";
@@ -70,8 +58,41 @@ internal sealed class CommandCost(CommandContext context)
 
     private static long BytesOf(RedisValue value) => value.IsString ? value.Length : 0;
 
-    private static long Whole(RedisValue value, int perElement) =>
-        CountOf(value) * perElement + value.CountedBytes / CopiedBytes;
+    /// <summary>What old log entries paid for the commands that can end early.</summary>
+    private long? WorstCase(Command command, CommandArgs args) => command.Name switch
+    {
+        "sunion" or "sunionstore" => Sum(command, args, SetElement),
+        "zunion" or "zunionstore" => Sum(command, args, SortedElement),
+        "sinter" or "sinterstore" or "sintercard" => Filter(command, args, SetElement, isOfFirst: false),
+        "zinter" or "zinterstore" or "zintercard" => Filter(command, args, SortedElement, isOfFirst: false),
+        "sdiff" or "sdiffstore" => Filter(command, args, SetElement, isOfFirst: true),
+        "zdiff" or "zdiffstore" => Filter(command, args, SortedElement, isOfFirst: true),
+        "sort" or "sort_ro" => Sort(args),
+        "copy" or "dump" => OfValue(context.Keyspace.Peek(args[1]), SetElement) * 2,
+        "restore" or "restore-asking" => args[3].Length * 4L,
+        "lcs" => Math.Min(BytesOf(context.Keyspace.Peek(args[1])) * BytesOf(context.Keyspace.Peek(args[2])),
+            int.MaxValue) / 2,
+        "delex" when args.Count > 3 => Sum(command, args, 0),
+        "pfcount" or "pfmerge" => (args.Count - 1L) * Registers,
+        _ => null,
+    };
+
+    /// <summary>
+    /// Such a difference ends at once if both lookups yield one object. For a small value, that depends on the node.
+    /// </summary>
+    private bool SubtractsItself(Command command, CommandArgs args)
+    {
+        if (command.Name is not ("sdiff" or "sdiffstore" or "zdiff" or "zdiffstore"))
+            return false;
+        FindSources(command, args);
+        for (int i = 1; i < _keys.Count; i++)
+        {
+            if (args[_keys[i].Position].SequenceEqual(args[_keys[0].Position]))
+                return true;
+        }
+
+        return false;
+    }
 
     private void FindSources(Command command, CommandArgs args)
     {
@@ -85,7 +106,7 @@ internal sealed class CommandCost(CommandContext context)
         FindSources(command, args);
         long sum = 0;
         foreach (KeyPosition key in _keys)
-            sum += Whole(context.Keyspace.Peek(args[key.Position]), perElement);
+            sum += OfValue(context.Keyspace.Peek(args[key.Position]), perElement);
         return sum;
     }
 
@@ -103,14 +124,14 @@ internal sealed class CommandCost(CommandContext context)
                 walked = source;
         }
 
-        return Whole(walked, perElement) + Math.Min(CountOf(walked) * _keys.Count, total * 2) * Lookup;
+        return OfValue(walked, perElement) + Math.Min(CountOf(walked) * _keys.Count, total * 2) * Lookup;
     }
 
     /// <summary>Each pattern of BY or GET looks up a key for each element.</summary>
     private long Sort(CommandArgs args)
     {
         RedisValue value = context.Keyspace.Peek(args[1]);
-        return Whole(value, SetElement + 3 * BitOperations.Log2((ulong)CountOf(value)))
+        return OfValue(value, SetElement + 3 * BitOperations.Log2((ulong)CountOf(value)))
             + CountOf(value) * (args.Count - 2) * Lookup;
     }
 
@@ -131,11 +152,10 @@ internal sealed class CommandCost(CommandContext context)
     /// <summary>A list is walked node by node from its nearer end.</summary>
     private long Seek(CommandArgs args)
     {
-        const int ElementsPerInstruction = 128;
         if (!Numbers.TryParseInteger(args[2], out long index) || index is > -1000 and < 1000)
             return 0;
         long count = CountOf(context.Keyspace.Peek(args[1]));
         long position = Math.Clamp(index < 0 ? count + index : index, 0, count);
-        return Math.Min(position, count - position) / ElementsPerInstruction;
+        return Math.Min(position, count - position) / SkippedElements;
     }
 }

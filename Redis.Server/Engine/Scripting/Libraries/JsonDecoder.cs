@@ -24,9 +24,19 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
         if (json is [0, _, ..] or [_, 0, ..])
             throw new LuaErrorException("JSON parser does not support UTF-16 or UTF-32");
 
-        // Count the work against the script's instruction limit.
-        machine.Charge(lua, json.Length / 4);
-        new Parser(LuaToReply.TruncateAtNul(json), machine, lua, options, _text).PushDocument();
+        machine.Charge(lua, json.Length / (machine.ChargesActualWork ? 256 : 4));
+        Parser parser = new(LuaToReply.TruncateAtNul(json), machine, lua, options, _text);
+        try
+        {
+            parser.PushDocument();
+        }
+        finally
+        {
+            // With the search for NUL above, a whole document costs no more than in old entries.
+            if (machine.ChargesActualWork)
+                machine.Charge(lua, parser.Position / 5);
+        }
+
         return 1;
     }
 
@@ -37,7 +47,7 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
         private readonly int _length = json.Length;
         private ReadOnlySpan<byte> _rest = json;
 
-        private readonly int Position => _length - _rest.Length;
+        public readonly int Position => _length - _rest.Length;
 
         public void PushDocument()
         {

@@ -194,8 +194,9 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
         if ((uint)capture >= Count || IsOpen(capture))
             throw new LuaErrorException("invalid capture index");
         (int start, int length) = _captures[capture];
-        machine.Spend(length / 64);
-        return length != NoText && rest.StartsWith(_text.Slice(start, length)) ? length : -1;
+        int common = length == NoText ? 0 : rest.CommonPrefixLength(_text.Slice(start, length));
+        machine.Spend((machine.ChargesActualWork ? common : length) / 64);
+        return common == length ? length : -1;
     }
 
     private static ReadOnlySpan<byte> BeforeZero(LuaMachine machine, ReadOnlySpan<byte> pattern)

@@ -187,6 +187,9 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// </summary>
     public bool StopsByErrors { get; set; }
 
+    /// <summary>Whether the group has reached <see cref="Formats.GroupVersion.ActualWork"/>.</summary>
+    public bool ChargesActualWork { get; set; }
+
     /// <summary>Whether <see cref="MaxResultLength"/> is enforced.</summary>
     public bool LimitsResultLength { get; set; } = true;
 
@@ -530,14 +533,14 @@ internal sealed unsafe class LuaMachine : IDisposable
     }
 
     /// <summary>
-    /// A function that fails may have read all its arguments, and has left a value on the stack for each level of its
+    /// A function that fails may have scanned its arguments, and has left a value on the stack for each level of its
     /// recursion.
     /// </summary>
     private void ChargeException(LuaThread lua, int arguments)
     {
         long cost = ThrowCost * (2L + Math.Clamp(lua.Top - arguments, 0, MaxNesting));
         for (int i = 1; i <= Math.Min(arguments, lua.Top); i++)
-            cost += lua.Bytes(i).Length / 8;
+            cost += lua.Bytes(i).Length / (ChargesActualWork ? 256 : 8);
         _meter?.TrySpend(cost);
     }
 

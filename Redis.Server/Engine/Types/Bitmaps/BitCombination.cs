@@ -33,6 +33,7 @@ internal static class BitCombination
     /// <summary>Combines the sources, which must be strings or absent, into <paramref name="length"/> bytes.</summary>
     public static byte[] Compute(CommandContext context, CommandArgs args, BitOperation operation, int length)
     {
+        context.Budget.OnReplacing(context.Keyspace, args[2]);
         switch (operation)
         {
             case BitOperation.One:
@@ -41,7 +42,7 @@ internal static class BitCombination
                 // With X as the first source and Y as the OR of the other sources: DIFF is X AND NOT Y, DIFF1 is Y AND
                 // NOT X, and ANDOR is X AND Y.
                 byte[] others = Fold(context, args, BitOperation.Or, FirstSource + 1, length);
-                byte[] first = Fold(context, args, BitOperation.Or, FirstSource, length, count: 1);
+                byte[] first = Fold(context, args, BitOperation.Or, FirstSource, length, count: 1, isTemporary: true);
                 if (operation == BitOperation.Diff1)
                     (first, others) = (others, first);
                 Bitmap.Combine(operation == BitOperation.AndOr ? BitOperation.And : BitOperation.Diff, first, others);
@@ -60,10 +61,10 @@ internal static class BitCombination
     /// single source is simply copied and padded.
     /// </summary>
     private static byte[] Fold(CommandContext context, CommandArgs args, BitOperation operation, int from, int length,
-        int count = int.MaxValue)
+        int count = int.MaxValue, bool isTemporary = false)
     {
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
-        byte[] result = context.Budget.NewArray<byte>(length);
+        byte[] result = context.Budget.NewArray<byte>(length, isTemporary);
         for (int i = from; i < args.Count && i - from < count; i++)
         {
             ReadOnlySpan<byte> source = Source(context, args[i], scratch);
@@ -82,8 +83,9 @@ internal static class BitCombination
     private static byte[] InExactlyOne(CommandContext context, CommandArgs args, int length)
     {
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
-        byte[] seen = context.Budget.NewArray<byte>(length), seenTwice = context.Budget.NewArray<byte>(length);
-        byte[] both = context.Budget.NewArray<byte>(length);
+        byte[] seen = context.Budget.NewArray<byte>(length, isTemporary: true);
+        byte[] seenTwice = context.Budget.NewArray<byte>(length, isTemporary: true);
+        byte[] both = context.Budget.NewArray<byte>(length, isTemporary: true);
         for (int i = FirstSource; i < args.Count; i++)
         {
             ReadOnlySpan<byte> source = Source(context, args[i], scratch);

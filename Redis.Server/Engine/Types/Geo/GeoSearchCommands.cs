@@ -124,7 +124,7 @@ internal static class GeoSearchCommands
             GeoPoint point = GeoHash.PointOf(score);
             if (shape.Contains(point, out double distance))
             {
-                context.Budget.Charge(bytesPerMatch + (long)cursor.Member.Text.Length);
+                context.Budget.ChargeTemporary(bytesPerMatch + (long)cursor.Member.Text.Length);
                 matches.Add(new GeoMatch(cursor.Member.ToArray(), score, point, distance));
             }
 
@@ -183,6 +183,7 @@ internal static class GeoSearchCommands
             int longest = 0;
             foreach (ref readonly GeoMatch match in matches)
                 longest = Math.Max(longest, match.Member.Length);
+            context.Budget.OnReplacing(context.Keyspace, key);
             SortedSetValue set = SortedSetValue.Create(context.Options, matches.Length, longest);
             foreach (ref readonly GeoMatch match in matches)
             {

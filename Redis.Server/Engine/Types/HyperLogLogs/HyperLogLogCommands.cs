@@ -88,6 +88,7 @@ internal static class HyperLogLogCommands
 
         if (!HyperLogLog.TryGetCached(value, out ulong cardinality))
         {
+            context.Request.Work += Math.Min(value.Length, WorkCost.Registers) + 100;
             if (!HyperLogLog.TryCount(value, out cardinality))
             {
                 context.Reply.Error(Corrupted);
@@ -235,12 +236,14 @@ internal static class HyperLogLogCommands
     private static bool TryMerge(CommandContext context, CommandArgs args, Span<byte> maxima, out bool anyDense)
     {
         anyDense = false;
+        context.Request.Work += WorkCost.Registers; // the caller reads the maxima
         for (int i = 1; i < args.Count; i++)
         {
             if (!TryRead(context, args[i], out ReadOnlySpan<byte> value))
                 return false;
             if (value.IsEmpty)
                 continue;
+            context.Request.Work += WorkCost.Registers;
             anyDense |= !HyperLogLog.IsSparse(value);
             if (HyperLogLog.TryMergeInto(value, maxima))
                 continue;

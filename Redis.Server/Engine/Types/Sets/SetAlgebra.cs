@@ -11,12 +11,12 @@ internal static class SetAlgebra
     public static void SInter(CommandContext context, CommandArgs args)
     {
         if (TryReadAll(context, args, 1, args.Count - 1, out SetValue?[] sets))
-            ReplyIntersection(context.Reply, sets);
+            ReplyIntersection(context, sets);
     }
 
     public static void SInterStore(CommandContext context, CommandArgs args)
     {
-        if (TryReadAll(context, args, 2, args.Count - 2, out SetValue?[] sets))
+        if (TryReadForStore(context, args, out SetValue?[] sets))
             Store(context, args[1], Intersect(context, sets), "sinterstore"u8);
     }
 
@@ -35,7 +35,7 @@ internal static class SetAlgebra
             return;
         }
 
-        IntersectionCursor cursor = new(sets);
+        IntersectionCursor cursor = new(context, sets);
         long count = 0;
         while (count < limit && cursor.MoveNext())
             count++;
@@ -50,7 +50,7 @@ internal static class SetAlgebra
 
     public static void SUnionStore(CommandContext context, CommandArgs args)
     {
-        if (TryReadAll(context, args, 2, args.Count - 2, out SetValue?[] sets))
+        if (TryReadForStore(context, args, out SetValue?[] sets))
             Store(context, args[1], Union(context, sets), "sunionstore"u8);
     }
 
@@ -62,7 +62,7 @@ internal static class SetAlgebra
 
     public static void SDiffStore(CommandContext context, CommandArgs args)
     {
-        if (TryReadAll(context, args, 2, args.Count - 2, out SetValue?[] sets))
+        if (TryReadForStore(context, args, out SetValue?[] sets))
             Store(context, args[1], Subtract(context, sets), "sdiffstore"u8);
     }
 
@@ -100,6 +100,12 @@ internal static class SetAlgebra
         return true;
     }
 
+    private static bool TryReadForStore(CommandContext context, CommandArgs args, out SetValue?[] sets)
+    {
+        context.Budget.OnReplacing(context.Keyspace, args[1]);
+        return TryReadAll(context, args, 2, args.Count - 2, out sets);
+    }
+
     private static void Store(
         CommandContext context, ReadOnlySpan<byte> key, SetValue result, ReadOnlySpan<byte> eventName)
     {
@@ -115,11 +121,12 @@ internal static class SetAlgebra
         context.Reply.Integer(result.Count);
     }
 
-    private static void ReplyIntersection(RespWriter reply, SetValue?[] sets)
+    private static void ReplyIntersection(CommandContext context, SetValue?[] sets)
     {
+        RespWriter reply = context.Reply;
         int headerOffset = reply.BeginDeferred();
         int count = 0;
-        for (IntersectionCursor cursor = new(sets); cursor.MoveNext(); count++)
+        for (IntersectionCursor cursor = new(context, sets); cursor.MoveNext(); count++)
             reply.BulkString(cursor.Member);
         reply.EndDeferred(headerOffset, '~', count);
     }
@@ -127,7 +134,7 @@ internal static class SetAlgebra
     private static SetValue Intersect(CommandContext context, SetValue?[] sets)
     {
         SetValue result = SetValue.CreateIntegers();
-        for (IntersectionCursor cursor = new(sets); cursor.MoveNext();)
+        for (IntersectionCursor cursor = new(context, sets); cursor.MoveNext();)
             Add(context, result, cursor.Member);
         return result;
     }
@@ -165,7 +172,7 @@ internal static class SetAlgebra
                 Comparer<SetValue?>.Create((a, b) => (b?.Count ?? 0).CompareTo(a?.Count ?? 0)));
             for (int index = 0; index < first.Count; index++)
             {
-                if (!IsInAnyOther(sets, first[index]))
+                if (!IsInAnyOther(context, sets, first[index]))
                     Add(context, result, first[index]);
             }
             return result;
@@ -175,7 +182,10 @@ internal static class SetAlgebra
         for (int other = 1; other < sets.Length && result.Count > 0; other++)
         {
             for (int index = 0; index < sets[other]?.Count; index++)
+            {
+                context.Request.Work += WorkCost.Of(WorkCost.Lookup, sets[other]![index].Text);
                 result.Remove(sets[other]![index]);
+            }
         }
         return result;
     }
@@ -183,14 +193,16 @@ internal static class SetAlgebra
     private static void Add(CommandContext context, SetValue result, PackedElement member)
     {
         context.Budget.ChargeResult(result, member.Text.Length);
+        context.Request.Work += WorkCost.Of(WorkCost.SetElement, member.Text);
         result.Add(member, context.Options);
     }
 
     /// <summary>Whether any set other than the first contains the member.</summary>
-    private static bool IsInAnyOther(SetValue?[] sets, PackedElement member)
+    private static bool IsInAnyOther(CommandContext context, SetValue?[] sets, PackedElement member)
     {
         for (int other = 1; other < sets.Length; other++)
         {
+            context.Request.Work += WorkCost.Of(WorkCost.Lookup, member.Text);
             if (sets[other] is { } set && set.Contains(member))
                 return true;
         }
@@ -200,13 +212,14 @@ internal static class SetAlgebra
     /// <summary>Enumerates an intersection by testing each member of the smallest set against the others.</summary>
     private ref struct IntersectionCursor
     {
+        private readonly CommandContext _context;
         private readonly SetValue?[] _sets;
         private readonly int _count;
         private int _index = -1;
 
-        public IntersectionCursor(SetValue?[] sets)
+        public IntersectionCursor(CommandContext context, SetValue?[] sets)
         {
-            _sets = sets;
+            (_context, _sets) = (context, sets);
             int smallest = 0;
             for (int index = 1; index < sets.Length; index++)
             {
@@ -232,8 +245,10 @@ internal static class SetAlgebra
         private readonly bool IsInAll()
         {
             PackedElement member = Member;
+            _context.Request.Work++;
             for (int other = 1; other < _sets.Length; other++)
             {
+                _context.Request.Work += WorkCost.Of(WorkCost.Lookup, member.Text);
                 if (!ReferenceEquals(_sets[other], _sets[0]) && !_sets[other]!.Contains(member))
                     return false;
             }

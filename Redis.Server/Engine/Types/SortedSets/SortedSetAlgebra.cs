@@ -8,7 +8,7 @@ namespace Redis.Server.Engine.Types;
 /// <summary>ZUNION, ZINTER, ZDIFF, and the forms that store or count the result.</summary>
 internal static class SortedSetAlgebra
 {
-    private delegate SortedSetTable Operation(SortedSetAlgebraQuery query, MemoryBudget budget);
+    private delegate SortedSetTable Operation(SortedSetAlgebraQuery query, CommandContext context);
 
     public static void ZUnion(CommandContext context, CommandArgs args) => Reply(context, args, Union);
 
@@ -33,7 +33,7 @@ internal static class SortedSetAlgebra
         long count = 0;
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         for (SortedSetSourceCursor cursor = query.Sources[0].Walk(); count < query.Limit && cursor.MoveNext();)
-            count += TryIntersect(query, cursor.Member.AsText(scratch), cursor.Score, out _) ? 1 : 0;
+            count += TryIntersect(context, query, cursor.Member.AsText(scratch), cursor.Score, out _) ? 1 : 0;
         context.Reply.Integer(count);
     }
 
@@ -60,7 +60,8 @@ internal static class SortedSetAlgebra
     {
         if (SortedSetAlgebraQuery.Parse(context, args, 2, AlgebraForm.Store, operation == Subtract) is not { } query)
             return;
-        SortedSetValue result = SortedSetValue.FromTable(operation(query, context.Budget), context.Options);
+        context.Budget.OnReplacing(context.Keyspace, args[1]);
+        SortedSetValue result = SortedSetValue.FromTable(operation(query, context), context.Options);
         if (operation != Subtract && SortedSetAlgebraQuery.UsesAggregateCount(args))
             context.Budget.ChargeEffect(result.CountedBytes);
         Store(context, args[1], result, name);
@@ -70,7 +71,7 @@ internal static class SortedSetAlgebra
     {
         if (SortedSetAlgebraQuery.Parse(context, args, 1, AlgebraForm.Reply, operation == Subtract) is not { } query)
             return;
-        SortedSetTable result = operation(query, context.Budget);
+        SortedSetTable result = operation(query, context);
         SortedSetReplies.Header(context.Reply, result.Count, query.HasScores);
         if (result.Count == 0)
             return;
@@ -79,7 +80,7 @@ internal static class SortedSetAlgebra
             SortedSetReplies.Entry(context.Reply, PackedElement.FromBytes(at.Member), at.Score, query.HasScores);
     }
 
-    private static SortedSetTable Intersect(SortedSetAlgebraQuery query, MemoryBudget budget)
+    private static SortedSetTable Intersect(SortedSetAlgebraQuery query, CommandContext context)
     {
         SortBySize(query.Sources);
         SortedSetTable result = new();
@@ -87,8 +88,8 @@ internal static class SortedSetAlgebra
         for (SortedSetSourceCursor cursor = query.Sources[0].Walk(); cursor.MoveNext();)
         {
             ReadOnlySpan<byte> member = cursor.Member.AsText(scratch);
-            if (TryIntersect(query, member, cursor.Score, out double score))
-                Add(result, member, score, budget);
+            if (TryIntersect(context, query, member, cursor.Score, out double score))
+                Add(result, member, score, context);
         }
         return result;
     }
@@ -97,13 +98,15 @@ internal static class SortedSetAlgebra
     /// Returns whether a member of the first input is in all other inputs, and computes its aggregate score.
     /// <paramref name="first"/> is its score in the first input.
     /// </summary>
-    private static bool TryIntersect(SortedSetAlgebraQuery query, ReadOnlySpan<byte> member, double first,
-        out double score)
+    private static bool TryIntersect(CommandContext context, SortedSetAlgebraQuery query, ReadOnlySpan<byte> member,
+        double first, out double score)
     {
         SortedSetSource[] sources = query.Sources;
         score = sources[0].ApplyWeight(first);
+        context.Request.Work += WorkCost.Lookup;
         for (int index = 1; index < sources.Length; index++)
         {
+            context.Request.Work += WorkCost.Of(WorkCost.Lookup, member);
             if (!sources[index].TryGetScore(member, out double other))
                 return false;
             score = Combine(score, other * sources[index].Weight, query.Aggregate);
@@ -111,7 +114,7 @@ internal static class SortedSetAlgebra
         return true;
     }
 
-    private static SortedSetTable Union(SortedSetAlgebraQuery query, MemoryBudget budget)
+    private static SortedSetTable Union(SortedSetAlgebraQuery query, CommandContext context)
     {
         SortBySize(query.Sources);
         ElementTable<double> scores = new();
@@ -122,6 +125,7 @@ internal static class SortedSetAlgebra
             {
                 double weighted = source.ApplyWeight(cursor.Score);
                 ReadOnlySpan<byte> member = cursor.Member.AsText(scratch);
+                context.Request.Work += WorkCost.Of(WorkCost.Lookup, member);
                 int index = scores.IndexOf(member);
                 if (index >= 0)
                 {
@@ -129,23 +133,24 @@ internal static class SortedSetAlgebra
                     continue;
                 }
 
-                budget.Charge(CountedSize.OrderedEntry + (long)member.Length);
+                context.Budget.ChargeTemporary(CountedSize.OrderedEntry + (long)member.Length);
                 scores.SetValue(scores.GetOrAddIndex(member, out _), weighted);
             }
         }
         SortedSetTable result = new();
         for (int index = 0; index < scores.Count; index++)
-            Add(result, scores.KeyAt(index), scores.ValueAt(index), budget);
+            Add(result, scores.KeyAt(index), scores.ValueAt(index), context);
         return result;
     }
 
-    private static void Add(SortedSetTable result, ReadOnlySpan<byte> member, double score, MemoryBudget budget)
+    private static void Add(SortedSetTable result, ReadOnlySpan<byte> member, double score, CommandContext context)
     {
-        budget.Charge(CountedSize.OrderedEntry + (long)member.Length);
+        context.Request.Work += WorkCost.Of(WorkCost.SortedElement, member);
+        context.Budget.Charge(CountedSize.OrderedEntry + (long)member.Length);
         result.Set(member, score);
     }
 
-    private static SortedSetTable Subtract(SortedSetAlgebraQuery query, MemoryBudget budget)
+    private static SortedSetTable Subtract(SortedSetAlgebraQuery query, CommandContext context)
     {
         SortedSetSource[] sources = query.Sources;
         SortedSetTable result = new();
@@ -164,22 +169,26 @@ internal static class SortedSetAlgebra
         for (SortedSetSourceCursor cursor = sources[0].Walk(); cursor.MoveNext();)
         {
             ReadOnlySpan<byte> member = cursor.Member.AsText(scratch);
-            if (!isLookup || !IsInLaterInput(sources, member))
-                Add(result, member, cursor.Score, budget);
+            if (!isLookup || !IsInLaterInput(context, sources, member))
+                Add(result, member, cursor.Score, context);
         }
         for (int other = 1; !isLookup && other < sources.Length && result.Count > 0; other++)
         {
             for (SortedSetSourceCursor cursor = sources[other].Walk(); cursor.MoveNext();)
+            {
+                context.Request.Work += WorkCost.Of(WorkCost.Lookup, cursor.Member.Text);
                 result.Remove(cursor.Member.AsText(scratch));
+            }
         }
         return result;
     }
 
     /// <summary>Whether any input after the first contains the member.</summary>
-    private static bool IsInLaterInput(SortedSetSource[] sources, ReadOnlySpan<byte> member)
+    private static bool IsInLaterInput(CommandContext context, SortedSetSource[] sources, ReadOnlySpan<byte> member)
     {
         for (int other = 1; other < sources.Length; other++)
         {
+            context.Request.Work += WorkCost.Of(WorkCost.Lookup, member);
             if (sources[other].TryGetScore(member, out _))
                 return true;
         }

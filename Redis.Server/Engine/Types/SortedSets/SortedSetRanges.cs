@@ -39,6 +39,7 @@ internal static class SortedSetRanges
             SortedSetAlgebra.Store(context, args[1], null, "zrangestore"u8);
             return;
         }
+        context.Budget.OnReplacing(context.Keyspace, args[1]);
         SortedSetValue result = SortedSetValue.Create(context.Options, range.Count, 0);
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         SortedSetCursor cursor = source!.Seek(range.First);

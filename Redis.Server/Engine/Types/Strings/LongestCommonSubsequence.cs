@@ -35,6 +35,7 @@ internal static class LongestCommonSubsequence
         }
 
         uint[] table = Fill(a, b, context.Budget.NewArray<uint>((int)cells));
+        context.Request.Work += cells / 2;
         if (options.WantsRanges)
             ReplyRanges(context.Reply, a, b, table, options);
         else if (options.WantsLength)
