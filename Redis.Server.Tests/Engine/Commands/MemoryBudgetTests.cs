@@ -158,6 +158,69 @@ internal sealed class MemoryBudgetTests
     }
 
     [Test]
+    public void BelowMaxmemory_NothingOrdinaryIsRefused([Values(50, 90, 99)] int percent)
+    {
+        using Replica node = new();
+        node.SetMemory(64 << 20);
+        OrdinaryLoad load = new(new Random(percent), node.Budget.MaxMemory);
+        foreach (Request[] step in load.At(percent, () => node.Budget.UsedBytes))
+        {
+            int errors = node.Context.Reply.ErrorCount;
+            string reply = node.Run(step);
+            Assert.That(node.Context.Reply.ErrorCount, Is.EqualTo(errors), reply);
+        }
+    }
+
+    [TestCase(GroupVersion.TemporaryMemory, 1, 10_000, ":10000")]
+    [TestCase(GroupVersion.TemporaryMemory, 1, 100_000, ":3")]
+    [TestCase(GroupVersion.TemporaryMemory, 1000, 20, ":20000")]
+    [TestCase(GroupVersion.TemporaryMemory, 1000, 200, ":3")]
+    [TestCase(GroupVersion.TemporaryMemory - 1, 1, 20_000, ":0")]
+    public void ATransaction_RunsWholeOrNotAtAll(int version, int commands, int elements, string length)
+    {
+        using Replica node = new();
+        node.Context.Version = version;
+        node.Run("RPUSH ids 1 2 3");
+        Request push = new(["RPUSH", "ids", .. Enumerable.Repeat("element", elements)]);
+
+        string reply = node.Run([new("MULTI"), new("DEL", "ids"), .. Enumerable.Repeat(push, commands), new("EXEC")]);
+
+        Assert.That(reply, Does.StartWith(length == ":3" ? "-EXECABORT" : "*"));
+        Assert.That(node.Run("LLEN ids"), Is.EqualTo(length));
+    }
+
+    [Test]
+    public void AnAdmittedTransaction_CannotMultiplyItsArguments()
+    {
+        using Replica node = new();
+        node.Loop(5000, "'PFADD', 'dense', i");
+        IEnumerable<Request> copies = Enumerable.Range(0, 500).Select(i => new Request("PFMERGE", $"{i}", "dense"));
+
+        node.Run([new("MULTI"), .. copies, new("EXEC")]);
+
+        Assert.That(node.Budget.UsedBytes, Is.EqualTo(node.Budget.HardLimit).Within(40_000));
+    }
+
+    [TestCase(GroupVersion.TemporaryMemory, "LCS short short LEN", ":")]
+    [TestCase(GroupVersion.TemporaryMemory - 1, "LCS short short LEN", "-OOM")]
+    [TestCase(GroupVersion.TemporaryMemory, "COPY a b REPLACE", ":")]
+    [TestCase(GroupVersion.TemporaryMemory - 1, "COPY a b REPLACE", "-OOM")]
+    [TestCase(GroupVersion.TemporaryMemory, "COPY a new", "-OOM")]
+    [TestCase(GroupVersion.TemporaryMemory, "SETRANGE a 9000000 x", "-OOM")]
+    [TestCase(GroupVersion.TemporaryMemory, "BITOP ONE b a a", "-OOM")]
+    public void OnlyWhatRemains_CountsTowardsTheHardLimit(int version, string line, string reply)
+    {
+        using Replica node = new();
+        node.Context.Version = version;
+        node.SetMemory(64 << 20);
+        node.Run("SETRANGE short 1000 x");
+        node.Run("SETRANGE a 5000000 x");
+        node.Run("COPY a b");
+
+        Assert.That(node.Run(line), Does.StartWith(reply));
+    }
+
+    [Test]
     public void AConsumer_GetsNoMoreEntriesThanItsGroupCanRemember()
     {
         using Replica node = new();

@@ -30,6 +30,7 @@ internal sealed class ScriptCostTests
     [TestCase("local a, b = ('\\0'):rep(2000), ('\\0'):rep(2000)", "local x = a <= b")]
     [TestCase("", "local x = rawequal(s, same)")]
     [TestCase("t[s] = 1", "local x = t[same]")]
+    [TestCase("t[s] = 1", "rawget(t, same)")]
     [TestCase("t[s] = 1", "rawset(t, same, 2)")]
     [TestCase("", "coroutine.wrap(function() return s == same, s == same, s == same end)()")]
     [TestCase("local c = {} for i = 1, 1500 do c = setmetatable({}, {__index = c}) end", "local x = c.x")]
@@ -70,6 +71,10 @@ internal sealed class ScriptCostTests
     [TestCase("fill('rpush', 'k')", "redis.call('sort', 'k', 'limit', 0, 1)")]
     [TestCase("fill('sadd', 'k')", "redis.call('sunionstore', 'to', 'k')")]
     [TestCase("fill('sadd', 'k')", "redis.call('sintercard', 2, 'k', 'k')")]
+    [TestCase("fill('sadd', 'k')", "redis.call('zintercard', 2, 'k', 'k')")]
+    [TestCase("fill('sadd', 'k') fill('sadd', 'same')", "redis.call('sdiff', 'k', 'same')")]
+    [TestCase("fill('sadd', 'k') fill('sadd', 'same')", "redis.call('zdiff', 2, 'k', 'same')")]
+    [TestCase("fill('pfadd', 'k')", "redis.call('pfcount', 'k', 'k')")]
     [TestCase("fill('sadd', 'k')", "redis.call('copy', 'k', 'to', 'replace')")]
     [TestCase("fill('zadd', 'k', true)", "redis.call('zdiffstore', 'to', 2, 'k', 'none')")]
     [TestCase("fill('zadd', 'k', true)", "redis.call('zrangestore', 'to', 'k', 0, -1)")]
@@ -120,6 +125,54 @@ internal sealed class ScriptCostTests
     public void ACheapStep_StaysCheap(string setup, string body, int most)
     {
         Assert.That(CostPerRound(setup, body), Is.LessThan(most));
+    }
+
+    [TestCase("fill('rpush', 'k')", "redis.call('sort', 'k', 'by', 'nosort', 'limit', 10, 10)")]
+    [TestCase("fill('zadd', 'k', true)", "redis.call('sort_ro', 'k', 'by', 'nosort', 'limit', 10, 5, 'get', '#')")]
+    [TestCase("fill('sadd', 'k')", "redis.call('sintercard', 2, 'k', 'k', 'limit', 1)")]
+    [TestCase("fill('zadd', 'k', true)", "redis.call('zintercard', 2, 'k', 'k', 'limit', 1)")]
+    [TestCase("fill('sadd', 'k')", "redis.call('sdiff', 'k', 'k')")]
+    [TestCase("fill('sadd', 'k')", "redis.pcall('zunion', 1, 'k', 'wrong')")]
+    [TestCase("fill('sadd', 'k') fill('set', 'to')", "redis.call('copy', 'k', 'to')")]
+    [TestCase("fill('rpush', 'k')", "redis.call('copy', 'k', 'to', 'replace')")]
+    [TestCase("fill('pfadd', 'k')", "redis.call('pfcount', 'k')")]
+    [TestCase("redis.call('set', 'k', s)", "redis.call('delex', 'k', 'ifeq', 'x')")]
+    [TestCase("redis.call('set', 'k', s)", "redis.pcall('restore', 'k', 0, s:sub(1, 9000))")]
+    [TestCase("redis.call('set', 'k', s:sub(1, 300))", "redis.pcall('lcs', 'k', 'k', 'wrong')")]
+    [TestCase("local page = '<' .. s .. s", "pcall(cjson.decode, page)")]
+    public void AStepThatEndsEarly_PaysItsWorstCaseOnlyInOldEntries(string setup, string body)
+    {
+        Assert.That(CostPerRound(setup, body), Is.LessThan(CostPerRound(setup, body, GroupVersion.ActualWork - 1) / 8));
+    }
+
+    /// <summary>Costs decide where a script stops, so they are part of the log's format.</summary>
+    [Test]
+    public void EveryLuaFunction_HasItsRecordedCost()
+    {
+        using LocalExecutor node = new() { Now = 0 };
+        string[] functions = node.Run("EVAL", """
+            local names = {}
+            for name, value in pairs(_G) do
+              if type(value) == 'function' then names[#names + 1] = name end
+              for field, f in pairs(type(value) == 'table' and name ~= '_G' and name ~= 'server' and value or {}) do
+                if type(f) == 'function' then names[#names + 1] = name .. '.' .. field end
+              end
+            end
+            return table.concat(names, ' ')
+            """, "0").AsString.Split(' ');
+        string path = SourceTree.PathOf("Redis.Server.Tests", "Engine", "Scripting", "costs.txt");
+        string[][] rows = [.. File.ReadLines(path).Where(line => line[0] != '#').Select(line => line.Split(' ', 3))];
+
+        using (Assert.EnterMultipleScope())
+        {
+            Assert.That(rows.Select(row => row[1]).Distinct(), Is.EquivalentTo(functions));
+            foreach (string[] row in rows)
+            {
+                string setup = $"local f, a, b, c, d = {row[1]}, {row[2]} local n = select('#', {row[2]})";
+                Assert.That(CostPerRound(node, setup, "pcall(f, unpack({a, b, c, d}, 1, n))", rounds: 200),
+                    Is.EqualTo(int.Parse(row[0], CultureInfo.InvariantCulture)).Within(1), $"{row[1]} {row[2]}");
+            }
+        }
     }
 
     [Test]
@@ -239,15 +292,20 @@ internal sealed class ScriptCostTests
         Assert.That(node.Run("GET", "k").IsNull);
     }
 
-    /// <summary>Repeats the body until it has cost two million instructions, by the script's own clock.</summary>
-    private static double CostPerRound(string setup, string body)
+    private static double CostPerRound(string setup, string body, int version = GroupVersion.Newest)
     {
-        using LocalExecutor node = new() { Now = 0 };
+        using LocalExecutor node = new() { Now = 0, Version = version };
+        return CostPerRound(node, setup, body, rounds: 20000);
+    }
+
+    /// <summary>Repeats the body until it has cost two million instructions, by the script's own clock.</summary>
+    private static double CostPerRound(LocalExecutor node, string setup, string body, int rounds)
+    {
         Reply reply = node.Run("EVAL", $"""
             {Setup}{setup}
             local function measure(...)
               local start, rounds = os.clock(), 0
-              while os.clock() - start < 0.02 and rounds < 20000 do
+              while os.clock() - start < 0.02 and rounds < {rounds} do
                 for round = 1, rounds + 1 do {body} end
                 rounds = 2 * rounds + 1
               end
