@@ -5,8 +5,8 @@ using Redis.Server.Modules.Sharding;
 namespace Redis.Server.Tests.Releases;
 
 /// <summary>
-/// Two groups of release 0.2.0 are upgraded one node at a time. Users and slots keep moving between them, and in the
-/// end they choose a coordinator.
+/// Two groups of release 0.2.0 are stopped, and started with this build. They keep their users, choose a coordinator
+/// and move slots.
 /// </summary>
 [Category("Long")]
 [Category("Nightly")]
@@ -26,29 +26,22 @@ internal sealed class GroupUpgradeTests
     }
 
     [Test]
-    public async Task Groups_understand_each_other_while_they_are_upgraded()
+    public async Task Groups_that_are_upgraded_together_choose_a_coordinator()
     {
         await RebalanceAsync(weight: 1);
         await CheckAsync("before");
         await TestGroups.DoAsync(_groups.Groups[0], "ACL", "SETUSER", "deleted", "on");
         Assert.That(await (await TestGroups.LeaderAsync(_groups.Groups[1])).AskAsync("ACL", "DELUSER", "deleted"),
             Is.EqualTo(":1"));
-        foreach (TestCluster group in _groups.Groups)
+        TestNode[] nodes = [.. _groups.Groups.SelectMany(group => group.Nodes)];
+        foreach (TestNode node in nodes)
         {
-            foreach (TestNode node in group.Nodes)
-            {
-                await node.TerminateAsync();
-                node.Program = null;
-                node.Start();
-                await node.ReadyAsync();
-                await group.SettledAsync();
-                await CheckAsync($"{node.Port}");
-            }
-
-            await RebalanceAsync(weight: 2);
-            await RebalanceAsync(weight: 1);
+            node.Process.Kill();
+            node.Program = null;
         }
 
+        Array.ForEach(nodes, node => node.Start());
+        await Task.WhenAll(nodes.Select(node => node.ReadyAsync()));
         foreach (TestCluster group in _groups.Groups)
         {
             TestNode leader = await TestGroups.LeaderAsync(group);
@@ -59,6 +52,7 @@ internal sealed class GroupUpgradeTests
         }
 
         await CheckAsync("after");
+        await RebalanceAsync(weight: 2);
     }
 
     /// <summary>Each group gets what the other is told, and sends clients to a node that leads.</summary>

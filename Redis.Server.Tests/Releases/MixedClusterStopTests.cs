@@ -5,7 +5,6 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Releases;
 
 /// <summary>A clean stop loses no job even while older members keep the group on their version.</summary>
-[TestFixture("238df452", Category = "Nightly")]
 [TestFixture("b567e63b", Category = "Nightly")]
 [TestFixture("3c98f16b")]
 [Category("Long")]

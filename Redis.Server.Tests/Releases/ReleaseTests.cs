@@ -88,6 +88,14 @@ internal sealed class ReleaseTests() : FreshCluster(0, "--enable-debug-command",
         using TestClient client = await (await Cluster.LeaderAsync()).ConnectAsync();
         foreach ((string command, string reply) in hasMore ? [.. Reads, .. LaterReads] : Reads)
             Assert.That(await client.AskAsync(command.Split(' ')), Is.EqualTo(reply), command);
+
+        foreach (TestNode node in Cluster.Nodes)
+        {
+            using TestClient writer = await node.ConnectAsync();
+            string key = $"new {node.Port}";
+            Request[] requests = [new("WATCH", key), new("MULTI"), new("INCR", key), new("EXEC")];
+            Assert.That(ReplyText.Of((await writer.PipelineAsync(requests))[^1]), Is.EqualTo("[:1]"));
+        }
     }
 
     /// <summary>

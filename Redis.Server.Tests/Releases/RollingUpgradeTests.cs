@@ -9,7 +9,6 @@ namespace Redis.Server.Tests.Releases;
 /// differ between group versions work at every node, and all nodes keep the same data.
 /// </summary>
 [Category("Long")]
-[TestFixture("238df452", 3, Category = "Nightly")]
 [TestFixture("b567e63b", 4, Category = "Nightly")]
 [TestFixture("3c98f16b", 5)]
 internal sealed class RollingUpgradeTests(string release, int version) : RollingUpgrade(release)
@@ -104,15 +103,8 @@ internal sealed class RollingUpgradeTests(string release, int version) : Rolling
         Assert.That(await client.AskAsync("WATCH", $"watched {round}"), Is.EqualTo("+OK"));
         Assert.That(await other.AskAsync("INCR", $"watched {round}"), Is.EqualTo(":1"));
         Assert.That(ReplyText.Of((await client.PipelineAsync(transaction))[^1]), Is.EqualTo("(nil)"));
-        // As in 0.2.0, a group of version 3 aborts the transaction if a script runs at the same time.
-        bool isExact = await VersionAsync(node) >= GroupVersion.ReplicatedWatches;
-        string result = await Eventually.GetAsync("a transaction to run", async () =>
-        {
-            Assert.That(await client.AskAsync("WATCH", $"watched {round}"), Is.EqualTo("+OK"));
-            Reply reply = (await client.PipelineAsync(transaction))[^1];
-            return reply.IsNull && !isExact ? null : ReplyText.Of(reply);
-        });
-        Assert.That(result, Is.EqualTo("[:2]"));
+        Assert.That(await client.AskAsync("WATCH", $"watched {round}"), Is.EqualTo("+OK"));
+        Assert.That(ReplyText.Of((await client.PipelineAsync(transaction))[^1]), Is.EqualTo("[:2]"));
 
         string[] once = ["RAFT.ONCE", $"token {round}", "INCR", $"once {round}"];
         Assert.That(new[] { await node.AskAsync(once), await other.AskAsync(once) }, Has.All.EqualTo(":1"));

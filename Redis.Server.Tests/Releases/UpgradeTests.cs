@@ -3,11 +3,12 @@ using Redis.Server.Engine.Formats;
 
 namespace Redis.Server.Tests.Releases;
 
-/// <summary>Release 0.1.0 does not form a cluster with this build, but its nodes can be upgraded together.</summary>
+/// <summary>Releases before 0.3.0 form no cluster with this build, but their nodes can be upgraded together.</summary>
 [Category("Long")]
 [Category("Nightly")]
-[TestFixture]
-internal sealed class UpgradeTests() : RollingUpgrade("5397305")
+[TestFixture("5397305")]
+[TestFixture("238df452")]
+internal sealed class UpgradeTests(string release) : RollingUpgrade(release)
 {
     [Test]
     public async Task ASingleUpgradedNode_IsRefusedWithAMessage_AndCanGoBack()
@@ -18,7 +19,7 @@ internal sealed class UpgradeTests() : RollingUpgrade("5397305")
         await node.TerminateAsync();
         node.Program = null;
         node.Start();
-        await node.PrintedAsync("upgrade one release at a time (from 0.1.0 to 0.2.0 first), or stop all nodes");
+        await node.PrintedAsync("upgrade one release at a time (up to 0.3.0 first), or stop all nodes");
         await load.ProgressAsync(100);
 
         await ReplaceAsync(load, node, Earlier);

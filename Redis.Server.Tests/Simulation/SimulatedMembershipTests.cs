@@ -88,10 +88,10 @@ public sealed class SimulatedMembershipTests
         using SimulatedCluster cluster = SimulatedCluster.Start();
         Assert.That(cluster[1].Call("RAFT.NODE ADD 9 10.0.0.4:6379"), Does.Not.StartWith("-"));
         cluster.AddNode(); // never started
-        SetVersion(cluster, GroupVersion.ProposalIds);
+        SetVersion(cluster, GroupVersion.OldestPeer);
         cluster[2].Call("RAFT.TIMEOUT_NOW");
         cluster.RunFor(3000);
-        Assert.That(cluster.Leader.Server.Context.Version, Is.EqualTo(GroupVersion.ProposalIds));
+        Assert.That(cluster.Leader.Server.Context.Version, Is.EqualTo(GroupVersion.OldestPeer));
 
         Assert.That(cluster.Leader.Call("RAFT.NODE REMOVE 9"), Is.EqualTo("OK"));
 

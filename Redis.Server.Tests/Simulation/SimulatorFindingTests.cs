@@ -138,23 +138,6 @@ public sealed class SimulatorFindingTests
     }
 
     [Test]
-    public void InGroupVersion3_AWriteAfterAFailedSelect_AbortsExec([Values(-1, 99)] int database)
-    {
-        using SimulatedCluster cluster = new(new ClusterSettings()) { VersionLimit = GroupVersion.OldestPeer };
-        cluster.Form();
-        using SimulatedClient watcher = cluster[2].Connect(), writer = cluster[1].Connect();
-        watcher.Pipeline("WATCH k", "MULTI", "INCR runs");
-        cluster[2].WithholdEntries();
-        writer.Pipeline("MULTI", $"SELECT {database}", "INCR k", "EXEC");
-
-        watcher.Send("EXEC");
-        cluster.RunFor(50);
-        cluster[2].WithholdEntries(false);
-
-        Assert.That(watcher.Read(), Is.EqualTo("nil"));
-    }
-
-    [Test]
     public void AnAbortedReadOutsideDatabase0_GetsOneReply_OnceTheClusterIsSharded()
     {
         using SimulatedCluster cluster = SimulatedCluster.Start(new() { Nodes = 1, Options = "--raft.sharding yes" });

@@ -86,13 +86,12 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     /// </summary>
     public void CreateReplica(ReplicaOptions settings, ISnapshotFormat snapshots)
     {
-        LegacyWatchCheck watchCheck = new(ApplyLoop, _context.Table);
         Replica = new RaftReplica<RaftWaiter>(
-            settings, this, ApplyLoop, snapshots, Mesh, new ForwardingRules(watchCheck, _capacity, Backpressure));
+            settings, this, ApplyLoop, snapshots, Mesh, new ForwardingRules(_capacity, Backpressure));
         Replica.StateChanged += OnStateChanged;
         _tracing = settings.Tracing;
         _submitter = new RequestSubmitter(Group, Replica, ApplyLoop, ElectionPause, Backpressure, _counters,
-            _nodeStatus, watchCheck, _capacity, _hooks, _context.Table, _options, _tracing);
+            _nodeStatus, _capacity, _hooks, _context.Table, _options, _tracing);
     }
 
     /// <summary>Starts Raft. Requests for data are held back until the node has caught up.</summary>
@@ -432,7 +431,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
 
     /// <summary>
     /// Releases the requests held since startup, once the group version supports forwarding. A group that started from
-    /// files of release 0.1.0 can forward writes only after its version has been raised.
+    /// files of release 0.2.0 or earlier can forward writes only after its version has been raised.
     /// </summary>
     private void EndStartPauseIfDue()
     {

@@ -59,8 +59,11 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
 
     public bool ReachesLeader => Replica.ReachesLeader;
 
-    /// <summary>Whether all members understand the ids by which a node recognizes its own entries.</summary>
-    public bool SupportsProposalIds => Version >= GroupVersion.ProposalIds;
+    /// <summary>
+    /// Whether all members understand the entries that this node forwards, with their proposal ids. A group that is
+    /// new, or has opened old data, gets there as soon as it has a leader.
+    /// </summary>
+    public bool SupportsProposalIds => Version >= GroupVersion.OldestPeer;
 
     public bool ForwardsRequests => options.FollowerProxy && SupportsProposalIds;
 

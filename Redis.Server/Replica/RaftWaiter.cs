@@ -23,12 +23,6 @@ internal readonly record struct RaftWaiter(
     /// </summary>
     public ClientRequest? Request => Queue?[Number];
 
-    /// <summary>
-    /// The client's WATCH keys, if the request is an EXEC whose log entry does not include them. The leader then has to
-    /// check the keys. Null for any other request.
-    /// </summary>
-    public WatchSet? UncarriedWatches => Request is { CarriesWatches: false } request ? request.Watches : null;
-
     /// <summary>Whether one of the client's writes is a pop.</summary>
     public bool Takes
     {

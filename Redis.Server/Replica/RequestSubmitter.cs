@@ -12,8 +12,7 @@ namespace Redis.Server.Replica;
 /// </summary>
 internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> replica, ServerApplyLoop applyLoop,
     ElectionPause pause, WriteBackpressure backpressure, ProxyCounters counters, NodeStatus nodeStatus,
-    LegacyWatchCheck watchCheck, NodeCapacity capacity, ModuleHooks hooks, CommandTable table, RaftSection options,
-    RaftTracing tracing)
+    NodeCapacity capacity, ModuleHooks hooks, CommandTable table, RaftSection options, RaftTracing tracing)
 {
     // A payload of this size or more is copied before the consensus lock is taken, because the copy is slow.
     private const int LargePayload = 1024 * 1024;
@@ -51,14 +50,13 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
         if (write.Takes)
             write.Header = queue.HeaderOfPop(write.Header, group.AppliedVersion);
 
-        if (write.Watches is { Count: > 0 } watches && group.AppliedVersion >= GroupVersion.ReplicatedWatches)
+        if (write.Watches is { Count: > 0 } watches)
         {
             byte? bits = group.AppliedVersion >= GroupVersion.RecentChanges ? options.RecentChangeBits : null;
 
             // The header states that the watched keys were unchanged up to this applied index. Read the index first,
             // and let Propose check the keys afterwards, so that the check covers every change up to that index.
             write.Header = [.. WatchedPayload.Header(watches, applyLoop.AppliedIndex, bits), .. write.Header ?? []];
-            write.CarriesWatches = true;
         }
 
         if (write.Payload.Length >= LargePayload)
@@ -100,7 +98,7 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
             else if (refusal is not null)
                 Refuse(queue, request, queue.Refusal ?? WithSlot(refusal, request));
             else if (request.Kind == RequestKind.Write)
-                Propose(queue, request, server!, plan.Forwards);
+                Propose(queue, request, plan.Forwards);
             else if (needsReadIndex)
                 request.MarkConfirming();
             else
@@ -195,13 +193,13 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
     /// Appends, forwards or refuses the run that begins with a write. Raft reports the outcome only after the current
     /// step, and by then the requests have been handed to the apply thread.
     /// </summary>
-    private void Propose(RequestQueue queue, ClientRequest write, RaftServer server, bool forwards)
+    private void Propose(RequestQueue queue, ClientRequest write, bool forwards)
     {
         // A new leader's writes must not overtake the writes that it forwarded to the previous leader.
         forwards |= replica.IsForwarding;
 
         WriteRun run = WriteRun.From(queue, write, group.AppliedVersion);
-        if (ReplyInsteadOfEntry(run, server, forwards) is { } refusal)
+        if (ReplyInsteadOfEntry(run, forwards) is { } refusal)
         {
             for (int i = 0; i < run.Count; i++)
                 run[i].Resolve(refusal);
@@ -231,20 +229,16 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
     }
 
     /// <summary>The reply to a write that must not enter the log; otherwise null.</summary>
-    private byte[]? ReplyInsteadOfEntry(in WriteRun run, RaftServer server, bool forwards)
+    private byte[]? ReplyInsteadOfEntry(in WriteRun run, bool forwards)
     {
         (RequestQueue queue, ClientRequest write) = (run.Queue, run.First);
         if (write.Watches is { AbortsExec: true })
             return queue.NullReply;
         if (backpressure.IsOverdue)
             return Refusal.Overloaded.Reply;
-        if (forwards)
-            return null; // ForwardingRules makes the following checks when the leader appends it
 
-        // While some members run an older release, the entry does not carry the watched keys.
-        bool mayHaveChanged = write is { Watches: { } watches, CarriesWatches: false }
-            && !watchCheck.AreUnchanged(watches, server, replica.Files!.Log!);
-        return mayHaveChanged ? queue.NullReply : capacity.RefusalOf(run);
+        // ForwardingRules checks the capacity for a forwarded write when the leader appends it.
+        return forwards ? null : capacity.RefusalOf(run);
     }
 
     private ProposeResult Append(in WriteRun run)

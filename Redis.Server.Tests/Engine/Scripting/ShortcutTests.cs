@@ -137,7 +137,7 @@ internal sealed class ShortcutTests
     public void TheEntryThatRaisesTheVersion_DecidesWhereAScriptStops(byte[] entry, string rounds)
     {
         using LocalExecutor node = new() { ScriptInstructions = 1_000_000 };
-        foreach (int version in (int[])[GroupVersion.Newest, GroupVersion.OldestPeer])
+        foreach (int version in (int[])[GroupVersion.Newest, GroupVersion.Redis88])
         {
             node.Version = version;
             node.Run("EVAL", "return 1", "0");

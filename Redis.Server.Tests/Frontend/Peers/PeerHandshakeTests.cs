@@ -11,18 +11,18 @@ namespace Redis.Server.Tests.Frontend.Peers;
 /// <summary>The dialling side of the handshake, against a peer with scripted replies.</summary>
 internal sealed class PeerHandshakeTests
 {
-    [TestCase("+OK 3\r\n")]
+    [TestCase("+OK 4\r\n")]
     [TestCase("+OK")]
     public async Task AFragmentedReply_IsReassembled(string answer)
     {
-        ScriptedTransport transport = new(answer, answer.EndsWith('\n') ? "" : " 3\r\n");
-        Assert.That(await DialAsync(transport), Is.EqualTo(3));
+        ScriptedTransport transport = new(answer, answer.EndsWith('\n') ? "" : " 4\r\n");
+        Assert.That(await DialAsync(transport), Is.EqualTo(4));
         Assert.That(transport.Sent, Does.StartWith("*6\r\n$9\r\nraft.peer\r\n"));
     }
 
     [TestCase("+OK 99\r\n", "upgrade one release at a time")]
     [TestCase("+OK 0\r\n", "upgrade one release at a time")]
-    [TestCase("+OK 2\r\n", "from 0.1.0 to 0.2.0 first")]
+    [TestCase("+OK 3\r\n", "(up to 0.3.0 first), or stop all nodes")]
     [TestCase("+OK\r\n", "upgrade one release at a time", TestName = "A redis-server that says OK is no node")]
     [TestCase("-ERR peer protocol 1 is not spoken here any more, only 2 to 3: upgrade one release at a time\r\n",
         "only 2 to 3")]

@@ -267,20 +267,6 @@ internal sealed class WatchInLogOrderTests
         Assert.That(Exec(client), Is.EqualTo("nil"));
     }
 
-    /// <summary>The leader of a group with members of release 0.2.0 needs this to decide about WATCH.</summary>
-    [Test]
-    public void AWaitingMove_IsKnownAsOneAfterASnapshot()
-    {
-        _cluster[2].Connect().Send("BLMOVE src dst LEFT LEFT 0");
-        _cluster[2].Connect().Send("BLPOP src 0");
-        _cluster.RunFor(100);
-        _cluster[3].Compact();
-        _cluster[3].Restart();
-        _cluster.Converge();
-
-        Assert.That(_cluster[3].Server.Host.ApplyLoop.BlockedMoveCount, Is.EqualTo(1));
-    }
-
     private static string Exec(SimulatedClient client, params string[] before) =>
         client.Pipeline([.. before, "MULTI", "INCR runs", "EXEC"])[^1];
 

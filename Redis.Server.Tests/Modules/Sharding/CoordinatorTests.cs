@@ -475,7 +475,7 @@ internal sealed class CoordinatorTests
     }
 
     [Test]
-    public void ADeadGroupThatPreventsTheFirstEpochIsReportedAndCanBeRemoved()
+    public void ADeadGroupWithoutSlotsDoesNotPreventTheFirstEpoch()
     {
         _shards = new SimulatedShards(new ClusterSettings { Nodes = 1 }, "0:99", "100:16383", "");
         _shards[2].Stop();
@@ -493,14 +493,6 @@ internal sealed class CoordinatorTests
 
         _shards.Cluster.Network.Heal();
         _shards.Cluster.RunFor(20_000);
-        Assert.That(_shards[0].State.Coordination.IsGossiping);
-        Assert.That(_shards[0].Nodes[0].Warnings,
-            Has.Some.Contains($"No coordinator is chosen while shard group {_shards[2].Id}"));
-
-        foreach (SimulatedShard group in _shards.Groups.Take(2))
-            Assert.That(group.Call(Replace((0, "0 99"), (1, "100 16383"))), Is.EqualTo("OK"));
-
-        _shards.Cluster.RunFor(15_000);
         Assert.That(_shards[0].State.Coordination.IsCoordinator);
     }
 

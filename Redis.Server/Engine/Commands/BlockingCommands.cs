@@ -89,8 +89,7 @@ internal sealed class BlockingCommands
     /// Blocks the current command. Returns false inside MULTI and scripts, where the caller must reply as on a timeout.
     /// </summary>
     public bool TryWait(
-        CommandArgs args, int firstKey, int keyCount, RedisType type, long deadline, bool writesSecondKey = false,
-        byte[]? frame = null)
+        CommandArgs args, int firstKey, int keyCount, RedisType type, long deadline, byte[]? frame = null)
     {
         if (_context.Request.IsInTransaction || Replies == null)
             return false;
@@ -104,7 +103,7 @@ internal sealed class BlockingCommands
         _clients.Add(
             new BlockedClient(_context.Step.Entry, resumed != 0 ? resumed : deadline, type, keys,
                 frame ?? FrameRewriting.ToFrame(args), _context.Keyspace.Number)
-            { WritesSecondKey = writesSecondKey, IncarnationId = SessionId });
+            { IncarnationId = SessionId });
         return true;
     }
 

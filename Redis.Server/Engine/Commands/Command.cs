@@ -163,9 +163,6 @@ internal class Command
     /// <summary>Computes the key flags of a call, if they depend on its options.</summary>
     public KeyUse? KeyFlagsOf { get; init; }
 
-    /// <summary>Selects the calls that may change keys outside the selected database; null if none can.</summary>
-    public CallPredicate? ReachesOtherDatabaseIf { get; init; }
-
     /// <summary>The position of the key if the command has exactly one; otherwise 0.</summary>
     public int SingleKeyPosition { get; }
 

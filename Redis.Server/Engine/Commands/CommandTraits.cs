@@ -26,12 +26,6 @@ internal enum CommandTraits
     /// <summary>The first argument selects the database for subsequent commands (SELECT).</summary>
     SelectsDatabase = 1 << 4,
 
-    /// <summary>The command removes all keys of the selected database.</summary>
-    EmptiesDatabase = 1 << 5,
-
-    /// <summary>The command removes all keys of all databases.</summary>
-    EmptiesAll = 1 << 6,
-
     /// <summary>The command changes part of a string and preserves its TTL.</summary>
     ModifiesStringInPlace = 1 << 7,
 

@@ -69,9 +69,6 @@ internal static class GroupVersion
     /// <summary>An entry can refuse a blocked command whose user has lost permission.</summary>
     public const int RefusedWaiters = 2;
 
-    /// <summary>Release 0.2.0. Older nodes are refused as peers, although their files still open.</summary>
-    public const int OldestPeer = 3;
-
     /// <summary>Commands, options and results added in Redis 8.2 to 8.8.</summary>
     public const int Redis88 = 3;
 
@@ -136,6 +133,9 @@ internal static class GroupVersion
     /// and replies to them. Blocked commands survive a leader change.
     /// </summary>
     public const int ProposalIds = 3;
+
+    /// <summary>Release 0.3.0. Older nodes are refused as peers, although their files still open.</summary>
+    public const int OldestPeer = 4;
 
     /// <summary>
     /// Behavior that was corrected to match Redis 8.8 and Valkey 9.1: ACL rules for commands that this server lacks,

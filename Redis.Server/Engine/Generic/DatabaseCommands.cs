@@ -15,13 +15,12 @@ internal static class DatabaseCommands
         new("copy", -3, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.Keyspace, Copy,
             Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access),
             Keys.At(2, KeyFlags.Overwrite | KeyFlags.Update))
-        { ReachesOtherDatabaseIf = static args => args.Count > 3, Traits = CommandTraits.ReportsTarget },
+        { Traits = CommandTraits.ReportsTarget },
         new("move", 3, CommandFlags.Write | CommandFlags.Fast, AclCategories.Keyspace, Move,
-            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update))
-        { ReachesOtherDatabaseIf = static _ => true },
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update)),
         new("swapdb", 3, CommandFlags.Write | CommandFlags.Fast, AclCategories.Keyspace | AclCategories.Dangerous,
             Swap)
-        { Effect = EffectForm.AlwaysVerbatim, ReachesOtherDatabaseIf = static _ => true },
+        { Effect = EffectForm.AlwaysVerbatim },
     ];
 
     /// <summary>Selects the database for the remaining commands of a transaction or script.</summary>

@@ -83,7 +83,6 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
                 (List<byte[]> keys, byte[] frame) = (main.Words(), main.Word());
                 clients.Add(new BlockedClient(id, deadline, (RedisType)type, [.. keys], frame)
                 {
-                    WritesSecondKey = IsMove(frame),
                     Database = hasDatabases ? databases.Int() : 0,
                     User = hasUsers ? AclText.Decode(users.Word()) : "",
                     PendingError = hasErrors ? errors.Word() : [],
@@ -118,12 +117,5 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
         byte[]? bytes = extras.Find(name);
         reader = new ByteReader(bytes.AsSpan(), 0);
         return bytes is not null;
-    }
-
-    private static bool IsMove(byte[] frame)
-    {
-        RequestParser parser = new() { MaxBulkLength = int.MaxValue };
-        return parser.Parse(frame, out _) == ParseStatus.Complete && parser.Count > 0
-            && (parser.Args(frame).Is(0, "blmove"u8) || parser.Args(frame).Is(0, "brpoplpush"u8));
     }
 }

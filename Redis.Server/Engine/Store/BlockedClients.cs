@@ -37,12 +37,6 @@ internal sealed record BlockedClient(
     public long WakeAt { get; set; }
 
     /// <summary>
-    /// Whether serving the command also modifies another key (BLMOVE). The check of a transaction's watched keys uses
-    /// this flag, which is not replicated state.
-    /// </summary>
-    public bool WritesSecondKey { get; init; }
-
-    /// <summary>
     /// Identifies the process that the client is connected to. The high 32 bits are the node id, and the low 32 bits
     /// distinguish the runs of that node. 0 if unknown.
     /// </summary>
@@ -120,7 +114,6 @@ internal sealed class BlockedClients
     private readonly Dictionary<ulong, BlockedClient> _byToken = [];
     // The ready keys: those that have changed in a way that may let a waiter proceed.
     private readonly Queue<(int Database, byte[] Key)> _ready = new();
-    private volatile int _blockedMoveCount;
     private long _lastWakeCheck;
 
     /// <summary>Number of waiters.</summary>
@@ -128,9 +121,6 @@ internal sealed class BlockedClients
 
     /// <summary>The commands that have been served, and wait only for their node's claim.</summary>
     public Reservations Reservations { get; } = new();
-
-    /// <summary>The number of waiters that will modify a second key. May be read from any thread.</summary>
-    public int BlockedMoveCount => _blockedMoveCount;
 
     /// <summary>The waiters in order of arrival. A snapshot must save and restore them in this order.</summary>
     public IEnumerable<BlockedClient> InArrivalOrder => _byId.Values;
@@ -180,7 +170,6 @@ internal sealed class BlockedClients
     public void Add(BlockedClient client)
     {
         _byId.Add(client.Id, client);
-        _blockedMoveCount += client.WritesSecondKey ? 1 : 0;
         if (client.Deadline != long.MaxValue)
             _byDeadline.Add((client.Deadline, client.Id));
         if (client.MayClaim)
@@ -213,7 +202,6 @@ internal sealed class BlockedClients
         _byId.Remove(client.Id);
         if (client.Once is { } once)
             _byToken.Remove(SipHash.Hash(once.Token));
-        _blockedMoveCount -= client.WritesSecondKey ? 1 : 0;
         _byDeadline.Remove((client.Deadline, client.Id));
         _byWake.Remove((client.WakeAt, client.Id));
         Dict<List<BlockedClient>> byKey = _byKey[client.Database];

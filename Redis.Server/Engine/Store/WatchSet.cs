@@ -122,7 +122,6 @@ internal sealed class WatchSet(Action? onChange = null)
         if (wasWatched)
             return false;
         existed = exists;
-        keys.AnyExisted |= exists;
         Count++;
         EarliestExpiry = Math.Min(EarliestExpiry, expiry);
         return true;

@@ -12,7 +12,4 @@ internal sealed class WatchedKeys(int database)
     /// removal does not count as a modification.
     /// </summary>
     public Dict<bool> Keys { get; } = new();
-
-    /// <summary>Whether any of the keys existed at WATCH.</summary>
-    public bool AnyExisted { get; set; }
 }

@@ -178,7 +178,7 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
         if (purpose == PeerPurpose.Proxy)
         {
             return hooks.Router is { } router
-                ? PeerSession.RunAsync(transport, from, router.AcceptProxy(transport, from, address), logger)
+                ? PeerSession.RunAsync(transport, from, router.AcceptProxy(transport, address), logger)
                 : Task.CompletedTask;
         }
 

@@ -159,7 +159,7 @@ internal static class PeerHandshake
     }
 
     private static string Advice(long version) => version is >= GroupVersion.Oldest and < GroupVersion.OldestPeer
-        ? "upgrade one release at a time (from 0.1.0 to 0.2.0 first), or stop all nodes and upgrade them together"
+        ? "upgrade one release at a time (up to 0.3.0 first), or stop all nodes and upgrade them together"
         : "upgrade one release at a time";
 
     private static int ReadVersion(string answer, int groupVersion)

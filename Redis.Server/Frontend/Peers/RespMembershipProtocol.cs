@@ -69,12 +69,9 @@ internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentit
             .ConfigureAwait(false);
         if (request.Change == MembershipChange.Join && IsErrorWithPrefix(reply, "ERR wrong number of arguments"))
         {
-            // Release 0.2.0 does not accept the cluster name argument, and release 0.1.0 does not accept the instance
-            // id either.
-            return new(MembershipStatus.Denied, request.ClusterName.Length > 0
-                ? "cluster name differs: raft.cluster-name is not set in the cluster, "
-                    + $"and '{request.ClusterName}' on the new node"
-                : "the leader runs release 0.1.0: upgrade one release at a time");
+            // Release 0.2.0 does not accept the cluster name, and 0.1.0 not even the instance id.
+            return new(MembershipStatus.Denied,
+                "the leader runs a release before 0.3.0: upgrade one release at a time");
         }
 
         // A successful join replies with the node id and the cluster id. For other changes, any reply but an error

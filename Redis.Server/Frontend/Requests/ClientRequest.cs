@@ -114,11 +114,6 @@ internal sealed class ClientRequest
     /// <summary>The watched keys that EXEC depends on. They are unwatched when this request is answered.</summary>
     public WatchSet? Watches { get; set; }
 
-    /// <summary>
-    /// Whether the entry carries <see cref="Watches"/>, so that every node can decide whether EXEC aborts.
-    /// </summary>
-    public bool CarriesWatches { get; set; }
-
     /// <summary>Whether it is a blocking command. No later request is staged until it is answered.</summary>
     public bool MayBlock { get; set; }
 
@@ -256,7 +251,7 @@ internal sealed class ClientRequest
     {
         Become(RequestState.Free);
         (Payload, Reply, Header, Watches, Database) = (default, default, null, null, 0);
-        CarriesWatches = MayBlock = Takes = IsPlainTransaction = HasToken = false;
+        MayBlock = Takes = IsPlainTransaction = HasToken = false;
         UsesClusterTime = IsFailedCall = WasRelayed = false;
         _parsed.Clear();
         if (_rented is { } rented)

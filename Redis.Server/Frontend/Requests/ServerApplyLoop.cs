@@ -119,11 +119,6 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// <summary>The number of blocked commands of all nodes. Thread-safe.</summary>
     public int WaiterCount => _context.Databases.Blocked.Count + _context.Databases.Blocked.Reservations.Count;
 
-    /// <summary>
-    /// The number of blocked commands that will write a second key when they are woken, as BLMOVE does. Thread-safe.
-    /// </summary>
-    public int BlockedMoveCount => _context.Databases.Blocked.BlockedMoveCount;
-
     /// <summary>Queues work, which runs after the next <see cref="ApplyLoop.Signal"/>.</summary>
     public void Add(in Work work)
     {
@@ -493,7 +488,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             // this entry, only this node (the client's node) has tracked the keys, but all nodes track them from now
             // on. If this node has seen no change, it proposes the EXEC again, and every replica can then check the
             // keys itself. If this node has seen a change, the EXEC is aborted.
-            write.Assert(write.CarriesWatches, "only a transaction with watched keys is undecided");
+            write.Assert(write.Watches is not null, "only a transaction with watched keys is undecided");
             if (!write.Watches!.AbortsExec)
             {
                 queue.Blocking.ForgetEntry(write.Number);

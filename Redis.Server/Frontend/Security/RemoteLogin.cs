@@ -19,8 +19,7 @@ internal sealed record RemoteLogin(string User, string Password, string Permissi
 
     /// <summary>Returns null if this node also accepts the client, or else the error reply.</summary>
     /// <param name="users">This node's users.</param>
-    /// <param name="isSameCluster">Whether the forwarding node belongs to this cluster.</param>
-    public string? Validate(UserDirectory users, bool isSameCluster)
+    public string? Validate(UserDirectory users)
     {
         // Never trust a login that lacks a required password: the forwarding node may not yet have applied the entry
         // that set the password.
@@ -28,11 +27,6 @@ internal sealed record RemoteLogin(string User, string Password, string Permissi
             return NoPassword(User);
 
         AclRights rights = account.Rights;
-
-        // A user that is replicated through the log is the same on all nodes, so trust the forwarding node's check.
-        if (isSameCluster && !users.UsesFile && users.Replicated.TryFind(User, out _))
-            return null;
-
         return !rights.IsEnabled || !(rights.NeedsNoPassword || rights.Passwords.Contains(Password))
                 ? OtherPassword(User)
             : rights.IsUnrestricted || HasSamePermissions(rights, users) ? null

@@ -114,8 +114,7 @@ internal sealed class ShardingService : IShardRouter, IModuleService
         _ => ProxyNote.TimeOut,
     });
 
-    public IPeerReceiver AcceptProxy(Transport transport, int from, string address) =>
-        new ProxyInlet(transport, from, address, _node);
+    public IPeerReceiver AcceptProxy(Transport transport, string address) => new ProxyInlet(transport, address, _node);
 
     public void WriteInfo(StringBuilder text) => text.Append(CultureInfo.InvariantCulture,
         $"raft_migrated_keys:{Migration.Moved}\r\n"

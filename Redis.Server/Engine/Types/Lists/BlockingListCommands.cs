@@ -92,7 +92,7 @@ internal static class BlockingListCommands
             return;
         }
 
-        if (!context.State.Waiting.TryWait(args, 1, 1, RedisType.List, deadline, writesSecondKey: true))
+        if (!context.State.Waiting.TryWait(args, 1, 1, RedisType.List, deadline))
             context.Reply.Null();
     }
 }

@@ -1,10 +1,9 @@
-using System.Buffers;
 using System.Buffers.Binary;
 using System.IO.Hashing;
 using System.Numerics;
-using System.Security.Cryptography;
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Legacy;
 
 namespace Redis.Server.Engine.Types;
 
@@ -74,7 +73,7 @@ internal ref struct ProducerArguments
     {
         if (!_isAutomatic)
             return;
-        LegacyId = LegacyIdOf(pairs);
+        LegacyId = LegacyProducerId.Of(pairs);
         // All replicas must compute the same id, so the old format is used until every member supports the new one.
         Id = groupVersion >= GroupVersion.Redis88Details ? IdOf(pairs) : LegacyId;
     }
@@ -104,27 +103,6 @@ internal ref struct ProducerArguments
         BinaryPrimitives.WriteUInt128LittleEndian(id, new UInt128(
             upper: sumHigh ^ BitOperations.RotateLeft(xorLow, 1),
             lower: sumLow ^ BitOperations.RotateLeft(xorHigh, 1)));
-        return id;
-    }
-
-    private static byte[] LegacyIdOf(CommandArgs pairs)
-    {
-        UInt128 sum = 0;
-        Span<byte> hash = stackalloc byte[SHA256.HashSizeInBytes];
-        for (int i = 0; i < pairs.Count; i += 2)
-        {
-            int length = sizeof(int) + pairs[i].Length + pairs[i + 1].Length;
-            byte[] pair = ArrayPool<byte>.Shared.Rent(length);
-            BinaryPrimitives.WriteInt32LittleEndian(pair, pairs[i].Length);
-            pairs[i].CopyTo(pair.AsSpan(sizeof(int)));
-            pairs[i + 1].CopyTo(pair.AsSpan(sizeof(int) + pairs[i].Length));
-            SHA256.HashData(pair.AsSpan(0, length), hash);
-            ArrayPool<byte>.Shared.Return(pair);
-            sum += BinaryPrimitives.ReadUInt128LittleEndian(hash);
-        }
-
-        byte[] id = new byte[AutomaticIdLength];
-        BinaryPrimitives.WriteUInt128LittleEndian(id, sum);
         return id;
     }
 }

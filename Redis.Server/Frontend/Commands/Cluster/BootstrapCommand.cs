@@ -5,7 +5,7 @@ namespace Redis.Server.Frontend.Commands;
 /// <summary>
 /// RAFT.BOOTSTRAP: reports this node's state to nodes that are looking for a cluster. The reply has a random id of this
 /// run of the node, its phase (such as waiting, joining or member), its cluster id, its seed addresses and its cluster
-/// name.
+/// name, if it has one.
 /// </summary>
 internal sealed class BootstrapCommand(ClusterMembership membership)
 {
@@ -17,7 +17,6 @@ internal sealed class BootstrapCommand(ClusterMembership membership)
 
     private void Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        // Release 0.2.0 accepts exactly four items, so the cluster name is sent only if it is set.
         (string instance, string phase, string clusterId, string? seeds, string name) = membership.BootstrapState;
         string[] words =
             name.Length == 0 ? [instance, phase, clusterId, seeds!] : [instance, phase, clusterId, seeds!, name];

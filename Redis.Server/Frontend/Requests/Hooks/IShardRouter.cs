@@ -37,7 +37,7 @@ internal interface IShardRouter : IReplyRouter
     bool Unblock(RequestQueue queue, UnblockReason reason);
 
     /// <summary>Serves a connection on which another node relays its clients' requests.</summary>
-    IPeerReceiver AcceptProxy(Transport transport, int from, string address);
+    IPeerReceiver AcceptProxy(Transport transport, string address);
 }
 
 /// <summary>

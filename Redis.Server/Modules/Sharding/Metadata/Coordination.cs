@@ -23,8 +23,8 @@ namespace Redis.Server.Modules.Sharding;
 /// other until an operator chooses.
 /// </para>
 /// <para>
-/// Release 0.2.0 has no coordinator: its groups gossip changes, and the later timestamp wins. A newer group also
-/// gossips until all groups have been upgraded.
+/// Release 0.2.0 had no coordinator: its groups gossiped changes, and the later timestamp won. Groups that open its
+/// data gossip until they have chosen a coordinator. Restored groups need that to catch up before they can choose one.
 /// </para>
 /// </remarks>
 internal sealed class Coordination(CommandContext context, ShardState state) : ISnapshotPart

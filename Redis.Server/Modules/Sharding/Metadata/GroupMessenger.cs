@@ -135,13 +135,6 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
         {
             _loggedFailure = reason;
             logger.LogWarning("Cannot send messages and metadata to shard group {Group}: {Reason}", group, reason);
-            if (IsExempt && Digest?.Position is null && _state.Coordination.IsGossiping
-                && node.Engine.Version >= GroupVersion.OrderedMetadata)
-            {
-                logger.LogWarning("No coordinator is chosen while shard group {Group} may run an older release, so "
-                    + "clocks order changes of users and functions. It has no slots: start it, or remove it with "
-                    + "RAFT.SHARDGROUP REPLACE in all groups", group);
-            }
         }
 
         owner.Reconcile();
@@ -176,11 +169,14 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
 
     private Task OnDigest(RespReply reply, long refreshNumber)
     {
-        // A group that runs release 0.2.0 sends no digest if raft.external-sharding is set.
+        // A group that knows no other group yet replies with an error instead of a digest.
         GroupDigest digest = reply.IsFromNonLeader ? throw new IOException(reply.Text)
             : reply.IsError ? Digest ?? new GroupDigest(group) : GroupDigest.Read(reply.Text);
         if (digest.Group != group)
             return AdoptSuccessorAsync(digest);
+
+        if (!reply.IsError && digest.Position is null)
+            throw new IOException("it has nodes of release 0.2.0: stop them all, and start them with this release");
 
         MetadataPosition own = _state.Coordination.Position;
         if (own.HasDivergedFrom(digest.Position) && !own.HasDivergedFrom(Digest?.Position))
@@ -212,11 +208,11 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
         node.Options.Sharding.IsExternal || Digest!.Nodes.Count == 0 || !TableMerge.IsAhead(table, Digest) ? null
         : SendEntryAsync(client, new ShardWriter(ShardAction.Table).Table(table), () => Digest = Digest.With(table));
 
-    /// <summary>Sends changes by the protocol of release 0.2.0, in which the later timestamp wins.</summary>
+    /// <summary>Sends changes among groups that have opened data of 0.2.0, and have no coordinator yet.</summary>
     private Task? Gossip(RespClient client)
     {
         if (!Digest!.IsGossiping)
-            return null; // the other group will start to gossip, or a coordinator will fetch this group's items
+            return null; // a coordinator will fetch this group's items
 
         long latest = _state.SharedItems.Latest;
         List<SharedItem> items = _state.SharedItems.GossipFor(Digest);

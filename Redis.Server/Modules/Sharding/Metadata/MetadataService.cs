@@ -42,8 +42,6 @@ internal sealed class MetadataService : IDisposable
 
     private Coordination Coordination => _state.Coordination;
 
-    private bool IsOrderingSupported => _node.Engine.Version >= GroupVersion.OrderedMetadata;
-
     /// <summary>The reply to a change that has been committed here, but not confirmed by the given groups.</summary>
     public static string UnconfirmedChangeError(string groups) =>
         $"ERR done in this shard group, but not yet in {groups}: it follows as soon as possible";
@@ -78,13 +76,8 @@ internal sealed class MetadataService : IDisposable
     {
         Affinity.Require(ThreadRole.Apply);
 
-        // To delay a reply, a follower asks its leader to wait for the other groups. A leader of release 0.2.0 cannot
-        // do that, so the follower then replies at once.
-        if (!_state.Guard.HasChangedMetadata || !_state.HasOthers || reply.Written is [(byte)'-', ..]
-            || !(IsOrderingSupported || _node.Group.IsUpToDateLeader))
-        {
+        if (!_state.Guard.HasChangedMetadata || !_state.HasOthers || reply.Written is [(byte)'-', ..])
             return false;
-        }
 
         queue.Head!.MarkDeferred();
         _ = ReplyAsync(reply.Written.ToArray(), Coordination.Position);
@@ -157,11 +150,8 @@ internal sealed class MetadataService : IDisposable
             return new ShardWriter(ShardAction.Nodes).Text(own.Id).Nodes(nodes).Entry(EntryId.None);
         }
 
-        if (!Coordination.IsGossiping && !Coordination.IsOrdered
-            && _messengers.Any(peer => peer.Digest is { Position: null }))
-        {
-            return new ShardWriter(ShardAction.BeginGossip).Text(table.Own.Id);
-        }
+        if (_node.Engine.Version < GroupVersion.OrderedMetadata)
+            return null; // this leader is about to raise the version
 
         // With raft.external-sharding, groups do not exchange tables, and this group cannot check that its table is
         // current: the operator must resume a restored group.
@@ -169,10 +159,7 @@ internal sealed class MetadataService : IDisposable
         if ((_state.IsRestored && !isExternal && HasCaughtUpWithAllGroups(table))
             || (_state.Fence == Fence.Joining && (isExternal || HasJoined(table))))
         {
-            // Let the group serve requests again. Release 0.2.0 has no Resume entry; there, any Table entry resumes the
-            // group.
-            return IsOrderingSupported ? new ShardWriter(ShardAction.Resume).Flag(false)
-                : new ShardWriter(ShardAction.Table).Table(table);
+            return new ShardWriter(ShardAction.Resume).Flag(false);
         }
 
         if (Coordination.MayBeStale && !_state.IsCatchingUp && HasCaughtUpWithAllGroups(table)
@@ -181,7 +168,7 @@ internal sealed class MetadataService : IDisposable
             return new ShardWriter(ShardAction.CaughtUp).Text(table.Own.Id);
         }
 
-        return IsOrderingSupported && !_state.IsRestored ? NextRoleChange(table, Coordination.Position) : null;
+        return _state.IsRestored ? null : NextRoleChange(table, Coordination.Position);
     }
 
     private static bool WaitsForThisGroup(GroupDigest theirs, ShardTable table) =>
@@ -221,11 +208,9 @@ internal sealed class MetadataService : IDisposable
                 .Min(range => (int?)range.First) ?? KeySlot.Count)
             .ThenBy(group => group.Id, StringComparer.Ordinal).FirstOrDefault();
 
-        // Whether the other group allows this group to take over. While groups gossip, an unreachable group prevents
-        // the takeover, because that group may still run release 0.2.0, which cannot follow a coordinator.
         bool AllowsTakeOver(GroupMessenger peer) => peer.Digest is { Position: { } theirs } digest
             ? !theirs.IsAfter(own) || (theirs.Lineage != own.Lineage && !digest.ServesSlots)
-            : peer.IsExempt && !Coordination.IsGossiping;
+            : peer.IsExempt;
     }
 
     /// <summary>

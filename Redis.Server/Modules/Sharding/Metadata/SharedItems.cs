@@ -9,7 +9,7 @@ internal readonly record struct SharedItem(SharedItemKind Kind, string Name, lon
 
 /// <summary>
 /// Records the last change of each user, library and script, and copies their values between groups. Normally one
-/// group, the coordinator, orders all changes and numbers them with versions. While a group runs release 0.2.0, groups
+/// group, the coordinator, orders all changes and numbers them with versions. With the data of 0.2.0, groups first
 /// gossip instead: each change has a timestamp (stamp), and the later one wins. The record of a deleted user or library
 /// remains as a tombstone. Replicated state; apply thread only.
 /// </summary>

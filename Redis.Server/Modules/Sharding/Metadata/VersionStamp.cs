@@ -13,7 +13,7 @@ internal static class VersionStamp
     public static long Next(long previous, string group) => (((previous / TieBreakers) + 1) * TieBreakers)
         + group.Aggregate(0L, (hash, character) => ((hash * 1_000_003) + character) % TieBreakers);
 
-    /// <summary>The timestamp of release 0.2.0, used while any group runs it.</summary>
+    /// <summary>The timestamp of release 0.2.0, used until there is a coordinator.</summary>
     public static long FromClock(long? previous, long now, string group) =>
         (Math.Max(now, previous is { } known ? (known / ClockTieBreakers) + 1 : 0) * ClockTieBreakers)
             + group.Aggregate(0L, (hash, character) => ((hash * 31) + character) % ClockTieBreakers);

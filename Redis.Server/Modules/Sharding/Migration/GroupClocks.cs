@@ -31,7 +31,7 @@ internal sealed class GroupClocks(Func<long> clusterTime, RaftSection options, I
         _warnedAbout = isKnown && shift == default ? null : target.Id;
         if (shouldWarn && !isKnown)
         {
-            logger.LogWarning("Shard group {Group} does not report its cluster time (it runs release 0.2.0, or refuses "
+            logger.LogWarning("Shard group {Group} does not report its cluster time (it refuses "
                 + "RAFT.SHARDGROUP TIME): expiry times are copied unchanged", target.Id);
         }
         else if (shouldWarn && shift != default)

@@ -7,7 +7,7 @@ internal sealed class ProxiedClient : IRequester
 {
     private readonly long _session;
     private readonly ModuleContext _node;
-    private readonly CrossGroupRequests? _crossGroup;
+    private readonly CrossGroupRequests _crossGroup;
 
     // The number of the last request that changes users, functions or scripts.
     private long _lastChange;
@@ -19,15 +19,15 @@ internal sealed class ProxiedClient : IRequester
     /// <param name="address">The address of the client's node.</param>
     /// <param name="output">The connection to the client's node.</param>
     /// <param name="node">This node's services.</param>
-    /// <param name="crossGroup">Null unless that node is in another group, and so retries refused requests.</param>
+    /// <param name="crossGroup">Checks the requests of that node's group.</param>
     public ProxiedClient(
-        long session, string address, SendQueue output, ModuleContext node, CrossGroupRequests? crossGroup)
+        long session, string address, SendQueue output, ModuleContext node, CrossGroupRequests crossGroup)
     {
         _session = session;
         _node = node;
         _crossGroup = crossGroup;
         Address = address;
-        Requests = new RequestQueue(this, output) { StopsAtRefusal = crossGroup is not null };
+        Requests = new RequestQueue(this, output) { StopsAtRefusal = true };
     }
 
     public RequestQueue Requests { get; }
@@ -49,7 +49,7 @@ internal sealed class ProxiedClient : IRequester
     /// <summary>Called before a request is staged. False for a change of metadata from a removed group.</summary>
     public bool TryAdmit(in ProxiedRequest request)
     {
-        if ((request.Traits & ProxyTraits.Writes) == 0 || _crossGroup?.ChangesMetadata(request.Bytes.Span) != true)
+        if ((request.Traits & ProxyTraits.Writes) == 0 || !_crossGroup.ChangesMetadata(request.Bytes.Span))
             return true;
 
         Volatile.Write(ref _lastChange, Requests.LastStaged + 1);
@@ -60,7 +60,7 @@ internal sealed class ProxiedClient : IRequester
     {
         // A change does not wait for a group that is removed after its admission, so that group may never get it.
         long number = Requests.LastAnswered + 1;
-        if (number <= Volatile.Read(ref _lastChange) && !_crossGroup!.IsSenderMember
+        if (number <= Volatile.Read(ref _lastChange) && !_crossGroup.IsSenderMember
             && reply.Head is not [(byte)'-', ..])
         {
             using RespWriter error = new();
@@ -114,17 +114,9 @@ internal sealed class ProxiedClient : IRequester
 
     /// <summary>
     /// Writes a null placeholder for a queued command that must run on the client's own node. That node replaces the
-    /// placeholder (<see cref="RelayedReplies"/>). WAIT is an exception if the client's node runs release 0.2.0: such a
-    /// node would not replace the placeholder, so it gets an error instead. Only that release leaves
-    /// <c>StopsAtRefusal</c> false, which is how it is recognized.
+    /// placeholder (<see cref="RelayedReplies"/>).
     /// </summary>
-    public void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply)
-    {
-        if (!Requests.StopsAtRefusal && WaitCommands.Rows.Contains(command))
-            reply.Raw(ProxyInlet.WaitUnsupportedReply);
-        else
-            reply.Null();
-    }
+    public void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply) => reply.Null();
 
     /// <summary>Sets the user and the RESP version of the next requests.</summary>
     public void Identify(string userName, int protocolVersion)

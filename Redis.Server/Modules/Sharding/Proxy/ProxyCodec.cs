@@ -42,9 +42,6 @@ internal enum ProxyTraits : byte
     /// <summary>An EXEC, which depends on the watched keys and ends the watch.</summary>
     EndsWatch = 4,
 
-    /// <summary>WAIT or WAITAOF, from a follower of release 0.2.0.</summary>
-    AsksLeader = 8,
-
     /// <summary>A blocking command whose sender answers <see cref="ProxyFrame.Probe"/>.</summary>
     MayBlock = 16,
 }

@@ -2,21 +2,15 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// The leader's end of a proxy connection: it submits the requests that another node relays for its clients. That node
-/// belongs to another shard group, or is a follower of release 0.2.0, which cannot forward proposals. Each client has a
-/// session, and all sessions end with the connection.
+/// belongs to another shard group. Each client has a session, and all sessions end with the connection.
 /// </summary>
 /// <param name="transport">The connection.</param>
-/// <param name="from">The other node's id; <see cref="PeerHandshake.OtherGroup"/> if it is in another group.</param>
 /// <param name="address">The address in its handshake.</param>
 /// <param name="node">This node's services.</param>
-internal sealed class ProxyInlet(Transport transport, int from, string address, ModuleContext node) : IPeerReceiver
+internal sealed class ProxyInlet(Transport transport, string address, ModuleContext node) : IPeerReceiver
 {
-    /// <summary>The reply to WAIT and WAITAOF, which only a follower of release 0.2.0 relays.</summary>
-    public static readonly byte[] WaitUnsupportedReply =
-        "-ERR the leader does not take WAIT from a follower of release 0.2.0: send it to the leader\r\n"u8.ToArray();
-
-    private readonly CrossGroupRequests? _crossGroup = from != PeerHandshake.OtherGroup ? null
-        : new(node.Engine.Table, ShardState.Of(node.Engine), address, () => node.Capacity.RefusesBeforeLog);
+    private readonly CrossGroupRequests _crossGroup =
+        new(node.Engine.Table, ShardState.Of(node.Engine), address, () => node.Capacity.RefusesBeforeLog);
     private readonly SendQueue _output = new(transport, _ => transport.Close());
     private readonly Dictionary<long, ProxiedClient> _clients = [];
     private readonly Dictionary<long, RemoteLogin> _unverifiedLogins = [];
@@ -70,7 +64,7 @@ internal sealed class ProxyInlet(Transport transport, int from, string address, 
         }
 
         client.Requests.IsSubmitting = true;
-        if (node.Clients.IsDraining && client.Requests.StopsAtRefusal)
+        if (node.Clients.IsDraining)
             client.Requests.Refusal ??= Refusal.NoLeader; // the sender tries another node
 
         client.Identify(user, version);
@@ -101,7 +95,7 @@ internal sealed class ProxyInlet(Transport transport, int from, string address, 
         if (!_unverifiedLogins.TryGetValue(session, out RemoteLogin? login))
             return null;
 
-        string? refusal = login.Validate(node.Users, isSameCluster: _crossGroup is null);
+        string? refusal = login.Validate(node.Users);
         if (refusal is null)
         {
             _unverifiedLogins.Remove(session);
@@ -113,12 +107,6 @@ internal sealed class ProxyInlet(Transport transport, int from, string address, 
 
     private void Stage(RequestQueue queue, ProxiedRequest request)
     {
-        if ((request.Traits & ProxyTraits.AsksLeader) != 0)
-        {
-            queue.Stage(RequestKind.Reply, null, WaitUnsupportedReply);
-            return;
-        }
-
         WatchSet? execWatches = null;
         if ((request.Traits & ProxyTraits.BeginsWatch) != 0)
         {
@@ -133,7 +121,7 @@ internal sealed class ProxyInlet(Transport transport, int from, string address, 
 
         RequestKind kind = (request.Traits & ProxyTraits.Writes) != 0 ? RequestKind.Write : RequestKind.Read;
         ReadOnlyMemory<byte> payload = request.Bytes;
-        if (_crossGroup?.TryAdmit(ref payload) == false)
+        if (!_crossGroup.TryAdmit(ref payload))
             (kind, payload) = (RequestKind.Reply, Gate.OutOfMemory);
 
         ClientRequest staged = queue.Stage(kind, null, payload);

@@ -67,7 +67,7 @@ internal enum ShardAction : byte
     /// <summary>Makes another group the coordinator, without beginning a new epoch.</summary>
     HandOver = 19,
 
-    /// <summary>Switches to <see cref="Gossip"/>, because another group runs release 0.2.0.</summary>
+    /// <summary>Switches to <see cref="Gossip"/>. Only releases 0.3.0 to 0.5.0 wrote this.</summary>
     BeginGossip = 20,
 
     /// <summary>

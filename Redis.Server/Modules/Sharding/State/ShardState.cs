@@ -338,7 +338,7 @@ internal sealed class ShardState : ISnapshotPart
         {
             OnLocalChange();
             // A node list's version has the type EntryId, but its Term is not a Raft term. It is a counter, or a
-            // timestamp while some group runs release 0.2.0.
+            // timestamp while the groups gossip.
             long next = Math.Max(Coordination.IsGossiping ? _context.Now : 0, _table.Own.Version.Term + 1);
             version = SupportsSlotVersions ? new EntryId(next, _context.Step.Entry.Index) : _context.Step.Entry.Id;
         }
