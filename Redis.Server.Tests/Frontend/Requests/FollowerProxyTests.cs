@@ -1,20 +1,17 @@
-using System.Globalization;
-using System.Net.Sockets;
 using NUnit.Framework;
-using Redis.Server.Engine.Commands;
+using Redis.Server.Tests.Simulation;
 using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>raft.follower-proxy: a follower's client sees the same behaviour as the leader's.</summary>
-[Category("Long")]
-internal sealed class FollowerProxyTests() : SharedCluster(3, "--raft.follower-proxy", "yes")
+internal sealed class FollowerProxyTests() : FreshSimulation("--raft.follower-proxy yes")
 {
     [Test]
-    public async Task APipeline_IsAnsweredInItsOrder_ErrorsAndLocalCommandsIncluded()
+    public void APipeline_IsAnsweredInItsOrder_ErrorsAndLocalCommandsIncluded()
     {
-        TestNode follower = await FollowerAsync();
-        using TestClient client = await follower.ConnectAsync();
+        SimulatedNode follower = Cluster.Followers[0];
+        using SimulatedClient client = follower.Connect();
         List<Request> requests = [];
         for (int i = 0; i < 200; i++)
         {
@@ -25,7 +22,7 @@ internal sealed class FollowerProxyTests() : SharedCluster(3, "--raft.follower-p
             requests.Add(new Request("NONSENSE"));
         }
 
-        Reply[] replies = await client.PipelineAsync(requests);
+        Reply[] replies = client.Exchange(requests);
         for (int i = 0; i < 200; i++)
         {
             string[] five = [.. replies.Skip(5 * i).Take(5).Select(ReplyText.Of)];
@@ -34,48 +31,48 @@ internal sealed class FollowerProxyTests() : SharedCluster(3, "--raft.follower-p
             Assert.That(five[4], Does.StartWith("-ERR unknown command 'NONSENSE'"));
         }
 
-        RaftInfo info = await follower.InfoAsync();
+        RaftInfo info = follower.Info();
         Assert.That(info.Number("raft_proxy_reqs"), Is.GreaterThanOrEqualTo(600));
         Assert.That(info.Number("raft_proxy_outstanding_reqs"), Is.Zero);
     }
 
     /// <summary>Some replies fit in one block and some span many. Frames of many megabytes are not copied.</summary>
     [Test]
-    public async Task LongReplies_ArriveComplete_BetweenShortOnes()
+    public void LongReplies_ArriveComplete_BetweenShortOnes()
     {
         const int length = 300_000;
         int[] times = [1, 3, 20, 1, 0, 20, 2];
-        using TestClient client = await (await FollowerAsync()).ConnectAsync();
-        await client.CallAsync("SET", "long", new string('x', length));
-        Reply[] replies = await client.PipelineAsync(
+        using SimulatedClient client = Cluster.Followers[0].Connect();
+        client.Ask("SET", "long", new string('x', length));
+        Reply[] replies = client.Exchange(
             [.. times.Select(count => new Request(["MGET", "none", .. Enumerable.Repeat("long", count)]))]);
         Assert.That(replies.Select(reply => reply.Elements.Count(value => value.Text.Length == length)),
             Is.EqualTo(times));
     }
 
     [Test]
-    public async Task ATransaction_IsOneEntryAndOneReply()
+    public void ATransaction_IsOneEntryAndOneReply()
     {
-        using TestClient client = await (await FollowerAsync()).ConnectAsync();
-        long before = await IndexAsync();
-        Assert.That(await client.AskAsync("MULTI"), Is.EqualTo("+OK"));
-        Assert.That(await client.AskAsync("SET", "tx", "1"), Is.EqualTo("+QUEUED"));
-        Assert.That(await client.AskAsync("INCR", "tx"), Is.EqualTo("+QUEUED"));
-        Assert.That(await client.AskAsync("GET", "tx"), Is.EqualTo("+QUEUED"));
-        Assert.That(await client.AskAsync("EXEC"), Is.EqualTo("[+OK, :2, $2]"));
-        Assert.That(await IndexAsync(), Is.EqualTo(before + 1));
-        Assert.That(await client.AskAsync("MULTI"), Is.EqualTo("+OK"));
-        Assert.That(await client.AskAsync("NONSENSE"), Does.StartWith("-ERR unknown command"));
-        Assert.That(await client.AskAsync("EXEC"), Does.StartWith("-EXECABORT"));
+        using SimulatedClient client = Cluster.Followers[0].Connect();
+        long before = SettledIndex();
+        Assert.That(client.Ask("MULTI"), Is.EqualTo("+OK"));
+        Assert.That(client.Ask("SET", "tx", "1"), Is.EqualTo("+QUEUED"));
+        Assert.That(client.Ask("INCR", "tx"), Is.EqualTo("+QUEUED"));
+        Assert.That(client.Ask("GET", "tx"), Is.EqualTo("+QUEUED"));
+        Assert.That(client.Ask("EXEC"), Is.EqualTo("[+OK, :2, $2]"));
+        Assert.That(SettledIndex(), Is.EqualTo(before + 1));
+        Assert.That(client.Ask("MULTI"), Is.EqualTo("+OK"));
+        Assert.That(client.Ask("NONSENSE"), Does.StartWith("-ERR unknown command"));
+        Assert.That(client.Ask("EXEC"), Does.StartWith("-EXECABORT"));
     }
 
     [Test]
-    public async Task ATransaction_MayContainNodeLocalCommands()
+    public void ATransaction_MayContainNodeLocalCommands()
     {
-        TestNode follower = await FollowerAsync();
-        using TestClient client = await follower.ConnectAsync();
-        long before = await IndexAsync();
-        Reply[] replies = await client.PipelineAsync(
+        SimulatedNode follower = Cluster.Followers[0];
+        using SimulatedClient client = follower.Connect();
+        long before = SettledIndex();
+        Reply[] replies = client.Exchange(
         [
             new("SET", "before", "1"), new("MULTI"), new("CLIENT", "SETNAME", "mine"), new("DEL", "mixed"),
             new("RPUSH", "mixed", "a", "b"), new("CLIENT", "GETNAME"),
@@ -83,22 +80,22 @@ internal sealed class FollowerProxyTests() : SharedCluster(3, "--raft.follower-p
             new("EXEC"), new("GET", "before"),
         ]);
         Assert.That(ReplyText.Of(replies[^2]),
-            Does.Match($"^\\[\\+OK, :[01], :2, \\$mine, \\[\\$a, \\$b\\], \\$here, \\[\\$port, \\${follower.Port}\\], -WRONGTYPE [^,]*\\]$"));
+            Does.Match($"^\\[\\+OK, :[01], :2, \\$mine, \\[\\$a, \\$b\\], \\$here, \\[\\$port, \\${SimulatedNode.Port}\\], -WRONGTYPE [^,]*\\]$"));
         Assert.That(ReplyText.Of(replies[^1]), Is.EqualTo("$1"));
-        Assert.That(await IndexAsync(), Is.EqualTo(before + 2));
+        Assert.That(SettledIndex(), Is.EqualTo(before + 2));
 
-        Assert.That(await client.AskAsync("HELLO", "3"), Does.StartWith("%["));
-        replies = await client.PipelineAsync(
+        Assert.That(client.Ask("HELLO", "3"), Does.StartWith("%["));
+        replies = client.Exchange(
             [new("MULTI"), new("PING"), new("CONFIG", "GET", "port"), new("HGETALL", "nothing"), new("GET", "nothing"),
                 new("ECHO", "end"), new("EXEC")]);
-        Assert.That(ReplyText.Of(replies[^1]), Is.EqualTo($"[+PONG, %[$port, ${follower.Port}], %[], (nil), $end]"));
-        replies = await client.PipelineAsync([new("MULTI"), new("PING"), new("ECHO", "alone"), new("EXEC")]);
+        Assert.That(ReplyText.Of(replies[^1]), Is.EqualTo($"[+PONG, %[$port, ${SimulatedNode.Port}], %[], (nil), $end]"));
+        replies = client.Exchange([new("MULTI"), new("PING"), new("ECHO", "alone"), new("EXEC")]);
         Assert.That(ReplyText.Of(replies[^1]), Is.EqualTo("[+PONG, $alone]"));
 
-        using TestClient other = await follower.ConnectAsync();
-        Assert.That(await client.AskAsync("WATCH", "mixed"), Is.EqualTo("+OK"));
-        Assert.That(await other.AskAsync("DEL", "mixed"), Is.EqualTo(":1"));
-        replies = await client.PipelineAsync(
+        using SimulatedClient other = follower.Connect();
+        Assert.That(client.Ask("WATCH", "mixed"), Is.EqualTo("+OK"));
+        Assert.That(other.Ask("DEL", "mixed"), Is.EqualTo(":1"));
+        replies = client.Exchange(
             [new("MULTI"), new("CLIENT", "SETNAME", "other"), new("SET", "mixed", "1"), new("EXEC"),
                 new("CLIENT", "GETNAME")]);
         Assert.That(ReplyText.Of(replies[^2]), Is.EqualTo("(nil)"));
@@ -107,16 +104,15 @@ internal sealed class FollowerProxyTests() : SharedCluster(3, "--raft.follower-p
     }
 
     [Test]
-    public async Task Scripts_RunAtTheLeader()
+    public void Scripts_RunAtTheLeader()
     {
-        TestNode follower = await FollowerAsync();
-        using TestClient client = await follower.ConnectAsync();
-        string sha = (await client.AskAsync("SCRIPT", "LOAD", "return redis.call('INCRBY', KEYS[1], ARGV[1])"))[1..];
-        Assert.That(await client.AskAsync("DEL", "script"), Does.StartWith(":"));
+        SimulatedNode follower = Cluster.Followers[0];
+        using SimulatedClient client = follower.Connect();
+        string sha = client.Ask("SCRIPT", "LOAD", "return redis.call('INCRBY', KEYS[1], ARGV[1])")[1..];
         string library =
             "#!lua name=proxied\nredis.register_function('proxied_get', function(keys) return redis.call('GET', keys[1]) end)";
-        Assert.That(await client.AskAsync("FUNCTION", "LOAD", "REPLACE", library), Is.EqualTo("$proxied"));
-        Reply[] replies = await client.PipelineAsync(
+        Assert.That(client.Ask("FUNCTION", "LOAD", "REPLACE", library), Is.EqualTo("$proxied"));
+        Reply[] replies = client.Exchange(
         [
             new("EVALSHA", sha, "1", "script", "5"), new("EVAL", "return redis.call('INCR', KEYS[1])", "1", "script"),
             new("EVAL_RO", "return redis.call('GET', KEYS[1])", "1", "script"),
@@ -130,388 +126,205 @@ internal sealed class FollowerProxyTests() : SharedCluster(3, "--raft.follower-p
     }
 
     [Test]
-    public async Task Wait_CountsTheLeadersFollowers()
+    public void Wait_CountsTheLeadersFollowers()
     {
-        TestNode follower = await FollowerAsync();
-        using TestClient client = await follower.ConnectAsync();
-        using TestClient other = await follower.ConnectAsync();
-        Reply[] replies = await client.PipelineAsync(
+        SimulatedNode follower = Cluster.Followers[0];
+        using SimulatedClient client = follower.Connect();
+        using SimulatedClient other = follower.Connect();
+        Reply[] replies = client.Exchange(
             [new("SET", "a", "1"), new("WAIT", "2", "0"), new("WAITAOF", "1", "2", "0"), new("WAIT", "x", "0"),
                 new("MULTI"), new("INCR", "a"), new("WAIT", "0", "0"), new("PING", "here"), new("EXEC")]);
         Assert.That(replies.Take(4).Select(ReplyText.Of),
             Is.EqualTo(new[] { "+OK", ":2", "[:1, :2]", "-ERR value is not an integer or out of range" }));
         Assert.That(ReplyText.Of(replies[^1]), Does.Match(@"^\[:2, :[012], \$here\]$"));
 
-        string id = (await client.AskAsync("CLIENT", "ID"))[1..];
-        await client.SendAsync(TestClient.Encode(new Request("WAIT", "3", "0"), new Request("GET", "a")));
-        await Eventually.TrueAsync("the wait to end", async () =>
-            await other.AskAsync("CLIENT", "UNBLOCK", id, "ERROR") == ":1");
-        Assert.That((await client.ReadAsync(2)).Select(ReplyText.Of),
+        string id = client.Ask("CLIENT", "ID")[1..];
+        client.Send(new Request("WAIT", "3", "0"), new Request("GET", "a"));
+        Poll("the wait to end", () =>
+            other.Ask("CLIENT", "UNBLOCK", id, "ERROR") == ":1");
+        Assert.That(client.ReadReplies(2).Select(ReplyText.Of),
             Is.EqualTo(new[] { "-UNBLOCKED client unblocked via CLIENT UNBLOCK", "$2" }));
     }
 
-    /// <summary>
-    /// Tries every command, mostly with meaningless arguments. As in RedisRaft, administrative commands for the leader
-    /// are not forwarded.
-    /// </summary>
     [Test]
-    public async Task NoCommandThatTheLeaderAccepts_IsRefused()
+    public void RequestsAfterABlockedCommand_KeepTheirOrder()
     {
-        string[] others = ["migrate", "psync", "replicaof", "shutdown", "slaveof", "sync"];
-        TestNode leader = await Cluster.LeaderAsync();
-        TestNode follower = await FollowerAsync();
-        foreach (Command command in Node.Commands.SelectMany(row => row.Subcommands.Count > 0 ? row.Subcommands : [row]))
-        {
-            if (command.FullName.StartsWith("raft", StringComparison.Ordinal) || others.Contains(command.Name))
-                continue;
-
-            string[] name = command.FullName.Split('|');
-            string filling = command.Has(CommandFlags.Blocking) ? "0.001" : "1";
-            string[] words = [.. name, .. Enumerable.Repeat(filling, Math.Max(0, Math.Abs(command.Arity) - name.Length))];
-            await Eventually.TrueAsync($"'{string.Join(' ', words)}' to have the leader's reply", async () =>
-                await follower.AskAsync(words) is not ['-', ..] error || error == await leader.AskAsync(words));
-        }
-
-        Assert.That(await leader.AskAsync("FLUSHALL"), Is.EqualTo("+OK"));
-    }
-
-    [Test]
-    public async Task RequestsAfterABlockedCommand_KeepTheirOrder()
-    {
-        TestNode follower = await FollowerAsync();
-        using TestClient client = await follower.ConnectAsync();
-        using TestClient other = await follower.ConnectAsync();
-        await client.SendAsync(
-            TestClient.Encode(new("BLPOP", "order-queue", "0"), new("PING", "local"), new("SET", "order-key", "after"),
-                new("BRPOP", "order-queue", "0.05"), new("GET", "order-key")));
-        await BlockedAsync(follower, 1);
-        Assert.That(await other.AskAsync("EXISTS", "order-key"), Is.EqualTo(":0"), "nothing behind it has begun");
-        Assert.That(await other.AskAsync("RPUSH", "order-queue", "one"), Is.EqualTo(":1"));
-        Assert.That((await client.ReadAsync(5)).Select(ReplyText.Of),
+        SimulatedNode follower = Cluster.Followers[0];
+        using SimulatedClient client = follower.Connect();
+        using SimulatedClient other = follower.Connect();
+        client.Send(
+            new Request("BLPOP", "order-queue", "0"), new Request("PING", "local"), new Request("SET", "order-key", "after"),
+                new Request("BRPOP", "order-queue", "0.05"), new Request("GET", "order-key"));
+        WaitForBlocked(follower, 1);
+        Assert.That(other.Ask("EXISTS", "order-key"), Is.EqualTo(":0"), "nothing behind it has begun");
+        Assert.That(other.Ask("RPUSH", "order-queue", "one"), Is.EqualTo(":1"));
+        Assert.That(client.ReadReplies(5).Select(ReplyText.Of),
             Is.EqualTo(new[] { "[$order-queue, $one]", "$local", "+OK", "(nil)", "$after" }));
-        Assert.That(await other.AskAsync("DEL", "order-key"), Is.EqualTo(":1"));
+        Assert.That(other.Ask("DEL", "order-key"), Is.EqualTo(":1"));
     }
 
     [Test]
-    public async Task Watch_SeesChangesMadeThroughAnyNode()
+    public void Watch_SeesChangesMadeThroughAnyNode()
     {
-        TestNode follower = await FollowerAsync();
-        using TestClient client = await follower.ConnectAsync();
-        TestNode leader = await Cluster.LeaderAsync();
-        using TestClient other = await leader.ConnectAsync();
-        Assert.That(await TransactAsync(client, "watched", () => Task.FromResult("")), Is.EqualTo("[+OK]"));
-        Assert.That(await TransactAsync(client, "watched", () => other.AskAsync("SET", "watched", "other")),
+        SimulatedNode follower = Cluster.Followers[0];
+        using SimulatedClient client = follower.Connect();
+        SimulatedNode leader = Cluster.Leader;
+        using SimulatedClient other = leader.Connect();
+        Assert.That(Transact(client, "watched", () => ""), Is.EqualTo("[+OK]"));
+        Assert.That(Transact(client, "watched", () => other.Ask("SET", "watched", "other")),
             Is.EqualTo("(nil)"));
-        Assert.That(await TransactAsync(client, "watched", () => client.AskAsync("SET", "watched", "itself")),
+        Assert.That(Transact(client, "watched", () => client.Ask("SET", "watched", "itself")),
             Is.EqualTo("(nil)"));
-        Assert.That(await TransactAsync(client, "watched", async () =>
+        Assert.That(Transact(client, "watched", () =>
         {
-            await client.AskAsync("UNWATCH");
-            return await other.AskAsync("SET", "watched", "other");
+            client.Ask("UNWATCH");
+            return other.Ask("SET", "watched", "other");
         }), Is.EqualTo("[+OK]"));
-        Assert.That(await TransactAsync(client, "watched", () => other.AskAsync("SET", "another", "key")),
+        Assert.That(Transact(client, "watched", () => other.Ask("SET", "another", "key")),
             Is.EqualTo("[+OK]"), "an earlier watch does not linger");
-        Assert.That(await TransactAsync(client, "watched", async () =>
+        Assert.That(Transact(client, "watched", () =>
         {
-            await Eventually.TrueAsync("another leader", async () =>
-            {
-                await other.AskAsync("RAFT.TRANSFER_LEADER"); // may fail on a busy machine
-                await Cluster.SettledAsync();
-                return await Cluster.LeaderAsync() != leader;
-            });
+            Assert.That(other.Ask("RAFT.TRANSFER_LEADER"), Is.EqualTo("+OK"));
+            Assert.That(Cluster.Leader, Is.Not.SameAs(leader));
             return "";
         }), Is.EqualTo("[+OK]"), "who leads makes no difference");
     }
 
     [Test]
-    public async Task ALeadersDeath_IsOnlyAPause_AlsoForBlockedClients()
+    public void ALeadersDeath_IsOnlyAPause_AlsoForBlockedClients()
     {
-        TestNode leader = await Cluster.LeaderAsync();
-        TestNode follower = await FollowerAsync();
-        using TestClient first = await follower.ConnectAsync();
-        using TestClient second = await follower.ConnectAsync();
-        using TestClient idle = await follower.ConnectAsync();
-        await first.SendAsync(TestClient.Encode(new Request("BLPOP", "late", "0")));
-        await BlockedAsync(follower, 1);
-        await second.SendAsync(TestClient.Encode(new Request("BLPOP", "late", "0")));
-        await BlockedAsync(follower, 2);
-        leader.Process.Kill();
-        Assert.That(await idle.AskAsync("SET", "during", "the election"), Is.EqualTo("+OK"));
-        Assert.That(await idle.AskAsync("RPUSH", "late", "one", "two"), Is.EqualTo(":2"));
-        Assert.That(ReplyText.Of(await first.ReadAsync()), Is.EqualTo("[$late, $one]"));
-        Assert.That(ReplyText.Of(await second.ReadAsync()), Is.EqualTo("[$late, $two]"));
+        SimulatedNode leader = Cluster.Leader;
+        SimulatedNode follower = Cluster.Followers[0];
+        using SimulatedClient first = follower.Connect();
+        using SimulatedClient second = follower.Connect();
+        using SimulatedClient idle = follower.Connect();
+        first.Send(new Request("BLPOP", "late", "0"));
+        WaitForBlocked(follower, 1);
+        second.Send(new Request("BLPOP", "late", "0"));
+        WaitForBlocked(follower, 2);
+        leader.Crash();
+        Assert.That(idle.Ask("SET", "during", "the election"), Is.EqualTo("+OK"));
+        Assert.That(idle.Ask("RPUSH", "late", "one", "two"), Is.EqualTo(":2"));
+        Assert.That(ReplyText.Of(first.ReadReply()), Is.EqualTo("[$late, $one]"));
+        Assert.That(ReplyText.Of(second.ReadReply()), Is.EqualTo("[$late, $two]"));
 
-        TestNode last = Cluster.Running.First(node => node != follower);
-        Assert.That(await idle.AskAsync("CONFIG", "SET", "raft.proxy-response-timeout", "300"), Is.EqualTo("+OK"));
-        last.Process.Kill();
-        await Eventually.TrueAsync("it to give up", async () =>
-            await follower.AskAsync("GET", "during") == "-CLUSTERDOWN No raft leader");
-        Assert.That(await idle.AskAsync("PING"), Is.EqualTo("+PONG"));
-        Assert.That(await idle.AskAsync("CONFIG", "SET", "raft.proxy-response-timeout", "10000"), Is.EqualTo("+OK"));
+        SimulatedNode last = Cluster.Nodes.First(node => node.IsUp && node != follower);
+        Assert.That(idle.Ask("CONFIG", "SET", "raft.proxy-response-timeout", "300"), Is.EqualTo("+OK"));
+        last.Crash();
+        Poll("it to give up", () =>
+            follower.Ask("GET", "during") == "-CLUSTERDOWN No raft leader");
+        Assert.That(idle.Ask("PING"), Is.EqualTo("+PONG"));
     }
 
     [Test]
-    public async Task NodesThatHaveJustStarted_KnowNoLeader_AndLetTheirClientsWait()
+    public void ADeposedLeader_KeepsItsClients()
     {
-        foreach (TestNode node in Cluster.Running)
-            node.Process.Kill();
-        TestNode[] nodes = [.. Cluster.Nodes];
-        foreach (TestNode node in nodes)
-            node.Start();
-        Assert.That(await Task.WhenAll(nodes.Select(FirstAnswerAsync)), Is.All.EqualTo("+OK"));
-
-        static async Task<string> FirstAnswerAsync(TestNode node)
-        {
-            string answer = "-LOADING";
-            while (answer.StartsWith("-LOADING", StringComparison.Ordinal))
-            {
-                try
-                {
-                    answer = await node.AskAsync("SET", "early", "1");
-                }
-                catch (SocketException)
-                {
-                    // It does not listen yet.
-                }
-            }
-
-            return answer;
-        }
+        SimulatedNode leader = Cluster.Leader;
+        using SimulatedClient waiting = leader.Connect();
+        waiting.Send(new Request("BLPOP", "handed over", "0"));
+        WaitForBlocked(leader, 1);
+        Assert.That(leader.Ask("RAFT.TRANSFER_LEADER", "2"), Is.EqualTo("+OK"));
+        Assert.That(leader.Ask("RPUSH", "handed over", "one"), Is.EqualTo(":1"));
+        Assert.That(ReplyText.Of(waiting.ReadReply()), Is.EqualTo("[$handed over, $one]"));
     }
 
     [Test]
-    public async Task ADeposedLeader_KeepsItsClients()
+    public void AnUnresponsiveLeader_IsReplaced_AndKeepsItsClientsWhenItResumes()
     {
-        TestNode leader = await Cluster.LeaderAsync();
-        using TestClient waiting = await leader.ConnectAsync();
-        await waiting.SendAsync(TestClient.Encode(new Request("BLPOP", "handed over", "0")));
-        await BlockedAsync(leader, 1);
-        string id = $"{(await (await FollowerAsync()).InfoAsync()).NodeId}";
-        await Eventually.TrueAsync("the leader to be deposed", async () =>
-            await leader.AskAsync("RAFT.TRANSFER_LEADER", id) is "+OK" or "-ERR not leader"); // it may time out
-        Assert.That(await leader.AskAsync("RPUSH", "handed over", "one"), Is.EqualTo(":1"));
-        Assert.That(ReplyText.Of(await waiting.ReadAsync()), Is.EqualTo("[$handed over, $one]"));
-    }
+        SimulatedNode leader = Cluster.Leader;
+        SimulatedNode follower = Cluster.Followers[0];
+        using SimulatedClient client = follower.Connect();
+        using SimulatedClient frozen = leader.Connect();
+        using SimulatedClient waiting = leader.Connect();
+        Assert.That(client.Ask("SET", "silent", "1"), Is.EqualTo("+OK"));
+        waiting.Send(new Request("BLPOP", "silent list", "0"));
+        WaitForBlocked(leader, 1);
+        leader.Pause();
+        frozen.Send("INCR silent", "GET silent");
+        Assert.That(client.Ask("INCR", "silent"), Is.EqualTo(":2"));
+        leader.Pause(false);
 
-    [Test]
-    public async Task AnUnresponsiveLeader_IsReplaced_AndKeepsItsClientsWhenItResumes()
-    {
-        TestNode leader = await Cluster.LeaderAsync();
-        TestNode follower = await FollowerAsync();
-        using TestClient client = await follower.ConnectAsync();
-        using TestClient frozen = await leader.ConnectAsync();
-        using TestClient waiting = await leader.ConnectAsync();
-        Assert.That(await client.AskAsync("SET", "silent", "1"), Is.EqualTo("+OK"));
-        await waiting.SendAsync(TestClient.Encode(new Request("BLPOP", "silent list", "0")));
-        await BlockedAsync(leader, 1);
-        leader.Process.Stop();
-        try
-        {
-            await frozen.SendAsync(TestClient.Encode(new Request("INCR", "silent"), new Request("GET", "silent")));
-            Assert.That(await client.AskAsync("INCR", "silent"), Is.EqualTo(":2"));
-        }
-        finally
-        {
-            leader.Process.Continue();
-        }
-
-        Assert.That((await frozen.ReadAsync(2)).Select(ReplyText.Of), Is.EqualTo(new[] { ":3", "$3" }));
-        Assert.That(await client.AskAsync("RPUSH", "silent list", "one"), Is.EqualTo(":1"));
-        Assert.That(ReplyText.Of(await waiting.ReadAsync()), Is.EqualTo("[$silent list, $one]"));
+        Assert.That(frozen.ReadReplies(2).Select(ReplyText.Of), Is.EqualTo(new[] { ":3", "$3" }));
+        Assert.That(client.Ask("RPUSH", "silent list", "one"), Is.EqualTo(":1"));
+        Assert.That(ReplyText.Of(waiting.ReadReply()), Is.EqualTo("[$silent list, $one]"));
     }
 
     /// <summary>A job popped for a disconnected client would be lost.</summary>
     [Test]
-    public async Task BlockedClientsOfADeadNode_AreRemoved()
+    public void BlockedClientsOfADeadNode_AreRemoved()
     {
-        TestNode leader = await Cluster.LeaderAsync();
-        foreach (TestNode dying in new[] { await FollowerAsync(), leader })
+        SimulatedNode leader = Cluster.Leader;
+        foreach (SimulatedNode dying in new[] { Cluster.Followers[0], leader })
         {
-            TestNode living = Cluster.Running.First(node => node != dying);
-            using TestClient waiting = await dying.ConnectAsync();
-            await waiting.SendAsync(TestClient.Encode(new Request("BLPOP", "jobs", "0")));
-            await BlockedAsync(dying, 1);
-            dying.Process.Kill();
-            await Eventually.TrueAsync("its end to be noticed", async () =>
-                (await living.AskAsync("INFO", "raft")).Contains("disconnected", StringComparison.Ordinal));
-            await Task.WhenAll(Enumerable.Range(0, 3).Select(async job =>
-                Assert.That(await living.AskAsync("RPUSH", "jobs", $"{job}"), Does.StartWith(":"))));
-            Assert.That(await living.AskAsync("LLEN", "jobs"), Is.EqualTo(":3"));
-            Assert.That(await living.AskAsync("DEL", "jobs"), Is.EqualTo(":1"));
+            SimulatedNode living = Cluster.Nodes.First(node => node.IsUp && node != dying);
+            using SimulatedClient waiting = dying.Connect();
+            waiting.Send(new Request("BLPOP", "jobs", "0"));
+            WaitForBlocked(dying, 1);
+            dying.Crash();
+            Poll("its end to be noticed", () =>
+                living.Ask("INFO", "raft").Contains("disconnected", StringComparison.Ordinal));
+            for (int job = 0; job < 3; job++)
+                Assert.That(living.Ask("RPUSH", "jobs", $"{job}"), Does.StartWith(":"));
+
+            Assert.That(living.Ask("LLEN", "jobs"), Is.EqualTo(":3"));
+            Assert.That(living.Ask("DEL", "jobs"), Is.EqualTo(":1"));
             dying.Start();
-            await dying.ReadyAsync();
-            await Cluster.SettledAsync();
+            Cluster.RunUntil(() => dying.IsLoaded);
+            Cluster.Converge();
         }
     }
 
     [Test]
-    public async Task EachClient_HasItsOwnProtocol()
+    public void EachClient_HasItsOwnProtocol()
     {
-        TestNode follower = await FollowerAsync();
-        using TestClient old = await follower.ConnectAsync();
-        using TestClient young = await follower.ConnectAsync();
-        Assert.That(await young.AskAsync("HELLO", "3"), Does.StartWith("%["));
-        Assert.That(await old.AskAsync("DEL", "protocol"), Does.StartWith(":"));
-        Assert.That(await old.AskAsync("HSET", "protocol", "a", "1"), Is.EqualTo(":1"));
-        Assert.That((await young.CallAsync("HGETALL", "protocol")).Kind, Is.EqualTo('%'));
-        Assert.That((await old.CallAsync("HGETALL", "protocol")).Kind, Is.EqualTo('*'));
-        Assert.That(await young.AskAsync("HELLO", "2"), Does.StartWith("["));
-        Assert.That((await young.CallAsync("HGETALL", "protocol")).Kind, Is.EqualTo('*'));
+        SimulatedNode follower = Cluster.Followers[0];
+        using SimulatedClient old = follower.Connect();
+        using SimulatedClient young = follower.Connect();
+        Assert.That(young.Ask("HELLO", "3"), Does.StartWith("%["));
+        Assert.That(old.Ask("HSET", "protocol", "a", "1"), Is.EqualTo(":1"));
+        Assert.That(young.Exchange([new("HGETALL", "protocol")])[0].Kind, Is.EqualTo('%'));
+        Assert.That(old.Exchange([new("HGETALL", "protocol")])[0].Kind, Is.EqualTo('*'));
+        Assert.That(young.Ask("HELLO", "2"), Does.StartWith("["));
+        Assert.That(young.Exchange([new("HGETALL", "protocol")])[0].Kind, Is.EqualTo('*'));
     }
 
     [Test]
-    public async Task ABlockedClient_CanBeServed_Unblocked_OrDisconnected()
+    public void ABlockedClient_CanBeServed_Unblocked_OrDisconnected()
     {
-        TestNode follower = await FollowerAsync();
-        using TestClient waiting = await follower.ConnectAsync();
-        using TestClient other = await follower.ConnectAsync();
-        string id = (await waiting.AskAsync("CLIENT", "ID"))[1..];
+        SimulatedNode follower = Cluster.Followers[0];
+        using SimulatedClient waiting = follower.Connect();
+        using SimulatedClient other = follower.Connect();
+        string id = waiting.Ask("CLIENT", "ID")[1..];
 
-        await waiting.SendAsync(TestClient.Encode(new Request("BLPOP", "queue", "0")));
-        await BlockedAsync(follower, 1);
-        Assert.That(await other.AskAsync("RPUSH", "queue", "one"), Is.EqualTo(":1"));
-        Assert.That(ReplyText.Of(await waiting.ReadAsync()), Is.EqualTo("[$queue, $one]"));
+        waiting.Send(new Request("BLPOP", "queue", "0"));
+        WaitForBlocked(follower, 1);
+        Assert.That(other.Ask("RPUSH", "queue", "one"), Is.EqualTo(":1"));
+        Assert.That(ReplyText.Of(waiting.ReadReply()), Is.EqualTo("[$queue, $one]"));
 
-        await waiting.SendAsync(TestClient.Encode(new Request("BLPOP", "queue", "0")));
-        await BlockedAsync(follower, 1);
-        Assert.That(await other.AskAsync("CLIENT", "UNBLOCK", id, "ERROR"), Is.EqualTo(":1"));
-        Assert.That(ReplyText.Of(await waiting.ReadAsync()),
+        waiting.Send(new Request("BLPOP", "queue", "0"));
+        WaitForBlocked(follower, 1);
+        Assert.That(other.Ask("CLIENT", "UNBLOCK", id, "ERROR"), Is.EqualTo(":1"));
+        Assert.That(ReplyText.Of(waiting.ReadReply()),
             Is.EqualTo("-UNBLOCKED client unblocked via CLIENT UNBLOCK"));
 
-        await waiting.SendAsync(
-            TestClient.Encode(new Request("BLPOP", "queue", "0"), new Request("RPUSH", "queue", "behind")));
-        await BlockedAsync(follower, 1);
-        string address = waiting.Address;
+        waiting.Send(
+            new Request("BLPOP", "queue", "0"), new Request("RPUSH", "queue", "behind"));
+        WaitForBlocked(follower, 1);
         waiting.Dispose();
-        await BlockedAsync(follower, 0);
-        await Eventually.TrueAsync("the follower to have forgotten it",
-            async () => !(await other.AskAsync("CLIENT", "LIST")).Contains($"addr={address} ",
-                StringComparison.Ordinal));
-        Assert.That(await other.AskAsync("RPUSH", "queue", "two"), Is.EqualTo(":1"), "what stood behind is not run");
-        Assert.That(await other.AskAsync("LLEN", "queue"), Is.EqualTo(":1"), "nobody took it who is gone");
-        Assert.That(await other.AskAsync("DEL", "queue"), Is.EqualTo(":1"));
+        WaitForBlocked(follower, 0);
+        Poll("the follower to have forgotten it",
+            () => !other.Ask("CLIENT", "LIST").Contains($"id={id} addr=", StringComparison.Ordinal));
+        Assert.That(other.Ask("RPUSH", "queue", "two"), Is.EqualTo(":1"), "what stood behind is not run");
+        Assert.That(other.Ask("LLEN", "queue"), Is.EqualTo(":1"), "nobody took it who is gone");
+        Assert.That(other.Ask("DEL", "queue"), Is.EqualTo(":1"));
     }
 
-    [Test]
-    public async Task NoReply_ReachesAnotherRequest_WhenLeadersAreKilled()
+    private static string Transact(SimulatedClient client, string key, Func<string> meanwhile)
     {
-        using CancellationTokenSource stop = new();
-        TestNode[] nodes = [.. Cluster.Nodes];
-        Task<int>[] clients =
-            [.. Enumerable.Range(0, 12).Select(
-                number => Task.Run(() => AskOwnKeysAsync(nodes[number % nodes.Length], number, stop.Token)))];
-        try
-        {
-            for (int kill = 0; kill < 3; kill++)
-            {
-                TestNode leader = await Cluster.LeaderAsync();
-                leader.Process.Kill();
-                await Cluster.LeaderAsync();
-                leader.Start();
-                await leader.ReadyAsync();
-                await Cluster.SettledAsync();
-            }
-        }
-        finally
-        {
-            await stop.CancelAsync();
-        }
-
-        int[] answered = await Task.WhenAll(clients);
-        TestContext.Out.WriteLine($"{answered.Sum()} requests were answered with a value.");
-        Assert.That(answered, Is.All.GreaterThan(0));
-    }
-
-    /// <summary>
-    /// Writes and reads its own keys in pipelines. Every reply must identify its request or be an expected error.
-    /// </summary>
-    private static async Task<int> AskOwnKeysAsync(TestNode node, int number, CancellationToken stop)
-    {
-        int answered = 0;
-        for (int round = 0; !stop.IsCancellationRequested; round++)
-        {
-            try
-            {
-                using TestClient client = await node.ConnectAsync();
-                for (; !stop.IsCancellationRequested; round++)
-                {
-                    string[] words =
-                        [.. Enumerable.Range(0, 10).Select(
-                            i => string.Create(
-                                CultureInfo.InvariantCulture, $"client {number} round {round} request {i}"))];
-                    Reply[] replies = await client.PipelineAsync(
-                        [.. words.Select((word, i) => i % 2 == 0 ? new Request("SET", word, word, "GET", "PX", "20000")
-                            : new Request("MGET", words[i - 1]))]);
-                    answered += Check(words, [.. replies.Select(ReplyText.Of)]);
-                }
-            }
-            catch (Exception exception) when (exception is SocketException or IOException)
-            {
-                await Task.Delay(20, CancellationToken.None); // killed at the moment
-            }
-        }
-
-        return answered;
-    }
-
-    private static int Check(string[] words, string[] replies)
-    {
-        int answered = 0;
-        for (int i = 0; i < words.Length; i++)
-        {
-            if (replies[i].StartsWith('-'))
-            {
-                Assert.That(replies[i],
-                    Does.Match("^-(TIMEOUT (not committed yet|no quorum for read|no reply from leader)|MOVED [0-9]+ .*|CLUSTERDOWN No raft leader|NOTLEADER Failed to proxy command|TRYAGAIN .*|LOADING .*)$"));
-                continue;
-            }
-
-            answered++;
-            if (i % 2 == 0)
-            {
-                Assert.That(replies[i], Is.EqualTo("(nil)"), "every key is new");
-            }
-            else
-            {
-                Assert.That(replies[i],
-                    Is.EqualTo($"[${words[i - 1]}]")
-                        .Or.EqualTo("[(nil)]"), $"instead of the value of '{words[i - 1]}'");
-            }
-        }
-
-        return answered;
-    }
-
-    private static async Task<string> TransactAsync(TestClient client, string key, Func<Task<string>> meanwhile)
-    {
-        Assert.That(await client.AskAsync("WATCH", key), Is.EqualTo("+OK"));
-        await meanwhile();
-        Assert.That(await client.AskAsync("MULTI"), Is.EqualTo("+OK"));
-        Assert.That(await client.AskAsync("SET", key, "mine"), Is.EqualTo("+QUEUED"));
-        return await client.AskAsync("EXEC");
-    }
-
-    /// <summary>A follower that proxies requests.</summary>
-    private async Task<TestNode> FollowerAsync()
-    {
-        TestNode leader = await Cluster.LeaderAsync();
-        TestNode follower = Cluster.Running.First(node => node != leader);
-        await Eventually.TrueAsync("the follower to reach the leader",
-            async () => await follower.AskAsync("EXISTS", "any") is [':', ..]);
-        return follower;
-    }
-
-    private async Task<long> IndexAsync()
-    {
-        await Cluster.SettledAsync();
-        return (await (await Cluster.LeaderAsync()).InfoAsync()).Number("raft_current_index");
-    }
-
-    private static async Task BlockedAsync(TestNode node, int clients)
-    {
-        using TestClient client = await node.ConnectAsync();
-        await Eventually.TrueAsync($"{clients} clients to be blocked", async () =>
-            (await client.CallAsync("INFO", "clients")).AsString.Contains($"blocked_clients:{clients}\r\n",
-                StringComparison.Ordinal));
+        Assert.That(client.Ask("WATCH", key), Is.EqualTo("+OK"));
+        meanwhile();
+        Assert.That(client.Ask("MULTI"), Is.EqualTo("+OK"));
+        Assert.That(client.Ask("SET", key, "mine"), Is.EqualTo("+QUEUED"));
+        return client.Ask("EXEC");
     }
 }

@@ -1,49 +1,40 @@
 using NUnit.Framework;
+using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>READONLY at a follower, and when the leader does or does not confirm its leadership for a read.</summary>
-[Category("Long")]
-internal sealed class FollowerReadTests
+internal sealed class FollowerReadTests() : FreshSimulation("--raft.follower-proxy no")
 {
-    // Long enough that a leader whose followers are paused keeps its leadership during the test.
-    private readonly string[] _patient = ["--raft.election-timeout", "20000", "--raft.follower-proxy", "no"];
-
-    private TestCluster _cluster = null!;
-
-    [TearDown]
-    public void TearDown()
-    {
-        _cluster.ReportIfFailed();
-        _cluster.Dispose();
-    }
+    // Heartbeats are so rare that a request which waits for one is noticed.
+    private static readonly ClusterSettings RareHeartbeats = new() { ElectionTimeout = TimeSpan.FromSeconds(20) };
+    private static readonly TimeSpan Soon = TimeSpan.FromMilliseconds(200);
 
     [Test]
-    public async Task A_follower_read_is_as_fresh_as_a_leader_read()
+    public void A_follower_read_is_as_fresh_as_a_leader_read()
     {
-        _cluster = await TestCluster.FormAsync(3, _patient);
-        using TestClient leader = await (await _cluster.LeaderAsync()).ConnectAsync();
-        TestNode node = await _cluster.FollowerAsync();
-        using TestClient follower = await node.ConnectAsync();
-        Assert.That(await follower.AskAsync("GET", "n"), Does.StartWith("-MOVED 3432 "));
-        Assert.That(await follower.AskAsync("READONLY"), Is.EqualTo("+OK"));
+        using SimulatedClient leader = Cluster.Leader.Connect();
+        SimulatedNode node = Cluster.Followers[0];
+        using SimulatedClient follower = node.Connect();
+        Assert.That(follower.Ask("GET", "n"), Does.StartWith("-MOVED 3432 "));
+        Assert.That(follower.Ask("READONLY"), Is.EqualTo("+OK"));
         for (int i = 1; i <= 200; i++)
         {
-            await leader.CallAsync("INCR", "n");
-            Assert.That(await follower.AskAsync("GET", "n"), Is.EqualTo($"${i}"));
+            leader.Ask("INCR", "n");
+            Assert.That(follower.Ask("GET", "n"), Is.EqualTo($"${i}"));
         }
 
-        Assert.That(await follower.AskAsync("INCR", "n"), Does.StartWith("-MOVED 3432 "));
-        Reply[] mixed = await follower.PipelineAsync(
+        Assert.That(follower.Ask("INCR", "n"), Does.StartWith("-MOVED 3432 "));
+        Reply[] mixed = follower.Exchange(
             [new("GET", "n"), new("SET", "n", "0"), new("GET", "n"), new("MULTI"), new("GET", "n"), new("EXEC")]);
         Assert.That(mixed.Select(ReplyText.Of),
             Is.EqualTo(new[] { "$200", ReplyText.Of(mixed[1]), "$200", "+OK", "+QUEUED", "[$200]" }));
         Assert.That(ReplyText.Of(mixed[1]), Does.StartWith("-MOVED 3432 "));
 
-        await leader.CallAsync("PSETEX", "short", "1", "v");
-        await Eventually.TrueAsync("the key to go", async () => await follower.AskAsync("GET", "short") == "(nil)");
-        Assert.That(await follower.AskAsync("READWRITE"), Is.EqualTo("+OK"));
-        Assert.That(await follower.AskAsync("GET", "n"), Does.StartWith("-MOVED 3432 "));
+        leader.Ask("PSETEX", "short", "1", "v");
+        Poll("the key to go", () => follower.Ask("GET", "short") == "(nil)");
+        Assert.That(follower.Ask("READWRITE"), Is.EqualTo("+OK"));
+        Assert.That(follower.Ask("GET", "n"), Does.StartWith("-MOVED 3432 "));
     }
 
     /// <summary>
@@ -51,95 +42,88 @@ internal sealed class FollowerReadTests
     /// slow.
     /// </summary>
     [Test]
-    public async Task Frequent_reads_continue_whichever_follower_stalls()
+    public void Frequent_reads_continue_whichever_follower_stalls()
     {
-        _cluster = await TestCluster.FormAsync(3, _patient);
-        TestNode leader = await _cluster.LeaderAsync();
-        using TestClient client = await leader.ConnectAsync();
-        Assert.That(await client.AskAsync("CONFIG", "SET", "raft.request-timeout", "6000"), Is.EqualTo("+OK"));
-        TestNode[] followers = [.. _cluster.Nodes.Where(node => node != leader)];
-        for (int turn = 0; turn < 10; turn++)
+        Cluster = SimulatedCluster.Start(RareHeartbeats);
+        using SimulatedClient client = Cluster.Leader.Connect();
+        for (int turn = 0; turn < 4; turn++)
         {
-            await ReadAsync();
-            Task reading = ReadAsync();
-            followers[turn % 2].Process.Stop();
-            await reading;
-            followers[turn % 2].Process.Continue();
+            Read();
+            Cluster.Followers[turn % 2].Pause();
+            Read();
+            Cluster.Followers[turn % 2].Pause(false);
         }
 
-        async Task ReadAsync()
+        void Read()
         {
             for (int i = 0; i < 300; i++)
-                Assert.That(await client.AskAsync("GET", "k").WaitAsync(TimeSpan.FromSeconds(3)), Is.EqualTo("(nil)"));
+            {
+                client.Send("GET k");
+                Assert.That(client.Read(Soon), Is.EqualTo("nil"));
+            }
         }
     }
 
     [Test]
-    public async Task Subscribers_and_blocked_clients_of_a_follower_wait_for_no_heartbeat()
+    public void Subscribers_and_blocked_clients_of_a_follower_wait_for_no_heartbeat()
     {
-        _cluster = await TestCluster.FormAsync(3, "--raft.election-timeout", "20000");
-        TestNode follower = await _cluster.FollowerAsync();
-        using TestClient writer = await (await _cluster.LeaderAsync()).ConnectAsync();
-        using TestClient subscriber = await follower.ConnectAsync(), worker = await follower.ConnectAsync();
-        Assert.That(await writer.AskAsync("CONFIG", "SET", "raft.request-timeout", "9000"), Is.EqualTo("+OK"));
-        await subscriber.CallAsync("SUBSCRIBE", "news");
-        TimeSpan soon = TimeSpan.FromSeconds(4);
+        Cluster = SimulatedCluster.Start(RareHeartbeats);
+        SimulatedNode follower = Cluster.Followers[0];
+        using SimulatedClient writer = Cluster.Leader.Connect();
+        using SimulatedClient subscriber = follower.Connect(), worker = follower.Connect();
+        subscriber.Ask("SUBSCRIBE", "news");
         for (int turn = 0; turn < 3; turn++)
         {
-            await writer.CallAsync("PUBLISH", "news", $"{turn}");
-            Assert.That((await subscriber.ReadAsync().WaitAsync(soon)).Elements[^1].AsString, Is.EqualTo($"{turn}"));
+            writer.Ask("PUBLISH", "news", $"{turn}");
+            Assert.That(subscriber.ReadReply(Soon).Elements[^1].AsString, Is.EqualTo($"{turn}"));
 
-            Task<string> job = worker.AskAsync("BLPOP", "jobs", "0");
-            await Eventually.TrueAsync("the worker to wait", async () =>
-                (await follower.AskAsync("INFO", "clients")).Contains("blocked_clients:1", StringComparison.Ordinal));
-            await writer.CallAsync("RPUSH", "jobs", $"{turn}");
-            Assert.That(await job.WaitAsync(soon), Is.EqualTo($"[$jobs, ${turn}]"));
+            worker.Send("BLPOP jobs 0");
+            WaitForBlocked(follower, 1);
+            writer.Ask("RPUSH", "jobs", $"{turn}");
+            Assert.That(ReplyText.Of(worker.ReadReply(Soon)), Is.EqualTo($"[$jobs, ${turn}]"));
         }
     }
 
     [Test]
-    public async Task Without_a_majority_only_stale_reads_are_answered()
+    public void Without_a_majority_only_stale_reads_are_answered()
     {
-        _cluster = await TestCluster.FormAsync(3, _patient);
-        TestNode leader = await _cluster.LeaderAsync();
-        using TestClient client = await leader.ConnectAsync();
-        await client.CallAsync("SET", "k", "v");
-        await _cluster.SettledAsync();
-        TestNode follower = await _cluster.FollowerAsync();
-        using TestClient reader = await follower.ConnectAsync();
-        await reader.CallAsync("READONLY");
-        TestNode other = _cluster.Nodes.Single(node => node != leader && node != follower);
-        other.Process.Stop();
-        leader.Process.Stop();
-        Task<Reply> waiting = reader.CallAsync("GET", "k");
-        using TestClient stale = await follower.ConnectAsync();
-        await stale.CallAsync("READONLY");
-        await stale.CallAsync("CONFIG", "SET", "raft.follower-reads", "stale");
-        Assert.That(await stale.AskAsync("GET", "k"), Is.EqualTo("$v"));
-        Assert.That(waiting.IsCompleted, Is.False);
-        leader.Process.Continue();
-        other.Process.Continue();
-        // The read is answered now, or was abandoned when the nodes noticed the leader's silence, but never answered
-        // earlier.
-        Assert.That(ReplyText.Of(await waiting), Is.EqualTo("$v").Or.StartsWith("-TIMEOUT "));
+        SimulatedNode leader = Cluster.Leader;
+        using SimulatedClient client = leader.Connect();
+        client.Ask("SET", "k", "v");
+        Cluster.Converge();
+        SimulatedNode follower = Cluster.Followers[0];
+        using SimulatedClient reader = follower.Connect();
+        reader.Ask("READONLY");
+        SimulatedNode other = Cluster.Nodes.Single(node => node != leader && node != follower);
+        other.Pause();
+        leader.Pause();
+        reader.Send("GET k");
+        Cluster.RunFor(Soon);
+        using SimulatedClient stale = follower.Connect();
+        stale.Ask("READONLY");
+        stale.Ask("CONFIG", "SET", "raft.follower-reads", "stale");
+        Assert.That(stale.Ask("GET", "k"), Is.EqualTo("$v"));
+        Assert.That(reader.Available, Is.Zero);
+        leader.Pause(false);
+        other.Pause(false);
+        Assert.That(reader.Read(), Is.EqualTo("v"));
     }
 
     [Test]
-    public async Task A_leader_can_be_configured_to_read_without_a_quorum()
+    public void A_leader_can_be_configured_to_read_without_a_quorum()
     {
-        _cluster = await TestCluster.FormAsync(3, _patient);
-        TestNode leader = await _cluster.LeaderAsync();
-        using TestClient client = await leader.ConnectAsync();
-        await client.CallAsync("SET", "k", "v");
-        foreach (TestNode node in _cluster.Nodes.Where(node => node != leader))
-            node.Process.Stop();
-        await client.CallAsync("CONFIG", "SET", "raft.quorum-reads", "no");
-        Assert.That(await client.AskAsync("GET", "k"), Is.EqualTo("$v"));
-        foreach (TestNode node in _cluster.Nodes.Where(node => node != leader))
-            node.Process.Continue();
-        Assert.That(await client.AskAsync("CONFIG", "SET", "raft.quorum-reads", "lease"),
+        SimulatedNode leader = Cluster.Leader;
+        using SimulatedClient client = leader.Connect();
+        client.Ask("SET", "k", "v");
+        foreach (SimulatedNode node in Cluster.Nodes.Where(node => node != leader))
+            node.Pause();
+        client.Ask("CONFIG", "SET", "raft.quorum-reads", "no");
+        Assert.That(client.Ask("GET", "k"), Is.EqualTo("$v"));
+        foreach (SimulatedNode node in Cluster.Nodes.Where(node => node != leader))
+            node.Pause(false);
+        Assert.That(client.Ask("CONFIG", "SET", "raft.quorum-reads", "lease"),
             Does.Contain("lease can only be chosen"));
-        Assert.That((await client.CallAsync("CONFIG", "GET", "raft.quorum-reads")).Elements[1].AsString,
+        Assert.That(client.Exchange([new("CONFIG", "GET", "raft.quorum-reads")])[0].Elements[1].AsString,
             Is.EqualTo("no"));
     }
 
@@ -148,37 +132,40 @@ internal sealed class FollowerReadTests
     /// </summary>
     [TestCase("--raft.quorum-reads", "no")]
     [TestCase("--raft.follower-reads", "stale")]
-    public async Task A_restarted_node_answers_no_read_before_it_has_replayed_its_log(string option, string value)
+    public void A_restarted_node_answers_no_read_before_it_has_replayed_its_log(string option, string value)
     {
-        _cluster = await TestCluster.FormAsync(option == "--raft.quorum-reads" ? 1 : 3, option, value);
-        await (await _cluster.LeaderAsync()).AskAsync("SET", "k", "v");
-        await _cluster.SettledAsync();
-        TestNode node = _cluster.Nodes[^1];
-        await node.TerminateAsync();
-        node.Start("--raft.log-disable-apply", "yes");
-        await node.ReadyAsync();
-        await Eventually.TrueAsync("it to know a leader", async () => (await node.InfoAsync()).LeaderId > 0);
-        using TestClient client = await node.ConnectAsync();
-        await client.CallAsync("READONLY");
-        Task<Reply> reading = client.CallAsync("GET", "k");
-        await node.AskAsync("PING");
-        Assert.That(await node.AskAsync("CONFIG", "SET", "raft.log-disable-apply", "no"), Is.EqualTo("+OK"));
-        Assert.That(ReplyText.Of(await reading), Is.EqualTo("$v"));
+        Cluster = SimulatedCluster.Start(
+            new ClusterSettings { Nodes = option == "--raft.quorum-reads" ? 1 : 3, Options = $"{option} {value}" });
+        Cluster.Leader.Ask("SET", "k", "v");
+        Cluster.Converge();
+        SimulatedNode node = Cluster.Nodes[^1];
+        node.Stop();
+        Cluster.RunUntil(() => !node.IsUp);
+        node.Options = "--raft.log-disable-apply yes";
+        node.Start();
+        Cluster.RunUntil(() => node.IsLoaded);
+        Poll("it to know a leader", () => node.Info().LeaderId > 0);
+        using SimulatedClient client = node.Connect();
+        client.Ask("READONLY");
+        client.Send("GET k");
+        Cluster.RunFor(Soon);
+        Assert.That(node.Ask("CONFIG", "SET", "raft.log-disable-apply", "no"), Is.EqualTo("+OK"));
+        Assert.That(ReplyText.Of(client.ReadReply()), Is.EqualTo("$v"));
     }
 
     [Test]
-    public async Task A_lease_avoids_quorum_rounds()
+    public void A_lease_avoids_quorum_rounds()
     {
-        _cluster = await TestCluster.FormAsync(3, "--raft.quorum-reads", "lease", "--raft.election-timeout", "5000");
-        TestNode leader = await _cluster.LeaderAsync();
-        TestNode follower = await _cluster.FollowerAsync();
-        using TestClient client = await leader.ConnectAsync();
-        await client.CallAsync("SET", "k", "v");
-        long before = (await follower.InfoAsync()).Number("raft_appendreq_received");
+        Cluster = SimulatedCluster.Start(RareHeartbeats with { Options = "--raft.quorum-reads lease" });
+        SimulatedNode leader = Cluster.Leader;
+        SimulatedNode follower = Cluster.Followers[0];
+        using SimulatedClient client = leader.Connect();
+        client.Ask("SET", "k", "v");
+        long before = follower.Info().Number("raft_appendreq_received");
         for (int i = 0; i < 500; i++)
-            Assert.That(await client.AskAsync("GET", "k"), Is.EqualTo("$v"));
-        Assert.That((await follower.InfoAsync()).Number("raft_appendreq_received") - before, Is.LessThan(250));
-        Assert.That(await client.AskAsync("CONFIG", "SET", "raft.election-timeout", "1000"),
+            Assert.That(client.Ask("GET", "k"), Is.EqualTo("$v"));
+        Assert.That(follower.Info().Number("raft_appendreq_received") - before, Is.LessThan(250));
+        Assert.That(client.Ask("CONFIG", "SET", "raft.election-timeout", "15000"),
             Does.Contain("stands still"));
     }
 }

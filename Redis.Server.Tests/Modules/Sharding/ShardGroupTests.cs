@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using NUnit.Framework;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Modules.Sharding;
@@ -158,7 +157,7 @@ internal sealed class ShardGroupTests
         Assert.That(moved, Is.InRange(2900, 3000));
     }
 
-    /// <summary>It is locked for the last changes alone, however long the value takes to get there.</summary>
+    /// <summary><see cref="MigrationLockTests"/> bounds the time for which it is locked.</summary>
     [Test]
     public async Task A_large_value_is_changed_while_it_moves()
     {
@@ -168,7 +167,6 @@ internal sealed class ShardGroupTests
             Assert.That(await client.AskAsync("EVAL", Fill, "1", "{key}large", $"{part}."), Is.EqualTo("(nil)"));
         await _groups.AssignAsync("12539 12539 3 7", "12539 12539 2 7");
 
-        long start = Stopwatch.GetTimestamp();
         Task<string> moving = One.AskAsync("MIGRATE", "", "", "", "", "", "KEYS", "{key}large");
         int count = 0;
         string reply;
@@ -180,11 +178,7 @@ internal sealed class ShardGroupTests
 
         Assert.That(reply, Is.EqualTo($"-ASK 12539 {Other.Address}"));
         Assert.That(await moving, Is.EqualTo("+OK"));
-        TimeSpan time = Stopwatch.GetElapsedTime(start);
-        TimeSpan locked = TimeSpan.FromMicroseconds((await One.InfoAsync()).Number("raft_migration_lock_max_microseconds"));
-        TestContext.Out.WriteLine($"{count} changes in {time.TotalMilliseconds} ms, {locked.TotalMilliseconds} ms locked");
         Assert.That(count, Is.GreaterThan(10));
-        Assert.That(locked, Is.LessThan(time / 3));
         await _groups.AssignAsync("", "12539 12539 1 0");
         Assert.That(await Other.AskAsync("HGET", "{key}large", "count"), Is.EqualTo($"${count}"));
         Assert.That(await Other.AskAsync("HLEN", "{key}large"), Is.EqualTo(":20001"));
