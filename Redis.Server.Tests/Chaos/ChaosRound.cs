@@ -18,8 +18,10 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
     // Time allowed for a node to find a leader once it reaches a majority again.
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(2);
 
-    // The longest that a cluster with a healthy majority may leave a request unanswered.
-    private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(3);
+    // A cluster with a healthy majority may leave requests unanswered for three seconds. That time is counted in
+    // polls, so that a stall of the whole machine, which also stops the clients, counts as only one.
+    private const int PollMilliseconds = 50;
+    private const int MostSilentPolls = 3000 / PollMilliseconds;
 
     // Expected rejections: redirects that the client asked for, and full disks, which another leader would not fix.
     private static readonly string[] ExpectedRejections = ["MOVED ", "MISCONF "];
@@ -27,7 +29,8 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
     private readonly Journal _journal = new(Journal.Now);
     private readonly ConcurrentQueue<Anomaly> _endings = [];
     private long _fullAt;
-    private bool _isSilent;
+    private long _silentSince;
+    private int _silentPolls;
 
     public Journal Journal => _journal;
 
@@ -197,7 +200,7 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
                     new Anomaly("crash", $"node {node.Number} ended with code {node.Server.Process.ExitCode}:\n{node.Server.Output}"));
             }
 
-            await Task.Delay(50, CancellationToken.None);
+            await Task.Delay(PollMilliseconds, CancellationToken.None);
         }
     }
 
@@ -210,11 +213,10 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
         IReadOnlyList<ChaosNode> members = group.Members;
         long[] well = [.. members.Select(node => node.HealthySince == 0 ? long.MaxValue : node.HealthySince).Order()];
         long since = new[] { well[members.Count / 2], tally.LastDone, Volatile.Read(ref _fullAt) }.Max();
-        bool isSilent = since < Journal.Now && Stopwatch.GetElapsedTime(since) > LongestPause;
-        if (isSilent && !_isSilent)
+        _silentPolls = since == _silentSince && since < Journal.Now ? _silentPolls + 1 : 0;
+        _silentSince = since;
+        if (_silentPolls == MostSilentPolls)
             _endings.Enqueue(new Anomaly("silence", $"a majority is well and acknowledges nothing, {_journal.Age:0.0000} s after the round began"));
-
-        _isSilent = isSilent;
     }
 
     private static async Task HealAsync(ChaosCluster cluster)
