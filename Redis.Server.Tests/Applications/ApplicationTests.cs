@@ -7,6 +7,7 @@ namespace Redis.Server.Tests.Applications;
 /// acknowledged job.
 /// </summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class ApplicationTests() : Failovers(kills: 1, "--raft.follower-proxy", "yes")
 {
     protected override IReadOnlyDictionary<string, Starter> Applications { get; } = new Dictionary<string, Starter>

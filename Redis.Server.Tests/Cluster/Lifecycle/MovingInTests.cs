@@ -5,6 +5,7 @@ namespace Redis.Server.Tests.Cluster.Lifecycle;
 
 /// <summary>Another server's file seeds a cluster, or the operator is told why it cannot.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class MovingInTests() : FreshCluster(0)
 {
     private const ulong RedisRaft = 0xade762b2b69fb401;

@@ -13,7 +13,6 @@ using Redis.Server.Tests.Oracle;
 namespace Redis.Server.Tests.Engine.Rdb;
 
 /// <summary>A snapshot holds the keyspace as of its start, whatever is written while it is in progress.</summary>
-[NonParallelizable]
 internal sealed class SnapshotViewTests
 {
     private static readonly RdbExtras HostFields = [new("raft-last-index"u8.ToArray(), "42"u8.ToArray())];
@@ -236,6 +235,7 @@ internal sealed class SnapshotViewTests
     }
 
     [Test]
+    [NonParallelizable]
     public void A_change_in_a_long_string_copies_no_more_than_it_touches()
     {
         const int length = 5_000_000;

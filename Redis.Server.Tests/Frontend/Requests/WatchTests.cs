@@ -109,6 +109,7 @@ internal sealed class WatchTests : SingleNode
     /// lost.
     /// </summary>
     [Test]
+    [Category("Long")]
     public async Task Increments_AreNotLost()
     {
         const int Clients = 8, Each = 60;

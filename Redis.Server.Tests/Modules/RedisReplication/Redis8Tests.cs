@@ -4,6 +4,7 @@ namespace Redis.Server.Tests.Modules.RedisReplication;
 
 /// <summary>A cluster that follows a Redis 8.8 takes every write that 7.0 does not have.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class Redis8Tests() : FreshCluster(0, "--enable-debug-command", "yes")
 {
     private static readonly string[] Before =

@@ -4,6 +4,7 @@ namespace Redis.Server.Tests.Modules.RedisReplication;
 
 /// <summary>What Valkey has and Redis 7.0 has not: fields that expire, newer commands, and a file format of its own.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class ValkeyTests() : FreshCluster(0, "--enable-debug-command", "yes")
 {
     private const string Time = "4102444800000";
