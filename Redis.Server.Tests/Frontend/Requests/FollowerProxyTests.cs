@@ -88,7 +88,8 @@ internal sealed class FollowerProxyTests() : FreshSimulation("--raft.follower-pr
         replies = client.Exchange(
             [new("MULTI"), new("PING"), new("CONFIG", "GET", "port"), new("HGETALL", "nothing"), new("GET", "nothing"),
                 new("ECHO", "end"), new("EXEC")]);
-        Assert.That(ReplyText.Of(replies[^1]), Is.EqualTo($"[+PONG, %[$port, ${SimulatedNode.Port}], %[], (nil), $end]"));
+        Assert.That(ReplyText.Of(replies[^1]),
+            Is.EqualTo($"[+PONG, %[$port, ${SimulatedNode.Port}], %[], (nil), $end]"));
         replies = client.Exchange([new("MULTI"), new("PING"), new("ECHO", "alone"), new("EXEC")]);
         Assert.That(ReplyText.Of(replies[^1]), Is.EqualTo("[+PONG, $alone]"));
 
@@ -153,8 +154,7 @@ internal sealed class FollowerProxyTests() : FreshSimulation("--raft.follower-pr
         using SimulatedClient client = follower.Connect();
         using SimulatedClient other = follower.Connect();
         client.Send(
-            new Request("BLPOP", "order-queue", "0"), new Request("PING", "local"), new Request("SET", "order-key", "after"),
-                new Request("BRPOP", "order-queue", "0.05"), new Request("GET", "order-key"));
+            "BLPOP order-queue 0", "PING local", "SET order-key after", "BRPOP order-queue 0.05", "GET order-key");
         WaitForBlocked(follower, 1);
         Assert.That(other.Ask("EXISTS", "order-key"), Is.EqualTo(":0"), "nothing behind it has begun");
         Assert.That(other.Ask("RPUSH", "order-queue", "one"), Is.EqualTo(":1"));

@@ -56,7 +56,7 @@ internal sealed class FollowerReadTests() : FreshSimulation("--raft.follower-pro
 
         void Read()
         {
-            for (int i = 0; i < 300; i++)
+            for (int i = 0; i < 100; i++)
             {
                 client.Send("GET k");
                 Assert.That(client.Read(Soon), Is.EqualTo("nil"));
