@@ -22,13 +22,14 @@ internal static class ConnectionOptions
     public static Lazy<NodeAccess> Connection(this SubcommandSyntax syntax)
     {
         Lazy<string?> user = syntax.Text("--user", "user", "Authenticate as this user.");
-        Lazy<string?> password = syntax.Text("--password", "password", "Default: the variable REDISCLI_AUTH.");
+        Lazy<string?> password = syntax.Text("--password", "password",
+            "Default: the variable REDISCLI_AUTH, then REQUIREPASS_FILE or REQUIREPASS.");
         Lazy<bool> tls = syntax.Flag("--tls", "Connect with TLS.");
         Lazy<string?>[] paths = [.. Files.Select(file => syntax.Text(file.Name, file.ValueName, file.Description))];
         Lazy<bool> insecure = syntax.Flag("--insecure", "Accept any server certificate.");
         return new(() =>
         {
-            string secret = password.Value ?? Environment.GetEnvironmentVariable("REDISCLI_AUTH") ?? "";
+            string secret = password.Value ?? DefaultPassword(user.Value, Environment.GetEnvironmentVariable);
             // Also keep the settings as arguments, so that they can be passed on to another subcommand.
             List<string> arguments = ["--user", user.Value ?? "", "--password", secret];
             arguments.AddRange(tls.Value ? ["--tls"] : []);
@@ -56,5 +57,30 @@ internal static class ConnectionOptions
                 throw syntax.Invalid(exception.Message);
             }
         });
+    }
+
+    /// <summary>
+    /// The operator's password, or else the default user's in a node's container, read as entrypoint.sh reads it.
+    /// "docker exec" does not run that script.
+    /// </summary>
+    internal static string DefaultPassword(string? user, Func<string, string?> variable)
+    {
+        if (variable("REDISCLI_AUTH") is { Length: > 0 } given)
+            return given;
+
+        if (user is not (null or "" or "default"))
+            return "";
+
+        try
+        {
+            return variable("REQUIREPASS_FILE") is { Length: > 0 } file
+                ? ByteText.Decode(File.ReadAllBytes(file)).TrimStart('\uFEFF')
+                    .Replace("\r", "", StringComparison.Ordinal).TrimEnd('\n')
+                : variable("REQUIREPASS") ?? "";
+        }
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
+        {
+            return ""; // the node may need no password, and replies with NOAUTH if it does
+        }
     }
 }
