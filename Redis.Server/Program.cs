@@ -82,6 +82,9 @@ internal static class Program
         using EarlyStop stop = new();
         ServerOptions options = CommandLine.Parse(ModuleList.All, args, input);
         HeapBudget.Apply(options, HeapBudget.Limit);
+        if (MemoryDirectory.SizeOf(options.Directory) is { } size)
+            MemoryDirectory.Apply(options, size);
+
         foreach (ServerModule module in ModuleList.All)
             module.OnOptionsLoaded(options);
 

@@ -62,8 +62,12 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
             ProposalHeader = ProposalIdPayload.Header,
             PoolsPayloads = true,
             DigestSource = digests,
-            ConfigureLog = log =>
-                log with { MaxCacheBytes = options.Raft.LogMaxCacheSize, Fsync = options.Raft.LogFsync },
+            ConfigureLog = log => log with
+            {
+                MaxCacheBytes = options.Raft.LogMaxCacheSize,
+                Fsync = options.Raft.LogFsync,
+                SegmentBytes = MemoryDirectory.SegmentBytes(options.Raft, log.SegmentBytes),
+            },
             WallClock = () => Platform.UnixMilliseconds + options.Raft.Failures.ClockOffset,
             Logger = loggers.CreateRaftLogger<Consensus>(),
             Tracing = tracing,
@@ -272,7 +276,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     /// <summary>Logs why the node cannot continue, and lets the process end.</summary>
     public void Fail(Exception exception)
     {
-        if (exception.GetBaseException() is OutOfMemoryException)
+        if (exception is not SnapshotRefusedException && exception.GetBaseException() is OutOfMemoryException)
             exception = NodeFaultException.From(exception);
 
         try

@@ -126,6 +126,7 @@ internal sealed class NodeProcess(
 
     private static int? ExitCodeOf(Exception e) => e switch
     {
+        SnapshotRefusedException { InnerException: OutOfMemoryException } => ExitCode.OutOfMemory,
         DataDirectoryLockedException => ExitCode.DirectoryLocked,
         LogDamagedException or SnapshotDamagedException or SnapshotRefusedException or ForeignFileException =>
             ExitCode.DataDamaged,
@@ -221,6 +222,13 @@ internal sealed class NodeProcess(
 
         if (options.HeapLimit > 0)
             LogMemoryLimit(logger);
+        if (options.Raft.LogBytesInMemory is not null)
+        {
+            logger.LogWarning("The data directory is in memory, so nothing in it survives a restart of the container "
+                + "or machine. Two snapshots and the log, which is compacted at {Size}, count against the memory limit",
+                InfoText.HumanBytes(options.Raft.LogMaxFileSize));
+        }
+
         if (!options.Raft.LogFsync)
             logger.LogWarning("raft.log-fsync is no: a power failure may lose writes that were acknowledged");
         if (options.Raft.QuorumReads == QuorumReads.No)

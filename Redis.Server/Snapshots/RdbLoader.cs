@@ -45,7 +45,10 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
     public RaftSnapshot? Load(SnapshotStore store, string clusterId, bool mayImport = false)
     {
         if (mayImport && TryLoadInitialData(store))
+        {
+            WarnIfFull(isImport: true);
             return null;
+        }
 
         SnapshotFields? fields = null;
         try
@@ -54,15 +57,16 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
             ulong checksum = ReadChecksum(file);
             fields = ReadFields(store, clusterId, mayImport);
             Load(file, store.Path, fields);
+            WarnIfFull(isImport: fields is null);
             if (fields is null)
                 return null;
 
             SnapshotId id = new(fields.Last, store.Size, checksum);
             return new RaftSnapshot(id, fields.Time, fields.Configuration);
         }
-        catch (OutOfMemoryException exception) when (mayImport && fields is null)
+        catch (OutOfMemoryException exception)
         {
-            throw SnapshotRefusedException.ForTooLarge(store.Path, exception);
+            throw SnapshotRefusedException.ForTooLarge(store.Path, Progress.UsedMemory, exception);
         }
         catch (Exception exception) when (exception is RdbFormatException or FormatException or EndOfStreamException)
         {
@@ -154,7 +158,7 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
             // Discard the partly imported data.
             applyLoop.Invoke(() => Adopt(new Databases { Now = Platform.UnixMilliseconds }, []));
             if (exception is OutOfMemoryException)
-                throw SnapshotRefusedException.ForTooLarge(options.Directory, exception);
+                throw SnapshotRefusedException.ForTooLarge(options.Directory, Progress.UsedMemory, exception);
 
             throw;
         }
@@ -262,6 +266,20 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
             part.Restore(extras);
 
         context.State.Waiting.Replies?.OnStateReplaced();
+    }
+
+    private void WarnIfFull(bool isImport)
+    {
+        long used = context.Budget.UsedBytes, limit = MemoryBudget.MaxMemoryFor(options.ProcessMemory);
+        bool evicts = options.Data.Evicts != EvictionScope.None;
+        // It is normal for a cache's own snapshot to be a little above the limit.
+        if (used <= limit || (evicts && !isImport))
+            return;
+
+        logger.LogWarning("This node is full: it has loaded {Used} MB of data, and has memory for {Limit} MB. "
+            + "To take writes without {Consequence}, a container needs a limit of at least {Needed} MB",
+            used >> 20, limit >> 20, evicts ? "evicting keys" : "OOM errors",
+            HeapBudget.ContainerMegabytesFor(used));
     }
 
     private void Report(string path) => logger.LogInformation(

@@ -19,9 +19,17 @@ internal sealed class SnapshotRefusedException(string file, string what, string 
         file, "is whole, but cannot be loaded here",
         "Remove what is named on the server that made the file, save there again, and put the new file here.", cause);
 
-    /// <summary>The data to import does not fit in memory.</summary>
-    public static SnapshotRefusedException ForTooLarge(string path, Exception cause) => new(
-        path, "holds more data than this node has memory for", "Give all nodes more memory.", cause);
+    /// <summary>
+    /// The data does not fit in memory. Its size is unknown, except for what the file's writer has recorded, if any.
+    /// </summary>
+    public static SnapshotRefusedException ForTooLarge(string path, long recordedBytes, Exception cause)
+    {
+        long least = HeapBudget.ContainerMegabytesFor(HeapBudget.DataCapacity(HeapBudget.Memory));
+        long likely = HeapBudget.ContainerMegabytesFor(recordedBytes);
+        return new(path, "holds more data than this node has memory for",
+            $"Give it more memory: a container needs a limit of at least {least} MB"
+                + (likely > least ? $", and probably {likely} MB." : "."), cause);
+    }
 
     /// <summary>A file to import was damaged when it was copied.</summary>
     public static SnapshotRefusedException ForDamagedCopy(string file, Exception cause) => new(

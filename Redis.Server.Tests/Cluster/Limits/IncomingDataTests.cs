@@ -126,6 +126,31 @@ internal sealed class IncomingDataTests() : FreshCluster(0, "--raft.log-fsync", 
         await Eventually.TrueAsync("the data", async () => await node.AskAsync("DBSIZE") == (wasUsed ? ":120" : ":1"));
     }
 
+    [TestCase(28, "+OK", "")]
+    [TestCase(42, "-OOM", "160")]
+    [TestCase(120, null, "176")]
+    [Category("Long")]
+    public async Task InPlaceOfRedis_ANodeTakesWrites_OrNamesTheLimitItNeeds(int megabytes, string? reply, string limit)
+    {
+        TestNode node = Cluster.Place("node", LoopbackPorts.Next());
+        string path = Path.Combine(Directory.CreateDirectory(node.Directory).FullName, "dump.rdb");
+        await File.WriteAllBytesAsync(path, CreateFile(megabytes));
+        node.Start(SmallHeap, "--raft.standalone", "yes");
+        if (reply is null)
+        {
+            Assert.That(await node.Process.ExitAsync(), Is.EqualTo(7));
+        }
+        else
+        {
+            await node.PrintedAsync("restored");
+            await node.ReadyAsync();
+            Assert.That(await node.AskAsync("SET", "a", "1"), Does.StartWith(reply));
+        }
+
+        Assert.That(node.Output, limit == "" ? Does.Not.Contain("needs a limit")
+            : Does.Contain($"needs a limit of at least {limit} MB").And.Not.Contain("Exception"));
+    }
+
     private static async Task<TestNode> StartAsync(TestNode node)
     {
         node.Start(SmallHeap);
@@ -145,11 +170,11 @@ internal sealed class IncomingDataTests() : FreshCluster(0, "--raft.log-fsync", 
         }
     }
 
-    private static byte[] CreateFile()
+    private static byte[] CreateFile(int megabytes = 120)
     {
         using RdbOutput output = new(compress: false);
         RdbFile.WriteHeader(output, []);
-        WriteKeys(output, 120);
+        WriteKeys(output, megabytes);
         output.Byte((byte)RdbOpcode.Eof);
         output.Int64LittleEndian(0); // no checksum
         return output.Written.ToArray();

@@ -42,6 +42,27 @@ internal sealed class HeapShareTests
         Assert.That(options.Data.MaxMemory, Is.Zero);
     }
 
+    [TestCase(32, 128)]
+    [TestCase(96, 256)]
+    [TestCase(224, 512)]
+    public void TheAdvisedContainer_IsTheSmallestThatTakesWrites(long data, long container)
+    {
+        Assert.That(HeapBudget.ContainerMegabytesFor((data << 20) - 1), Is.EqualTo(container));
+        Assert.That(HeapBudget.ContainerMegabytesFor(data << 20), Is.EqualTo(container + 16));
+    }
+
+    [TestCase("auto", long.MaxValue, 32 << 20)]
+    [TestCase("auto", 32 << 20, 4 << 20)]
+    [TestCase("100mb", 32 << 20, 100 << 20)]
+    public void ALogInMemory_IsSmallWhateverTheData_UnlessItsSizeIsSet(string setting, long disk, long expected)
+    {
+        ServerOptions options = Started("--raft.log-max-file-size", setting);
+        MemoryDirectory.Apply(options, disk);
+        Assert.That((options.Raft.LogLimitAfter(0), options.Raft.LogLimitAfter(Limit)),
+            Is.EqualTo((expected, expected)));
+        Assert.That(ConfigRewrite.Rewrite("", options.Table), Does.Not.Contain("periodic"));
+    }
+
     private static ServerOptions Started(params string[] arguments)
     {
         ServerOptions options = CommandLine.Parse(ModuleList.All, arguments, TextReader.Null);

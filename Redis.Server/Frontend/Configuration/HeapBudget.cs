@@ -28,6 +28,18 @@ internal static class HeapBudget
     /// </summary>
     public static long DataCapacity(long memory) => memory - Math.Max(memory / 4, Math.Min(memory / 2, WorkingMemory));
 
+    /// <summary>The smallest limit of a container, in steps of 16 MB, whose maxmemory exceeds this much data.</summary>
+    public static long ContainerMegabytesFor(long dataBytes)
+    {
+        const long step = 16, largest = 1 << 24;
+        long megabytes = step;
+        // The runtime gives the heap three quarters of a container's limit.
+        while (megabytes < largest && MemoryBudget.MaxMemoryFor((megabytes << 20) / 4 * 3) <= dataBytes)
+            megabytes += step;
+
+        return megabytes;
+    }
+
     /// <summary>Sets the defaults for a heap limit in bytes. A limit of 0 leaves them unchanged.</summary>
     public static void Apply(ServerOptions options, long limit)
     {

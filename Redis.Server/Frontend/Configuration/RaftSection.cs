@@ -67,6 +67,8 @@ internal sealed class RaftSection(OptionTable table)
 
     public TimeSpan PeriodicInterval => TimeSpan.FromMilliseconds(_periodicInterval.Value);
 
+    public void SetDefaultPeriodicInterval(int milliseconds) => _periodicInterval.SetDefault(milliseconds);
+
     private readonly IntegerOption _requestTimeout = table.Add(Milliseconds(
         "raft.request-timeout", 200, "The leader's heartbeat interval."));
 
@@ -164,7 +166,11 @@ internal sealed class RaftSection(OptionTable table)
             + "auto: twice the latest snapshot, and at least 128000000, which CONFIG GET reports."));
 
     /// <summary>The fixed limit of the log's size, or the lowest value of the automatic one.</summary>
-    public long LogMaxFileSize => _logMaxFileSize.IsDefault ? Failures.LogAutoMinSize : _logMaxFileSize.Value;
+    public long LogMaxFileSize => _logMaxFileSize.IsDefault
+        ? Math.Min(Failures.LogAutoMinSize, LogBytesInMemory ?? long.MaxValue) : _logMaxFileSize.Value;
+
+    /// <summary>The highest automatic limit if the log counts against a memory limit, and otherwise null.</summary>
+    public long? LogBytesInMemory { get; set; }
 
     /// <summary>The bytes by which the automatic limit may rise, given the limit of open files.</summary>
     public Func<long> MaxLogGrowth { get; set; } = static () => long.MaxValue;
@@ -174,8 +180,12 @@ internal sealed class RaftSection(OptionTable table)
     /// limit lets 1.5 times the snapshot be logged before the next one. Even if all of that is new data, snapshots
     /// write less than two bytes for each byte of log.
     /// </summary>
-    public long LogLimitAfter(long snapshotBytes) => LogMaxFileSize
-        + (_logMaxFileSize.IsDefault ? Math.Clamp((2 * snapshotBytes) - LogMaxFileSize, 0, MaxLogGrowth()) : 0);
+    public long LogLimitAfter(long snapshotBytes)
+    {
+        long wanted = Math.Min(2 * snapshotBytes, LogBytesInMemory ?? long.MaxValue);
+        return LogMaxFileSize
+            + (_logMaxFileSize.IsDefault ? Math.Clamp(wanted - LogMaxFileSize, 0, MaxLogGrowth()) : 0);
+    }
 
     private readonly MemoryOption _logMaxCacheSize = table.Add(new MemoryOption(
         "raft.log-max-cache-size", 64_000_000, 0, OptionFlags.None,

@@ -1,0 +1,47 @@
+namespace Redis.Server.Frontend.Configuration;
+
+/// <summary>
+/// Derives defaults for a data directory on a tmpfs. Its files count against a container's memory limit, so a log of
+/// the usual size would make the kernel kill the node.
+/// </summary>
+internal static class MemoryDirectory
+{
+    private const long Megabyte = 1 << 20;
+
+    // The log's size is checked at each tick. At the speed of memory, it grows by tens of megabytes in a usual one.
+    private const int TickMilliseconds = 10;
+
+    /// <summary>The size of the directory's file system if that is in memory, and otherwise null.</summary>
+    public static long? SizeOf(string directory)
+    {
+        try
+        {
+            DirectoryInfo existing = new(directory);
+            while (existing is { Exists: false, Parent: { } parent })
+                existing = parent;
+
+            return OperatingSystem.IsLinux()
+                && new DriveInfo(existing.FullName) is { DriveFormat: "tmpfs" or "ramfs", TotalSize: var size }
+                ? size > 0 ? size : long.MaxValue : null;
+        }
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException or ArgumentException)
+        {
+            return null; // opening the directory reports the fault
+        }
+    }
+
+    /// <summary>Sets the defaults for a file system of this size. Call it after <see cref="HeapBudget"/>.</summary>
+    public static void Apply(ServerOptions options, long size)
+    {
+        long logBytes = size / 8;
+        if (options.HeapLimit > 0)
+            options.Raft.LogBytesInMemory = logBytes = Math.Max(Megabyte, Math.Min(logBytes, options.HeapLimit / 24));
+
+        if (logBytes < LogSizeOption.InitialBytes / 4)
+            options.Raft.SetDefaultPeriodicInterval(TickMilliseconds);
+    }
+
+    /// <summary>The log frees only whole segments, and keeps several for reuse, so they must be small too.</summary>
+    public static int SegmentBytes(RaftSection raft, int usual) =>
+        raft.LogBytesInMemory is null ? usual : (int)Math.Min(usual, Math.Max(Megabyte, raft.LogMaxFileSize / 8));
+}
