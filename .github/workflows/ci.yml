@@ -132,27 +132,35 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/download-artifact@v5
         with: {name: release, path: downloaded}
-      - name: Build the images
-        run: |
-          mkdir image
-          tar xzf downloaded/redis-raft-server-*-linux-x64.tar.gz --strip-components=1 -C image
-          cp docs/deploy/entrypoint.sh docs/deploy/health-check.sh image
-          docker build -f docs/deploy/Dockerfile -t redis-on-raft -t redis-on-raft:ci image
-          docker build -f docs/deploy/Dockerfile --target standalone -t redis-on-raft:standalone image
-      - name: In place of Redis
-        run: |
-          docker run -d --name single -v "$RUNNER_TEMP/data:/data" redis-on-raft:standalone sh -c 'redis-server --appendonly yes'
-          timeout 60 sh -c 'until docker exec single redis-cli PING; do sleep 1; done'
-          test "$(docker exec single redis-cli INCR count)" = 1
-      - name: Compose
+      - name: Compose, from source
         env: {COMPOSE_FILE: docs/deploy/compose.yml}
         run: |
-          docker compose up -d
+          docker compose -f docs/deploy/compose.yml up --wait
           for node in 1 2 3; do
             timeout 60 sh -c "until docker compose exec -T node$node health-check.sh ready; do sleep 1; done"
             test "$(docker compose exec -T "node$node" redis-cli -p $((6378 + node)) INCR count)" = "$node"
           done
           docker compose down --volumes
+      - name: In place of Redis, from source
+        run: |
+          docker build -f docs/deploy/Dockerfile --build-arg SDK=mcr.microsoft.com/dotnet/sdk:10.0 \
+            --target standalone -t redis-on-raft:standalone .
+          docker compose -p single -f - up --wait <<END
+          services:
+            redis:
+              image: redis-on-raft:standalone
+              container_name: single
+              command: sh -c 'redis-server --appendonly yes'
+              volumes: ["$RUNNER_TEMP/data:/data"]
+          END
+          timeout 60 sh -c 'until docker exec single redis-cli PING; do sleep 1; done'
+          test "$(docker exec single redis-cli INCR count)" = 1
+      - name: Build the image from the published program
+        run: |
+          mkdir image
+          tar xzf downloaded/redis-raft-server-*-linux-x64.tar.gz --strip-components=1 -C image
+          cp docs/deploy/entrypoint.sh docs/deploy/health-check.sh image
+          docker build -f docs/deploy/Dockerfile -t redis-on-raft:ci image
       - name: The chart, and a rollout that adds a password
         run: |
           kind create cluster --wait 5m

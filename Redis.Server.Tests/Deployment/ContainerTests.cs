@@ -6,6 +6,7 @@ using System.Text.RegularExpressions;
 using NUnit.Framework;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Tools;
+using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Tests.Deployment;
 
@@ -63,6 +64,30 @@ internal sealed class ContainerTests
         ProcessStartInfo start = Shell(EntryPoint, arguments, ("RAFT_ADDR", address), ("PORT", port));
         (int code, string output) = await InstalledProgram.RunAsync(start);
         Assert.That((code, output.Trim()), Is.EqualTo((0, started)));
+    }
+
+    [Test]
+    public async Task TheEntryPoint_RunsEverySubcommand([Values("", "redis-server ")] string program)
+    {
+        Fake("redis-raft-server", "echo \"$@\"");
+        foreach (Subcommand subcommand in Redis.Server.Program.Tools(TextReader.Null, TextWriter.Null).Subcommands)
+        {
+            Assert.That(await InstalledProgram.RunAsync(Shell(EntryPoint, $"{program}{subcommand.Name} --help")),
+                Is.EqualTo((0, $"{subcommand.Name} --help\n")));
+        }
+    }
+
+    [TestCase(null, "", "", "node's")]
+    [TestCase("default", "", "", "node's")]
+    [TestCase("alice", "", "", "")]
+    [TestCase(null, "operator's", "missing", "operator's")]
+    [TestCase(null, "", "missing", "")]
+    public void ASubcommand_UsesTheNodesPassword_UnlessTheOperatorGivesCredentials(
+        string? user, string given, string file, string expected)
+    {
+        Dictionary<string, string> variables =
+            new() { ["REDISCLI_AUTH"] = given, ["REQUIREPASS_FILE"] = file, ["REQUIREPASS"] = "node's" };
+        Assert.That(ConnectionOptions.DefaultPassword(user, name => variables[name]), Is.EqualTo(expected));
     }
 
     /// <summary>A container's host name contains a dot only if the user chose it.</summary>
@@ -131,6 +156,8 @@ internal sealed class ContainerTests
         Assert.That(await lines.ReadLineAsync(), Is.EqualTo("--dir /data --protected-mode no -"));
         ServerOptions options = CommandLine.Parse(ModuleList.All, ["-"], lines);
         Assert.That((options.Security.RequirePass, options.Raft.ClusterPassword), Is.EqualTo((password, password)));
+        Assert.That(ConnectionOptions.DefaultPassword(null, name => name == "REQUIREPASS_FILE" ? file : null),
+            Is.EqualTo(password), "subcommands read the file alike");
     }
 
     [TestCase("/dev/null")]
@@ -409,21 +436,17 @@ internal sealed class ContainerTests
             Is.Not.Empty.And.All.EqualTo("internal"));
     }
 
-    [TestCase("x86_64", "linux-x64")]
-    [TestCase("aarch64", "linux-arm64")]
-    [TestCase("arm64", "linux-arm64")]
-    public async Task TheImage_IsBuiltForThisProcessor_WithoutBuildKit(string machine, string platform)
+    [Test]
+    public void TheImage_NeedsNoBuildKit_AndIsPublishedLikeTheRelease()
     {
-        string text = await File.ReadAllTextAsync(SourceTree.PathOf("docs", "deploy", "Dockerfile"));
+        string text = File.ReadAllText(SourceTree.PathOf("docs", "deploy", "Dockerfile"));
         Assert.That(text, Does.Not.Match(@"--(chmod|link|mount)\b|<<|# *syntax=|TARGETARCH"), "these need BuildKit");
-        Fake("uname", $"echo {machine}");
-        foreach (string program in (string[])["dotnet", "cp", "docker"])
-            Fake(program, "echo \"$@\"");
-        Fake("steps", string.Join('\n', Regex.Matches(text, "(?m)^#   (.*)$").Select(line => line.Groups[1].Value)));
-        (int code, string output) = await InstalledProgram.RunAsync(Shell(Path.Combine(_root, "steps"), ""));
-        Assert.That(code, Is.Zero, output);
-        Assert.That(output.Trim().Split('\n'), Has.Length.EqualTo(3).And.All.EndWith(platform));
-        Assert.That(output, Does.Contain($"-t redis-on-raft:{ServerVersion.Text} "), "the tag in kubernetes.yml");
+        static string[] PropertiesIn(string file) => [.. Regex.Matches(file, @"-p:[\w=/.]+").Select(one => one.Value)];
+        Assert.That(PropertiesIn(text),
+            Is.Not.Empty.And.SubsetOf(PropertiesIn(File.ReadAllText(SourceTree.PathOf("build.cake")))));
+        Assert.That(Compose, Does.Contain($"/dotnet/sdk:{Environment.Version.ToString(2)}\n"));
+        Assert.That(File.ReadAllText(SourceTree.PathOf("docs", "deployment.md")),
+            Does.Contain($"-t redis-on-raft:{ServerVersion.Text} "), "the tag in kubernetes.yml");
     }
 
     /// <summary>
@@ -477,6 +500,24 @@ internal sealed class ContainerTests
                 CultureInfo.InvariantCulture) << 10).Single();
         TestContext.Out.WriteLine($"peak of resident memory: {peak >> 20} MB");
         Assert.That(peak, Is.LessThan(limit));
+    }
+
+    [Test]
+    public async Task OnASmallTmpfs_ANodeWarnsOnce_AndKeepsItsFilesSmall()
+    {
+        using SmallDisk disk = SmallDisk.Mount(32);
+        using TestNode node = new(Path.Combine(disk.Path, "node"), "--raft.standalone", "yes");
+        node.Start(new Dictionary<string, string> { ["DOTNET_GCHeapHardLimit"] = "6000000" });
+        await node.PrintedAsync("restored");
+        await node.ReadyAsync();
+        for (int megabytes = 0; megabytes < 40; megabytes++)
+        {
+            Assert.That(await node.AskAsync("SET", "key", new string('v', 1_000_000)), Is.EqualTo("+OK"));
+            await Eventually.TrueAsync("compaction",
+                () => Task.FromResult(new DriveInfo(disk.Path).AvailableFreeSpace > 16 << 20));
+        }
+
+        Assert.That(Regex.Count(node.Output, "directory is in memory.* 4.00M"), Is.EqualTo(1), node.Output);
     }
 
     private static void NeedsCli()

@@ -257,6 +257,12 @@ internal sealed class ImageTests
         await OutputAsync(new ProcessStartInfo("stat", ["-c", "%u %a", Path.Combine(_root, "data")])),
         Is.EqualTo("999 1777"));
 
+    /// <summary>"docker compose up --wait" fails for an image whose health check is only disabled.</summary>
+    [Test]
+    public async Task ItHasNoHealthCheck_NotEvenADisabledOne() => Assert.That(
+        await OutputAsync(Buildah("inspect", "--format", "{{.Docker.Config.Healthcheck}}", _container!)),
+        Is.EqualTo("<nil>"));
+
     private static ProcessStartInfo Buildah(params string[] arguments) => new("buildah",
         ["--root", $"{Images}/root", "--runroot", $"{Images}/run", "--storage-driver", "vfs", .. arguments])
     {

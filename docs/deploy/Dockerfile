@@ -1,17 +1,30 @@
-# The published program on a small base image, with redis-cli for health checks and operators. For x64 and arm64, with or
-# without BuildKit:
-#   platform=linux-$(uname -m | sed 's/x86_64/x64/; s/aarch64/arm64/')
-#   dotnet cake --target=Publish --platforms=$platform
-#   cp docs/deploy/entrypoint.sh docs/deploy/health-check.sh artifacts/publish/$platform
-#   docker build -f docs/deploy/Dockerfile -t redis-on-raft -t redis-on-raft:0.6.0 artifacts/publish/$platform
-# With "--target standalone" the image takes the place of Redis's own: see docs/quick-start.md.
+# The server on a small base image, with redis-cli for health checks and operators. For x64 and arm64, with or without
+# BuildKit. The context is either the repository or a directory with the published program and the two scripts:
+# docs/deployment.md, "Build the image", has both commands. "--target standalone" takes the place of Redis's image.
 
-# A stage of its own, because changing the mode in the final image would store the program twice.
-FROM debian:bookworm-slim AS programs
-COPY redis-raft-server entrypoint.sh health-check.sh /programs/
-RUN chmod 755 /programs/*
+# To build from source, pass SDK=mcr.microsoft.com/dotnet/sdk:10.0. A stage that named this image itself would make the
+# classic builder download it for a published program too.
+ARG SDK=debian:bookworm-slim
+FROM $SDK AS programs
+WORKDIR /context
+COPY . .
+# The options are those of the target Publish in build.cake.
+RUN set -e; mkdir /programs; \
+    if [ -f redis-raft-server ]; then \
+        cp redis-raft-server entrypoint.sh health-check.sh /programs; \
+    elif command -v dotnet >/dev/null; then \
+        dotnet publish Redis.Server/Redis.Server.csproj --configuration Release --use-current-runtime --self-contained \
+            --disable-build-servers --artifacts-path /tmp/build --output /tmp/published \
+            -p:PublishSingleFile=true -p:PublishReadyToRun=true -p:DebugType=embedded \
+            -p:GenerateDocumentationFile=false -p:NuGetLockFilePath=obj/publish.lock.json; \
+        mv /tmp/published/Redis.Server /programs/redis-raft-server; \
+        cp docs/deploy/entrypoint.sh docs/deploy/health-check.sh /programs; \
+    else \
+        echo "To build from source, add --build-arg SDK=mcr.microsoft.com/dotnet/sdk:10.0" >&2; exit 1; \
+    fi; \
+    chmod 755 /programs/*
 
-FROM debian:bookworm-slim AS node
+FROM debian:bookworm-slim AS common
 # One user has the names that the images of Redis and Valkey use, and comes first because redis-tools would add its own.
 # /data takes any user, and root without capabilities.
 # hadolint ignore=DL3008
@@ -36,21 +49,18 @@ ENV DOTNET_EnableDiagnostics=0
 RUN redis-raft-server --version
 VOLUME /data
 WORKDIR /data
-USER redis-raft
 EXPOSE 6379
 STOPSIGNAL SIGTERM
-HEALTHCHECK --interval=10s --timeout=3s --start-period=5s CMD ["health-check.sh"]
 ENTRYPOINT ["entrypoint.sh"]
-CMD ["--bind", "*", "-::*"]
 
-# A node that forms a cluster by itself and appears as a standalone Redis. Like Redis's image, it has no health check,
-# and starts as root only to take over the data directory.
-FROM node AS standalone
-# hadolint ignore=DL3002
-USER root
+# A node that forms a cluster by itself and appears as a standalone Redis. Like Redis's image, it starts as root only to
+# take over the data directory, and has no health check. A disabled one would make "docker compose up --wait" fail.
+FROM common AS standalone
 ENV RAFT_STANDALONE=yes RUN_AS=redis-raft
-HEALTHCHECK NONE
 CMD ["redis-server"]
 
 # The last stage is the default target.
-FROM node
+FROM common AS node
+USER redis-raft
+HEALTHCHECK --interval=10s --timeout=3s --start-period=5s CMD ["health-check.sh"]
+CMD ["--bind", "*", "-::*"]

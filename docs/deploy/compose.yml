@@ -1,5 +1,7 @@
 # Three nodes on one machine, to try: docker compose -f docs/deploy/compose.yml up
-# They form a cluster by themselves. "docker compose exec node1 redis-cli INFO raft" shows its state. There is no
+# This builds the image from source if it is missing. Add --build after the source has changed.
+#
+# The nodes form a cluster by themselves. "docker compose exec node1 redis-cli INFO raft" shows its state. There is no
 # password, so only this machine can reach them.
 #
 # Clients on this machine can use any of the ports 6379, 6380 and 6381, whichever node leads:
@@ -13,9 +15,11 @@ name: redis-on-raft
 
 x-node: &node
   image: redis-on-raft
+  pull_policy: never
   command: ["--raft.follower-proxy", "yes", "--raft.sharding", "yes", "--raft.bootstrap", "node1:6379,node2:6380,node3:6381"]
   stop_grace_period: 20s
-  restart: on-failure
+  # A removed node is restarted too, but stays out of the cluster until its volume is emptied.
+  restart: unless-stopped
 
 x-second: &second
   <<: *node
@@ -25,6 +29,12 @@ x-second: &second
 services:
   node1:
     <<: *node
+    # One service builds the image for all, because parallel builds of one tag can collide.
+    build:
+      context: ../..
+      dockerfile: docs/deploy/Dockerfile
+      args:
+        SDK: mcr.microsoft.com/dotnet/sdk:10.0
     volumes:
       - data1:/data
     environment:

@@ -11,7 +11,7 @@
 # container's own name changes with each container.
 #
 # Protected mode is off, so that the other nodes can connect. A configuration file must say that itself.
-# Subcommands that connect to nodes also get REDISCLI_ARGS, the options for TLS.
+# Subcommands that connect to nodes also get REDISCLI_ARGS, the options for TLS. They read REQUIREPASS themselves.
 #
 # With RAFT_STANDALONE=yes or member it behaves like the images of Redis and Valkey: see docs/deployment.md.
 set -eu
@@ -104,7 +104,7 @@ file=
 # shellcheck disable=SC2086
 case "${1:-}" in
     status | backup | restore | reshard | rebalance) exec redis-raft-server "$@" ${REDISCLI_ARGS:-} ;;
-    recover) run_server "$@" ;;
+    recover | skip) run_server "$@" ;;
     log | local-cluster) exec redis-raft-server "$@" ;;
     --version | -v | --help | -h | --check-config) exec redis-raft-server "$@" ;;
     '' | -*) ;;

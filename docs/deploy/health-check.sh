@@ -7,7 +7,7 @@
 #             later. So a node that is catching up passes.
 #   ready     It is a voter or a learner and has caught up with its leader.
 #   can-stop  Fails if stopping the node now would cost the cluster its majority.
-# Only can-stop needs a password, in REDISCLI_AUTH; it passes if it cannot log in. REDISCLI_ARGS is for TLS.
+# Only can-stop needs a password, as for any subcommand; it passes if it cannot log in. REDISCLI_ARGS is for TLS.
 case "${1:-}" in
     alive | started | ready | can-stop) what=$1; shift ;;
     *) what=alive ;;

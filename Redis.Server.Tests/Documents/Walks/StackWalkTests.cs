@@ -13,11 +13,11 @@ namespace Redis.Server.Tests.Documents.Walks;
 [Category("Long")]
 internal sealed partial class StackWalkTests
 {
-    private const string Containers = "Run in containers";
+    private const string Swarm = "Docker Swarm";
     private static readonly string[] Ids = ["q1w2e3", "a4s5d6", "y7x8c9", "e3r4f5"];
 
     [Test]
-    public async Task TheStack_FormsItsClusterByItself()
+    public async Task TheStack_FormsItsCluster_ReplacesAMachine_AndRecovers()
     {
         if (OperatingSystem.IsWindows())
             Assert.Ignore("Machines are made of namespaces, which Linux has.");
@@ -47,7 +47,7 @@ internal sealed partial class StackWalkTests
                     StringComparison.Ordinal));
         }
 
-        Example info = page.Find(Containers, "redis-cli -h redisraft.internal INFO");
+        Example info = page.Find(Swarm, "redis-cli -h redisraft.internal INFO");
         await Eventually.TrueAsync("three voters",
             async () => (await machines.TypeAsync(2, info.Command)).Contains("raft_num_voting_nodes:3",
                 StringComparison.Ordinal));
@@ -59,11 +59,31 @@ internal sealed partial class StackWalkTests
                         StringComparison.Ordinal));
         }
 
+        void Resolve(params int[] running) => machines.SetHosts(
+            running.Select(i => $"10.0.0.{i} {HostOf(i)} redisraft.internal tasks.redisraft.internal"));
+        string status = await machines.TypeAsync(1, page.Find(Swarm, "redis-raft-server status").Command);
+        string old = Regex.Match(status, $@"(?m)^(\d+) +{HostOf(3)}").Groups[1].Value;
+        await machines.TerminateAsync(3);
+        Resolve(1, 2);
+        await machines.ExpectAsync(1,
+            page.Find(Swarm, "redis-cli -c -h redisraft.internal RAFT.NODE REMOVE").With("2", old).Command, "OK");
+        Resolve(1, 2, 4);
         await DeployAsync(4);
-        await Eventually.TrueAsync("the machine that came later to vote", async () =>
-            (await machines.TypeAsync(4, "redis-cli INFO raft")).Contains("raft_num_voting_nodes:4",
-                StringComparison.Ordinal));
-        Assert.That(page.NotFollowed(Containers), Is.Empty);
+        await machines.ExpectAsync(4, "redis-cli INFO raft", "raft_num_voting_nodes:3");
+        await machines.ExpectAsync(4, "redis-cli RAFT.HEALTH", " ready");
+
+        foreach (int machine in (int[])[1, 2, 4])
+            await machines.CutPowerAsync(machine);
+        Resolve();
+        await machines.TypeAsync(4, "redis-raft-server recover --dir /var/lib/redis-raft", "recover\n");
+        Resolve(4);
+        await DeployAsync(4);
+        await machines.ExpectAsync(4, "redis-cli GET from", "3\n");
+        Resolve(1, 4);
+        machines.Wipe(1);
+        await DeployAsync(1);
+        await machines.ExpectAsync(1, "redis-cli INFO raft", "raft_num_voting_nodes:2");
+        Assert.That(page.NotFollowed(Swarm), Has.All.StartsWith("docker ").Or.Contains(".redisraft.host"));
     }
 
     /// <summary>As in a Swarm, a task's names resolve only while it runs.</summary>
