@@ -82,36 +82,18 @@ BenchmarkTask("RoundTrips", "round-trips", ["link", "nodes", "only", "quick", "e
     "Measures latency in round trips between nodes, beside etcd if it is installed; --link=MILLISECONDS, --nodes=5, --only=NAME, --quick, --etcd=PROGRAM, --server=SERVER.");
 BenchmarkTask("Workloads", "workloads", ["rounds", "only", "quick", "baseline", "server"],
     "Measures the leader's processor time for scripts and common commands against redis-server; --rounds=N, --only=NAME, --quick, --baseline=SERVER, --server=SERVER.");
-BenchmarkTask("WarmUp", "warm-up", ["rounds", "only", "quick", "server"],
-    "Measures the latency of one client's scripts in a node's first seconds, and later; --rounds=N, --only=NAME, --quick, --server=SERVER.");
-BenchmarkTask("TokenBenchmark", "tokens", ["rounds", "quick", "only"],
-    "Measures how much longer writes take with a token (RAFT.ONCE); --rounds=N, --quick, --only=NAME.");
-BenchmarkTask("SubscriptionBenchmark", "subscriptions", ["rounds"],
-    "Measures how long 10,000 subscriptions take to come and go; --rounds=N.");
-BenchmarkTask("Budget", "budget", ["only", "quick"],
-    "Measures what one SET and one GET cost each process: processor time, system calls, allocations, bytes; --quick, --only=NAME.");
 BenchmarkTask("SocketBenchmark", "sockets", ["only", "quick", "rounds", "baseline"],
     "Compares the epoll loop with System.IO.Pipelines by processor time per request; --quick, --rounds=N, --only=NAME, --baseline=SERVER.");
 BenchmarkTask("Endurance", "endurance", ["minutes", "rate", "output"],
     "Measures the memory and GC pauses of three nodes under a mixed load; --minutes=N (60), --rate=N, --output=FILE.");
-BenchmarkTask("Growth", "growth", ["only", "rounds", "output"],
-    "Measures how throughput changes with nodes, clients, pipeline, value bytes and keys, beside redis-server; --only=NAME, --rounds=N, --output=DIR.");
-BenchmarkTask("EmbeddedBenchmark", "embedded", ["values", "length", "rate", "rounds", "election-timeout", "in-place"],
-    "Measures the pauses of programs with a RaftNode under load, while they save snapshots and when the leader is killed; --values=N, --length=BYTES, --rate=N, --rounds=N, --election-timeout=MILLISECONDS, --in-place=false.");
-BenchmarkTask("StorageBenchmark", "storage", ["keys", "rounds"],
-    "Measures snapshots under load, restarts and memory on three nodes; --keys=N, --rounds=N.");
 BenchmarkTask("LargeData", "large-data", ["gigabytes", "only"],
     "Compares memory, pauses and bytes written with redis-server on large data; --gigabytes=N, --only=NAME.");
 BenchmarkTask("LargeCluster", "large-cluster", ["gigabytes", "only"],
     "Takes three large nodes through failover, catch-up, backup, expiry and a join; --gigabytes=N, --only=NAME.");
 BenchmarkTask("Bystander", "bystander", ["rounds", "only"],
     "Compares the longest wait of a small request beside large work with redis-server's; --rounds=N, --only=NAME.");
-BenchmarkTask("EvictionBenchmark", "eviction", ["seconds", "rounds"],
-    "Compares the hit rates of LRU and LFU with redis-server's, and writes at maxmemory with those below it; --seconds=N, --rounds=N.");
 BenchmarkTask("MemoryBenchmark", "memory", ["only", "keys", "wait"],
     "Measures the memory used by a million small values in one node and in redis-server; --only=NAME, --keys=N, --wait=SECONDS.");
-BenchmarkTask("StreamBenchmark", "streams", ["rounds", "requests", "entries"],
-    "Measures streams beside SET on three nodes, and the middle of a long stream; --rounds=N, --requests=N, --entries=N.");
 
 Task("LibraryBenchmark")
     .Description("Compares RaftNode with other Raft libraries, on Linux; --libraries=raft,dotnext,kommander, --rounds=N, --only=LOAD, --failover, --groups, --output=FILE; --verify checks with strace that writes wait for a follower's disk.")
@@ -260,7 +242,7 @@ Task("ApiCompatibility")
 });
 
 Task("PackageCheck")
-    .Description("Runs only the tests that use the packages alone: the programs of docs/examples, and the server as a tool.")
+    .Description("Runs only the tests that use the packages alone: the manual's first example, and the server as a tool.")
     .IsDependentOn("Build")
     .Does(() => DotNetTest(solution, new DotNetTestSettings
     {

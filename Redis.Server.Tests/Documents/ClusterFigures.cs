@@ -24,8 +24,8 @@ internal static class ClusterFigures
             {Begin}
             Medians of {root.GetProperty("rounds").GetInt32()} interleaved rounds, Redis {root.GetProperty("redis").GetString()}, {circumstances.GetProperty("cores").GetInt32()} cores, {circumstances.GetProperty("os").GetString()}, {circumstances.GetProperty("runtime").GetString()}, {circumstances.GetProperty("time").GetString()![..10]}:
 
-            | load | one redis-server, requests/s | three nodes, requests/s | ratio to redis-server | ratio to a minimal replication loop |
-            |---|---|---|---|---|
+            | load | one redis-server, requests/s | three nodes, requests/s | ratio to redis-server |
+            |---|---|---|---|
 
             """);
         StringBuilder cpu = new("\n| CPU time per request | redis-server, µs | leader, µs | ratio |\n");
@@ -33,12 +33,10 @@ internal static class ClusterFigures
         foreach (JsonElement load in root.GetProperty("loads").EnumerateArray())
         {
             string label = LoadLabel.Of(load.GetProperty("name").GetString()!);
-            string share = load.GetProperty("shareOfLimit") is { ValueKind: JsonValueKind.Number } number
-                ? number.GetDouble().ToString("F2", CultureInfo.InvariantCulture) : "";
             double redis = Median(load, "yardstick", "CpuMicroseconds");
             double leader = Median(load, "cluster", "CpuMicroseconds");
             text.Append(CultureInfo.InvariantCulture,
-                $"| {label} | {Median(load, "yardstick"):N0} | {Median(load, "cluster"):N0} | {load.GetProperty("ratio").GetDouble():F2} | {share} |\n");
+                $"| {label} | {Median(load, "yardstick"):N0} | {Median(load, "cluster"):N0} | {load.GetProperty("ratio").GetDouble():F2} |\n");
             cpu.Append(CultureInfo.InvariantCulture, $"| {label} | {redis:F1} | {leader:F1} | {leader / redis:F2} |\n");
         }
 
@@ -74,7 +72,7 @@ internal static class ClusterFigures
     {
         using JsonDocument report = JsonDocument.Parse(json);
         return [.. report.RootElement.GetProperty("loads").EnumerateArray().Concat(Replicated(report.RootElement))
-            .Where(load => load.GetProperty("goal").ValueKind == JsonValueKind.Number).SelectMany(load => (string[])[
+            .SelectMany(load => (string[])[
             LoadLabel.Of(load.GetProperty("name").GetString()!),
             string.Create(CultureInfo.InvariantCulture, $"{load.GetProperty("ratio").GetDouble():F2}")])];
     }

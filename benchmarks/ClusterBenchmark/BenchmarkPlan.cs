@@ -14,7 +14,7 @@ internal sealed record BenchmarkPlan
     /// <summary>Runs one round with a fifth of the requests, as a check for large regressions.</summary>
     public bool IsQuick { get; private init; }
 
-    /// <summary>Runs all loads, not only those that have a goal.</summary>
+    /// <summary>Runs all loads, not only the published ones.</summary>
     public bool IsWide { get; private init; }
 
     /// <summary>Also measures latency at a fixed request rate (<see cref="LatencyBenchmark"/>).</summary>
@@ -25,9 +25,6 @@ internal sealed record BenchmarkPlan
 
     /// <summary>Uses TLS for clients and nodes, and for redis-server.</summary>
     public bool WithTls { get; private init; }
-
-    /// <summary>Also measures the bare loop, the upper bound on this machine.</summary>
-    public bool HasLimit { get; init; } = true;
 
     /// <summary>The path of the JSON results. The chart is written next to it as .svg.</summary>
     public string Output { get; private init; } = Path.Combine("artifacts", "cluster-benchmark.json");
@@ -60,7 +57,7 @@ internal sealed record BenchmarkPlan
     private int? RoundsGiven { get; init; }
 
     /// <summary>The selected loads.</summary>
-    public IEnumerable<Load> Loads => Select(IsWide ? Load.Wide : Load.Goals);
+    public IEnumerable<Load> Loads => Select(IsWide ? Load.Wide : Load.Published);
 
     /// <summary>The loads that <see cref="Only"/> selects.</summary>
     public IEnumerable<Load> Select(IEnumerable<Load> loads) =>
@@ -95,7 +92,7 @@ internal sealed record BenchmarkPlan
     {
         "--quick" => plan with { IsQuick = true },
         "--wide" => plan with { IsWide = true },
-        "--tls" => plan with { WithTls = true, HasLimit = false },
+        "--tls" => plan with { WithTls = true },
         "--open-loop" => plan with { HasOpenLoop = true },
         "--replicated" => plan with { HasReplicated = true },
         "--rounds" when int.Parse(value(), CultureInfo.InvariantCulture) is > 0 and int rounds =>

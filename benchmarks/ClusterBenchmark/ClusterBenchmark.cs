@@ -1,10 +1,9 @@
-using Benchmarks.Budget;
 using Benchmarks.Measuring;
 
 namespace Benchmarks.ClusterBenchmark;
 
 /// <summary>
-/// Compares three nodes with one redis-server that syncs every write, and with the bare loop, on one machine. Rounds
+/// Compares three nodes with one redis-server that syncs every write, on one machine. Rounds
 /// are interleaved so that background load affects all alike. The result is the ratio of the medians.
 /// </summary>
 internal static class ClusterBenchmark

@@ -1,5 +1,4 @@
 using Benchmarks.Measuring;
-using Benchmarks.StorageBenchmark;
 using Redis.Server.Frontend.Peers;
 using Redis.Server.Protocol;
 
@@ -17,7 +16,7 @@ internal static class LatencyBenchmark
     public static List<OpenLoopFigures> Run(BenchmarkPlan plan, Targets targets, List<Measurement> measurements)
     {
         Console.WriteLine("\nAt a fixed rate: p50, p99 and p99.9 in ms, medians of the rounds");
-        int[] compared = [.. targets.Started.Where(target => target is not (Targets.Etcd or Targets.BareLoop))];
+        int[] compared = [.. targets.Started.Where(target => target != Targets.Etcd)];
         List<OpenLoopFigures> all = [];
         foreach (Measurement m in measurements.Where(
             m => m.Load is { Command: "SET" or "GET", Clients: 50, Pipeline: 1, ValueBytes: 64 }))

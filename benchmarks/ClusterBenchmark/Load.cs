@@ -1,8 +1,8 @@
 namespace Benchmarks.ClusterBenchmark;
 
 /// <summary>
-/// One row of the table: a redis-benchmark command, its clients and pipeline depth, and optionally a goal as a fraction
-/// of the bare loop's throughput.
+/// One row of the table: a redis-benchmark command, its clients and pipeline depth, and optionally a goal as a multiple
+/// of Redis's throughput.
 /// </summary>
 internal sealed record Load(string Command, int Clients, int Pipeline, int Requests, double? Goal = null)
 {
@@ -15,23 +15,23 @@ internal sealed record Load(string Command, int Clients, int Pipeline, int Reque
     /// <summary>The request's arguments, unless redis-benchmark's built-in test is used.</summary>
     public IReadOnlyList<string> Words { get; init; } = [];
 
-    /// <summary>The loads that have a goal.</summary>
-    public static IReadOnlyList<Load> Goals { get; } =
+    /// <summary>The loads of docs/performance.md.</summary>
+    public static IReadOnlyList<Load> Published { get; } =
     [
-        new("SET", 50, 1, 200_000, 0.92),
-        new("GET", 50, 1, 200_000, 0.95),
-        new("SET", 50, 16, 1_000_000, 0.9),
-        new("GET", 50, 16, 2_000_000, 0.9),
-        new("SET", 1, 1, 30_000, 0.95),
-        new("GET", 1, 1, 60_000, 0.95),
+        new("SET", 50, 1, 200_000),
+        new("GET", 50, 1, 200_000),
+        new("SET", 50, 16, 1_000_000),
+        new("GET", 50, 16, 2_000_000),
+        new("SET", 1, 1, 30_000),
+        new("GET", 1, 1, 60_000),
     ];
 
     /// <summary>
-    /// The goal loads plus more clients, deeper pipelines, other commands, and values from 3 B to 64 KiB.
+    /// The published loads plus more clients, deeper pipelines, other commands, and values from 3 B to 64 KiB.
     /// </summary>
     public static IReadOnlyList<Load> Wide { get; } =
     [
-        .. Goals,
+        .. Published,
         new("SET", 200, 1, 200_000),
         new("GET", 200, 1, 200_000),
         new("SET", 50, 64, 2_000_000),

@@ -13,18 +13,12 @@ internal sealed class Measurement(Load load)
     /// <summary>The cluster's median throughput as a fraction of redis-server's.</summary>
     public double Ratio => PerSecond(Targets.Cluster) / PerSecond(Targets.Yardstick);
 
-    /// <summary>The cluster's throughput as a fraction of the bare loop's; null if that lacks the command.</summary>
-    public double? ShareOfLimit =>
-        _rounds[Targets.BareLoop].Count > 0 ? PerSecond(Targets.Cluster) / PerSecond(Targets.BareLoop) : null;
-
     /// <summary>The baseline build's throughput as a fraction of redis-server's, or null.</summary>
     public double? BaselineRatio =>
         _rounds[Targets.Baseline].Count > 0 ? PerSecond(Targets.Baseline) / PerSecond(Targets.Yardstick) : null;
 
     /// <summary>The leader's processor time per request as a multiple of redis-server's, or null.</summary>
     public double? CpuRatio => CpuMicroseconds(Targets.Cluster) / CpuMicroseconds(Targets.Yardstick);
-
-    public bool? ReachesGoal => Load.Goal is { } goal ? ShareOfLimit >= goal : null;
 
     public IReadOnlyList<Figures> Rounds(int target) => _rounds[target];
 

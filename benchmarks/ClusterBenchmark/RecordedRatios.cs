@@ -25,13 +25,13 @@ internal sealed class RecordedRatios
         return new RecordedRatios(report.RootElement);
     }
 
-    public string Chart() => RatioChart.Draw([.. _ratios.Where(r => r.Goal is not null)], _replicated);
+    public string Chart() =>
+        RatioChart.Draw([.. _ratios.Where(r => Load.Published.Any(load => load.Name == r.Load))], _replicated);
 
     /// <summary>Whether a load reached less than 60 % of what is recorded for it.</summary>
     public bool IsFarBelow(Measurement m) =>
         _ratios.FirstOrDefault(r => r.Load == m.Load.Name) is { } recorded && m.Ratio < recorded.Ratio * Collapse;
 
     private static RecordedRatio[] RatiosIn(JsonElement loads) => [.. loads.EnumerateArray().Select(load =>
-        new RecordedRatio(load.GetProperty("name").GetString()!, load.GetProperty("ratio").GetDouble(),
-            load.GetProperty("goal") is { ValueKind: JsonValueKind.Number } goal ? goal.GetDouble() : null))];
+        new RecordedRatio(load.GetProperty("name").GetString()!, load.GetProperty("ratio").GetDouble()))];
 }

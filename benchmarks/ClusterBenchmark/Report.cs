@@ -12,21 +12,18 @@ internal static class Report
     public static void Print(IReadOnlyList<Measurement> measurements, TextWriter output)
     {
         output.WriteLine();
-        output.WriteLine($"{"load",-20} {"redis/s",12} {"cluster/s",12} {"ratio",7} {"limit/s",12} {"share",7} {"goal",6}         p99 in ms and CPU in µs, redis and leader");
+        output.WriteLine($"{"load",-20} {"redis/s",12} {"cluster/s",12} {"ratio",7}   p99 in ms and CPU in µs, redis and leader");
         foreach (Measurement m in measurements)
         {
-            string verdict = m.ReachesGoal switch { true => "pass", false => "short", null => "" };
             string baseline = m.BaselineRatio is { } ratio
                 ? string.Create(CultureInfo.InvariantCulture, $"   baseline {ratio:F2}") : "";
             string etcd = m.Rounds(Targets.Etcd).Count > 0 ? $"   etcd {m.PerSecond(Targets.Etcd):N0}/s" : "";
             output.WriteLine(string.Create(CultureInfo.InvariantCulture,
-                $"{m.Load.Name,-20} {m.PerSecond(Targets.Yardstick),12:N0} {m.PerSecond(Targets.Cluster),12:N0} {m.Ratio,7:F2} {LimitOf(m),12:N0} {m.ShareOfLimit,7:F2} {m.Load.Goal,6:F2}  {verdict,-5} ")
+                $"{m.Load.Name,-20} {m.PerSecond(Targets.Yardstick),12:N0} {m.PerSecond(Targets.Cluster),12:N0} {m.Ratio,7:F2} ")
                 + string.Create(CultureInfo.InvariantCulture,
                     $"{m.P99(Targets.Yardstick),8:F2} {m.P99(Targets.Cluster),8:F2} {m.CpuMicroseconds(Targets.Yardstick),8:F2} {m.CpuMicroseconds(Targets.Cluster),8:F2} {m.CpuRatio,5:F2}{baseline}{etcd}"));
         }
     }
-
-    private static double? LimitOf(Measurement m) => m.ShareOfLimit is null ? null : m.PerSecond(Targets.BareLoop);
 
     public static void Write(BenchmarkPlan plan, IReadOnlyList<Measurement> measurements,
         IReadOnlyList<ReplicatedFigures> replicated, IReadOnlyList<OpenLoopFigures> openLoop)
@@ -34,8 +31,7 @@ internal static class Report
         string path = Path.GetFullPath(plan.Output);
         Directory.CreateDirectory(Path.GetDirectoryName(path)!);
         File.WriteAllText(path, Text(plan, measurements, replicated, openLoop) + "\n");
-        if (replicated.Count > 0 || measurements.Any(m => m.Load.Goal is not null))
-            Draw(path);
+        Draw(path);
     }
 
     /// <summary>Draws the chart from a run's JSON alone, so that the two cannot disagree.</summary>
@@ -56,13 +52,9 @@ internal static class Report
                 name = m.Load.Name,
                 yardstick = m.Rounds(Targets.Yardstick),
                 cluster = m.Rounds(Targets.Cluster),
-                bareLoop = m.ShareOfLimit is null ? null : m.Rounds(Targets.BareLoop),
                 baseline = m.BaselineRatio is null ? null : m.Rounds(Targets.Baseline),
                 etcd = m.Rounds(Targets.Etcd),
                 ratio = Math.Round(m.Ratio, 3),
-                shareOfLimit = m.ShareOfLimit is { } share ? Math.Round(share, 3) : (double?)null,
-                goal = m.Load.Goal,
-                pass = m.ReachesGoal,
             }),
             replicated = replicated.Select(row => new
             {

@@ -1,4 +1,3 @@
-using Benchmarks.BareLoop;
 using Benchmarks.Measuring;
 using Redis.Server.Tests.Harness;
 using Redis.Server.Tools;
@@ -6,15 +5,14 @@ using Redis.Server.Tools;
 namespace Benchmarks.ClusterBenchmark;
 
 /// <summary>
-/// The systems under test: redis-server, the cluster, the bare loop, and optionally etcd or another build.
+/// The systems under test: redis-server, the cluster, and optionally etcd or another build.
 /// </summary>
 internal sealed class Targets : IDisposable
 {
     public const int Yardstick = 0;
     public const int Cluster = 1;
-    public const int BareLoop = 2;
-    public const int Etcd = 3;
-    public const int Baseline = 4;
+    public const int Etcd = 2;
+    public const int Baseline = 3;
 
     private readonly Stack<IDisposable> _started = new();
     private readonly SortedDictionary<int, Func<(string Host, int Port)>> _addresses = [];
@@ -31,7 +29,6 @@ internal sealed class Targets : IDisposable
     {
         Yardstick => "yardstick",
         Cluster => "cluster",
-        BareLoop => "bareLoop",
         Etcd => "etcd",
         _ => "baseline",
     };
@@ -53,13 +50,6 @@ internal sealed class Targets : IDisposable
                 targets._addresses.Add(Cluster, () => address);
             else
                 targets.AddCluster(Cluster, plan, plan.Server, Path.Combine(directory, "cluster"));
-            if (plan.HasLimit)
-            {
-                BareLoopCluster limit = BareLoopCluster.Start(Path.Combine(directory, "bare-loop"), FreePorts.Next(3));
-                targets.Keep(limit);
-                targets._addresses.Add(BareLoop, () => (LocalClusterPlan.Host, limit.Port));
-            }
-
             if (plan.Baseline is { } baseline)
                 targets.AddCluster(Baseline, plan, baseline, Path.Combine(directory, "baseline"));
             if (plan.Etcd is { } program)
@@ -78,9 +68,9 @@ internal sealed class Targets : IDisposable
         }
     }
 
-    /// <summary>The targets that support a load. The bare loop and etcd support only SET and GET.</summary>
+    /// <summary>The targets that support a load. etcd supports only SET and GET.</summary>
     public IEnumerable<int> For(Load load) =>
-        Started.Where(target => target is not (BareLoop or Etcd) || load.Command is "SET" or "GET");
+        Started.Where(target => target != Etcd || load.Command is "SET" or "GET");
 
     /// <summary>A target's current address. A cluster's leader may have changed.</summary>
     public (string Host, int Port) AddressOf(int target) => _addresses[target]();

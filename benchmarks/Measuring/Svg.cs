@@ -20,9 +20,6 @@ internal sealed class Svg(int width, int height)
     public void Line(double x1, double y1, double x2, double y2, string colour, double strength = 1) =>
         Add($"<line x1=\"{x1:F1}\" y1=\"{y1:F1}\" x2=\"{x2:F1}\" y2=\"{y2:F1}\" stroke=\"{colour}\" stroke-width=\"{strength:F1}\"/>");
 
-    public void Curve(IEnumerable<(double X, double Y)> points, string colour) =>
-        Add($"<polyline points=\"{string.Join(' ', points.Select(p => string.Create(CultureInfo.InvariantCulture, $"{p.X:F1},{p.Y:F1}")))}\" fill=\"none\" stroke=\"{colour}\" stroke-width=\"2\"/>");
-
     public void Word(double x, double y, string text, string anchor = "start", string colour = Ink, int size = 12) =>
         Add($"<text x=\"{x:F1}\" y=\"{y:F1}\" text-anchor=\"{anchor}\" fill=\"{colour}\" font-size=\"{size}\">{WebUtility.HtmlEncode(text)}</text>");
 

@@ -37,7 +37,7 @@ internal static class WorkloadBenchmark
                 rows.GroupBy(row => row.Load.Words.Count == 0 ? "plain" : "applications"))
             {
                 using Targets targets =
-                    Targets.Start(plan with { HasLimit = false }, Path.Combine(directory, family.Key));
+                    Targets.Start(plan, Path.Combine(directory, family.Key));
                 foreach (Workload row in family)
                     Add(table, row, Measure(plan, targets, row));
             }

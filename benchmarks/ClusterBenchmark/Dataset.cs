@@ -1,7 +1,7 @@
 using System.Net.Sockets;
 using System.Text;
 
-namespace Benchmarks.StorageBenchmark;
+namespace Benchmarks.ClusterBenchmark;
 
 /// <summary>The benchmark's data: key:000000000000 and so on, with incompressible values.</summary>
 internal sealed class Dataset(int keys, int valueLength)
@@ -9,37 +9,12 @@ internal sealed class Dataset(int keys, int valueLength)
     private const int Batch = 1000;
     private static readonly byte[] Reply = "+OK\r\n"u8.ToArray();
 
-    public int Keys => keys;
-
-    public byte[] Set(int key, Random random)
+    private byte[] Set(int key, Random random)
     {
         const string letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_";
         string value = string.Create(valueLength, random,
             static (text, source) => source.GetItems(letters.AsSpan(), text));
         return Encoding.ASCII.GetBytes($"*3\r\n$3\r\nSET\r\n$16\r\nkey:{key:D12}\r\n${valueLength}\r\n{value}\r\n");
-    }
-
-    public static byte[] Get(int key) => Encoding.ASCII.GetBytes($"*2\r\n$3\r\nGET\r\n$16\r\nkey:{key:D12}\r\n");
-
-    /// <summary>
-    /// Writes the given number of bytes slowly. After a bulk load, log files grow as they are written. A steady load
-    /// gets preallocated files instead, whose syncs do not wait for the file system's journal.
-    /// </summary>
-    public static void Trickle(int port, long bytes)
-    {
-        const int length = 10_000;
-        byte[] request =
-            Encoding.ASCII.GetBytes($"*3\r\n$3\r\nSET\r\n$7\r\ntrickle\r\n${length}\r\n{new string('t', length)}\r\n");
-        byte[] reply = new byte[64];
-        using Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
-        socket.Connect("127.0.0.1", port);
-        for (long sent = 0; sent < bytes; sent += length)
-        {
-            socket.Send(request);
-            if (socket.Receive(reply) <= 0)
-                throw new IOException("the connection was closed");
-            Thread.Sleep(1);
-        }
     }
 
     /// <summary>Sets every key, a thousand at a time.</summary>

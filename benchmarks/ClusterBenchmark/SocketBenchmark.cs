@@ -1,9 +1,8 @@
 using System.Globalization;
-using Benchmarks.ClusterBenchmark;
 using Benchmarks.Measuring;
 using Redis.Server.Tools;
 
-namespace Benchmarks.Budget;
+namespace Benchmarks.ClusterBenchmark;
 
 /// <summary>
 /// Compares the epoll loop with System.IO.Pipelines, and with the epoll loop of a baseline build if one is given. Each
