@@ -44,6 +44,12 @@ public sealed record RaftStatus(
     /// for no candidate that lacks that entry.
     /// </summary>
     public bool HasForgotten { get; init; }
+
+    /// <summary>
+    /// Why this server or a member makes no progress, where the cause lies with a host or its disk. These are sentences
+    /// for the host's log, which stay the same while their cause lasts. Normally there are none.
+    /// </summary>
+    public IReadOnlyList<string> Warnings { get; init; } = [];
 }
 
 /// <summary>The leader's view of another member.</summary>

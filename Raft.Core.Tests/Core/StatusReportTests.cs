@@ -106,6 +106,55 @@ public sealed class StatusReportTests
         Assert.That((status.Peers[1].State, status.Peers[1].SnapshotReceived, status.Peers[1].SnapshotSize),
             Is.EqualTo((PeerState.Snapshot, (long?)300, (long?)1000)));
         Assert.That((status.Peers[0].IsWiped, status.Peers[1].IsWiped), Is.EqualTo((true, false)));
+        Assert.That(status.Warnings.Single(), Does.StartWith("Node 2 has another StoreId"));
+    }
+
+    [Test]
+    public void ServerWarnsOfItsOwnChangedStoreId([Values(1, 99)] int storeId)
+    {
+        LoneServer host = new(2, 0);
+        RaftServer restarted = new(1, new(), host, host, new Random(1), new RaftRestart(storeId, 2, 0, null));
+        Assert.That(restarted.Status().Warnings,
+            Has.Exactly(storeId == 1 ? 0 : 1).StartsWith("Node 1 has another StoreId"));
+    }
+
+    [Test]
+    public void ServerWarnsWhileItsLogIsNotSynced()
+    {
+        LoneServer follower = new(2, 0);
+        follower.PassElectionTimeout();
+        LogEntry[] entries = [LoneServer.Entry(2, 2), LoneServer.Entry(2, 3)];
+        follower.Server.Receive(2, new AppendRequest(2, 2, new EntryId(1, 1), 0, 0, entries));
+        follower.Server.Periodic(Moment);
+        Assert.That(follower.Server.Status().Warnings, Is.Empty, "the idle time does not count");
+
+        follower.PassElectionTimeout();
+        follower.Server.LogSynced(new EntryId(1, 1));
+        Assert.That(follower.Server.Status().Warnings.Single(), Does.Contain("StartSync"));
+
+        follower.Server.LogSynced(entries[0].Id);
+        Assert.That(follower.Server.Status().Warnings, Is.Empty, "any progress ends the warning");
+    }
+
+    [Test]
+    public void LeaderWarnsWhileItsSnapshotCannotBeRead([Values] bool isReplaced)
+    {
+        LoneServer leader = Leader();
+        leader.LacksSnapshot = true;
+        SnapshotId snapshot = new(leader.Last, 1000, 1);
+        SnapshotReply ready = new(leader.Server.Term, snapshot, 0, false, 0, 3);
+        leader.Server.SnapshotTaken(snapshot);
+        leader.Server.SendSnapshot(3);
+        leader.Server.Receive(3, ready);
+        Assert.That(leader.Server.Status().Warnings.Single(), Does.Contain("Adopt"));
+
+        leader.LacksSnapshot = false;
+        if (isReplaced)
+            leader.Server.SnapshotTaken(snapshot with { Checksum = 2 });
+        else
+            leader.Server.Receive(3, ready);
+
+        Assert.That(leader.Server.Status().Warnings, Is.Empty);
     }
 
     [Test]

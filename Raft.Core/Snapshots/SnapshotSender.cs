@@ -54,6 +54,7 @@ internal sealed class SnapshotSender(RaftState state)
         while (progress.IsOffsetKnown && progress.Sent < progress.Id.Size && progress.Sent - progress.Received < window)
         {
             ReadOnlyMemory<byte> chunk = state.Callbacks.ReadSnapshot(progress.Id, progress.Sent, size);
+            state.UnreadableSnapshot = chunk.IsEmpty ? progress.Id : null;
             if (chunk.IsEmpty)
             {
                 // A newer snapshot has replaced this one, so start sending the newer snapshot.

@@ -67,6 +67,9 @@ internal sealed class RaftState
     /// <summary>Index of the last entry known to be durable on this server.</summary>
     public long Synced { get; private set; }
 
+    /// <summary>How long entries have waited for the disk since <see cref="Synced"/> last advanced.</summary>
+    public TimeSpan SyncWait { get; private set; }
+
     public long Committed { get; private set; }
 
     /// <summary>Index of the last entry passed to <see cref="IRaftCallbacks.Apply"/>.</summary>
@@ -79,6 +82,9 @@ internal sealed class RaftState
 
     /// <summary>The newest durable snapshot.</summary>
     public RaftSnapshot? Snapshot { get; set; }
+
+    /// <summary>The snapshot of which the host returned no bytes at the last attempt, if any.</summary>
+    public SnapshotId? UnreadableSnapshot { get; set; }
 
     /// <summary>The received snapshot that the host is installing. No entries are applied meanwhile.</summary>
     public RaftSnapshot? Installing { get; set; }
@@ -248,6 +254,7 @@ internal sealed class RaftState
     public void Tick(TimeSpan elapsed)
     {
         Now += elapsed;
+        SyncWait = Synced < Log.Last.Index ? SyncWait + elapsed : TimeSpan.Zero;
         if (HeardLeader)
         {
             HeardLeader = false;
@@ -313,6 +320,7 @@ internal sealed class RaftState
             return false;
 
         Synced = id.Index;
+        SyncWait = TimeSpan.Zero;
         return true;
     }
 

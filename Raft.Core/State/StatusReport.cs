@@ -26,9 +26,38 @@ internal static class StatusReport
             follows && !state.HeardLeader ? state.Now - state.LeaderContact : TimeSpan.Zero,
             isTransferring,
             peers)
-        // A server has "forgotten" an entry if it acknowledged the entry and then lost it from its disk.
-        { HasForgotten = state.LostEntry != EntryId.None, Forgotten = state.LastLostEntry };
+        {
+            // A server has "forgotten" an entry if it acknowledged the entry and then lost it from its disk.
+            HasForgotten = state.LostEntry != EntryId.None,
+            Forgotten = state.LastLostEntry,
+            Warnings = Warnings(state, peers).ToArray(),
+        };
     }
+
+    private static IEnumerable<string> Warnings(RaftState state, List<PeerStatus> peers)
+    {
+        if (state.SyncWait >= 2 * state.Options.ElectionTimeout)
+        {
+            yield return "The log has not been synced for two election timeouts. Either the disk has stalled, or the "
+                + "host does not start syncs (RaftLog.StartSync) or report them (LogSynced).";
+        }
+
+        if (state.UnreadableSnapshot is { } unreadable && unreadable == state.Snapshot?.Id)
+        {
+            yield return "A member needs the latest snapshot, but ReadSnapshot returns none of it. The host must serve "
+                + "the snapshot that it started from (SnapshotStore.Adopt), and report each new one (SnapshotTaken).";
+        }
+
+        if (!state.IsVoter && state.Configuration.Find(state.NodeId) is { IsVoter: true })
+            yield return ChangedStore(state.NodeId);
+
+        foreach (PeerStatus peer in peers.Where(static peer => peer.IsWiped))
+            yield return ChangedStore(peer.Id);
+    }
+
+    private static string ChangedStore(int nodeId) =>
+        $"Node {nodeId} has another StoreId than when it became a voter, so it is ignored. Its host must pass the same "
+        + "StoreId at every start. If its disk was lost, remove the member and add the node under a new id.";
 
     private static PeerStatus Create(RaftState state, Peer peer) => new(
         peer.Id,

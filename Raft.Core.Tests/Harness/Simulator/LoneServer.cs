@@ -38,6 +38,9 @@ internal sealed class LoneServer : IRaftCallbacks, IRaftLog
     /// <summary>What the host does inside a callback.</summary>
     public Action? InStateChanged { get; set; }
 
+    /// <summary>Whether the host cannot find the bytes of its snapshot.</summary>
+    public bool LacksSnapshot { get; set; }
+
     public long PersistedTerm { get; private set; }
 
     public int PersistedVote { get; private set; }
@@ -130,7 +133,7 @@ internal sealed class LoneServer : IRaftCallbacks, IRaftLog
     }
 
     public ReadOnlyMemory<byte> ReadSnapshot(SnapshotId snapshot, long offset, int maxBytes) =>
-        new byte[Math.Min(maxBytes, snapshot.Size - offset)];
+        new byte[LacksSnapshot ? 0 : Math.Min(maxBytes, snapshot.Size - offset)];
 
     public void StoreSnapshotChunk(SnapshotId snapshot, long offset, ReadOnlyMemory<byte> chunk)
     {
