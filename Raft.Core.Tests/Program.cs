@@ -18,17 +18,8 @@ internal static class Program
         ["replay-nodes", string file] => Show(NodeSchedule.Parse(File.ReadAllText(file)).Run(Console.Out)),
         ["planted-list"] => PlantedBugRunner.CheckList(),
         ["planted", .. string[] numbers] => PlantedBugRunner.Run(numbers),
-        ["counter", .. string[] addresses] => Run(global::Embedding.NetworkCounter.Main(addresses)),
-        ["sqlite-counter", .. string[] addresses] => Run(global::Embedding.SqliteCounter.Main(addresses)),
-        ["configuration", .. string[] options] => Run(global::Embedding.ConfigurationService.Main(options)),
         _ => Usage(),
     };
-
-    private static int Run(Task program)
-    {
-        program.GetAwaiter().GetResult();
-        return 0;
-    }
 
     private static TimeSpan Minutes(string word) =>
         TimeSpan.FromMinutes(double.Parse(word, System.Globalization.CultureInfo.InvariantCulture));
@@ -54,8 +45,7 @@ internal static class Program
     {
         Console.Error.WriteLine(
             "usage: soak MINUTES | seeds FIRST COUNT | nodes FIRST COUNT | node SEED | show SEED"
-            + " | replay[-nodes] FILE | planted [NUMBER…] | planted-list"
-            + " | [sqlite-]counter ADDRESS… | configuration [--OPTION=VALUE…]");
+            + " | replay[-nodes] FILE | planted [NUMBER…] | planted-list");
         return 2;
     }
 }

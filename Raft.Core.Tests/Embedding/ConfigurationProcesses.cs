@@ -8,7 +8,7 @@ using System.Text.Json;
 namespace Embedding;
 
 /// <summary>
-/// Tests <see cref="ConfigurationService"/> end to end: one client increments a setting and another watches it, while
+/// Tests the example ConfigurationService end to end: one client increments a setting and another watches it, while
 /// one of three processes is killed and restarted.
 /// </summary>
 public sealed class ConfigurationProcesses : IDisposable

@@ -3,7 +3,7 @@ using System.Diagnostics;
 namespace Embedding;
 
 /// <summary>
-/// Tests <see cref="NetworkCounter"/> end to end with three processes, one of which is killed and restarted.
+/// Tests the example NetworkCounter end to end with three processes, one of which is killed and restarted.
 /// </summary>
 public sealed class CounterProcesses(string program, string[] arguments, string[] addresses, string directory)
     : IDisposable

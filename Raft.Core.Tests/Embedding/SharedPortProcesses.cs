@@ -6,7 +6,7 @@ using NUnit.Framework;
 
 namespace Embedding;
 
-/// <summary>Runs three processes of <see cref="SharedPortService"/>, and kills and restarts a leader.</summary>
+/// <summary>Runs three processes of the example SharedPortService, and kills and restarts a leader.</summary>
 public sealed class SharedPortProcesses : IDisposable
 {
     private static readonly string[] Groups = ["orders", "customers"];

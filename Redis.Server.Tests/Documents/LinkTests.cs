@@ -8,6 +8,7 @@ internal sealed partial class LinkTests
 {
     private static IEnumerable<string> Documents =>
         [SourceTree.PathOf("README.md"), SourceTree.PathOf("benchmarks", "README.md"),
+            SourceTree.PathOf("docs", "examples", "README.md"),
             .. Directory.GetFiles(SourceTree.PathOf("docs"), "*.md").Order(StringComparer.Ordinal),
             .. Directory.GetFiles(SourceTree.PathOf(".github"), "*.md").Order(StringComparer.Ordinal)];
 

@@ -1,4 +1,3 @@
-using Embedding;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using NUnit.Framework;
 using Raft.Storage;

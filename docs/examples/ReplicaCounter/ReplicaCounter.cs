@@ -26,25 +26,37 @@ public sealed class ReplicaCounter
 
     public AppliedProposals Proposals { get; } = new();
 
-    public RaftReplica Node => _replica;
-
-    /// <summary>Starts the member in a directory. Dispose of its <see cref="Node"/> to stop it.</summary>
-    public static ReplicaCounter Start(string directory)
+    /// <summary>Adds 7 at every run. Only the first run takes the argument "bootstrap".</summary>
+    public static async Task<int> Main(string[] arguments)
     {
         ReplicaCounter counter = new();
-        ReplicaFiles files = new(directory, "counter.log", "counter.snapshot");
+        using RaftReplica node = counter._replica;
+        ReplicaFiles files = new("node-replica", "counter.log", "counter.snapshot");
         if (!files.IsMember)
             files.SaveIdentity(ReplicaFiles.NewClusterId(), nodeId: 1, isFounding: false);
 
-        counter.Node.Open(files);
-        counter.Node.Start(new RaftOptions());
-        counter.Node.Step(server =>
+        node.Open(files);
+        node.Start(new RaftOptions());
+
+        // An empty directory may be a lost disk, so only the operator can say that the cluster is new.
+        bool isEmpty = node.Read(server => server.Configuration.Members.Count == 0, true);
+        if (isEmpty != arguments.Contains("bootstrap"))
         {
-            if (server.Configuration.Members.Count == 0)
-                server.Bootstrap("localhost:7001");
-        });
-        counter.Node.StartClock();
-        return counter;
+            Console.Error.WriteLine(isEmpty ? "For a new counter, pass 'bootstrap'." : "The counter exists already.");
+            return 2;
+        }
+
+        if (isEmpty)
+            node.Step(server => server.Bootstrap("localhost:7001"));
+
+        node.StartClock();
+        await counter.AddAsync(5);
+        if (await node.Snapshots.TakeAsync(keepsTail: false) is { } failure)
+            throw new IOException($"The snapshot failed: {failure}");
+
+        await counter.AddAsync(2);
+        Console.WriteLine(await counter.ReadAsync());
+        return 0;
     }
 
     public Task<long> AddAsync(long amount) =>

@@ -64,9 +64,10 @@ public sealed class SqliteCounter : IDurableStateMachine<long>, IDisposable
     public void Dispose() => _database.Dispose();
 
     /// <summary>Runs one node; its own address comes first. A number is added, and an empty line reads.</summary>
-    public static async Task Main(string[] addresses)
+    public static async Task Main(string[] arguments)
     {
-        string directory = Directory.CreateDirectory($"node-{addresses[0].Split(':')[1]}").FullName;
+        string[] addresses = arguments is [] ? ["127.0.0.1:7001"] : arguments;
+        string directory = Directory.CreateDirectory($"node-sqlite-{addresses[0].Split(':')[1]}").FullName;
         using SqliteCounter counter = new(Path.Combine(directory, "counter.db"));
         RaftNodeOptions options = new()
         {

@@ -1,13 +1,12 @@
-using Raft.Core;
 using Raft.Storage;
 
-namespace Embedding;
+namespace Raft.Core.Tests.Storage.Membership;
 
 /// <summary>
 /// A cluster over two data centers, with a witness on a small machine elsewhere and a learner for reports. It survives
 /// the loss of either data center, and the primary one leads whenever it is healthy.
 /// </summary>
-public static class TwoSites
+internal static class TwoSites
 {
     public const string Primary = "primary.example:7000";
     public const string Standby = "standby.example:7000";

@@ -9,8 +9,9 @@ public sealed class NetworkCounter() : RaftStateMachine<long, long, long>(0, Jso
     protected override long Apply(long command) => State += command;
 
     /// <summary>Runs one node; its own address comes first. A number is added, and an empty line reads.</summary>
-    public static async Task Main(string[] addresses)
+    public static async Task Main(string[] arguments)
     {
+        string[] addresses = arguments is [] ? ["127.0.0.1:7001"] : arguments;
         NetworkCounter counter = new();
         (string self, string directory) = (addresses[0], $"node-{addresses[0].Split(':')[1]}");
         await using RaftNode<long> node = await RaftNode.StartAsync(

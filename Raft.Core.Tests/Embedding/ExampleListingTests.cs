@@ -1,0 +1,34 @@
+using System.Text.RegularExpressions;
+using NUnit.Framework;
+
+namespace Raft.Core.Tests.Embedding;
+
+/// <summary>The manual lists all examples, and quotes their code as it is.</summary>
+public sealed class ExampleListingTests
+{
+    private static readonly string Docs = Path.Combine(SourceTree.Root, "docs");
+
+    private static IEnumerable<string> Names => Directory
+        .GetFiles(Path.Combine(Docs, "examples"), "*.csproj", SearchOption.AllDirectories)
+        .Select(project => Path.GetFileNameWithoutExtension(project));
+
+    [TestCaseSource(nameof(Names))]
+    public void AnExampleIsListedBuiltAndRun(string name)
+    {
+        Assert.That(Read("examples/README.md"), Does.Contain($"[{name}]({name}"));
+        Assert.That(Read("examples/Examples.slnx"), Does.Contain($"{name}/{name}.csproj"));
+        Assert.That(typeof(ExampleTests).GetMethods().Select(test => test.Name), Has.Some.StartsWith($"{name}_"));
+    }
+
+    [TestCase("raft-core.md")]
+    [TestCase("embedding.md")]
+    public void QuotedCodeIsInItsExample(string page)
+    {
+        MatchCollection quotes = Regex.Matches(Read(page), @"(?s)<!-- From (\S+) --> ```csharp (.*?) ```");
+        Assert.That(quotes, Is.Not.Empty);
+        foreach (Match quote in quotes)
+            Assert.That(Read(quote.Groups[1].Value), Does.Contain(quote.Groups[2].Value));
+    }
+
+    private static string Read(string path) => Regex.Replace(File.ReadAllText(Path.Combine(Docs, path)), @"\s+", " ");
+}

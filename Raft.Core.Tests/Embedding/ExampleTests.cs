@@ -1,0 +1,74 @@
+using Embedding;
+using NUnit.Framework;
+using Raft.Core.Tests.Packages;
+
+namespace Raft.Core.Tests.Embedding;
+
+/// <summary>Builds the projects of docs/examples in one go, and runs each in a test named after it.</summary>
+[Category("Long")]
+public sealed class ExampleTests
+{
+    private static readonly string Examples = Path.Combine(SourceTree.Root, "docs", "examples");
+
+    /// <summary>The libraries are neither restored nor built again, because other tests are using them.</summary>
+    [OneTimeSetUp]
+    public Task BuildAsync() => DotNetCli.RunInSourcesAsync(
+        Examples, "dotnet", "build", "-c", DotNetCli.Configuration, "--no-dependencies", "-p:RestoreRecursive=false");
+
+    [Test]
+    public async Task KeyValueStore_loses_no_write_when_its_nodes_are_killed_in_turn()
+    {
+        using TemporaryDirectory directory = new();
+        await KeyValueProcesses.CheckAsync(ProgramOf("KeyValueStore"), directory.Path);
+    }
+
+    [Test]
+    public void NetworkCounter_loses_no_write_when_a_node_is_killed() => Check((addresses, directory) =>
+        CounterProcesses.Check("dotnet", [ProgramOf("NetworkCounter")], addresses, directory));
+
+    [Test]
+    public void SqliteCounter_loses_no_write_when_a_node_is_killed() => Check((addresses, directory) =>
+        CounterProcesses.Check("dotnet", [ProgramOf("SqliteCounter")], addresses, directory));
+
+    [Test]
+    public void LeaderElection_moves_the_work_when_the_leader_is_killed() => Check((addresses, directory) =>
+        HostedProcesses.CheckElection(["dotnet", ProgramOf("LeaderElection")], addresses, directory));
+
+    [Test]
+    public void JobScheduler_runs_its_jobs_when_the_leader_is_killed() => Check((addresses, directory) =>
+        HostedProcesses.CheckScheduler(["dotnet", ProgramOf("JobScheduler")], addresses, directory));
+
+    [Test]
+    public async Task ConfigurationService_reports_every_change_when_a_node_is_killed()
+    {
+        using TemporaryDirectory directory = new();
+        await ConfigurationProcesses.CheckAsync(
+            "dotnet", [ProgramOf("ConfigurationService")], TestCluster.FreeAddresses(6), directory.Path);
+    }
+
+    [Test]
+    public async Task SharedPortService_survives_a_killed_leader()
+    {
+        using TemporaryDirectory directory = new();
+        await SharedPortProcesses.CheckAsync(
+            [ProgramOf("SharedPortService")], TestCluster.FreeAddresses(3), directory.Path);
+    }
+
+    [Test]
+    public async Task ReplicaCounter_resumes_from_its_snapshot_and_log()
+    {
+        using TemporaryDirectory directory = new();
+        string[] command = ["dotnet", ProgramOf("ReplicaCounter")];
+        Assert.That(await DotNetCli.RunInSourcesAsync(directory.Path, [.. command, "bootstrap"]), Does.Match(@"^7\s"));
+        Assert.That(await DotNetCli.RunInSourcesAsync(directory.Path, command), Does.Match(@"^14\s"));
+    }
+
+    private static string ProgramOf(string name) =>
+        Path.Combine(Examples, name, "bin", DotNetCli.Configuration, "net10.0", $"{name}.dll");
+
+    private static void Check(Action<string[], string> scenario)
+    {
+        using TemporaryDirectory directory = new();
+        Assert.That(() => scenario(TestCluster.FreeAddresses(3), directory.Path), Throws.Nothing);
+    }
+}
