@@ -30,7 +30,7 @@ internal sealed class ScriptCostTests
     [TestCase("local a, b = ('\\0'):rep(2000), ('\\0'):rep(2000)", "local x = a <= b")]
     [TestCase("", "local x = rawequal(s, same)")]
     [TestCase("t[s] = 1", "local x = t[same]")]
-    [TestCase("t[s] = 1", "rawget(t, same)")]
+    [TestCase("t[s] = 1", "rawget(t, same) rawget(t, same) rawget(t, same)")]
     [TestCase("t[s] = 1", "rawset(t, same, 2)")]
     [TestCase("", "coroutine.wrap(function() return s == same, s == same, s == same end)()")]
     [TestCase("local c = {} for i = 1, 1500 do c = setmetatable({}, {__index = c}) end", "local x = c.x")]
