@@ -1,3 +1,5 @@
+using System.Runtime.InteropServices;
+
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
@@ -8,19 +10,21 @@ internal sealed class FaultyFile
     private const int Sector = 512;
 
     private readonly List<(long Offset, byte[] Bytes)> _dirty = [];
-    private byte[] _durable = [];
-    private byte[] _seen = [];
 
-    public long Length => _seen.Length;
+    // Lists have spare capacity, so that an append does not copy the whole file.
+    private List<byte> _durable = [];
+    private List<byte> _seen = [];
+
+    public long Length => _seen.Count;
 
     public FaultyFile Clone() => new() { _durable = [.. _durable], _seen = [.. _seen] };
 
     public int Read(Span<byte> buffer, long offset)
     {
-        if (offset >= _seen.Length)
+        if (offset >= _seen.Count)
             return 0;
 
-        ReadOnlySpan<byte> rest = _seen.AsSpan((int)offset);
+        ReadOnlySpan<byte> rest = CollectionsMarshal.AsSpan(_seen)[(int)offset..];
         int count = Math.Min(rest.Length, buffer.Length);
         rest[..count].CopyTo(buffer);
         return count;
@@ -29,12 +33,12 @@ internal sealed class FaultyFile
     public void Write(ReadOnlySpan<byte> bytes, long offset)
     {
         _dirty.Add((offset, bytes.ToArray()));
-        Put(ref _seen, bytes, offset);
+        Put(_seen, bytes, offset);
     }
 
     public void Sync()
     {
-        _dirty.ForEach(write => Put(ref _durable, write.Bytes, write.Offset));
+        _dirty.ForEach(write => Put(_durable, write.Bytes, write.Offset));
         _dirty.Clear();
     }
 
@@ -46,14 +50,14 @@ internal sealed class FaultyFile
     /// <summary>Corrupts the file in a way that no crash could.</summary>
     public void Corrupt(long offset, int mask = 0x55)
     {
-        _durable[offset] ^= (byte)mask;
-        _seen[offset] ^= (byte)mask;
+        _durable[(int)offset] ^= (byte)mask;
+        _seen[(int)offset] ^= (byte)mask;
     }
 
     public void Replace(byte[] content)
     {
         _dirty.Clear();
-        _seen = content;
+        _seen = [.. content];
         _durable = [.. content];
     }
 
@@ -61,17 +65,17 @@ internal sealed class FaultyFile
 
     public void Crash(CrashKind kind, Random random)
     {
-        byte[] left = [.. _durable];
+        List<byte> left = [.. _durable];
         if (kind is CrashKind.Kept or CrashKind.DataOnly)
         {
-            _dirty.ForEach(write => Put(ref left, write.Bytes, write.Offset));
-            Array.Resize(ref left, Math.Max(left.Length, _seen.Length));
+            _dirty.ForEach(write => Put(left, write.Bytes, write.Offset));
+            Extend(left, _seen.Count);
         }
         else if (kind == CrashKind.Torn)
         {
             foreach ((long offset, byte[] bytes) in _dirty)
             {
-                Tear(ref left, bytes, offset, random);
+                Tear(left, bytes, offset, random);
             }
         }
 
@@ -80,24 +84,29 @@ internal sealed class FaultyFile
         _dirty.Clear();
     }
 
-    private static void Tear(ref byte[] left, byte[] bytes, long offset, Random random)
+    private static void Tear(List<byte> left, byte[] bytes, long offset, Random random)
     {
         int keep = random.Next(4); // a quarter of the writes are lost entirely, a quarter kept
         for (long at = offset; keep != 0 && at < offset + bytes.Length;)
         {
             long end = Math.Min((at / Sector * Sector) + Sector, offset + bytes.Length);
             if (keep == 1 || random.Next(2) == 0)
-                Put(ref left, bytes.AsSpan((int)(at - offset), (int)(end - at)), at);
+                Put(left, bytes.AsSpan((int)(at - offset), (int)(end - at)), at);
 
             at = end;
         }
     }
 
-    private static void Put(ref byte[] content, ReadOnlySpan<byte> bytes, long offset)
+    private static void Put(List<byte> content, ReadOnlySpan<byte> bytes, long offset)
     {
-        if (content.Length < offset + bytes.Length)
-            Array.Resize(ref content, (int)offset + bytes.Length);
+        Extend(content, (int)offset + bytes.Length);
+        bytes.CopyTo(CollectionsMarshal.AsSpan(content)[(int)offset..]);
+    }
 
-        bytes.CopyTo(content.AsSpan((int)offset));
+    private static void Extend(List<byte> content, int length)
+    {
+        int end = content.Count;
+        CollectionsMarshal.SetCount(content, Math.Max(end, length));
+        CollectionsMarshal.AsSpan(content)[end..].Clear();
     }
 }
