@@ -73,16 +73,20 @@ public sealed class NodeFailureTests
     [Test]
     public async Task A_vote_that_cannot_be_written_does_not_count()
     {
-        await using TestCluster cluster = new(3);
-        await cluster.StartAsync(0, 1, 2);
-        int leader = await cluster.LeaderAsync();
-        (int voter, int candidate) = ((leader + 1) % 3, (leader + 2) % 3);
+        // No election begins but the one below, in which the candidate needs the leader's vote.
+        await using TestCluster cluster = new(2);
+        cluster.Options = cluster.Options with
+        {
+            Raft = cluster.Options.Raft with { ElectionTimeout = TimeSpan.FromSeconds(8) },
+        };
+        await cluster.StartAsync(0, 1);
+        int voter = await cluster.LeaderAsync(), candidate = 1 - voter;
+        await TestCluster.UntilAsync(() => cluster[candidate].Members.Count(member => member.IsVoter) == 2);
         await cluster[voter].ProposeAsync(TestCounters.Add(1, 1));
         await cluster[candidate].ProposeAsync(TestCounters.Add(1, 1));
         await TestCluster.UntilAsync(() => Directory.GetFiles(cluster.DirectoryOf(voter))
             .All(file => DateTime.UtcNow - File.GetLastWriteTimeUtc(file) > TimeSpan.FromMilliseconds(150)));
 
-        await cluster.StopAsync(leader);
         Directory.Delete(cluster.DirectoryOf(voter), recursive: true);
         cluster[candidate].Member.Step(server => server.Campaign());
         Assert.That(async () => await cluster[voter].Completion.WaitAsync(TimeSpan.FromSeconds(20)),
@@ -119,8 +123,6 @@ public sealed class NodeFailureTests
         Assert.That(snapshot.Configuration.Members.Select(member => member.Address), Is.EqualTo(new[] { addresses[0] }));
     }
 
-    private static long LastEntryOf(RaftNode<long> node) => node.Member.Inspect(server => server.Cursors.Last, 0L);
-
     [Test]
     public async Task An_entry_is_reported_applied_only_after_the_state_machine_has_finished_it()
     {
@@ -136,8 +138,12 @@ public sealed class NodeFailureTests
         long entry = await index;
         Assert.That(applied, Is.LessThan(entry));
 
-        node.Member.Step(static _ => { });
-        Assert.That(node.Status!.Cursors.Applied, Is.EqualTo(entry));
+        // The caller may get its result before the index is published.
+        await TestCluster.UntilAsync(() =>
+        {
+            node.Member.Step(static _ => { });
+            return node.Status!.Cursors.Applied == entry;
+        });
     }
 
     /// <summary>Applies nothing until the test releases it.</summary>
