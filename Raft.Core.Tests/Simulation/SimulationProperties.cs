@@ -28,6 +28,11 @@ public sealed class SimulationProperties
         Assert.That(StepsOfPart[part], Is.GreaterThan(LeastStepsPerSeed * PerPart));
     }
 
+    [Test]
+    public void SeedsThatOnceFailed_BreakNoRule(
+        [Values(123, 705091, 13509934, 15442215, 39267081, 56207291, 57558332, 58164958)] int seed) =>
+        Assert.That(ScheduleGenerator.Generate(seed).Run().Failure, Is.Null);
+
     [OneTimeTearDown]
     public void ReportSteps()
     {
