@@ -8,7 +8,7 @@ namespace Raft.Core.Tests.Planted;
 /// <param name="build">Compiles projects with a bug. Returns what went wrong, or null.</param>
 internal sealed class BugHunt(Func<PlantedBug, IReadOnlyList<string>, string?> build)
 {
-    private static readonly PlantedBug NoBug = new("0", "No bug", null, []);
+    private static readonly PlantedBug NoBug = new("0", "No bug", []);
 
     // The failure of each control run, or null if it has passed.
     private readonly Dictionary<(string Projects, Func<string?> Check), string?> _controls = [];

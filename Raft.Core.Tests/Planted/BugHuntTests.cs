@@ -4,7 +4,7 @@ namespace Raft.Core.Tests.Planted;
 
 public sealed class BugHuntTests
 {
-    private static readonly PlantedBug Bug = new("1", "A bug", null, [new SourceChange("Engine/A.cs", "<", "<=")]);
+    private static readonly PlantedBug Bug = new("1", "A bug", [new SourceChange("Engine/A.cs", "<", "<=")]);
 
     [Test]
     public void AFailureThatNeedsTheBugIsACatch()

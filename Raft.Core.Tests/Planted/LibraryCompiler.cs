@@ -37,14 +37,17 @@ internal sealed class LibraryCompiler(string source, string project, string dest
         return failure;
     }
 
+    /// <summary>Builds a project with its references. Returns the output on failure, otherwise null.</summary>
+    public static string? Check(string source, string project) => Failure(Build(source, project, "-m:1"));
+
     private static string? Failure((int Code, string Output) ended) => ended.Code == 0 ? null : ended.Output;
 
     private string? BuildFirst()
     {
         Directory.CreateDirectory(destination);
-        if (Failure(Build("")) is { } failure)
+        if (Check(source, project) is { } failure)
             return failure;
-        (int code, string answer) = Build(QueryOptions);
+        (int code, string answer) = Build(source, project, QueryOptions);
         if (code != 0)
             return answer;
         using JsonDocument document = JsonDocument.Parse(answer);
@@ -57,7 +60,7 @@ internal sealed class LibraryCompiler(string source, string project, string dest
         return null;
     }
 
-    private (int Code, string Output) Build(string options) =>
+    private static (int Code, string Output) Build(string source, string project, string options) =>
         ChildProcess.Run(
             "dotnet", $"build {project} -c Release --nologo -v q {BuildOptions} {options}".Split(' ',
                 StringSplitOptions.RemoveEmptyEntries), source);

@@ -3,9 +3,9 @@ namespace Raft.Core.Tests.Planted;
 /// <summary>
 /// A known bug as a change to the source: in one file, one passage becomes another. The list is a text file: <c>##
 /// NUMBER TITLE</c> begins a bug; then <c>file: PATH</c>, the passage between lines <c>find:</c> and <c>replace:</c>,
-/// and the new passage up to the next bug. <c>excluded: REASON</c> instead says why it cannot be planted.
+/// and the new passage up to the next bug.
 /// </summary>
-internal sealed record PlantedBug(string Number, string Title, string? Excluded, IReadOnlyList<SourceChange> Changes)
+internal sealed record PlantedBug(string Number, string Title, IReadOnlyList<SourceChange> Changes)
 {
     public static IReadOnlyList<PlantedBug> ReadAll(string file)
     {
@@ -15,10 +15,7 @@ internal sealed record PlantedBug(string Number, string Title, string? Excluded,
             int lineEnd = section.IndexOf('\n', StringComparison.Ordinal);
             string[] heading = section[..lineEnd].Split(' ', 2);
             string body = section[(lineEnd + 1)..];
-            bugs.Add(body.StartsWith("excluded:", StringComparison.Ordinal)
-                ? new PlantedBug(heading[0], heading[1], body["excluded:".Length..].Trim(), [])
-                : new PlantedBug(heading[0], heading[1], null,
-                    [.. body.Split("file: ").Skip(1).Select(SourceChange.Parse)]));
+            bugs.Add(new(heading[0], heading[1], [.. body.Split("file: ").Skip(1).Select(SourceChange.Parse)]));
         }
 
         return bugs;

@@ -49,26 +49,14 @@ internal sealed class PlantedBugRunner
     }
 
     /// <summary>
-    /// Checks that every bug can still be planted. The default suite does not run this check, so that a rename in the
-    /// source breaks only the list.
+    /// Checks that every bug fits the source and compiles. All are planted together, so that one build suffices.
     /// </summary>
     public static int CheckList()
     {
-        int bugs = 0;
-        int misfits = 0;
-        foreach (PlantedBug bug in PlantedBug.ReadAll(ListFile).Concat(PlantedBug.ReadAll(ServerListFile)))
-        {
-            bugs++;
-            foreach (SourceChange change in bug.Changes.Where(c => !c.Fits(SourceTree.Root)))
-            {
-                misfits++;
-                Console.WriteLine($"{bug.Number} {bug.Title}: this does not stand exactly once in {change.File}:\n{change.Find}\n");
-            }
-        }
-
-        Console.WriteLine(misfits == 0
-            ? $"All {bugs} bugs of the list can be planted." : $"{misfits} passages of the lists have to be changed.");
-        return misfits == 0 ? 0 : 1;
+        PlantedBug[] bugs = [.. PlantedBug.ReadAll(ListFile), .. PlantedBug.ReadAll(ServerListFile)];
+        string? failure = PrepareSource(bugs) ?? LibraryCompiler.Check(Path.Combine(Work, "source"), "Redis.Server");
+        Console.WriteLine(failure ?? $"All {bugs.Length} bugs can be planted, and compile.");
+        return failure is null ? 0 : 1;
     }
 
     private static string ListFile => Path.Combine(SourceTree.Root, "Raft.Core.Tests", "Planted", "planted-bugs.txt");
@@ -77,9 +65,6 @@ internal sealed class PlantedBugRunner
 
     private bool PlantInLibraries(BugHunt hunt, PlantedBug bug)
     {
-        if (bug.Excluded is not null)
-            return Tell(bug, (true, $"excluded: {bug.Excluded}"));
-
         // Raft.Storage is rebuilt only if the bug is in it; the regular build works with either Raft.Core.
         return Tell(bug, bug.Changes.All(c => c.File.StartsWith("Raft.Core", StringComparison.Ordinal))
             ? hunt.Run(bug, ["Raft.Core"], CoreChecks)
@@ -116,8 +101,8 @@ internal sealed class PlantedBugRunner
 
     private string? Compile(PlantedBug bug, IReadOnlyList<string> projects, string destination)
     {
-        if (!PrepareSource(bug))
-            return "the list no longer fits the source";
+        if (PrepareSource(bug) is { } misfits)
+            return misfits;
 
         foreach (string project in projects)
         {
@@ -202,7 +187,8 @@ internal sealed class PlantedBugRunner
         return $"tests, {watch.Elapsed.TotalSeconds:F1} s: {test}";
     }
 
-    private static bool PrepareSource(PlantedBug bug)
+    /// <summary>Plants bugs in a copy of the source. Returns the passages that do not fit, or null.</summary>
+    private static string? PrepareSource(params PlantedBug[] bugs)
     {
         string source = Path.Combine(Work, "source");
         foreach (string file in Directory.EnumerateFiles(SourceTree.Root)
@@ -216,16 +202,20 @@ internal sealed class PlantedBugRunner
         foreach (string project in (string[])["Raft.Core", "Raft.Storage", "Redis.Server", "docs"])
             CopySources(Path.Combine(SourceTree.Root, project), Path.Combine(source, project));
 
-        foreach (SourceChange change in bug.Changes)
+        string? misfits = null;
+        foreach (PlantedBug bug in bugs)
         {
-            if (!change.Fits(source))
-                return false;
-
-            string file = Path.Combine(source, change.File);
-            File.WriteAllText(file, change.ApplyTo(File.ReadAllText(file)));
+            foreach (SourceChange change in bug.Changes)
+            {
+                string file = Path.Combine(source, change.File);
+                if (change.Fits(source))
+                    File.WriteAllText(file, change.ApplyTo(File.ReadAllText(file)));
+                else
+                    misfits += $"The passage of {bug.Number} is not exactly once in {change.File}:\n{change.Find}\n";
+            }
         }
 
-        return true;
+        return misfits;
     }
 
     /// <summary>Unchanged files keep their timestamps, so that only planted changes are rebuilt.</summary>
@@ -265,7 +255,7 @@ internal sealed class PlantedBugRunner
     private bool Tell(PlantedBug bug, (bool IsCaught, string How) outcome)
     {
         (bool caught, string how) = outcome;
-        string line = $"{bug.Number,4} {(bug.Excluded is not null ? "excluded" : caught ? "caught" : "SURVIVED"),-8} {bug.Title}: {how}";
+        string line = $"{bug.Number,4} {(caught ? "caught" : "SURVIVED"),-8} {bug.Title}: {how}";
         Console.WriteLine(line);
         _table.Add(line);
         return caught;
