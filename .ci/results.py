@@ -25,15 +25,18 @@ def is_skipped(case):
     return case.get("result") not in ("Passed", "Failed")
 
 
-def repeated_classes(cases):
-    """The fixtures that lacked a program, or compared only with a recording of Redis."""
+def repeated(cases):
+    """Selects the fixtures that compared only with a recording of Redis, and the methods that lacked a program."""
     recorded = {file.name.partition(".")[0] for file in (HERE.parent / "Redis.Server.Tests/Recordings").iterdir()}
-    return {case.get("classname") for case in cases if is_skipped(case) or fixture(case) in recorded}
+    for case in cases:
+        if fixture(case) in recorded:
+            yield f"class == {case.get('classname')}"
+        elif is_skipped(case):
+            yield f"(class == {case.get('classname')} and method == {case.get('methodname')})"
 
 
 def remaining(default):
-    classes = sorted(repeated_classes(read(default, ".//test-case")))
-    wanted = " or ".join(["cat == Long"] + [f"class == {name}" for name in classes])
+    wanted = " or ".join(["cat == Long", *sorted(set(repeated(read(default, ".//test-case"))))])
     print(f"cat != Nightly and cat != Schedules and ({wanted})")  # .ci/run gives Schedules a run of their own
 
 
