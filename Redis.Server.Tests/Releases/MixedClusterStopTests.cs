@@ -6,7 +6,8 @@ namespace Redis.Server.Tests.Releases;
 
 /// <summary>A clean stop loses no job even while older members keep the group on their version.</summary>
 [TestFixture("b567e63b", Category = "Nightly")]
-[TestFixture("3c98f16b")]
+[TestFixture("3c98f16b", Category = "Nightly")]
+[TestFixture("1fcecc38")]
 [Category("Long")]
 internal sealed class MixedClusterStopTests(string release) : RollingUpgrade(release)
 {

@@ -14,6 +14,7 @@ internal sealed class ReleaseTests() : FreshCluster(0, "--enable-debug-command",
 {
     private const int FirstPort = 10_971; // members know each other by their addresses
     private const string DigestOf040 = "+6498bf30aa0a6f5354afdf1bfb94445c519e2b0f"; // as that release computes it
+    private const string DigestOf050 = "+5888a62685cdd201995409b68be2922b0e2f402a";
     private const string Known = "7b0b00926452febb629166835c95133343f15b42";
 
     private static readonly (string Command, string Reply)[] Reads =
@@ -69,9 +70,27 @@ internal sealed class ReleaseTests() : FreshCluster(0, "--enable-debug-command",
         ("AUTH v5 five", "+OK"),
     ];
 
+    private static readonly (string Command, string Reply)[] ReadsOf050 =
+    [
+        ("EXISTS v6:log:cache17 v6:log:cache18 v6:log:cache19 v6:snap:cache17", ":4"),
+        ("EXISTS v6:log:cache16 v6:snap:cache16 v6:refused v6:huge v6:skipped:throw", ":0"),
+        ("LLEN v6:log:full", ":6"),
+        ("GET v6:log:random", "$481909 744526 342702 acb 3650"),
+        ("MGET v6:snap:metered v6:log:metered", "[$2830, $2830]"),
+        ("ZRANGE v6:log:pops 0 -1", "[$c]"),
+        ("LRANGE v6:reserved 0 -1", "[$job]"),
+        ("CONFIG GET maxmemory", "[$maxmemory, $67108864]"),
+        ("CONFIG GET maxmemory-policy", "[$maxmemory-policy, $volatile-ttl]"),
+        ("CONFIG GET maxmemory-samples", "[$maxmemory-samples, $5]"),
+        ("CONFIG GET timeout", "[$timeout, $0]"),
+        ("RAFT.ONCE six-snap INCR v6:visits", ":1"),
+        ("RAFT.ONCE six-log INCR v6:visits", ":2"),
+        ("AUTH v6 six", "+OK"),
+    ];
+
     [TestCase("5397305", "af96c09d26cc103ca4e8dfd65b3ba69e7df7b6a2", false, Category = "Long")]
     [TestCase("9b962ff", "9a54c48c06a105a469f109b567095ffa61a85a5e", true, Category = "Long")]
-    [TestCase("238df452", "edd10ecfba75eddcbee1b9fcecd8d3d156ad3e0d", true)]
+    [TestCase("238df452", "edd10ecfba75eddcbee1b9fcecd8d3d156ad3e0d", true, Category = "Long")]
     public async Task DataOfAReleasedVersion_OpensWhole(string commit, string digest, bool hasMore)
     {
         await UnpackAsync(commit);
@@ -103,6 +122,7 @@ internal sealed class ReleaseTests() : FreshCluster(0, "--enable-debug-command",
     /// that stores random choices, iteration order and MEMORY USAGE.
     /// </summary>
     [Test]
+    [Category("Long")]
     public async Task TheLogOfRelease030_ReplaysToTheSameResults()
     {
         await StartUpgradedAsync("b567e63b");
@@ -121,36 +141,50 @@ internal sealed class ReleaseTests() : FreshCluster(0, "--enable-debug-command",
     /// has shared entries, a waiter whose client is gone, and a script that stores encodings and the count of PUBLISH.
     /// </summary>
     [Test]
-    public async Task TheLogOfRelease040_ReplaysToTheSameResults()
-    {
-        await StartUpgradedAsync("3c98f16b");
-        Assert.That(await Cluster.AssertAlikeAsync(), Is.EqualTo(DigestOf040));
-        foreach (TestNode node in Cluster.Nodes)
-        {
-            foreach ((string command, string reply) in ReadsOf040)
-                Assert.That(await node.AskAsync(command.Split(' ')), Is.EqualTo(reply), command);
-        }
-
-        TestNode first = Cluster.Nodes[0];
-        await first.AskAsync("RPUSH", "v5:waiting", "stays");
-        await Eventually.TrueAsync("the element not to be served to the lost waiter",
-            async () => await first.AskAsync("LRANGE", "v5:waiting", "0", "-1") == "[$stays]");
-    }
-
-    [Test]
     [Category("Long")]
-    public async Task TheArchiveOfRelease040_IsRestoredToTheSameData()
+    public Task TheLogOfRelease040_ReplaysToTheSameResults() =>
+        AssertReplayAsync("3c98f16b", DigestOf040, ReadsOf040, "v5:waiting");
+
+    /// <summary>
+    /// Upgraded once more. The log has evictions, writes that were refused for memory, a script that was stopped at its
+    /// instruction limit, and a skipped entry.
+    /// </summary>
+    [Test]
+    public Task TheLogOfRelease050_ReplaysToTheSameResults() =>
+        AssertReplayAsync("1fcecc38", DigestOf050, ReadsOf050, "v6:waiting");
+
+    [TestCase("3c98f16b", DigestOf040, "630", 61, "v5:last")]
+    [TestCase("1fcecc38", DigestOf050, "857", 78, "v6:last")]
+    [Category("Long")]
+    public async Task TheArchiveOfARelease_IsRestoredToTheSameData(
+        string commit, string digest, string lastWrite, int keysBefore, string lastKey)
     {
-        await UnpackAsync("3c98f16b");
+        await UnpackAsync(commit);
         TestNode node = await Cluster.AddAsync();
         string[] source = [node.Address, "--from", Path.Combine(Cluster.Root, "backups")];
 
         await Tool.RunAsync(ExitCode.Success, "restore", [.. source, "--until", "latest"]);
-        Assert.That(await node.DigestAsync(), Is.EqualTo(DigestOf040));
+        Assert.That(await node.DigestAsync(), Is.EqualTo(digest));
 
-        Assert.That(await Tool.RunAsync(ExitCode.Success, "restore", [.. source, "--before", "630", "--replace"]),
-            Does.Contain(": 61 keys"));
-        Assert.That(await node.AskAsync("EXISTS", "v5:last"), Is.EqualTo(":0"));
+        Assert.That(await Tool.RunAsync(ExitCode.Success, "restore", [.. source, "--before", lastWrite, "--replace"]),
+            Does.Contain($": {keysBefore} keys"));
+        Assert.That(await node.AskAsync("EXISTS", lastKey), Is.EqualTo(":0"));
+    }
+
+    private async Task AssertReplayAsync(string commit, string digest, (string, string)[] reads, string awaitedKey)
+    {
+        await StartUpgradedAsync(commit);
+        Assert.That(await Cluster.AssertAlikeAsync(), Is.EqualTo(digest));
+        foreach (TestNode node in Cluster.Nodes)
+        {
+            foreach ((string command, string reply) in reads)
+                Assert.That(await node.AskAsync(command.Split(' ')), Is.EqualTo(reply), command);
+        }
+
+        TestNode first = Cluster.Nodes[0];
+        await first.AskAsync("RPUSH", awaitedKey, "stays");
+        await Eventually.TrueAsync("the element not to be served to the lost waiter",
+            async () => await first.AskAsync("LRANGE", awaitedKey, "0", "-1") == "[$stays]");
     }
 
     private async Task StartUpgradedAsync(string commit)

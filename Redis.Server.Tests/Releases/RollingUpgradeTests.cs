@@ -10,7 +10,8 @@ namespace Redis.Server.Tests.Releases;
 /// </summary>
 [Category("Long")]
 [TestFixture("b567e63b", 4, Category = "Nightly")]
-[TestFixture("3c98f16b", 5)]
+[TestFixture("3c98f16b", 5, Category = "Nightly")]
+[TestFixture("1fcecc38", 6)]
 internal sealed class RollingUpgradeTests(string release, int version) : RollingUpgrade(release)
 {
     private int _round;
