@@ -22,6 +22,12 @@ internal sealed class ShardedScheduleTests
 
     [Test]
     [Category("Long")]
+    [Category(ScheduleProperty.Category)]
+    public void SeedsThatOnceFailed_BreakNoRule([Values(6)] int seed) =>
+        Assert.That(() => ShardedRun.Run(ShardedSchedule.Of(seed)), Throws.Nothing);
+
+    [Test]
+    [Category("Long")]
     [Category("Nightly")]
     public void TheFirstSeeds_BreakNoRule_AndReachEveryKindOfStep()
     {
