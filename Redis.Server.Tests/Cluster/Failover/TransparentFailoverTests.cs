@@ -27,7 +27,7 @@ internal sealed class TransparentFailoverTests
     [Test]
     public async Task ClientsOfSurvivingNodes_SeeOnlyAPause()
     {
-        int faults = int.Parse(TestContext.Parameters.Get("faults", "9"), System.Globalization.CultureInfo.InvariantCulture);
+        int faults = TestContext.Parameters.Get("faults", TestScale.Of(3));
         using CancellationTokenSource stop = new();
         Task<int>[] clients = [.. Enumerable.Range(0, 12).Select(number => Task.Run(() => CountAsync(number, stop.Token)))];
         Task<List<string>>[] workers =
