@@ -29,6 +29,12 @@ internal abstract class FreshSimulation(string options = "")
         return Cluster.Leader.LastIndex;
     }
 
+    protected void AssertAlike()
+    {
+        Cluster.Converge();
+        Assert.That(Cluster.Nodes.Select(node => node.Digest), Is.All.EqualTo(Cluster.Leader.Digest));
+    }
+
     /// <summary>Lets time pass until a condition holds. Unlike that of RunUntil, it may send requests.</summary>
     protected void Poll(string what, Func<bool> condition)
     {

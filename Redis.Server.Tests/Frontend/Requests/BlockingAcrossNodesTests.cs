@@ -89,10 +89,4 @@ internal sealed class BlockingAcrossNodesTests() : FreshSimulation("--enable-deb
         client.Send(new Request(words));
         WaitForBlocked(client.Node, blocked);
     }
-
-    private void AssertAlike()
-    {
-        Cluster.Converge();
-        Assert.That(Cluster.Nodes.Select(node => node.Digest), Is.All.EqualTo(Cluster.Leader.Digest));
-    }
 }

@@ -44,7 +44,8 @@ internal sealed class FollowerReadTests() : FreshSimulation("--raft.follower-pro
     [Test]
     public void Frequent_reads_continue_whichever_follower_stalls()
     {
-        Cluster = SimulatedCluster.Start(RareHeartbeats);
+        // Reads count as frequent while they are less than a millisecond apart.
+        Cluster = SimulatedCluster.Start(RareHeartbeats with { NetworkLatency = TimeSpan.FromMicroseconds(20) });
         using SimulatedClient client = Cluster.Leader.Connect();
         for (int turn = 0; turn < 4; turn++)
         {

@@ -1,4 +1,5 @@
 using NUnit.Framework;
+using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Frontend.Requests;
 
@@ -6,27 +7,26 @@ namespace Redis.Server.Tests.Frontend.Requests;
 /// Only the client's node builds a reply, so the random numbers that it draws for the reply must not affect the data.
 /// </summary>
 [TestFixture]
-[Category("Long")]
-internal sealed class RandomRepliesTests() : FreshCluster(3, "--enable-debug-command", "yes")
+internal sealed class RandomRepliesTests : FreshSimulation
 {
     [TestCase("SRANDMEMBER", "set")]
     [TestCase("HRANDFIELD", "hash")]
     [TestCase("ZRANDMEMBER", "sorted")]
-    public async Task ARandomReply_DoesNotChangeWhatIsPoppedAfterIt(string command, string key)
+    public void ARandomReply_DoesNotChangeWhatIsPoppedAfterIt(string command, string key)
     {
-        using TestClient client = await (await Cluster.LeaderAsync()).ConnectAsync();
+        using SimulatedClient client = Cluster.Leader.Connect();
         string[] members = [.. Enumerable.Range(0, 200).Select(n => $"member:{n}")];
-        await client.PipelineAsync([
+        client.Exchange([
             new Request(["SADD", "set", .. members]), new Request(["HSET", "hash", .. members]),
             new Request("ZADD", "sorted", "1", "a", "2", "b", "3", "c")]);
         for (int i = 1; i <= 10; i++)
         {
-            Reply[] replies = await client.PipelineAsync(
+            Reply[] replies = client.Exchange(
                 [new Request("MULTI"), new Request(command, key, $"-{i}"), new Request("SPOP", "set"),
                     new Request("EXEC")]);
             Assert.That(replies[^1].Elements[0].Elements, Has.Length.EqualTo(i));
         }
 
-        await Cluster.AssertAlikeAsync();
+        AssertAlike();
     }
 }
