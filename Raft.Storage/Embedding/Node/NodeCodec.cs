@@ -67,7 +67,7 @@ internal static class NodeCodec
     /// The protocol version of this release. Release 0.1.0 announces none, which reads as 0.
     /// <see cref="ClusterProtocol"/> decides which versions are accepted.
     /// </summary>
-    public const int Version = ImagesVersion;
+    public const int Version = ContentVersion;
 
     /// <summary>
     /// Release 0.2.0: entry headers (proposal ids and tokens), extra connections for long frames, and
@@ -97,6 +97,12 @@ internal static class NodeCodec
 
     /// <summary>Release 0.5.0: typed entries, values and snapshots in the <see cref="Typed.ImageFormat"/>.</summary>
     public const int ImagesVersion = 5;
+
+    /// <summary>
+    /// Images hold the elements of F# collections, the JSON of classes from packages, and the content of nested static
+    /// instances.
+    /// </summary>
+    public const int ContentVersion = 6;
 
     // The magic number "RFNODE01", which tells this protocol from others.
     private const long Magic = 0x3130_4544_4F4E_4652;

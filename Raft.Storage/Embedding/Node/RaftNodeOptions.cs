@@ -67,9 +67,9 @@ public sealed record RaftNodeOptions
     public TimeSpan RemoveDeadAfter { get; init; }
 
     /// <summary>
-    /// Keeps the cluster on the protocol of the previous release, so that its nodes can be rolled back. Without this
-    /// setting, a rollback is possible only until the last member is upgraded. The setting does not undo a completed
-    /// upgrade. Default: false.
+    /// Keeps the cluster on the protocol that it has, so that its nodes can be rolled back. Without this setting, a
+    /// rollback is possible only until the last member is upgraded. It does not undo a completed upgrade. Set it only
+    /// for an upgrade: a cluster that is created with it gets the protocol of release 0.2.0. Default: false.
     /// </summary>
     public bool AllowDowngrade { get; init; }
 

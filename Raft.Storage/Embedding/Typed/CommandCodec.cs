@@ -43,9 +43,12 @@ internal static class TypedEntry
 /// <param name="serializer">The program's serializer.</param>
 /// <param name="owner">The class of the state machine.</param>
 /// <param name="logger">Gets the warnings about members that arrive in another form.</param>
-internal sealed class CommandCodec<TCommand>(IRaftSerializer serializer, Type owner, Func<ILogger> logger)
+/// <param name="hasOlderReaders">See <see cref="ImageFormat.HasOlderReaders"/>.</param>
+internal sealed class CommandCodec<TCommand>(
+    IRaftSerializer serializer, Type owner, Func<ILogger> logger, Func<bool>? hasOlderReaders = null)
 {
-    private readonly ValueCodec<TCommand> _codec = new(serializer, owner, logger);
+    private readonly ValueCodec<TCommand> _codec = new(serializer, owner, logger, hasOlderReaders);
+    private readonly ValueCodec<TCommand> _newest = new(serializer, owner, logger);
 
     /// <exception cref="SerializationException">The command would not arrive as it is.</exception>
     public byte[] Encode(TCommand command, NodeMember member)
@@ -77,7 +80,7 @@ internal sealed class CommandCodec<TCommand>(IRaftSerializer serializer, Type ow
         try
         {
             return _codec.Image is not null && TypedEntry.ProtocolOf(entry) < NodeCodec.ImagesVersion
-                ? EncodeLegacyTimer(name, command, TypedEntry.ProtocolOf(entry), protocol) : _codec.Encode(command);
+                ? EncodeLegacyTimer(name, command, TypedEntry.ProtocolOf(entry), protocol) : EncodeImageTimer(command);
         }
         catch (SerializationException exception) when (_codec.Image is null && TypedEntry.ProtocolOf(entry) == 0)
         {
@@ -111,6 +114,39 @@ internal sealed class CommandCodec<TCommand>(IRaftSerializer serializer, Type ow
             throw new SerializationException(
                 $"The command cannot be deserialized as {typeof(TCommand).DisplayName()}: {exception.Message}",
                 exception);
+        }
+    }
+
+    /// <summary>What a digest covers of a timer's command. Its bytes depend on the build that set the timer.</summary>
+    public byte[] DigestOf(byte[] command)
+    {
+        if (!_codec.IsImage(command))
+            return command;
+
+        using MemoryStream digest = new();
+        try
+        {
+            JsonDigest.Write(
+                DigestWriter.TryWrite(_codec.Image!, _codec.Decode(command)) is { } json ? json.Span : "0"u8, digest);
+        }
+        catch (SerializationException)
+        {
+            // The node stops when this timer fires.
+        }
+
+        return digest.ToArray();
+    }
+
+    /// <summary>Members learn of an upgrade at different entries, so it must not decide about a refusal.</summary>
+    private byte[] EncodeImageTimer(TCommand command)
+    {
+        try
+        {
+            return _codec.Encode(command);
+        }
+        catch (SerializationException) when (_codec.Image is not null)
+        {
+            return _newest.Encode(command);
         }
     }
 

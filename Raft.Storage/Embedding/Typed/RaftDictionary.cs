@@ -46,7 +46,8 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     public RaftDictionary(IRaftSerializer serializer)
     {
         ArgumentNullException.ThrowIfNull(serializer);
-        _values = new ValueCodec<TValue>(serializer, GetType(), () => _node?.Logger ?? NullLogger.Instance);
+        _values = new ValueCodec<TValue>(serializer, GetType(), () => _node?.Logger ?? NullLogger.Instance,
+            () => _node?.Member.Protocol.Required == NodeCodec.ImagesVersion);
     }
 
     private RaftNode<long> Node => _node ?? throw NodeBinding.Unbound(this);

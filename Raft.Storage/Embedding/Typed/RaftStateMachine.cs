@@ -65,9 +65,11 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         ArgumentNullException.ThrowIfNull(serializer);
         State = initial;
         _serializer = serializer;
-        _states = new StateCodec<TState>(serializer, GetType(), () => State, () => Logger);
-        _commands = new CommandCodec<TCommand>(serializer, GetType(), () => Logger);
-        _results = new ResultCodec<TResult>(serializer, GetType(), () => Logger);
+        _states = new StateCodec<TState>(serializer, GetType(), () => State, () => Logger, HasOlderImages);
+        _commands = new CommandCodec<TCommand>(serializer, GetType(), () => Logger, HasOlderImages);
+        _results = new ResultCodec<TResult>(serializer, GetType(), () => Logger, HasOlderImages);
+
+        bool HasOlderImages() => _node?.Member.Protocol.Required == NodeCodec.ImagesVersion;
     }
 
     /// <summary>The replicated state. Change it only in <see cref="Apply"/>.</summary>
@@ -100,7 +102,9 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     protected virtual long DigestVersion =>
         (31 * IStateMachine<TResult>.BuildOf(GetType())) + IStateMachine<TResult>.BuildOf(typeof(TState));
 
-    long IStateMachine<TResult>.DigestVersion => DigestVersion;
+    // Releases before 0.6.0 compute other digests from JSON, also for the same build of the program.
+    long IStateMachine<TResult>.DigestVersion =>
+        _serializer is JsonRaftSerializer ? DigestVersion ^ ((long)NodeCodec.ContentVersion << 56) : DigestVersion;
 
     bool IStateMachine<TResult>.KeepsPayloads => false;
 
@@ -187,9 +191,9 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     protected virtual Action<Stream>? CaptureDigest() => null;
 
     /// <summary>
-    /// A digest of the state's JSON that ignores the order in collections. The JSON must be the same on all nodes, so
-    /// avoid a local <see cref="DateTime"/> or a property computed from the clock. Otherwise healthy nodes would appear
-    /// to have diverged, and would reload their state repeatedly.
+    /// A digest of the values that a snapshot stores, which ignores the order in collections. They must be the same on
+    /// all nodes, so avoid a local <see cref="DateTime"/>, and mark a cache that reads fill with [JsonIgnore].
+    /// Otherwise healthy nodes would appear to have diverged, and would reload their state repeatedly.
     /// </summary>
     /// <returns>
     /// Null for a custom serializer, for JSON options with a reference handler, and for a mutable state over 1 MiB.
@@ -201,21 +205,13 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
         TState state = State;
         if (IsStateImmutable)
-            return digest => JsonDigest.Write(_serializer.ToBytes(state), digest);
-
-        byte[] json = GC.AllocateUninitializedArray<byte>(MaxMutableDigestBytes);
-        using MemoryStream bounded = new(json);
-        try
         {
-            _serializer.Serialize(bounded, state);
-        }
-        catch (Exception exception) when (exception is NotSupportedException or JsonException)
-        {
-            return null; // the stream cannot grow, or the state has a cycle
+            return digest => JsonDigest.Write((_states.TryWriteForDigest(state, long.MaxValue)
+                ?? throw new SerializationException("The state is too deep or cyclic for a digest.")).Span, digest);
         }
 
-        int length = (int)bounded.Position;
-        return digest => JsonDigest.Write(json.AsSpan(0, length), digest);
+        return _states.TryWriteForDigest(state, MaxMutableDigestBytes) is { } json
+            ? digest => JsonDigest.Write(json.Span, digest) : null;
     }
 
     /// <summary>
@@ -319,11 +315,11 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     Action<Stream>? IStateMachine<TResult>.Capture() => IsStateImmutable ? CaptureSnapshot() : null;
 
     Action<Stream>? IStateMachine<TResult>.CaptureDigest() =>
-        CaptureDigest() is { } writeState ? _timers.Capture() + writeState : null;
+        CaptureDigest() is { } writeState ? _timers.Capture(_commands.DigestOf) + writeState : null;
 
     Action<Stream>? INodeBound<TResult>.CaptureTestDigest() =>
         _serializer is JsonRaftSerializer { HasNoReferences: true } && _states.TryWritePublic(State) is { } json
-            ? _timers.Capture() + (digest => JsonDigest.Write(json, digest)) : null;
+            ? _timers.Capture(_commands.DigestOf) + (digest => JsonDigest.Write(json, digest)) : null;
 
     Action<Stream> INodeBound<TResult>.CaptureBackup() => CaptureSnapshot(isBackup: true);
 

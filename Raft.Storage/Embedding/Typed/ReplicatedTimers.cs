@@ -83,7 +83,7 @@ internal sealed class ReplicatedTimers
     }
 
     /// <summary>Returns a function that writes the timers as they are now, in the order in which they fire.</summary>
-    public Action<Stream> Capture()
+    public Action<Stream> Capture(Func<byte[], byte[]>? transformCommand = null)
     {
         Timer[] timers;
         lock (_lock)
@@ -97,8 +97,9 @@ internal sealed class ReplicatedTimers
             {
                 writer.Write(timer.Name);
                 writer.Write(timer.Due);
-                writer.Write(timer.Command.Length);
-                writer.Write(timer.Command);
+                byte[] command = transformCommand?.Invoke(timer.Command) ?? timer.Command;
+                writer.Write(command.Length);
+                writer.Write(command);
             }
         };
     }

@@ -10,9 +10,10 @@ namespace Raft.Storage.Typed;
 /// Copies results for their callers, and stores them for retries. The command has been applied by then, so a result
 /// that cannot be serialized neither fails its first caller nor stops the node.
 /// </summary>
-internal sealed class ResultCodec<TResult>(IRaftSerializer serializer, Type owner, Func<ILogger> logger)
+internal sealed class ResultCodec<TResult>(
+    IRaftSerializer serializer, Type owner, Func<ILogger> logger, Func<bool>? hasOlderReaders = null)
 {
-    private readonly ValueCodec<TResult> _codec = new(serializer, owner, logger);
+    private readonly ValueCodec<TResult> _codec = new(serializer, owner, logger, hasOlderReaders);
     private readonly ConcurrentDictionary<(Type?, string), bool> _reported = new();
 
     // Stored in place of a result, followed by the reason. Since protocol 4.

@@ -14,8 +14,9 @@ namespace Raft.Storage.Typed;
 /// <param name="owner">The class of the state machine.</param>
 /// <param name="current">The state. It is first called before any entry is applied.</param>
 /// <param name="logger">Gets the reason why no snapshot can be taken.</param>
+/// <param name="hasOlderImages">See <see cref="ImageFormat.HasOlderReaders"/>.</param>
 internal sealed class StateCodec<TState>(
-    IRaftSerializer serializer, Type owner, Func<TState> current, Func<ILogger> logger)
+    IRaftSerializer serializer, Type owner, Func<TState> current, Func<ILogger> logger, Func<bool> hasOlderImages)
 {
     // A snapshot is one of these bytes, then the timers, then the state.
     private const byte SerializerFormat = 1; // by a custom serializer, or as the JSON of releases 0.3.0 and 0.4.0
@@ -120,7 +121,8 @@ internal sealed class StateCodec<TState>(
         {
             throw new SerializationException(
                 $"This build cannot read the snapshot. {exception.Message} If a member was renamed, give the new one "
-                + "the old name in [JsonPropertyName]. To drop it, keep a [JsonIgnore] field so named.", exception);
+                + "the old name in [JsonPropertyName]. To drop it, mark its type "
+                + "[JsonUnmappedMemberHandling(JsonUnmappedMemberHandling.Skip)].", exception);
         }
     }
 
@@ -137,6 +139,29 @@ internal sealed class StateCodec<TState>(
 
     /// <summary>Describes what a snapshot would lose now; null if nothing.</summary>
     public string? FindLoss(TState state) => TryOut(state, long.MaxValue, out _);
+
+    /// <summary>The JSON that a digest covers; null if it exceeds the limit, or cannot be written.</summary>
+    public ReadOnlyMemory<byte>? TryWriteForDigest(TState state, long limit)
+    {
+        if (!_json!.IsEarlierProgram(owner))
+            return DigestWriter.TryWrite(Image!, state, limit);
+
+        // An earlier program has not marked its private caches, which differ between nodes.
+        using ChunkStream json = new(limit);
+        try
+        {
+            serializer.Serialize(json, state);
+        }
+        catch (Exception exception) when (json.HasOverflowed || exception is NotSupportedException or JsonException)
+        {
+            return null;
+        }
+
+        byte[] bytes = new byte[json.Length];
+        json.Position = 0;
+        json.ReadExactly(bytes);
+        return bytes;
+    }
 
     /// <inheritdoc cref="LegacyFormat.TryWritePublic"/>
     public byte[]? TryWritePublic(TState state)
@@ -171,7 +196,10 @@ internal sealed class StateCodec<TState>(
 
     private ImageFormat CreateImage(JsonRaftSerializer json)
     {
-        ImageFormat image = new(json.Describe(typeof(TState), owner, ImagePurpose.State), typeof(TState), logger);
+        ImageFormat image = new(json.Describe(typeof(TState), owner, ImagePurpose.State), typeof(TState), logger)
+        {
+            HasOlderReaders = hasOlderImages,
+        };
         image.LearnInitialState(current());
         return image;
     }

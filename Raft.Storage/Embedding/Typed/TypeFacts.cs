@@ -57,8 +57,18 @@ internal static class TypeFacts
     /// <summary>An instance whose fields are all zero, for which no constructor has run.</summary>
     public static object Zero(this Type type) => RuntimeHelpers.GetUninitializedObject(type);
 
-    public static bool HasNoPublicConstructor(this Type type) =>
-        type.IsNestedPrivate || type.GetConstructors().Length == 0;
+    [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = Trimmed)]
+    public static IEnumerable<Type> LoadableTypes(this Assembly assembly)
+    {
+        try
+        {
+            return assembly.GetTypes();
+        }
+        catch (ReflectionTypeLoadException partly)
+        {
+            return partly.Types.OfType<Type>();
+        }
+    }
 
     /// <summary>The name with its type arguments, for messages.</summary>
     public static string DisplayName(this Type type) => type.IsGenericType

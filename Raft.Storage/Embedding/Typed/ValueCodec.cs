@@ -12,7 +12,9 @@ namespace Raft.Storage.Typed;
 /// <param name="serializer">The program's serializer.</param>
 /// <param name="owner">The class of the state machine.</param>
 /// <param name="logger">Gets warnings.</param>
-internal sealed class ValueCodec<T>(IRaftSerializer serializer, Type owner, Func<ILogger> logger)
+/// <param name="hasOlderReaders">See <see cref="ImageFormat.HasOlderReaders"/>.</param>
+internal sealed class ValueCodec<T>(
+    IRaftSerializer serializer, Type owner, Func<ILogger> logger, Func<bool>? hasOlderReaders = null)
 {
     /// <summary>Precedes an image. JSON cannot begin with this byte.</summary>
     public const byte ImageMarker = TypedEntry.ImageCommand;
@@ -25,6 +27,7 @@ internal sealed class ValueCodec<T>(IRaftSerializer serializer, Type owner, Func
         {
             // Such a program may cast to JsonElement, and would stop all nodes if it got the original type.
             HasUntypedObjects = _json.IsEarlierProgram(owner),
+            HasOlderReaders = hasOlderReaders,
         };
 
     /// <summary>The serializer as release 0.4.0 used it; null for a custom one.</summary>

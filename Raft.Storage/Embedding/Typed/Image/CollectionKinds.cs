@@ -40,6 +40,8 @@ internal sealed class ArrayShape : CollectionShape
     public override int[]? LayoutOf(object collection) =>
         Type.IsSZArray && (((Array)collection).Length > 0 || collection == Empty) ? null : BoundsOf((Array)collection);
 
+    public override bool Accepts(int[] layout, int count) => !Type.IsSZArray || layout.SequenceEqual([count, 0]);
+
     [UnconditionalSuppressMessage("Trimming", "IL2077", Justification = Kept)]
     public override IList CreateBuffer() => (IList)Activator.CreateInstance(_buffer)!;
 
@@ -107,6 +109,8 @@ internal sealed class MutableCollectionShape : CollectionShape
 
     public override int[]? LayoutOf(object collection) => _layout?.Read(collection);
 
+    public override bool Accepts(int[] layout, int count) => _layout?.Accepts(layout, count) == true;
+
     // A priority queue lists its heap in order. Enqueued in that order, no element moves, so ties end alike.
     public override IEnumerable<(object? Key, object? Value)> Entries(object collection) => _heap is null
         ? base.Entries(collection)
@@ -121,7 +125,7 @@ internal sealed class MutableCollectionShape : CollectionShape
 
         (IList items, int width) = (content.Items, Value is null ? 1 : 2);
         int count = items.Count / width;
-        object built = content.Layout is not null && _layout is not null ? _layout.Build(content, count, Add)
+        object built = content.Layout is { } layout && Accepts(layout, count) ? _layout!.Build(content, count, Add)
             : Fill(Comparer is null ? _create.Invoke() : _create.Invoke(content.Comparer));
         EnsureCount(built, items);
         return built;
@@ -254,5 +258,47 @@ internal sealed class FrozenShape : CollectionShape
 
         object Freeze(IEnumerable<object?[]> order) => _freeze.Invoke(null,
             [_source.Build(content with { Items = order.SelectMany(entry => entry).ToList() }), content.Comparer])!;
+    }
+}
+
+/// <summary>
+/// An F# Map or Set. As in System.Text.Json, it is enumerated and built through its public members. Its elements are
+/// images, because that serializer supports neither unions nor all keys.
+/// </summary>
+[UnconditionalSuppressMessage("Trimming", "IL2070", Justification = "A type without the constructor is refused.")]
+[UnconditionalSuppressMessage("Trimming", "IL2072", Justification = "A type without the constructor is refused.")]
+[UnconditionalSuppressMessage("AOT", "IL3050", Justification = "A type whose code is missing is refused.")]
+internal sealed class FSharpShape(ShapeCatalog catalog, Type type) : CollectionShape(catalog, type)
+{
+    public const string Namespace = "Microsoft.FSharp.Collections";
+
+    /// <summary>All that release 0.5.0 stored. It is always null.</summary>
+    public const string EarlierField = "serializedData";
+
+    private readonly ConstructorInfo _create = type.GetConstructors().Single();
+
+    private FieldInfo[]? _pair;
+
+    public override bool ComparesKeys => true;
+
+    public override IEnumerable<(object? Key, object? Value)> Entries(object collection) => Value is null
+        ? base.Entries(collection)
+        : ((IEnumerable)collection).Cast<object>().Select(
+            pair => ((_pair ??= [.. pair.GetType().OwnFields()])[0].GetValue(pair), _pair[1].GetValue(pair)));
+
+    public override object Build(CollectionContent content)
+    {
+        Type element = _create.GetParameters()[0].ParameterType.GenericTypeArguments[0];
+        IList items = content.Items;
+        Array source = Array.CreateInstance(element, Value is null ? items.Count : items.Count / 2);
+        for (int i = 0; i < source.Length; i++)
+        {
+            source.SetValue(
+                Value is null ? items[i] : Activator.CreateInstance(element, items[2 * i], items[(2 * i) + 1]), i);
+        }
+
+        object built = _create.Invoke([source]);
+        EnsureCount(built, items);
+        return built;
     }
 }

@@ -74,6 +74,9 @@ internal abstract class CollectionShape : Shape
     /// <summary>The instance that the framework shares for all empty collections of the type, if any.</summary>
     public object? Empty { get; protected init; }
 
+    /// <summary>Whether the keys must be complete before the collection is built.</summary>
+    public virtual bool ComparesKeys => Comparer is not null;
+
     public override IEnumerable<Place> Places => Value is null ? [Key] : [Key, Value];
 
     private FieldInfo[] Fields => field ??= [.. Type.AllFields()];
@@ -119,6 +122,8 @@ internal abstract class CollectionShape : Shape
         : Immutable.Contains(type.Definition()) ? new ImmutableCollectionShape(catalog, type)
         : type is { Name: "Builder", DeclaringType: { } built } && Immutable.Contains(built)
             ? new BuilderShape(catalog, type)
+        : type is { Namespace: FSharpShape.Namespace, Name: "FSharpMap`2" or "FSharpSet`1" }
+            ? new FSharpShape(catalog, type)
         : type.Is(typeof(FrozenSet<>)) || type.Is(typeof(FrozenDictionary<,>)) ? new FrozenShape(catalog, type) : null;
 
     /// <summary>Null for the default comparer.</summary>
@@ -127,6 +132,9 @@ internal abstract class CollectionShape : Shape
 
     /// <summary>What decides, besides the elements, how the collection behaves; null if nothing.</summary>
     public virtual int[]? LayoutOf(object collection) => null;
+
+    /// <summary>Whether a layout, which may be that of another class, is valid for so many elements.</summary>
+    public virtual bool Accepts(int[] layout, int count) => false;
 
     /// <summary>The elements in the order of iteration, each with its value if they are pairs.</summary>
     public virtual IEnumerable<(object? Key, object? Value)> Entries(object collection)
@@ -193,7 +201,7 @@ internal abstract class CollectionShape : Shape
     protected void EnsureCount(object built, IList items)
     {
         int count = Value is null ? items.Count : items.Count / 2;
-        if (_contains is not null && (int)_count!.GetValue(built)! != count)
+        if (ComparesKeys && _count?.GetValue(built) is int actual && actual != count)
             throw new SerializationException($"Two keys of a {Type.DisplayName()} are equal.");
     }
 }

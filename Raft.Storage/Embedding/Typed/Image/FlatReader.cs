@@ -13,6 +13,7 @@ namespace Raft.Storage.Typed;
 internal sealed class FlatReader(ShapeCatalog catalog, Place root)
 {
     private const int MaxTypes = 64;
+    private const int MaxEndings = 256;
 
     // These end a string that needs no unescaping.
     private static readonly SearchValues<byte> Special =
@@ -20,6 +21,9 @@ internal sealed class FlatReader(ShapeCatalog catalog, Place root)
 
     // A race may lose an element, which is then learned again.
     private volatile Template[] _templates = [];
+
+    // What may follow the last field. Notes matter only to a build that lacks a member.
+    private volatile byte[][] _endings = [[.. "}]"u8]];
 
     private static ReadOnlySpan<byte> Start => "[{"u8;
 
@@ -43,12 +47,18 @@ internal sealed class FlatReader(ShapeCatalog catalog, Place root)
     public void Learn(ReadOnlySpan<byte> image)
     {
         ReadOnlySpan<byte> head = HeadOf(image);
+        if (_endings.Length < MaxEndings && image.EndsWith("}}]"u8) && Find(head) is not { Shape: null }
+            && image.LastIndexOf("},{\"$notes\":"u8) is >= 0 and int end && !IsEnding(image[end..]))
+        {
+            _endings = [.. _endings, image[end..].ToArray()];
+        }
+
         if (head.IsEmpty || root.Shape is ConvertedShape || _templates.Length >= MaxTypes || Find(head) is not null)
             return;
 
         Shape shape = head.Length == Start.Length ? root.Shape
             : catalog.Of(catalog.Names.Resolve(Encoding.UTF8.GetString(head[TypedStart.Length..^2]), root.Type));
-        ObjectShape? flat = shape is ObjectShape { Collection: null, NeedsConstructor: false, HasCallbacks: false } one
+        ObjectShape? flat = shape is ObjectShape { Collection: null, NeedsConstructor: false, Callbacks: null } one
             && Array.TrueForAll(one.Slots, slot => slot.Shape is ScalarShape || IsBytes(slot)) ? one : null;
         byte[][] labels = [.. (flat?.Slots ?? []).Select(
             (slot, index) => Encoding.UTF8.GetBytes($"{(index == 0 ? "" : ",")}\"{slot.JsonName}\":"))];
@@ -64,7 +74,7 @@ internal sealed class FlatReader(ShapeCatalog catalog, Place root)
             && image[(TypedStart.Length + length)..].StartsWith("\","u8)
                 ? image[..(TypedStart.Length + length + 2)] : [];
 
-    private static object? TryRead(ReadOnlySpan<byte> rest, ObjectShape shape, byte[][] labels)
+    private object? TryRead(ReadOnlySpan<byte> rest, ObjectShape shape, byte[][] labels)
     {
         object target = shape.CreateUninitialized();
         for (int i = 0; i < labels.Length; i++)
@@ -80,7 +90,18 @@ internal sealed class FlatReader(ShapeCatalog catalog, Place root)
             rest = rest[length..];
         }
 
-        return rest.SequenceEqual("}]"u8) ? target : null;
+        return IsEnding(rest) ? target : null;
+    }
+
+    private bool IsEnding(ReadOnlySpan<byte> rest)
+    {
+        foreach (byte[] ending in _endings)
+        {
+            if (rest.SequenceEqual(ending))
+                return true;
+        }
+
+        return false;
     }
 
     private static bool TrySet(object target, Slot slot, ReadOnlySpan<byte> token)

@@ -13,6 +13,7 @@ using System.Numerics;
 using System.Reflection;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
+using System.Runtime.Serialization;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
@@ -149,7 +150,7 @@ internal static class FrameworkTypes
                     "This culture can be changed. Use CultureInfo.GetCultureInfo."),
                 CultureInfo.GetCultureInfo)
             ?? Text<CompareInfo>(order => order.Name, CompareInfo.GetCompareInfo)
-            ?? Text<TimeZoneInfo>(zone => zone.ToSerializedString(), TimeZoneInfo.FromSerializedString)
+            ?? Text<TimeZoneInfo>(FormatZone, ParseZone)
             ?? Text<Type>(named => catalog.Names.NameOf(named, typeof(object)),
                 name => catalog.Names.Resolve(name, typeof(object)))
             ?? Text<JsonElement>(json => json.ValueKind == JsonValueKind.Undefined ? "" : json.GetRawText(),
@@ -279,6 +280,26 @@ internal static class FrameworkTypes
     private static bool IsPlainBindingList(Type type) =>
         type.Definition().FullName == "System.ComponentModel.BindingList`1"
         && !type.GenericTypeArguments[0].IsAssignableTo(typeof(INotifyPropertyChanged));
+
+    private static string FormatZone(TimeZoneInfo zone) => zone.ToSerializedString() is var text
+        && TryParseZone(text) is not null ? text : throw new NotSupportedException(
+            $".NET cannot read back the rules of the time zone {zone.Id}. Store its Id, or give it a JsonConverter.");
+
+    // Release 0.5.0 has stored zones that cannot be parsed. The text begins with the id.
+    private static TimeZoneInfo ParseZone(string text) =>
+        TryParseZone(text) ?? TimeZoneInfo.FindSystemTimeZoneById(text.Split(';')[0]);
+
+    private static TimeZoneInfo? TryParseZone(string text)
+    {
+        try
+        {
+            return TimeZoneInfo.FromSerializedString(text);
+        }
+        catch (SerializationException)
+        {
+            return null;
+        }
+    }
 
     private static MemoryStream StreamOf(byte[] bytes, long position)
     {

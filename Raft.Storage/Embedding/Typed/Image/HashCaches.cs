@@ -18,8 +18,9 @@ internal static class HashCaches
     public static FieldInfo[] Find(Type type, IEnumerable<FieldInfo> fields)
     {
         FieldInfo[] candidates = [.. fields.Where(field => !field.DeclaringType!.IsFramework()
-            && (IsFlag(field) || Type.GetTypeCode(Nullable.GetUnderlyingType(field.FieldType) ?? field.FieldType)
-                is >= TypeCode.Int32 and <= TypeCode.UInt64))];
+            && (IsFlag(field) || field.FieldType == typeof(Lazy<int>)
+                || Type.GetTypeCode(Nullable.GetUnderlyingType(field.FieldType) ?? field.FieldType)
+                    is >= TypeCode.Int32 and <= TypeCode.UInt64))];
         if (candidates.Length == 0 || type.GetMethod(nameof(GetHashCode), []) is not { } hashing
             || hashing.DeclaringType!.IsFramework() || hashing.IsDefined(typeof(CompilerGeneratedAttribute)))
         {
@@ -37,7 +38,10 @@ internal static class HashCaches
             bool hasHashed = false;
             foreach ((ILOpCode code, MemberInfo operand) in MethodBodies.Trace(method))
             {
-                hasHashed |= DependsOnProcess(operand);
+                // A base class may leave the computation to an override or a delegate, which cannot be traced.
+                hasHashed |= DependsOnProcess(operand) || (method.Name == nameof(GetHashCode)
+                    && operand is MethodInfo { IsVirtual: true, IsFinal: false, DeclaringType: { } owner } callee
+                    && callee.ReturnType == typeof(int) && (type.IsAssignableTo(owner) || callee.Name == "Invoke"));
                 if (hasHashed && Assigned(code, operand) is { } field && !IsFlag(field))
                 {
                     caches.Add(field);
@@ -59,7 +63,7 @@ internal static class HashCaches
     {
         HashSet<MemberInfo> helpers = [.. MethodBodies.Trace(type.GetMethod(nameof(GetHashCode), [])!)
             .Select(step => step.Operand).Where(callee => callee is MethodInfo { IsPrivate: true })];
-        return field.IsPrivate && MethodsOf(field.DeclaringType!).All(method =>
+        return (field.IsPrivate || field.IsFamily) && MethodsOf(type).All(method =>
             method is { IsConstructor: true } or { Name: nameof(GetHashCode) or nameof(Equals) or "op_Equality" }
             || helpers.Any(method.HasSameMetadataDefinitionAs) || !MethodBodies.OperandsOf(method).Exists(
                 step => step.Code != ILOpCode.Stfld && step.Operand.HasSameMetadataDefinitionAs(field)));
@@ -78,7 +82,8 @@ internal static class HashCaches
         object rebuilt = shape.Initializers.Prototype([.. shape.Initializers.ValuesOf(value).Select(argumentFor)]);
         Initializers.MoveContent(shape, value, rebuilt);
         return original.GetHashCode() == rebuilt.GetHashCode()
-            && Array.TrueForAll(shape.HashCaches, field => Equals(field.GetValue(original), field.GetValue(rebuilt)));
+            && Array.TrueForAll(shape.HashCaches, field => field.FieldType == typeof(Lazy<int>)
+                || Equals(field.GetValue(original), field.GetValue(rebuilt)));
     }
 
     private static bool IsFlag(FieldInfo field) => field.FieldType == typeof(bool);

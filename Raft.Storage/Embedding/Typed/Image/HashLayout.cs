@@ -23,6 +23,9 @@ internal abstract class HashLayout
     /// <summary>Null if adding the elements to a new collection gives the same layout.</summary>
     public abstract int[]? Read(object collection);
 
+    /// <inheritdoc cref="CollectionShape.Accepts"/>
+    public abstract bool Accepts(int[] layout, int count);
+
     /// <summary>Creates a collection with a layout. The function adds the element with a number to it.</summary>
     public abstract object Build(CollectionContent content, int count, Action<object, int> add);
 
@@ -41,6 +44,9 @@ internal abstract class HashLayout
         private readonly FieldInfo _freeCount = Field(type, "_freeCount");
         private readonly FieldInfo _freeList = Field(type, "_freeList");
         private readonly FieldInfo _next = Field(Field(type, "_entries").FieldType.GetElementType()!, "next");
+
+        public override bool Accepts(int[] layout, int count) =>
+            layout.Distinct().Count(slot => slot >= 0 && slot < count + layout.Length) == layout.Length;
 
         public override int[]? Read(object collection)
         {
@@ -96,6 +102,8 @@ internal abstract class HashLayout
         private readonly FieldInfo _addsLocks = Field(type, "_growLockArray");
         private readonly FieldInfo _buckets = Field(Field(type, "_tables").FieldType, "_buckets");
         private readonly FieldInfo _locks = Field(Field(type, "_tables").FieldType, "_locks");
+
+        public override bool Accepts(int[] layout, int count) => layout is [> 0, > 0, >= 0, 0 or 1];
 
         public override int[] Read(object collection)
         {

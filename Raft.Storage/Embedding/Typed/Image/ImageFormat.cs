@@ -22,6 +22,8 @@ namespace Raft.Storage.Typed;
 /// <item><term>$code</term><description>See <see cref="CodeValues"/>.</description></item>
 /// <item><term>$comparer, $layout</term><description>See <see cref="CollectionContent"/>.</description></item>
 /// <item><term>$value</term><description>The value itself, unless it consists of fields.</description></item>
+/// <item><term>$json</term><description>See <see cref="PackageClass"/>.</description></item>
+/// <item><term>$notes</term><description>In a last element; see <see cref="ImageNotes"/>.</description></item>
 /// </list>
 /// </remarks>
 internal sealed class ImageFormat
@@ -35,6 +37,8 @@ internal sealed class ImageFormat
     public static readonly JsonEncodedText Layout = JsonEncodedText.Encode("$layout");
     public static readonly JsonEncodedText Value = JsonEncodedText.Encode("$value");
     public static readonly JsonEncodedText Passed = JsonEncodedText.Encode("$passed");
+    public static readonly JsonEncodedText Json = JsonEncodedText.Encode("$json");
+    public static readonly JsonEncodedText Notes = JsonEncodedText.Encode("$notes");
     public static readonly JsonDocumentOptions AnyDepth = new() { MaxDepth = JsonCursor.MaxDepth };
 
     private const int MaxReusedBytes = 64 * 1024;
@@ -59,6 +63,11 @@ internal sealed class ImageFormat
     public ShapeCatalog Catalog { get; }
 
     public Place Root { get; }
+
+    public StaticContents Statics => field ??= new StaticContents(this);
+
+    /// <summary>Whether a member may run release 0.5.0, which must read what is written now.</summary>
+    public Func<bool>? HasOlderReaders { get; init; }
 
     /// <summary>Whether members of type object are stored as their JSON, and arrive as that.</summary>
     public bool HasUntypedObjects { get; init; }
@@ -106,7 +115,7 @@ internal sealed class ImageFormat
             _idle.Add(scratch);
 
         if (needsReadBack)
-            Read(bytes.AsSpan(header.Length));
+            ReadExactly(bytes.AsSpan(header.Length), Root);
 
         return bytes;
     }
@@ -130,7 +139,7 @@ internal sealed class ImageFormat
         {
             ReadOnlySpan<byte> image = scratch.Write(value, Root);
             if (scratch.Writer.NeedsReadBack)
-                Read(image);
+                ReadExactly(image, Root);
 
             return true;
         }
@@ -141,13 +150,34 @@ internal sealed class ImageFormat
     }
 
     /// <exception cref="SerializationException">This build has no place for a part of the data.</exception>
-    public object? Read(ReadOnlySpan<byte> image) => _flat.TryRead(image) ?? ReadInFull(image);
+    public object? Read(ReadOnlySpan<byte> image) => _flat.TryRead(image) ?? Read(image, Root);
+
+    /// <inheritdoc cref="Read(ReadOnlySpan{byte})"/>
+    public object? Read(ReadOnlySpan<byte> image, Place root)
+    {
+        try
+        {
+            return ReadExactly(image, root);
+        }
+        catch (SerializationException refusal)
+        {
+            return ReadAdapted(new MemoryStream(image.ToArray()), root, refusal);
+        }
+    }
 
     /// <inheritdoc cref="Read(ReadOnlySpan{byte})"/>
     public object? Read(Stream image)
     {
-        JsonCursor json = new(image);
-        return Read(ref json, new ImageReader(this), Root);
+        long start = image.Position;
+        try
+        {
+            return ReadExactly(image, new ImageReader(this), Root);
+        }
+        catch (SerializationException refusal) when (image.Length < Array.MaxLength)
+        {
+            image.Position = start;
+            return ReadAdapted(image, Root, refusal);
+        }
     }
 
     /// <summary>Returns an equal value that shares nothing mutable with the given one.</summary>
@@ -186,11 +216,14 @@ internal sealed class ImageFormat
         return writer.Path.From(Root.Type);
     }
 
-    public void Warn(string text)
+    /// <summary>Logs a text once. Returns false if there is no node to log to yet, as for the initial state.</summary>
+    public bool Warn(string text)
     {
-        // The initial state is written before there is a node to log to.
-        if (!_warned.ContainsKey(text) && _logger() is var logger and not NullLogger && _warned.TryAdd(text, true))
+        ILogger logger = _logger();
+        if (logger is not NullLogger && !_warned.ContainsKey(text) && _warned.TryAdd(text, true))
             logger.LogWarning("{Warning}", text);
+
+        return logger is not NullLogger;
     }
 
     /// <summary>What System.Text.Json makes of a value in a member of type object.</summary>
@@ -206,45 +239,17 @@ internal sealed class ImageFormat
         : null;
 
     public object InitialCode(string member) => _initialCode.GetValueOrDefault(member)
-        ?? throw new SerializationException($"The initial state no longer has a comparer at {member}.");
+        ?? throw new SerializationException(
+            $"The data uses the comparer that the initial state had at {member}. Keep that class and member.");
 
-    /// <summary>The image of a static instance's content; null if it cannot be stored.</summary>
-    public byte[]? TryDescribe(object instance, Shape shape)
+    /// <exception cref="SerializationException">The value cannot be stored exactly.</exception>
+    public static byte[] ToBytes(ImageWriter writer, object value, Place root) =>
+        new Scratch(writer).Write(value, root).ToArray();
+
+    private static object? ReadExactly(Stream image, ImageReader reader, Place root)
     {
-        try
-        {
-            return new Scratch(new ImageWriter(this) { Described = instance })
-                .Write(instance, new Place(Catalog, shape.Type, "")).ToArray();
-        }
-        catch (SerializationException)
-        {
-            return null;
-        }
-    }
-
-    /// <summary>Returns this process's instance if it has the stored content, and otherwise that content.</summary>
-    public object Reconcile(string name, object? instance, Shape shape, ReadOnlySpan<byte> stored)
-    {
-        if (instance is not null && TryDescribe(instance, shape) is { } own && (stored.SequenceEqual(own)
-            || Includes(JsonElement.Parse(own, AnyDepth), JsonElement.Parse(stored, AnyDepth))))
-        {
-            return instance;
-        }
-
-        Warn($"The static field {name} does not hold what was stored from it, so the stored value is used as a copy.");
-        JsonCursor json = new(stored);
-        return Read(ref json, new ImageReader(this), new Place(Catalog, shape.Type, ""))!;
-
-        // This build may have added fields.
-        static bool Includes(JsonElement own, JsonElement stored) => own.ValueKind switch
-        {
-            _ when own.ValueKind != stored.ValueKind => false,
-            JsonValueKind.Object => stored.EnumerateObject().All(
-                member => own.TryGetProperty(member.Name, out JsonElement value) && Includes(value, member.Value)),
-            JsonValueKind.Array => own.GetArrayLength() == stored.GetArrayLength()
-                && own.EnumerateArray().Zip(stored.EnumerateArray(), Includes).All(isIncluded => isIncluded),
-            _ => own.GetRawText() == stored.GetRawText(),
-        };
+        JsonCursor json = new(image);
+        return Read(ref json, reader, root);
     }
 
     private static object? Read(ref JsonCursor json, ImageReader reader, Place root)
@@ -259,12 +264,34 @@ internal sealed class ImageFormat
         }
     }
 
-    private object? ReadInFull(ReadOnlySpan<byte> image)
+    private object? ReadExactly(ReadOnlySpan<byte> image, Place root)
     {
         JsonCursor json = new(image);
-        object? value = Read(ref json, new ImageReader(this), Root);
-        _flat.Learn(image);
+        object? value = Read(ref json, new ImageReader(this), root);
+        if (root == Root)
+            _flat.Learn(image);
+
         return value;
+    }
+
+    private object? ReadAdapted(Stream image, Place root, SerializationException refusal)
+    {
+        using ChunkStream adapted = new();
+        ImageAdapter adapter;
+        try
+        {
+            using JsonDocument stored = JsonDocument.Parse(image, AnyDepth);
+            using Utf8JsonWriter json = new(adapted, ImageWriter.Options with { MaxDepth = 3 * ImageWriter.MaxDepth });
+            adapter = new ImageAdapter(Catalog, stored.RootElement, json);
+            adapter.WriteAll(root);
+        }
+        catch (Exception exception) when (exception is not (OutOfMemoryException or IOException or StorageException))
+        {
+            throw new SerializationException(refusal.Message, exception);
+        }
+
+        adapted.Position = 0;
+        return ReadExactly(adapted, new ImageReader(this, adapter.Passed) { IsAdapted = true }, root);
     }
 
     private void Write(Stream destination, object? value, ImageWriter writer, bool triesConstructors = false)
@@ -286,7 +313,7 @@ internal sealed class ImageFormat
         if (trial.Length > 0)
         {
             trial.Position = 0;
-            Read(trial);
+            ReadExactly(trial, new ImageReader(this), Root);
             trial.Position = 0;
             trial.CopyTo(destination);
         }
@@ -299,7 +326,7 @@ internal sealed class ImageFormat
 
         public ImageWriter Writer => writer;
 
-        private Utf8JsonWriter Json => field ??= new Utf8JsonWriter(_bytes, ImageWriter.Options);
+        private Utf8JsonWriter Output => field ??= new Utf8JsonWriter(_bytes, ImageWriter.Options);
 
         /// <summary>The bytes are valid until the next call.</summary>
         public ReadOnlySpan<byte> Write(object? value, Place root)
@@ -321,8 +348,8 @@ internal sealed class ImageFormat
         private Utf8JsonWriter Restart()
         {
             _bytes.ResetWrittenCount();
-            Json.Reset();
-            return Json;
+            Output.Reset();
+            return Output;
         }
     }
 }

@@ -4,13 +4,12 @@ using System.Runtime.InteropServices;
 using System.Runtime.Serialization;
 using System.Text;
 using System.Text.Json;
-using System.Text.Json.Serialization;
 
 namespace Raft.Storage.Typed;
 
 /// <summary>Reads one image into new objects. <see cref="ImageFormat"/> describes the JSON.</summary>
 /// <param name="format">The shapes of this build, which may differ from the writer's.</param>
-/// <param name="passed">For a copy, <see cref="ImageWriter.Passed"/>.</param>
+/// <param name="passed">For a copy, <see cref="ImageWriter.Passed"/>; or <see cref="ImageAdapter.Passed"/>.</param>
 internal sealed class ImageReader(ImageFormat format, List<object>? passed = null)
 {
     // Stands for code that the holder's constructor will create.
@@ -23,13 +22,18 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     private HashSet<object>? _entangled; // shared, or incomplete until the end
     private HashSet<object>? _keys; // those with a callback
     private List<PendingCollection>? _pending;
-    private List<IJsonOnDeserialized>? _callbacks;
+    private List<(object Target, Action<object> Run)>? _callbacks;
+    private Dictionary<(ObjectShape Holder, string Name), bool>? _unknown; // true if any value is not zero
+    private JsonElement? _notes;
     private PendingCollection? _needsComparer;
 
     // Counts references to objects that may be incomplete. A key with one cannot be hashed or compared yet.
     private int _openReferences;
 
     public MemberPath Path { get; } = new();
+
+    /// <summary>Whether the image comes from the <see cref="ImageAdapter"/>.</summary>
+    public bool IsAdapted { get; init; }
 
     public object? ReadAll(ref JsonCursor json, Place place)
     {
@@ -49,6 +53,9 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         }
 
         Path.Start = null;
+        if (_unknown is not null)
+            EnsureUnknownMembersAreUnset();
+
         CompleteGraph();
         return root;
     }
@@ -78,6 +85,14 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     private void ReadDeferred(ref JsonCursor json)
     {
         json.Next();
+        if (json.TryEnter(ImageFormat.Notes.EncodedUtf8Bytes))
+        {
+            ReadOnlySpan<byte> notes = json.Capture();
+            _notes = _unknown is null && _dropped is null ? null : JsonElement.Parse(notes);
+            json.Expect(JsonTokenType.EndObject);
+            return;
+        }
+
         if (json.TryEnter(ImageFormat.Type.EncodedUtf8Bytes))
             json.Next(); // the reference has named the type
 
@@ -85,7 +100,8 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         if (_awaited?.Remove(id) == true)
         {
             Path.Start = _objects![id].GetType();
-            ReadFields(ref json, (ObjectShape)format.Catalog.Of(Path.Start), _objects[id], isReference: true);
+            ObjectShape shape = (ObjectShape)format.Catalog.WithoutConverter(Path.Start);
+            ReadFields(ref json, shape, _objects[id], isReference: true);
             return;
         }
 
@@ -108,7 +124,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             if (json.Token == JsonTokenType.Null && place.AllowsNull)
                 return null;
 
-            object? value = json.Token == JsonTokenType.StartObject && place.Shape is not ConvertedShape
+            object? value = json.Token == JsonTokenType.StartObject && (IsAdapted || place.Shape is not ConvertedShape)
                 ? ReadWrapped(ref json, place) : ReadBare(ref json, place.Shape);
             return value != FromConstructor || mayBeCode ? value : throw new FormatException("No constructor sets it.");
         }
@@ -137,8 +153,10 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
 
         if (json.TryEnter(ImageFormat.Type.EncodedUtf8Bytes))
         {
-            shape = format.Catalog.Of(passed is null ? format.Catalog.Names.Resolve(json.GetString(), place.Type)
-                : (Type)passed[int.Parse(json.GetString(), CultureInfo.InvariantCulture)]);
+            shape = IsAdapted && json.Token == JsonTokenType.Number ? (Shape)passed![json.Reader.GetInt32()]
+                : format.Catalog.Of(passed is null || IsAdapted
+                    ? format.Catalog.Names.Resolve(json.GetString(), place.Type)
+                    : (Type)passed[int.Parse(json.GetString(), CultureInfo.InvariantCulture)]);
             if (!shape.Type.IsAssignableTo(place.Type))
                 throw new FormatException($"The data is a {shape.Type.DisplayName()}.");
 
@@ -169,6 +187,12 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             value = FindCode(json.GetString());
         else if (passed is not null && json.TryEnter(ImageFormat.Passed.EncodedUtf8Bytes))
             value = passed[json.Reader.GetInt32()];
+        else if (json.TryEnter(ImageFormat.Json.EncodedUtf8Bytes))
+            value = Register(id, format.Catalog.ReadJson(json.Capture(), shape.Type));
+        else if (shape is FSharpShape emptied && json.Reader.ValueTextEquals(FSharpShape.EarlierField))
+            value = Register(id, ReadEmptied(ref json, emptied));
+        else if (IsAdapted && shape is ObjectShape { Collection: null } && json.Reader.ValueSpan is [(byte)'$', ..])
+            value = Register(id, ReadIntoWrapper(ref json, shape));
         else if (shape is ObjectShape fields)
             return ReadFields(ref json, fields, Register(id, fields.CreateUninitialized()), place.IsReference);
         else if (shape is CollectionShape collection)
@@ -181,6 +205,18 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         json.Expect(JsonTokenType.EndObject);
         return value;
     }
+
+    private object ReadEmptied(ref JsonCursor json, FSharpShape shape)
+    {
+        json.Expect(JsonTokenType.Null);
+        format.Warn($"Release 0.5.0 stored no elements of a {shape.Type.DisplayName()}, so it is read as empty.");
+        return shape.Build(new CollectionContent(shape.CreateBuffer(), null, null));
+    }
+
+    private object ReadIntoWrapper(ref JsonCursor json, Shape shape) =>
+        Sequences.ContentOf(shape, format.Catalog) is { } content
+            ? Sequences.Create(shape.Type, ReadItems(ref json, content, ReadHeader(ref json, content), id: 0))
+            : throw Mismatch(shape);
 
     private object FindCode(string origin) =>
         origin == CodeValues.FromConstructor ? FromConstructor : format.InitialCode(origin);
@@ -202,8 +238,8 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     {
         if (_objects?.GetValueOrDefault(id) is not { } value)
         {
-            if (_dropped?.GetValueOrDefault(id) is { } bytes && (shape is not ObjectShape || IsStatic(bytes)
-                || shape.IsDeeplyImmutable))
+            if (_dropped?.GetValueOrDefault(id) is { } bytes && (shape is not ObjectShape { Package: null }
+                || IsStatic(bytes) || shape.IsDeeplyImmutable))
             {
                 JsonCursor dropped = new(bytes);
                 dropped.Next();
@@ -228,32 +264,11 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     /// <summary>Keeps the shared objects in a removed field, since other fields may refer to them.</summary>
     private void Drop(ReadOnlySpan<byte> value)
     {
-        if (value.IndexOf("\"$id\""u8) >= 0)
-            Keep(JsonElement.Parse(value, ImageFormat.AnyDepth));
+        if (value.IndexOf("\"$id\""u8) < 0)
+            return;
 
-        void Keep(JsonElement json)
-        {
-            if (json.ValueKind == JsonValueKind.Array)
-            {
-                foreach (JsonElement item in json.EnumerateArray())
-                    Keep(item);
-            }
-            else if (json.ValueKind == JsonValueKind.Object)
-            {
-                if (json.TryGetProperty(ImageFormat.Id.EncodedUtf8Bytes, out JsonElement id)
-                    && id.ValueKind == JsonValueKind.Number)
-                {
-                    (_dropped ??= [])[id.GetInt32()] = JsonMarshal.GetRawUtf8Value(json).ToArray();
-                }
-
-                // The content of a static instance has ids of its own.
-                if (!json.TryGetProperty(ImageFormat.Static.EncodedUtf8Bytes, out _))
-                {
-                    foreach (JsonProperty member in json.EnumerateObject())
-                        Keep(member.Value);
-                }
-            }
-        }
+        foreach ((int id, JsonElement json) in new StoredGraph(JsonElement.Parse(value, ImageFormat.AnyDepth)).Objects)
+            (_dropped ??= [])[id] = JsonMarshal.GetRawUtf8Value(json).ToArray();
     }
 
     private object ReadStatic(ref JsonCursor json, Shape shape)
@@ -263,7 +278,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         json.Next();
         if (json.TryEnter(ImageFormat.Value.EncodedUtf8Bytes))
         {
-            instance = format.Reconcile(name, instance, shape, json.Capture());
+            instance = format.Statics.Reconcile(name, instance, shape, json.Capture());
             json.Next();
         }
 
@@ -301,10 +316,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             }
 
             if (index == ObjectShape.Dropped)
-            {
-                Drop(json.Capture());
                 continue;
-            }
 
             object? value = Read(ref json, slots[index], mayBeCode: true);
             if (value == FromConstructor)
@@ -319,7 +331,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         }
 
         if (shape.NeedsConstructor || needComparers is not null || (isStored?.Contains(false) ?? next < slots.Length)
-            || (shape.HasCallbacks && target is IJsonOnDeserializing))
+            || shape.Callbacks?.OnDeserializing is not null)
         {
             Initialize(shape, target, isStored ?? Stored(slots.Length, next), needComparers ?? []);
         }
@@ -328,12 +340,12 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             Complete(items ?? throw Mismatch(shape.Collection));
 
         // A struct is copied into its holder, so its callback cannot wait.
-        if (shape.HasCallbacks && target is IJsonOnDeserialized callback)
+        if (shape.Callbacks?.OnDeserialized is { } callback)
         {
             if (isReference)
-                (_callbacks ??= []).Add(callback);
+                (_callbacks ??= []).Add((target, callback));
             else
-                callback.OnDeserialized();
+                callback(target);
         }
 
         return target;
@@ -346,22 +358,54 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         }
     }
 
-    private static int FindSlot(ref JsonCursor json, ObjectShape shape, bool[] isStored)
+    /// <summary>Moves to the value of a field, or past it if it is dropped.</summary>
+    private int FindSlot(ref JsonCursor json, ObjectShape shape, bool[] isStored)
     {
         string name = json.GetString();
         json.Next();
-        if (!shape.TryFind(name, out int index) || (index != ObjectShape.Dropped && isStored[index]))
+        bool isKnown = shape.TryFind(name, out int index);
+        if (isKnown && index != ObjectShape.Dropped)
         {
-            throw new SerializationException(
-                $"The data has a field '{name}', which {shape.Type.DisplayName()} lacks. If it was renamed, add "
-                + $"[JsonPropertyName(\"{name}\")] to the new one. To drop it, keep a [JsonIgnore] field so named.");
+            isStored[index] = !isStored[index] ? true : throw Lacks(shape, name);
+            return index;
         }
 
-        if (index != ObjectShape.Dropped)
-            isStored[index] = true;
+        // The adapter may find a place for these.
+        if (!isKnown && (name.StartsWith('$') || shape.Type.IsFramework()
+            || (!IsAdapted && shape.FindRespelled(name) is not null)))
+        {
+            throw Lacks(shape, name);
+        }
 
-        return index;
+        ReadOnlySpan<byte> value = json.Capture();
+        if (!isKnown && (!shape.SkipsUnknownMembers || shape.Package is { IsForeign: true }))
+        {
+            CollectionsMarshal.GetValueRefOrAddDefault(_unknown ??= [], (shape, name), out _) |=
+                !ImageNotes.IsZero(value);
+        }
+
+        Drop(value);
+        return ObjectShape.Dropped;
     }
+
+    private void EnsureUnknownMembersAreUnset()
+    {
+        foreach (((ObjectShape shape, string name), bool isNotZero) in _unknown!)
+        {
+            if (ImageNotes.Find(_notes, shape.Type, name, format.Catalog.Names) ?? isNotZero)
+                throw Lacks(shape, name);
+        }
+    }
+
+    private static SerializationException Lacks(ObjectShape shape, string name) => new(
+        $"The data has a field '{name}', which {shape.Type.DisplayName()} lacks. "
+        + (shape.Type.IsFramework() ? "Declare the member with the type that it had."
+            : shape.Package is { IsForeign: true }
+            ? "Go back to the version of the package that wrote it, give the type a JsonConverter, "
+                + "and store the data again before you update the package."
+            : $"If a newer build wrote it, deploy that build. If it was renamed, add [JsonPropertyName(\"{name}\")] to "
+                + "the new one. To drop it, mark the type "
+                + "[JsonUnmappedMemberHandling(JsonUnmappedMemberHandling.Skip)]."));
 
     private void Initialize(
         ObjectShape shape, object target, bool[] isStored, List<(int Slot, PendingCollection Collection)> needComparers)
@@ -370,11 +414,8 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             value => _entangled?.Contains(value) != true || format.Catalog.Of(value.GetType()).IsDeeplyImmutable);
         foreach ((int slot, PendingCollection collection) in needComparers)
         {
-            collection.Content = collection.Content with
-            {
-                Comparer = CodeValues.ComparerOf(made[slot], format.Catalog) ?? throw new SerializationException(
-                    $"The constructor no longer gives {shape.Type.DisplayName()}{shape.Slots[slot].Name} a comparer."),
-            };
+            object? comparer = CodeValues.ComparerOf(made[slot], format.Catalog);
+            collection.Content = collection.Content with { Comparer = comparer };
         }
     }
 
@@ -421,9 +462,12 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
 
     private object ReadItems(ref JsonCursor json, CollectionShape shape, CollectionContent header, int id)
     {
-        if (json.Token == JsonTokenType.String && shape.Type == typeof(byte[]))
+        if (json.Token == JsonTokenType.String && shape.Key.Type == typeof(byte) && shape.Value is null)
         {
             byte[] bytes = json.GetBytes();
+            if (shape.Type != typeof(byte[]))
+                return Register(id, shape.Build(header with { Items = bytes.ToList() }));
+
             return Register(id, bytes.Length > 0 ? bytes : shape.Build(header with { Items = bytes }));
         }
 
@@ -457,7 +501,8 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             int references = _openReferences;
             object? key = Read(ref json, shape.Key);
             items.Add(key);
-            if (shape.Comparer is not null && key is IJsonOnDeserialized && passed is null)
+            if (shape.ComparesKeys && key is not null && shape.Key.Shape is not ScalarShape
+                && format.Catalog.Of(key.GetType()) is ObjectShape { Callbacks.OnDeserialized: not null })
             {
                 (_keys ??= new(ReferenceEqualityComparer.Instance)).Add(key);
                 isOpen = true;
@@ -474,7 +519,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             }
         }
 
-        isOpen &= shape.Comparer is not null;
+        isOpen &= shape.ComparesKeys;
         return items;
     }
 
@@ -523,10 +568,10 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
 
     private void RunCallbacks(bool ofKeys)
     {
-        foreach (IJsonOnDeserialized target in _callbacks ?? [])
+        foreach ((object target, Action<object> run) in _callbacks ?? [])
         {
             if (ofKeys == (_keys?.Contains(target) == true))
-                target.OnDeserialized();
+                run(target);
         }
     }
 

@@ -1,9 +1,9 @@
 using System.Collections;
 using System.Collections.Concurrent;
+using System.Collections.Immutable;
 using System.Runtime.Serialization;
 using System.Text.Encodings.Web;
 using System.Text.Json;
-using System.Text.Json.Serialization;
 
 namespace Raft.Storage.Typed;
 
@@ -32,12 +32,16 @@ internal sealed class ImageWriter(ImageFormat format)
         new() { Encoder = Encoder, SkipValidation = true, MaxDepth = JsonCursor.MaxDepth };
 
     // An object below this depth is written after the root, so that a long chain does not overflow the stack.
-    private const int InlineDepth = 48;
-    private const int MaxDepth = 400;
-    private const int FlushBytes = 64 * 1024;
+    public const int InlineDepth = 48;
+    public const int MaxDepth = 400;
+    public const int FlushBytes = 64 * 1024;
+
+    // Static instances may refer to each other in a cycle, so the content of those that are nested deeper is left out.
+    private const int MaxNesting = 3;
 
     private readonly ShapeCatalog _catalog = format.Catalog;
     private readonly IdentitySet _seen = new();
+    private readonly ImageNotes _notes = new(format.Catalog);
     private readonly HashSet<object> _shared = new(ReferenceEqualityComparer.Instance);
     private readonly Dictionary<object, int> _ids = new(ReferenceEqualityComparer.Instance);
     private readonly Queue<(object Value, ObjectShape Shape)> _deferred = new();
@@ -49,6 +53,9 @@ internal sealed class ImageWriter(ImageFormat format)
     private object? _root;
     private bool _isFirstPass;
     private bool _skipsScalars;
+    private bool _isInPackage;
+    private bool _takesNotes;
+    private bool _hasOlderReaders;
     private int _depth;
 
     // Counts references to objects that a reader may not have completed when it meets them.
@@ -61,6 +68,12 @@ internal sealed class ImageWriter(ImageFormat format)
 
     /// <summary>The static instance whose content this writer describes, if any.</summary>
     public object? Described { get; init; }
+
+    /// <summary>The number of static instances whose content encloses this image.</summary>
+    public int Nesting { get; init; }
+
+    /// <summary>Replaces <see cref="ImageFormat.HasOlderReaders"/>, if set.</summary>
+    public bool? HasOlderReaders { get; init; }
 
     /// <summary>If set, gets the code in the initial state, by the member that holds it.</summary>
     public Dictionary<string, object>? InitialCode { get; init; }
@@ -82,6 +95,15 @@ internal sealed class ImageWriter(ImageFormat format)
     /// <summary>Whether reading runs the constructor of a class that this process has never restored.</summary>
     public bool HasUntriedConstructor { get; private set; }
 
+    public static void WriteLayout(Utf8JsonWriter json, int[] layout)
+    {
+        json.WriteStartArray(ImageFormat.Layout);
+        foreach (int number in layout)
+            json.WriteNumberValue(number);
+
+        json.WriteEndArray();
+    }
+
     /// <summary>Writes the image, which is valid unless <see cref="HasSharedObjects"/>.</summary>
     /// <param name="json">The output.</param>
     /// <param name="root">The value.</param>
@@ -90,6 +112,8 @@ internal sealed class ImageWriter(ImageFormat format)
     public void WriteFirst(Utf8JsonWriter json, object? root, Place place, bool skipsScalars = false)
     {
         (_isFirstPass, _skipsScalars, NeedsReadBack, HasMutableObjects) = (true, skipsScalars, false, false);
+        _hasOlderReaders = HasOlderReaders
+            ?? (Detail == ImageDetail.Exact && format.HasOlderReaders?.Invoke() == true);
         _shared.Clear();
         WriteAll(json, root, place);
         _seen.Clear();
@@ -104,6 +128,7 @@ internal sealed class ImageWriter(ImageFormat format)
     private void WriteAll(Utf8JsonWriter json, object? root, Place place)
     {
         (_json, _root, Path.Start) = (json, root, null);
+        _takesNotes = Detail == ImageDetail.Exact && !_skipsScalars && Passed is null && Described is null;
         json.WriteStartArray();
         Write(root, place);
         while (_deferred.TryDequeue(out (object Value, ObjectShape Shape) next))
@@ -112,6 +137,8 @@ internal sealed class ImageWriter(ImageFormat format)
             WriteObject(next.Value, next.Shape, typeName: null, _ids[next.Value]);
         }
 
+        _notes.Write(json);
+        _notes.Clear();
         json.WriteEndArray();
         json.Flush();
         _ids.Clear();
@@ -124,6 +151,8 @@ internal sealed class ImageWriter(ImageFormat format)
         {
             if (value is null)
                 _json.WriteNullValue();
+            else if (_hasOlderReaders && Described is not null && place.Shape is ScalarShape { EarlierText: { } text })
+                _json.WriteStringValue(text(value)); // that release compares the text with its own
             else if (place.Shape is ScalarShape scalar)
                 scalar.Write(_json, value);
             else
@@ -163,8 +192,11 @@ internal sealed class ImageWriter(ImageFormat format)
         if (TryWriteAsItems(value, shape, place) || (Passed is not null && TryPass(value, shape)))
             return;
 
-        string? typeName = shape == place.Shape ? null
+        string? typeName = shape == place.Shape && !IsAmbiguous(value, shape) ? null
             : Passed is null ? _catalog.Names.NameOf(shape.Type, place.Type) : $"{Pass(shape.Type)}";
+        if (typeName is not null && _takesNotes && HasNamesake(shape, place, typeName))
+            _notes.AddClass(typeName);
+
         int id = 0;
         if (place.IsReference && HasIdentity(value, shape) && TryWriteReference(value, shape, typeName, out id))
             return;
@@ -181,10 +213,41 @@ internal sealed class ImageWriter(ImageFormat format)
         _depth--;
     }
 
+    /// <summary>
+    /// Both [null] and [[]] can be an ImmutableArray without elements or a list of one. Such values name their type.
+    /// </summary>
+    private bool IsAmbiguous(object value, Shape shape) => _takesNotes && shape switch
+    {
+        PartsShape { Parts: [{ Shape: ArrayShape items }] } parts when shape.Type.Is(typeof(ImmutableArray<>)) =>
+            parts.Split(value)[0] is not Array array
+            || (array.Length == 0 && items.Key.Shape is CollectionShape or PartsShape or ConvertedShape),
+        CollectionShape { Key.AllowsNull: true } when shape.Type.IsSZArray || !shape.Type.IsArray =>
+            value is IList and [null or (not ValueType and ICollection { Count: 0 })],
+        _ => false,
+    };
+
+    /// <summary>Whether a build that lacks a class could take it for another, which would seem to have moved.</summary>
+    private bool HasNamesake(Shape shape, Place place, string name) =>
+        (shape.HasNamesake ??= _catalog.Names.Classes[shape.Type.Name].Count() > 1) && name == shape.Type.ToString()
+        && (shape.Type.IsGenericType || _catalog.Names.Classes[shape.Type.Name].Count(place.Type.IsAssignableFrom) > 1);
+
     private void WriteContent(object value, Shape shape, string? typeName, int id)
     {
         switch (shape)
         {
+            case ObjectShape { Package: { } package } when Detail == ImageDetail.Exact && !_hasOlderReaders
+                && package.TryWriteJson(value) is { } foreign:
+                Begin(typeName, id);
+                _json.WritePropertyName(ImageFormat.Json);
+                _json.WriteRawValue(foreign, skipInputValidation: true);
+                _json.WriteEndObject();
+                return;
+            case FSharpShape items when _hasOlderReaders:
+                Begin(typeName, id);
+                _json.WriteNull(!items.Entries(value).Any() ? FSharpShape.EarlierField
+                    : throw new SerializationException("Release 0.5.0 would lose its elements. Upgrade all members."));
+                _json.WriteEndObject();
+                return;
             case ObjectShape fields:
                 WriteObject(value, fields, typeName, id);
                 return;
@@ -267,11 +330,14 @@ internal sealed class ImageWriter(ImageFormat format)
 
     private void WriteObject(object value, ObjectShape shape, string? typeName, int id)
     {
-        NeedsReadBack |= shape.NeedsConstructor || shape.HasCallbacks;
+        NeedsReadBack |= shape.NeedsConstructor || shape.Callbacks is not null;
         HasUntriedConstructor |= shape.NeedsConstructor && !shape.Initializers.HasRun;
         HasMutableObjects |= shape.IsMutable;
-        if (shape.HasCallbacks)
-            (value as IJsonOnSerializing)?.OnSerializing();
+        shape.Callbacks?.OnSerializing?.Invoke(value);
+        bool wasInPackage = _isInPackage;
+        _isInPackage |= shape.Package is not null;
+        if (_isInPackage && !wasInPackage && Path.Start is null && Described is null)
+            WarnOfPackage(shape.Type);
 
         if (shape.Warning is { } warning)
             format.Warn(warning);
@@ -281,23 +347,38 @@ internal sealed class ImageWriter(ImageFormat format)
 
         (object?, Slot?) outer = _member;
         Begin(typeName, id);
-        foreach (Slot slot in shape.Slots)
+        InitialValue?[]? initial = _takesNotes ? shape.InitialValues : null;
+        for (int i = 0; i < shape.Slots.Length; i++)
         {
+            Slot slot = shape.Slots[i];
             if (_skipsScalars && slot.Shape is ScalarShape)
                 continue;
 
             _member = (value, slot);
             _json.WritePropertyName(slot.JsonName);
-            Write(slot.Field.GetValue(value), slot);
+            object? part = slot.Field.GetValue(value);
+            Write(part, slot);
+            if (initial?[i] is { } member)
+                _notes.Add(member, part);
         }
 
-        _member = outer;
+        (_member, _isInPackage) = (outer, wasInPackage);
         if (shape.Collection is { } collection)
             WriteItems(value, collection, ComparerOf(value, collection), LayoutOf(value, collection), isWrapped: true);
 
         _json.WriteEndObject();
-        if (shape.HasCallbacks)
-            (value as IJsonOnSerialized)?.OnSerialized();
+        shape.Callbacks?.OnSerialized?.Invoke(value);
+    }
+
+    private void WarnOfPackage(Type type)
+    {
+        Place place = _member.Slot ?? format.Root;
+        Type holder = _member.Slot?.Field.DeclaringType ?? place.Type;
+        place.HasWarned = place.HasWarned || format.Warn(
+            $"{holder.DisplayName()}{place.Name} is stored as the private fields of "
+            + $"{type.DisplayName()}, which come from a package. They may mean something else in another process, or "
+            + $"after an update. Add a JsonConverter<{type.DisplayName()}> to the options' Converters, or name one in "
+            + "[JsonConverter] on the member. What is already stored then still opens.");
     }
 
     private void CheckHashCaches(object value, ObjectShape shape)
@@ -322,6 +403,9 @@ internal sealed class ImageWriter(ImageFormat format)
     private void WriteParts(object value, PartsShape shape)
     {
         object?[] parts = shape.Split(value);
+        if (shape.IsParsed && _isFirstPass && Passed is null)
+            shape.Join(parts);
+
         if (shape.IsText)
         {
             Write(parts[0], shape.Parts[0]);
@@ -367,13 +451,7 @@ internal sealed class ImageWriter(ImageFormat format)
         }
 
         if (layout is not null)
-        {
-            _json.WriteStartArray(ImageFormat.Layout);
-            foreach (int number in layout)
-                _json.WriteNumberValue(number);
-
-            _json.WriteEndArray();
-        }
+            WriteLayout(_json, layout);
 
         if (isWrapped)
             _json.WritePropertyName(ImageFormat.Value);
@@ -457,18 +535,26 @@ internal sealed class ImageWriter(ImageFormat format)
 
     /// <summary>
     /// A field may hold other data in another process, or have been changed. So the content is written too, and a
-    /// reader takes its own instance only if that has the same. The name alone identifies a constant of a closed set.
+    /// reader takes its own instance only if that has the same. Only what cannot be stored goes by its name alone.
     /// </summary>
     private void WriteStatic(object value, Shape shape, string? typeName, int id, string name)
     {
         Begin(typeName, id);
         _json.WriteString(ImageFormat.Static, name);
-        if (Described is null && !_skipsScalars && !shape.Statics!.IsSingleton(name)
-            && !(shape.IsDeeplyImmutable && shape.Type.HasNoPublicConstructor())
-            && format.TryDescribe(value, shape) is { } content)
+        if (shape is ObjectShape { Package: not null } && !_isInPackage && Described is null)
+            WarnOfPackage(shape.Type);
+
+        bool isData = !_skipsScalars && !shape.Statics!.IsSingleton(name) && shape is not (CodeShape or RefusedShape)
+            && (Described is null || (!_hasOlderReaders && (Nesting < MaxNesting || shape.IsDeeplyImmutable)));
+        if (isData && format.Statics.TryDescribe(value, shape, _hasOlderReaders, Nesting) is { } content)
         {
             _json.WritePropertyName(ImageFormat.Value);
             _json.WriteRawValue(content, skipInputValidation: true);
+        }
+        else if (isData)
+        {
+            format.Warn($"The static field {name} holds a {shape.Type.DisplayName()} that cannot be stored, so each "
+                + "node uses its own. Give the type a JsonConverter, unless that is the same on all nodes.");
         }
 
         _json.WriteEndObject();

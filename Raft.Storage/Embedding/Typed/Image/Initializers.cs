@@ -51,7 +51,7 @@ internal sealed class Initializers
         if (Construct(target, arguments, isExclusive) is { } failure)
             EnsureInitialized(target, isStored, failure);
 
-        (target as IJsonOnDeserializing)?.OnDeserializing();
+        _shape.Callbacks?.OnDeserializing?.Invoke(target);
         object?[] made = ValuesOf(target);
         object?[]? again = null;
         for (int i = 0; i < slots.Length; i++)
@@ -112,7 +112,7 @@ internal sealed class Initializers
         && stored.GetType() == slot.Shape.Type && made.GetType() == slot.Shape.Type && slot.Shape switch
         {
             // An object that its own constructor has wired must stay the one that was restored.
-            ObjectShape child => (child.HasEvents || (IsWiring && child.IsMutable)) && !child.HasCallbacks
+            ObjectShape child => (child.HasEvents || (IsWiring && child.IsMutable)) && child.Callbacks is null
                 && Array.TrueForAll(child.Omitted, IsEventOrLock)
                 && !Array.Exists(child.Slots, part => part.Shape is ObjectShape { HasEvents: true }),
             MutableCollectionShape => IsWiring,

@@ -50,7 +50,7 @@ internal static class Lookups
 
         // Anything else might still be incomplete when a reader needs a hash code.
         bool IsSettled(object? value) => value is null or StringComparer || value == EqualityComparer<TKey>.Default
-            || catalog.Of(value.GetType()) is { IsDeeplyImmutable: true } and not ObjectShape { HasCallbacks: true };
+            || catalog.Of(value.GetType()) is { IsDeeplyImmutable: true } and not ObjectShape { Callbacks: { } };
     }
 
     private static bool IsKnown(Type type) => type.Is(typeof(ILookup<,>)) || type.Is(typeof(IGrouping<,>));

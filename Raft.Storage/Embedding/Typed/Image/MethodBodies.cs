@@ -10,6 +10,8 @@ namespace Raft.Storage.Typed;
 [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "Tokens are resolved in the trimmed assembly.")]
 internal static class MethodBodies
 {
+    private const int MaxMethods = 256;
+
     /// <summary>
     /// The fields that a method uses, itself or through other methods of its class. Null if the program has no IL.
     /// </summary>
@@ -18,9 +20,10 @@ internal static class MethodBodies
 
     /// <summary>
     /// The calls and field accesses of a method, in order. The first call of a method of its class, or of one of the
-    /// program's static functions that return an int, is followed by those of that method.
+    /// program's lambdas or functions that return an int, is followed by those of that method. Optionally, that holds
+    /// for all methods outside the framework.
     /// </summary>
-    public static List<(ILOpCode Code, MemberInfo Operand)> Trace(MethodBase start)
+    public static List<(ILOpCode Code, MemberInfo Operand)> Trace(MethodBase start, bool followsAll = false)
     {
         List<(ILOpCode, MemberInfo)> steps = [];
         HashSet<MethodBase> seen = [start];
@@ -33,8 +36,10 @@ internal static class MethodBodies
             {
                 steps.Add((code, operand));
                 if (operand is MethodBase { DeclaringType: { } owner } callee
-                    && (start.DeclaringType!.IsAssignableTo(owner) || (!owner.IsFramework()
-                        && callee is MethodInfo { IsStatic: true } function && function.ReturnType == typeof(int)))
+                    && seen.Count < MaxMethods
+                    && ((code is ILOpCode.Call or ILOpCode.Callvirt && start.DeclaringType!.IsAssignableTo(owner))
+                        || (!owner.IsFramework() && (followsAll ? code != ILOpCode.Ldftn
+                            : (callee as MethodInfo)?.ReturnType == typeof(int))))
                     && seen.Add(callee))
                 {
                     Follow(callee);
@@ -47,11 +52,12 @@ internal static class MethodBodies
     public static List<(ILOpCode Code, MemberInfo Operand)> OperandsOf(MethodBase method)
     {
         List<(ILOpCode, MemberInfo)> members = [];
-        byte[] code = (RuntimeFeature.IsDynamicCodeSupported ? method.GetMethodBody()?.GetILAsByteArray() : null) ?? [];
+        byte[] code = TryGetCode(method) ?? [];
         for (int i = 0; i + sizeof(int) < code.Length; i++)
         {
-            if ((ILOpCode)code[i] is not (ILOpCode.Ldfld or ILOpCode.Ldflda or ILOpCode.Stfld or ILOpCode.Call
-                or ILOpCode.Callvirt))
+            ILOpCode operation = i > 0 && code.AsSpan(i - 1) is [0xFE, 0x06, ..] ? ILOpCode.Ldftn : (ILOpCode)code[i];
+            if (operation is not ((>= ILOpCode.Ldfld and <= ILOpCode.Stsfld) or ILOpCode.Call or ILOpCode.Callvirt
+                or ILOpCode.Newobj or ILOpCode.Ldftn))
             {
                 continue;
             }
@@ -59,15 +65,31 @@ internal static class MethodBodies
             try
             {
                 int token = BinaryPrimitives.ReadInt32LittleEndian(code.AsSpan(i + 1));
-                if (method.Module.ResolveMember(token, method.DeclaringType!.GenericTypeArguments, null) is { } member)
-                    members.Add(((ILOpCode)code[i], member));
+                if (method.Module.ResolveMember(token, method.DeclaringType!.GenericTypeArguments,
+                    method.IsGenericMethod ? method.GetGenericArguments() : null) is { } member)
+                {
+                    members.Add((operation, member));
+                }
             }
-            catch (Exception exception) when (exception is ArgumentException or BadImageFormatException)
+            catch (Exception exception) when (exception is ArgumentException or BadImageFormatException
+                or IOException or TypeLoadException or MissingMemberException)
             {
-                // This byte was a part of another instruction.
+                // This byte was a part of another instruction, or the member is not deployed.
             }
         }
 
         return members;
+    }
+
+    private static byte[]? TryGetCode(MethodBase method)
+    {
+        try
+        {
+            return RuntimeFeature.IsDynamicCodeSupported ? method.GetMethodBody()?.GetILAsByteArray() : null;
+        }
+        catch (Exception exception) when (exception is IOException or TypeLoadException)
+        {
+            return null; // a local variable has a type that is not deployed, so the method never runs
+        }
     }
 }

@@ -50,6 +50,7 @@ internal sealed class ObjectShape : Shape
 
     private readonly ShapeCatalog _catalog;
     private readonly Dictionary<string, int> _indexes = [];
+    private readonly Lazy<PackageClass?> _package;
     private bool? _needsConstructor;
 
     /// <param name="catalog">The shapes of the fields.</param>
@@ -87,9 +88,14 @@ internal sealed class ObjectShape : Shape
         // The framework's classes have no initializers for what is left out of them.
         Omitted = Array.FindAll(omitted, one => !one.DeclaringType!.IsFramework());
         HasEvents = Array.Exists(omitted, one => one.FieldType.IsAssignableTo(typeof(Delegate)));
-        HasCallbacks = !isCopy && Array.Exists(
-            [typeof(IJsonOnSerializing), typeof(IJsonOnSerialized), typeof(IJsonOnDeserializing),
-                typeof(IJsonOnDeserialized)], type.IsAssignableTo);
+        Callbacks = isCopy ? null : Callbacks.Of(type);
+        VisibleHash = visibleHash;
+        SkipsUnknownMembers = levels.Select(level => level.GetCustomAttribute<JsonUnmappedMemberHandlingAttribute>())
+            .LastOrDefault(declared => declared is not null) is { } handling
+            ? handling.UnmappedMemberHandling == JsonUnmappedMemberHandling.Skip
+            : catalog.EarlierRelease is not null && !type.IsFramework()
+                && catalog.Json.UnmappedMemberHandling == JsonUnmappedMemberHandling.Skip;
+        _package = new(() => isCopy ? null : PackageClass.Of(this, catalog), LazyThreadSafetyMode.PublicationOnly);
         IsMutable = !type.IsValueType && (collection is not null || Array.Exists(stored, one => !one.IsInitOnly));
     }
 
@@ -108,7 +114,17 @@ internal sealed class ObjectShape : Shape
 
     public bool HasEvents { get; }
 
-    public bool HasCallbacks { get; }
+    public Callbacks? Callbacks { get; }
+
+    /// <summary>A field that seems to hold a hash code, but is stored because other code reads it.</summary>
+    public FieldInfo? VisibleHash { get; }
+
+    /// <summary>Whether the program lets a reader drop data that the type has no member for.</summary>
+    public bool SkipsUnknownMembers { get; }
+
+    public PackageClass? Package => _package.Value;
+
+    public InitialValue?[] InitialValues => field ??= InitialValue.Of(this, _catalog);
 
     public override bool IsMutable { get; }
 
@@ -137,6 +153,15 @@ internal sealed class ObjectShape : Shape
 
     /// <summary>Finds the slot of a stored name, or <see cref="Dropped"/>.</summary>
     public bool TryFind(string name, out int index) => _indexes.TryGetValue(name, out index);
+
+    /// <summary>The only slot with this name in another convention, as when Total gets the field _total.</summary>
+    public Slot? FindRespelled(string name)
+    {
+        return Array.FindAll(Slots, one => Stem(one.StoredName).Equals(Stem(name), StringComparison.OrdinalIgnoreCase))
+            is [{ } only] ? only : null;
+
+        static ReadOnlySpan<char> Stem(ReadOnlySpan<char> name) => name[(name is ['m', '_', ..] ? 2 : 0)..].Trim("_@");
+    }
 
     // A Task<T> holds a value, and so is not among them.
     private static bool IsProcessTool(Type type) => type == typeof(Task) || (type.IsFramework()

@@ -57,6 +57,9 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
 
     public delegate object Reading(ref JsonCursor cursor);
 
+    /// <summary>For an enum, the text that release 0.5.0 writes, which may name a combination or an alias.</summary>
+    public Func<object, string>? EarlierText { get; private init; }
+
     /// <summary>Null if the type is not a scalar.</summary>
     public static ScalarShape? For(Type type) => type.IsEnum ? ForEnum(type)
         : BuiltIn.TryGetValue(type, out (Action<Utf8JsonWriter, object> Write, Reading Read) known)
@@ -66,22 +69,78 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
 
     public object Read(ref JsonCursor cursor) => read(ref cursor);
 
-    /// <summary>Members are stored by name, so that a new member may shift the numbers of the others.</summary>
+    /// <summary>Writes a number of another type as this type spells it, and any other value as it is.</summary>
+    public void Adapt(JsonElement stored, Utf8JsonWriter json)
+    {
+        bool isBinary = Type == typeof(double) || Type == typeof(float);
+        if (stored.ValueKind == JsonValueKind.Number && !isBinary && Type != typeof(decimal) && Type != typeof(Half)
+            && double.IsFinite(stored.GetDouble())
+            && BigInteger.TryParse(stored.GetRawText(), NumberStyles.Float, Invariant, out BigInteger whole))
+        {
+            json.WriteRawValue(whole.ToString(Invariant));
+        }
+        else if (Type == typeof(string) && StoredGraph.IsArrayOf(stored, 2)
+            && stored[1].ValueKind is JsonValueKind.True or JsonValueKind.False)
+        {
+            stored[0].WriteTo(json); // a Uri
+        }
+        else if (isBinary && $"{stored}".Split(BitsPrefix) is ["", { } bits]
+            && bits.Length == 2 * (Type == typeof(double) ? sizeof(float) : sizeof(double)))
+        {
+            Write(json, Type == typeof(double) ? (double)BitConverter.ToSingle(Convert.FromHexString(bits))
+                : (object)(float)BitConverter.ToDouble(Convert.FromHexString(bits)));
+        }
+        else
+        {
+            json.WriteRawValue(JsonMarshal.GetRawUtf8Value(stored), skipInputValidation: true);
+        }
+    }
+
+    /// <summary>
+    /// Members are stored by name, so that a new member may shift the numbers of the others. Flags are named one by
+    /// one, and an alias by the first member with its value, because a later build may redefine All or Latest.
+    /// </summary>
     [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = "The members of an enum are never trimmed.")]
     private static ScalarShape ForEnum(Type type)
     {
         Dictionary<string, string> stored = [];
         Dictionary<string, string> declared = [];
+        Dictionary<ulong, string> members = [];
+        bool isFlags = type.IsDefined(typeof(FlagsAttribute));
         foreach (FieldInfo member in type.GetFields(BindingFlags.Public | BindingFlags.Static))
         {
             string? name = member.GetCustomAttribute<JsonStringEnumMemberNameAttribute>()?.Name;
             if (name is not null && !name.Contains(',') && declared.TryAdd(name, member.Name))
                 stored[member.Name] = name;
+
+            if (BitsOf(member.GetValue(null)!) is var bits && (!isFlags || BitOperations.PopCount(bits) <= 1))
+                members.TryAdd(bits, Rename(member.Name, stored));
         }
 
         return new ScalarShape(
-            type, (json, value) => json.WriteStringValue(Rename(value.ToString()!, stored)),
-            (ref json) => Enum.Parse(type, Rename(json.GetString(), declared)));
+            type, (json, value) => json.WriteStringValue(members.GetValueOrDefault(BitsOf(value)) ?? Combine(value)),
+            (ref json) => Enum.Parse(type, json.Token == JsonTokenType.Number
+                ? Encoding.UTF8.GetString(json.GetNumber()) : Rename(json.GetString(), declared)))
+        {
+            EarlierText = value => Rename(value.ToString()!, stored),
+        };
+
+        string Combine(object value)
+        {
+            (string? text, ulong rest) = (null, BitsOf(value));
+            for (; isFlags && rest != 0 && members.TryGetValue(rest & ~(rest - 1), out string? flag); rest &= rest - 1)
+                text = text is null ? flag : $"{text}, {flag}";
+
+            return rest == 0 && text is not null ? text
+                : Convert.ToDecimal(value, Invariant).ToString(Invariant);
+        }
+
+        static ulong BitsOf(object value) => unchecked(Type.GetTypeCode(value.GetType()) switch
+        {
+            TypeCode.Int32 => (uint)(int)value,
+            TypeCode.UInt64 => (ulong)value,
+            _ => (ulong)Convert.ToInt64(value, Invariant),
+        });
 
         static string Rename(string flags, Dictionary<string, string> names) => names.Count == 0 ? flags
             : string.Join(", ", flags.Split(", ").Select(flag => names.GetValueOrDefault(flag, flag)));
@@ -179,7 +238,9 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
             ReadOnlySpan<byte> stored = json.GetNumber();
             T value = T.Parse(stored, NumberStyles.Float, Invariant);
             Span<byte> digits = stackalloc byte[maxLength];
-            return value.TryFormat(digits, out int length, default, Invariant) && stored.SequenceEqual(digits[..length])
+            return value.TryFormat(digits, out int length, default, Invariant)
+                && (stored.SequenceEqual(digits[..length]) || (T.IsFinite(value)
+                    && JsonElement.DeepEquals(JsonElement.Parse(stored), JsonElement.Parse(digits[..length]))))
                 ? value : throw new FormatException($"{typeof(T).Name} cannot hold {Encoding.UTF8.GetString(stored)}.");
         }
     }

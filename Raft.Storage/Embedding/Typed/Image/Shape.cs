@@ -1,4 +1,5 @@
 using System.Runtime.Serialization;
+using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 
@@ -13,6 +14,9 @@ internal abstract class Shape(Type type)
 
     /// <summary>The instances that static fields hold; null if there are none.</summary>
     public StaticInstances? Statics { get; set; }
+
+    /// <summary>Whether the program has another class with this name; null until a writer needs to know.</summary>
+    public bool? HasNamesake { get; set; }
 
     /// <summary>Whether a value can change, apart from the objects that it refers to.</summary>
     public virtual bool IsMutable => false;
@@ -54,6 +58,9 @@ internal class Place(ShapeCatalog catalog, Type declared, string name, Shape? co
 
     public bool AllowsNull { get; } = !declared.IsValueType || declared.Is(typeof(Nullable<>));
 
+    /// <summary>Whether the warning about a <see cref="PackageClass"/> in this place is no longer due.</summary>
+    public bool HasWarned { get; set; }
+
     /// <summary>The shape of a value that does not name its type.</summary>
     public Shape Shape => field ??= converted ?? catalog.ImpliedBy(Type);
 }
@@ -75,13 +82,34 @@ internal sealed class CodeShape(Type type) : Shape(type)
 }
 
 /// <summary>A type or member with a converter of the program's, which is trusted.</summary>
-internal sealed class ConvertedShape(Type type, JsonTypeInfo json) : Shape(type)
+internal sealed class ConvertedShape(ShapeCatalog catalog, Type type, JsonTypeInfo json) : Shape(type)
 {
+    // The start of an object, up to its first colon, that is known to be the converter's.
+    private byte[]? _ownStart;
+
     public override bool IsMutable => true;
 
     public void Write(Utf8JsonWriter writer, object value) => JsonSerializer.Serialize(writer, value, json);
 
-    public object? Read(ReadOnlySpan<byte> value) => JsonSerializer.Deserialize(value, json);
+    /// <summary>A lenient converter would make an empty value of fields that were stored before it was added.</summary>
+    public object? Read(ReadOnlySpan<byte> value)
+    {
+        object? read = JsonSerializer.Deserialize(value, json);
+        if (!value.StartsWith("{\""u8) || (_ownStart is { } own && value.StartsWith(own)))
+            return read;
+
+        ReadOnlySpan<byte> start = value[..(value.IndexOf((byte)':') + 1)];
+        string name = Encoding.UTF8.GetString(start).Trim('{', '"', ':');
+        if ((name is "$type" or "$id" or "$ref" or "$static" or "$json"
+                || (catalog.WithoutConverter(Type) is ObjectShape fields && fields.TryFind(name, out _)))
+            && JsonSerializer.SerializeToUtf8Bytes(read, json).AsSpan().IndexOf(start[1..]) < 0)
+        {
+            throw new FormatException($"The converter of {Type.DisplayName()} has not written this data.");
+        }
+
+        _ownStart = start.ToArray();
+        return read;
+    }
 }
 
 /// <summary>A framework type that is stored as the arguments from which it can be created again.</summary>
@@ -97,6 +125,9 @@ internal sealed class PartsShape(Type type, Place[] parts, Func<object, object?[
 
     /// <summary>Whether a value is written as one string, without an array around it.</summary>
     public bool IsText => parts is [{ } only] && only.Type == typeof(string);
+
+    /// <summary>Whether a value is parsed from text, which its class may print but not accept.</summary>
+    public bool IsParsed { get; } = !type.IsGenericType && Array.Exists(parts, part => part.Type == typeof(string));
 
     public override bool IsMutable => CanChange;
 

@@ -34,10 +34,19 @@ internal sealed class ShapeCatalog(
     private const string Cure = "Use another type, give it a JsonConverter, or mark the member [JsonIgnore].";
 
     private readonly ConcurrentDictionary<Type, Shape> _shapes = new();
+    private readonly ConcurrentDictionary<Type, Shape> _unconverted = new();
+    private readonly ConcurrentDictionary<string, int> _numbers = new();
+    private int _lastNumber;
+
+    /// <summary>The class of the state machine.</summary>
+    public Type Owner { get; } = owner;
 
     public ImagePurpose Purpose => purpose;
 
     public JsonSerializerOptions Json => json;
+
+    /// <summary>The program's contracts without its converters and policies, which a later build may change.</summary>
+    public JsonSerializerOptions PlainJson => field ??= CreatePlainJson();
 
     /// <summary>The release that the program was compiled for, if that is 0.4.0 or earlier.</summary>
     public Version? EarlierRelease { get; init; }
@@ -53,6 +62,17 @@ internal sealed class ShapeCatalog(
     public Shape Of(Type type) => _shapes.TryGetValue(type, out Shape? shape) ? shape
         : _shapes.GetOrAdd(type,
             FrameworkTypes.Nominal(type) is var nominal && nominal != type ? Of(nominal) : Create(type));
+
+    /// <summary>The shape in which values were stored before the program gave their type a converter.</summary>
+    public Shape WithoutConverter(Type type) => Of(type) is not ConvertedShape ? ImpliedBy(type)
+        : _unconverted.GetOrAdd(type, static (key, self) => self.Create(key, usesConverter: false), this);
+
+    /// <summary>Reads what <see cref="PackageClass"/> has written, without a converter that was added since.</summary>
+    public object ReadJson(ReadOnlySpan<byte> value, Type type) =>
+        JsonSerializer.Deserialize(value, PlainJson.GetTypeInfo(type))!;
+
+    /// <summary>A small number for a name.</summary>
+    public int NumberOf(string name) => _numbers.GetOrAdd(name, _ => Interlocked.Increment(ref _lastNumber));
 
     /// <summary>The shape of a declared type. For a collection interface it is that of the usual class.</summary>
     public Shape ImpliedBy(Type declared)
@@ -93,7 +113,7 @@ internal sealed class ShapeCatalog(
 
         type = converter.CanConvert(type) ? type : Nullable.GetUnderlyingType(type) ?? type;
         converter = (converter as JsonConverterFactory)?.CreateConverter(type, json) ?? converter;
-        return new ConvertedShape(type, (JsonTypeInfo)typeof(JsonMetadataServices)
+        return new ConvertedShape(this, type, (JsonTypeInfo)typeof(JsonMetadataServices)
             .GetMethod(nameof(JsonMetadataServices.CreateValueInfo))!.MakeGenericMethod(type)
             .Invoke(null, [json, converter])!);
     }
@@ -150,12 +170,26 @@ internal sealed class ShapeCatalog(
         || property.DeclaringType!.GetConstructors(TypeFacts.Declared).SelectMany(one => one.GetParameters())
             .Any(parameter => property.Name.Equals(parameter.Name, StringComparison.OrdinalIgnoreCase));
 
-    private Shape Create(Type type)
+    private JsonSerializerOptions CreatePlainJson()
+    {
+        JsonSerializerOptions plain = new()
+        {
+            TypeInfoResolver = json.TypeInfoResolver!.WithAddedModifier(contract =>
+            {
+                if (contract.Kind == JsonTypeInfoKind.Object && !contract.Properties.Any(one => one.IsExtensionData))
+                    UnknownMembers.RefuseData(contract);
+            }),
+        };
+        plain.MakeReadOnly();
+        return plain;
+    }
+
+    private Shape Create(Type type, bool usesConverter = true)
     {
         Shape shape;
         try
         {
-            shape = Classify(type);
+            shape = Classify(type, usesConverter);
         }
         catch (Exception exception) when (exception is not OutOfMemoryException)
         {
@@ -168,14 +202,14 @@ internal sealed class ShapeCatalog(
         return shape;
     }
 
-    private Shape Classify(Type type)
+    private Shape Classify(Type type, bool usesConverter)
     {
         if (type.IsPointer || type.IsFunctionPointer || type == typeof(Pointer))
             return new RefusedShape(type, $"is a pointer. {Cure}");
 
-        if (HasConverter(type))
+        if (usesConverter && HasConverter(type))
         {
-            return new ConvertedShape(type, json.TryGetTypeInfo(type, out JsonTypeInfo? info) ? info
+            return new ConvertedShape(this, type, json.TryGetTypeInfo(type, out JsonTypeInfo? info) ? info
                 : throw new NotSupportedException("The context needs [JsonSerializable] for it."));
         }
 

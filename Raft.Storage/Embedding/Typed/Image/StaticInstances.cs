@@ -20,6 +20,8 @@ internal sealed class StaticInstances
     private readonly Dictionary<string, object> _instances = [];
     private readonly HashSet<string> _singletons = [];
 
+    public IEnumerable<object> All => _names.Keys;
+
     /// <summary>Null if no field holds an instance of the type.</summary>
     public static StaticInstances? Find(Type type, ShapeCatalog catalog)
     {
@@ -44,8 +46,10 @@ internal sealed class StaticInstances
             if (TryRead(field) is { } instance && FrameworkTypes.Nominal(instance.GetType()) == type
                 && instance is not Array { Length: 0 })
             {
-                found.Add(
-                    (field.DeclaringType == type ? "" : $"{field.DeclaringType}.") + field.SourceName(), instance);
+                string name = (field.DeclaringType == type ? "" : $"{field.DeclaringType}.") + field.SourceName();
+                found.Add(name, instance);
+                if (field.Name.StartsWith("_unique_", StringComparison.Ordinal))
+                    found._singletons.Add(name);
             }
         }
 
@@ -54,9 +58,13 @@ internal sealed class StaticInstances
 
     public string? NameOf(object instance) => _names.GetValueOrDefault(instance);
 
-    public object? InstanceOf(string name) => _instances.GetValueOrDefault(name);
+    /// <summary>The class that holds the field may have moved to another namespace.</summary>
+    public object? InstanceOf(string name) => _instances.GetValueOrDefault(name) ?? FindMoved(name);
 
-    /// <summary>Whether the instance is the framework's, and so the same in every process.</summary>
+    /// <summary>
+    /// Whether the name says everything: the instance is the framework's, or a case of an F# union without data, whose
+    /// number may shift like that of an enum member.
+    /// </summary>
     public bool IsSingleton(string name) => _singletons.Contains(name);
 
     private static IEnumerable<FieldInfo> FieldsOf(Type holder) => holder.ContainsGenericParameters ? []
@@ -65,17 +73,7 @@ internal sealed class StaticInstances
 
     private static IEnumerable<FieldInfo> DistinctiveFields(Assembly assembly)
     {
-        Type?[] types;
-        try
-        {
-            types = assembly.GetTypes();
-        }
-        catch (ReflectionTypeLoadException partly)
-        {
-            types = partly.Types;
-        }
-
-        return types.OfType<Type>().Where(holder => holder.Name[0] != '<').SelectMany(holder =>
+        return assembly.LoadableTypes().Where(holder => holder.Name[0] != '<').SelectMany(holder =>
         {
             try
             {
@@ -104,6 +102,10 @@ internal sealed class StaticInstances
             return null; // the program cannot have used the field either
         }
     }
+
+    private object? FindMoved(string name) => _instances
+        .Where(known => known.Key.Split('.', '+').TakeLast(2).SequenceEqual(name.Split('.', '+').TakeLast(2)))
+        .ToArray() is [var only] ? only.Value : null;
 
     private void Add(string name, object instance)
     {

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
 using System.Runtime.Serialization;
+using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using System.Text.Json.Serialization.Metadata;
@@ -14,6 +15,8 @@ namespace Raft.Storage.Typed;
 /// </summary>
 [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "A name is written only if it can be resolved.")]
 [UnconditionalSuppressMessage("Trimming", "IL2057", Justification = "A name is written only if it can be resolved.")]
+[UnconditionalSuppressMessage("Trimming", "IL2055", Justification = "If the code is missing, the data is refused.")]
+[UnconditionalSuppressMessage("AOT", "IL3050", Justification = "If the code is missing, the data is refused.")]
 internal sealed class TypeNames
 {
     // Bounds generic types that expand forever.
@@ -29,6 +32,7 @@ internal sealed class TypeNames
     private readonly Dictionary<Type, int> _instantiations = [];
     private readonly ConcurrentDictionary<(Type, Type), string> _names = new();
     private readonly ConcurrentDictionary<(string, Type), Type> _types = new();
+    private readonly ConcurrentDictionary<(string, Type, bool), Type?> _changed = new();
 
     /// <param name="json">The program's options, which may declare derived types.</param>
     /// <param name="root">The type of the state, command, result or value.</param>
@@ -48,6 +52,10 @@ internal sealed class TypeNames
 
     public Assembly[] Assemblies { get; }
 
+    /// <summary>The classes outside the framework, by their names without namespace.</summary>
+    public ILookup<string, Type> Classes => field ??= Assemblies.Where(assembly => !assembly.IsFramework())
+        .SelectMany(TypeFacts.LoadableTypes).Where(type => type.Name[0] != '<').ToLookup(type => type.Name);
+
     /// <exception cref="SerializationException">A reader would not find the type.</exception>
     public string NameOf(Type type, Type declared) => _names.GetOrAdd((type, declared), static (key, self) =>
     {
@@ -64,11 +72,51 @@ internal sealed class TypeNames
     /// <exception cref="SerializationException">This build has no such type.</exception>
     public Type Resolve(string name, Type declared) => _types.GetOrAdd((name, declared), static (key, self) =>
         self.Find(key.Item1, key.Item2) ?? throw new SerializationException(
-            $"The data is a {key.Item1}, which this build lacks. If it was renamed, add "
-            + $"[JsonDerivedType(typeof(NewName), \"{key.Item1}\")] to {key.Item2.DisplayName()}."), this);
+            $"The data is a {key.Item1}, which this build lacks. If it was renamed, "
+            + (key.Item2.IsFramework() ? "keep a class with the old name."
+                : $"add [JsonDerivedType(typeof(NewName), \"{key.Item1}\")] to {key.Item2.DisplayName()}.")), this);
+
+    /// <summary>The type for a name of another build; null if none fits the declared type.</summary>
+    public Type? FindChanged(string name, Type declared, bool mayHaveMoved) =>
+        _changed.GetOrAdd((name, declared, mayHaveMoved), _ =>
+        {
+            Type? found = Find(name, declared) ?? (mayHaveMoved ? Find(Relocate(name, declared), declared) : null);
+
+            // A generic class stays the same if its arguments have changed along with those of the declared type.
+            if (!declared.IsAssignableFrom(found) && name.Split('[') is [{ } outer, _, ..] && name[^2] != '['
+                && Find(outer, declared) is { IsGenericTypeDefinition: true } definition
+                && definition.GetGenericArguments().Length == declared.GenericTypeArguments.Length)
+            {
+                found = definition.MakeGenericType(declared.GenericTypeArguments);
+            }
+
+            return declared.IsAssignableFrom(found) ? found : null;
+        });
+
+    /// <summary>The type of the elements in the name of a sequence, if it fits their declared type.</summary>
+    public Type? FindElement(string? name, Type declared) => name is not [.., _, ']'] || declared.IsSealed ? null
+        : FindChanged(name[^2] == '[' ? name[..^2] : name[(name.IndexOf('[') + 1)..^1], declared, mayHaveMoved: true);
 
     private static IEnumerable<Type> Components(Type type) => type.HasElementType
         ? Components(type.GetElementType()!) : type.GenericTypeArguments.SelectMany(Components).Prepend(type);
+
+    /// <summary>Replaces each unknown class in a name with the only one that is so named in any namespace.</summary>
+    private string Relocate(string name, Type declared)
+    {
+        StringBuilder moved = new();
+        foreach (Range range in name.AsSpan().SplitAny("[],"))
+        {
+            string part = name[range];
+            Type[] candidates = part.Length == 0 || Find(part, declared) is not null ? []
+                : [.. Classes[part.Split('.', '+')[^1]].Where(type => part != name || type.IsAssignableTo(declared))];
+            candidates = candidates.Length > 1 && (declared == typeof(object) || part != name)
+                ? Array.FindAll(candidates, Reached.Contains) : candidates;
+            moved.Append(candidates is [{ } only] ? only.FullName : part)
+                .Append(name, range.End.Value, range.End.Value < name.Length ? 1 : 0);
+        }
+
+        return moved.ToString();
+    }
 
     private Type? Find(string name, Type declared)
     {

@@ -162,8 +162,8 @@ internal sealed class JsonContract
             ? MayNeedAdjusting(member) : member.Kind is not (MemberKind.Unstored or MemberKind.Index))];
         if (_isStrict && !json.Type.IsFramework() && !json.Properties.Any(property => property.IsExtensionData))
         {
-            json.UnmappedMemberHandling ??= JsonUnmappedMemberHandling.Disallow;
             members = [.. FormerMembers(json, shape, members), .. members];
+            UnknownMembers.RefuseData(json);
         }
 
         if (members.Length == 0)

@@ -1,0 +1,336 @@
+using System.Runtime.InteropServices;
+using System.Text.Json;
+using static Raft.Storage.Typed.StoredGraph;
+
+namespace Raft.Storage.Typed;
+
+/// <summary>
+/// Rewrites an image of another build for the types of this one, after the <see cref="ImageReader"/> has refused it.
+/// Values are kept. A collection's class, comparer and layout, and sharing, are dropped where they no longer fit. What
+/// cannot be adapted is copied, so that the reader refuses it with the member's name.
+/// </summary>
+internal sealed class ImageAdapter(ShapeCatalog catalog, JsonElement image, Utf8JsonWriter json)
+{
+    private readonly StoredGraph _graph = new(image);
+    private readonly JsonElement? _notes = Member(image[image.GetArrayLength() - 1], ImageFormat.Notes);
+    private readonly Dictionary<int, List<(Shape Shape, int Id)>> _written = [];
+    private readonly Queue<(JsonElement Value, ObjectShape Shape, int Id)> _deferred = new();
+    private int _lastId;
+
+    /// <summary>The shapes and converted values that the new image refers to by their position here.</summary>
+    public List<object> Passed { get; } = [];
+
+    public void WriteAll(Place root)
+    {
+        json.WriteStartArray();
+        Write(image[0], root);
+        while (_deferred.TryDequeue(out (JsonElement Value, ObjectShape Shape, int Id) next))
+        {
+            json.WriteStartObject();
+            json.WriteNumber(ImageFormat.Id, next.Id);
+            WriteFields(next.Value, next.Shape);
+            json.WriteEndObject();
+        }
+
+        if (_notes is not null)
+            Copy(image[image.GetArrayLength() - 1]);
+
+        json.WriteEndArray();
+        json.Flush();
+    }
+
+    private void Write(JsonElement stored, Place place, Place? storedAs = null)
+    {
+        if (stored.ValueKind == JsonValueKind.Null && place.AllowsNull)
+        {
+            json.WriteNullValue();
+            return;
+        }
+
+        if (TryConvert(stored, place.Shape))
+            return;
+
+        Shape? shape = ShapeOf(stored, storedAs ?? place);
+        if (shape != place.Shape && Member(stored, ImageFormat.Value) is { } inner && TryConvert(inner, shape))
+            return;
+
+        shape = shape is ConvertedShape ? catalog.WithoutConverter(shape.Type) : shape;
+        if (shape is null || Member(stored, ImageFormat.Code) is not null)
+        {
+            Copy(stored);
+        }
+        else if (shape is ScalarShape scalar && shape == place.Shape)
+        {
+            scalar.Adapt(Bare(_graph.Follow(stored)), json);
+        }
+        else
+        {
+            json.WriteStartObject();
+            if (!TryWriteReference(_graph.Follow(stored), shape, place, out bool isShared))
+                WriteContent(_graph.Follow(stored), shape, Member(stored, ImageFormat.Type)?.GetString(), isShared);
+
+            json.WriteEndObject();
+        }
+
+        if (json.BytesPending > ImageWriter.FlushBytes)
+            json.Flush();
+    }
+
+    /// <summary>False if there is no converter, or if it was added after the value was stored.</summary>
+    private bool TryConvert(JsonElement stored, Shape? shape)
+    {
+        if (shape is not ConvertedShape converted)
+            return false;
+
+        object? value;
+        try
+        {
+            value = converted.Read(JsonMarshal.GetRawUtf8Value(stored));
+        }
+        catch (Exception exception) when (exception is not OutOfMemoryException)
+        {
+            return false;
+        }
+
+        json.WriteStartObject();
+        Pass(ImageFormat.Passed, value!);
+        json.WriteEndObject();
+        return true;
+    }
+
+    /// <summary>Null if the stored type matters, and this build has none that fits.</summary>
+    private Shape? ShapeOf(JsonElement stored, Place place)
+    {
+        Shape declared = Sequences.ClassFor(place, catalog);
+        if (Member(stored, ImageFormat.Type)?.GetString() is not { } name)
+            return declared;
+
+        bool hasNamesake = _notes?.TryGetProperty(name, out _) == true;
+        return catalog.Names.FindChanged(name, place.Type, mayHaveMoved: !hasNamesake) is { } type
+            ? catalog.Of(type)
+            : declared is ScalarShape || Sequences.ContentOf(declared, catalog) is not null ? declared : null;
+    }
+
+    /// <summary>Writes the type and the id. An object is written again for a member that cannot share it.</summary>
+    private bool TryWriteReference(JsonElement value, Shape shape, Place place, out bool isShared)
+    {
+        List<(Shape Shape, int Id)>? forms = place.IsReference && Member(value, ImageFormat.Id) is { } stored
+            ? CollectionsMarshal.GetValueRefOrAddDefault(_written, stored.GetInt32(), out _) ??= [] : null;
+        (Shape? known, int id) = forms?.Find(form => form.Shape.Type.IsAssignableTo(place.Type)) ?? default;
+        if ((known ?? shape) != place.Shape)
+            Pass(ImageFormat.Type, known ?? shape);
+
+        isShared = forms is not null;
+        if (forms is null)
+            return false;
+
+        if (known is null)
+        {
+            forms.Add((shape, id = ++_lastId));
+            if (json.CurrentDepth < 3 * ImageWriter.InlineDepth
+                || shape is not ObjectShape { IsDeeplyImmutable: false } fields || !HasFieldsOf(value, fields))
+            {
+                json.WriteNumber(ImageFormat.Id, id);
+                return false;
+            }
+
+            _deferred.Enqueue((value, fields, id));
+        }
+
+        json.WriteNumber(ImageFormat.Reference, id);
+        return true;
+    }
+
+    private bool HasFieldsOf(JsonElement value, ObjectShape shape)
+    {
+        if (value.ValueKind != JsonValueKind.Object
+            || (Member(value, ImageFormat.Static) ?? Member(value, ImageFormat.Json)) is not null)
+        {
+            return false;
+        }
+
+        if (Sequences.ContentOf(shape, catalog) is null)
+            return Member(value, ImageFormat.Value) is null;
+
+        JsonProperty[] fields = FieldsOf(value);
+        return shape.Collection is not null ? fields.Length > 0 && Member(value, ImageFormat.Value) is not null
+            : shape.Type.IsFramework() || Sequences.IsFSharpList(shape.Type)
+                ? fields.Select(field => field.Name).SequenceEqual(shape.Slots.Select(slot => slot.StoredName))
+                : Member(value, ImageFormat.Value) is null;
+    }
+
+    private void WriteContent(JsonElement value, Shape shape, string? storedType, bool isShared)
+    {
+        if (shape is ObjectShape fields && HasFieldsOf(value, fields))
+        {
+            WriteFields(value, fields);
+        }
+        else if (shape is FSharpShape && FieldsOf(value) is [{ Name: FSharpShape.EarlierField }])
+        {
+            json.WriteNull(FSharpShape.EarlierField);
+        }
+        else if (Member(value, ImageFormat.Json) is { } foreign)
+        {
+            json.WritePropertyName(ImageFormat.Json);
+            Copy(foreign);
+        }
+        else if (Member(value, ImageFormat.Static) is null && Sequences.ContentOf(shape, catalog) is { } content)
+        {
+            WriteSequence(value, shape, content, storedType, isShared);
+        }
+        else if (!TryWriteStatic(value))
+        {
+            json.WritePropertyName(ImageFormat.Value);
+            if (shape.Type == typeof(Uri) && value.ValueKind == JsonValueKind.String)
+                WriteUri(new Uri(value.GetString()!, UriKind.RelativeOrAbsolute));
+            else if (shape is PartsShape { IsText: false } parts)
+                WriteParts(Bare(value), parts.Parts);
+            else
+                Copy(Bare(value));
+        }
+    }
+
+    private void WriteUri(Uri uri)
+    {
+        json.WriteStartArray();
+        json.WriteStringValue(uri.OriginalString);
+        json.WriteBooleanValue(uri.IsAbsoluteUri);
+        json.WriteEndArray();
+    }
+
+    // The content is an image of its own, which is adapted when it is read.
+    private bool TryWriteStatic(JsonElement value)
+    {
+        if (Member(value, ImageFormat.Static) is not { } name)
+            return false;
+
+        json.WriteString(ImageFormat.Static, name.GetString());
+        if (Member(value, ImageFormat.Value) is { } content)
+        {
+            json.WritePropertyName(ImageFormat.Value);
+            Copy(content);
+        }
+
+        return true;
+    }
+
+    private void WriteFields(JsonElement value, ObjectShape shape)
+    {
+        foreach (JsonProperty field in FieldsOf(value))
+        {
+            Slot? slot = shape.TryFind(field.Name, out int index) ? shape.Slots.ElementAtOrDefault(index)
+                : shape.FindRespelled(field.Name) is { } similar && !value.TryGetProperty(similar.StoredName, out _)
+                    ? similar : null;
+            json.WritePropertyName(slot?.StoredName ?? field.Name);
+            if (slot is not null)
+                Write(field.Value, slot);
+            else
+                json.WriteBooleanValue(!ImageNotes.IsZero(JsonMarshal.GetRawUtf8Value(field.Value)));
+        }
+
+        if (shape.Collection is { } collection)
+            WriteItems(value, _graph.ItemsOf(Bare(value)), collection, collection.Key, isShared: false);
+    }
+
+    private void WriteSequence(
+        JsonElement value, Shape shape, CollectionShape content, string? storedType, bool isShared)
+    {
+        if (content.Value is null && IsArrayInStruct(value, shape, content, storedType))
+            value = Bare(value)[0];
+
+        if (shape is PartsShape parts)
+        {
+            json.WriteStartArray(ImageFormat.Value);
+            Write(value, parts.Parts[0]);
+            json.WriteEndArray();
+            return;
+        }
+
+        value = _graph.Unwrap(value);
+        if (TryWriteStatic(value))
+            return;
+
+        // The elements of a Dog[] in an IReadOnlyList<Animal> do not name their class.
+        Place element = content.Value is null && catalog.Names.FindElement(storedType, content.Key.Type) is { } derived
+            ? new Place(catalog, derived, "") : content.Key;
+        List<JsonElement>? items = value.ValueKind == JsonValueKind.Null ? [] : _graph.ItemsOf(value);
+        WriteItems(value, items, content, element, isShared);
+    }
+
+    /// <summary>An ImmutableArray or a Memory is stored like a list whose only element is the array.</summary>
+    private bool IsArrayInStruct(JsonElement value, Shape shape, CollectionShape content, string? storedType)
+    {
+        if (storedType is not null || !IsArrayOf(value, 1))
+            return IsArrayOf(Bare(value), 1) && Sequences.IsArrayInStruct(storedType);
+
+        JsonElement only = _graph.Follow(value[0]);
+        if (Member(only, ImageFormat.Static) is { } name)
+            return shape is PartsShape && content.Statics?.InstanceOf(name.GetString()!) is not null;
+
+        if (Bare(only).ValueKind == JsonValueKind.String)
+            return content.Key.Type == typeof(byte);
+
+        // If both readings fit, or neither, this level is taken to be unchanged.
+        bool fitsAsList = _graph.HasFormOf(value, content), fitsAsStruct = _graph.HasFormOf(Bare(only), content);
+        return Bare(only).ValueKind is JsonValueKind.Array or JsonValueKind.Null
+            && (fitsAsList == fitsAsStruct ? shape is PartsShape : fitsAsStruct);
+    }
+
+    private void WriteItems(
+        JsonElement value, List<JsonElement>? items, CollectionShape shape, Place element, bool isShared)
+    {
+        if (shape.Comparer is not null && Member(value, ImageFormat.Comparer) is { } comparer
+            && ShapeOf(comparer, shape.Comparer) is not null)
+        {
+            json.WritePropertyName(ImageFormat.Comparer);
+            Write(comparer, shape.Comparer);
+        }
+
+        int[]? layout = Member(value, ImageFormat.Layout)?.EnumerateArray().Select(one => one.GetInt32()).ToArray();
+        layout = isShared && shape.Type.IsSZArray ? [items?.Count ?? 0, 0] : layout;
+        if (layout is not null && shape.Accepts(layout, items?.Count ?? 0))
+            ImageWriter.WriteLayout(json, layout);
+
+        json.WritePropertyName(ImageFormat.Value);
+        if (items is null)
+        {
+            Copy(FieldsOf(value).Length > 0 ? value : Bare(value));
+            return;
+        }
+
+        json.WriteStartArray();
+        foreach (JsonElement item in items)
+        {
+            if (shape.Value is null)
+                Write(item, shape.Key, element);
+            else
+                WriteParts(item, [shape.Key, shape.Value]);
+        }
+
+        json.WriteEndArray();
+    }
+
+    private void WriteParts(JsonElement array, Place[] places)
+    {
+        if (!IsArrayOf(array, places.Length))
+        {
+            Copy(array);
+            return;
+        }
+
+        json.WriteStartArray();
+        foreach ((JsonElement part, Place place) in array.EnumerateArray().Zip(places))
+            Write(part, place);
+
+        json.WriteEndArray();
+    }
+
+    private void Pass(JsonEncodedText name, object value)
+    {
+        json.WriteNumber(name, Passed.Count);
+        Passed.Add(value);
+    }
+
+    private void Copy(JsonElement value) =>
+        json.WriteRawValue(JsonMarshal.GetRawUtf8Value(value), skipInputValidation: true);
+}

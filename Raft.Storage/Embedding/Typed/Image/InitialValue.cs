@@ -1,0 +1,104 @@
+using System.Collections;
+using System.Diagnostics.CodeAnalysis;
+using System.Reflection;
+using System.Reflection.Metadata;
+using System.Runtime.CompilerServices;
+using System.Text.Json;
+
+namespace Raft.Storage.Typed;
+
+/// <summary>What a member holds until the program sets it.</summary>
+/// <param name="Name">The member's name in the <see cref="ImageNotes"/>.</param>
+/// <param name="Number">Identifies that name within its catalog.</param>
+/// <param name="Value">The value of its initializer, or else the default.</param>
+[UnconditionalSuppressMessage("Trimming", "IL2075", Justification = TypeFacts.Trimmed)]
+internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Value)
+{
+    private const int MaxDepth = 8;
+
+    /// <summary>One for each slot; null where the stored value alone shows whether the member was set.</summary>
+    public static InitialValue?[] Of(ObjectShape shape, ShapeCatalog catalog)
+    {
+        if (shape.Type.IsFramework() || shape.Type.Name[0] == '<'
+            || shape.Type.GetMethod("Finalize", TypeFacts.Instance, [])?.DeclaringType?.IsFramework() == false)
+        {
+            return new InitialValue?[shape.Slots.Length];
+        }
+
+        object fresh = MayConstruct(shape, catalog)
+            ? shape.Initializers.Prototype(new object?[shape.Slots.Length]) : shape.CreateUninitialized();
+
+        // A note holds for all classes of one name, so data in any of them must be noticed.
+        bool sharesName = shape.Type.IsGenericType || catalog.Names.Classes[shape.Type.Name].Count() > 1;
+        return Array.ConvertAll(shape.Slots, slot =>
+        {
+            object? value = slot.Field.GetValue(fresh);
+            string name = ImageNotes.NameOf(shape.Type, slot.StoredName);
+            return !sharesName && (value is null ? slot.IsReference : !slot.AllowsNull && IsZero(value)) ? null
+                : new InitialValue(JsonEncodedText.Encode(name, ImageWriter.Encoder), catalog.NumberOf(name), value);
+        });
+    }
+
+    public static bool IsZero(object? value) => value
+        is null or false or 0 or 0L or 0u or 0ul or 0d or 0f or (byte)0 or (sbyte)0 or (short)0 or (ushort)0
+        or (decimal and 0m and { Scale: 0 });
+
+    /// <summary>Whether two values have the same content. The answer is false for deep or cyclic ones.</summary>
+    public static bool AreSame(object? one, object? other, ShapeCatalog catalog, int depth = 0) => one == other
+        || (one is not null && one.GetType() == other?.GetType() && depth < MaxDepth
+            && (one is string or Enum or int or bool or Guid ? one.Equals(other)
+                : HaveSameContent(one, other, catalog.Of(one.GetType()), catalog, depth + 1)));
+
+    private static bool HaveSameContent(object one, object other, Shape shape, ShapeCatalog catalog, int depth)
+    {
+        switch (shape)
+        {
+            case ObjectShape fields:
+                foreach (Slot slot in fields.Slots)
+                {
+                    if (!AreSame(slot.Field.GetValue(one), slot.Field.GetValue(other), catalog, depth))
+                        return false;
+                }
+
+                return fields.Collection is null || HaveSameContent(one, other, fields.Collection, catalog, depth);
+            case CollectionShape when one is ICollection { Count: 0 }:
+                return ((ICollection)other).Count == 0;
+            case CollectionShape items:
+                return AreAllSame(Flatten(items, one), Flatten(items, other), catalog, depth);
+            case PartsShape { IsCode: { } isCode } when isCode(one) || isCode(other):
+                return isCode(one) && isCode(other);
+            case PartsShape parts:
+                try
+                {
+                    return AreAllSame(parts.Split(one), parts.Split(other), catalog, depth);
+                }
+                catch (Exception exception) when (exception is not OutOfMemoryException)
+                {
+                    return false; // an initial value need not be one that can be stored
+                }
+
+            case ConvertedShape:
+                return HaveSameContent(one, other, catalog.WithoutConverter(shape.Type), catalog, depth);
+            default:
+                return one.Equals(other) && (one as DateTime?)?.Kind == (other as DateTime?)?.Kind;
+        }
+
+        static IEnumerable<object?> Flatten(CollectionShape items, object collection) =>
+            items.Entries(collection).SelectMany(entry => new[] { entry.Key, entry.Value });
+    }
+
+    private static bool AreAllSame(
+        IEnumerable<object?> one, IEnumerable<object?> other, ShapeCatalog catalog, int depth) =>
+        one.SequenceEqual(other, EqualityComparer<object?>.Create((a, b) => AreSame(a, b, catalog, depth)));
+
+    /// <summary>A constructor that counts or registers its instances in a static field must not run for this.</summary>
+    private static bool MayConstruct(ObjectShape shape, ShapeCatalog catalog) => !RuntimeFeature.IsDynamicCodeSupported
+        ? shape.Type.GetConstructors().Length > 0 && shape.Statics is null
+        : !shape.Type.GetConstructors(TypeFacts.Declared)
+            .SelectMany(constructor => MethodBodies.Trace(constructor, followsAll: true))
+            .Any(step => step.Operand is FieldInfo { IsStatic: true, DeclaringType: { } holder } field
+                && !holder.IsFramework() && holder.Name[0] != '<'
+                && ((step.Code != ILOpCode.Ldsfld && !field.IsInitOnly)
+                    || catalog.ImpliedBy(field.FieldType) is { IsMutable: true }
+                        and (MutableCollectionShape or ObjectShape)));
+}

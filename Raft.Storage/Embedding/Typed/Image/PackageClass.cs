@@ -1,0 +1,87 @@
+using System.Diagnostics.CodeAnalysis;
+using System.Reflection;
+using System.Text.Json;
+using System.Text.Json.Serialization.Metadata;
+
+namespace Raft.Storage.Typed;
+
+/// <summary>
+/// A class with private fields from a package, whose meaning we do not know, and which an update may change.
+/// </summary>
+[UnconditionalSuppressMessage("Trimming", "IL2075", Justification = TypeFacts.Trimmed)]
+internal sealed class PackageClass(ObjectShape shape, ShapeCatalog catalog)
+{
+    private static readonly Lazy<HashSet<string>> Projects = new(ReadProjects);
+
+    // JSON has no identity, so it must contain nothing mutable that the rest of the state may refer to.
+    private bool _triesJson = IsPackage(shape.Type.Assembly, catalog) && shape is { Collection: null, Callbacks: null }
+        && Array.TrueForAll(shape.Slots, slot => IsConstant(slot)
+            || (slot.Shape is CollectionShape && slot.Shape.Places.All(IsPlain) && !slot.Field.IsPublic
+                && !shape.Type.GetProperties().Any(property => property.PropertyType.IsAssignableFrom(slot.Type))));
+
+    /// <summary>False for a class of the program that only derives from one of a package.</summary>
+    public bool IsForeign { get; } = IsPackage(shape.Type.Assembly, catalog);
+
+    /// <summary>Null unless a private field of the type is declared in a package.</summary>
+    public static PackageClass? Of(ObjectShape shape, ShapeCatalog catalog) =>
+        shape.Slots.Select(slot => slot.Field).Concat(shape.Omitted.Where(ObjectShape.IsIgnored)).Any(
+            field => IsPackage(field.DeclaringType!.Assembly, catalog) && !field.IsPublic
+                && field.Declaration() is not PropertyInfo { GetMethod.IsPublic: true })
+            ? new PackageClass(shape, catalog) : null;
+
+    /// <summary>
+    /// The assemblies that declare the state and the commands are the program's, also if it has no .deps.json. The
+    /// fields of F#'s lists and options are as stable as the framework's.
+    /// </summary>
+    private static bool IsPackage(Assembly assembly, ShapeCatalog catalog) =>
+        assembly != catalog.Owner.Assembly && assembly != Assembly.GetEntryAssembly() && !assembly.IsFramework()
+        && assembly.GetName().Name is { } name and not "FSharp.Core" && !Projects.Value.Contains(name)
+        && (catalog.Owner.Is(typeof(RaftDictionary<>)) || !catalog.Owner.SelfAndBases()
+            .SelectMany(level => level.GenericTypeArguments)
+            .Any(root => !root.IsGenericType && root.Assembly == assembly));
+
+    /// <summary>The JSON of System.Text.Json, provided that it restores every field.</summary>
+    public byte[]? TryWriteJson(object value)
+    {
+        try
+        {
+            if (_triesJson && catalog.PlainJson.TryGetTypeInfo(shape.Type, out JsonTypeInfo? contract)
+                && JsonSerializer.SerializeToUtf8Bytes(value, contract) is var json && !"{}"u8.SequenceEqual(json)
+                && JsonSerializer.Deserialize(json, contract) is var copy && InitialValue.AreSame(value, copy, catalog)
+                && Array.TrueForAll(shape.Slots, slot => CodeValues.ComparerOf(slot.Field.GetValue(value), catalog)
+                    == CodeValues.ComparerOf(slot.Field.GetValue(copy), catalog)))
+            {
+                return json;
+            }
+        }
+        catch (Exception exception) when (exception is not OutOfMemoryException)
+        {
+            // The serializer does not support the class.
+        }
+
+        _triesJson = false;
+        return null;
+    }
+
+    private static bool IsConstant(Place place) => place.Type.IsSealed && place.Shape.IsDeeplyImmutable;
+
+    private static bool IsPlain(Place place) =>
+        IsConstant(place) || (place.Shape is CollectionShape && place.Shape.Places.All(IsPlain));
+
+    /// <summary>The program's own libraries, as its .deps.json lists them.</summary>
+    private static HashSet<string> ReadProjects()
+    {
+        try
+        {
+            string file = $"{AppContext.GetData("APP_CONTEXT_DEPS_FILES")}".Split(';')[0];
+            return !File.Exists(file) ? []
+                : [.. JsonElement.Parse(File.ReadAllText(file)).GetProperty("libraries").EnumerateObject()
+                    .Where(library => library.Value.GetProperty("type").ValueEquals("project"))
+                    .Select(library => library.Name.Split('/')[0])];
+        }
+        catch (Exception exception) when (exception is IOException or JsonException or KeyNotFoundException)
+        {
+            return [];
+        }
+    }
+}

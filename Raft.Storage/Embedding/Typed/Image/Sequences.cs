@@ -1,0 +1,84 @@
+using System.Collections;
+using System.Collections.Immutable;
+using System.Collections.ObjectModel;
+using System.Diagnostics.CodeAnalysis;
+using System.Reflection;
+
+namespace Raft.Storage.Typed;
+
+/// <summary>Lets the collections that are stored as fields or parts take the elements of any other.</summary>
+[UnconditionalSuppressMessage("Trimming", "IL2055", Justification = Missing)]
+[UnconditionalSuppressMessage("Trimming", "IL2067", Justification = Missing)]
+[UnconditionalSuppressMessage("Trimming", "IL2070", Justification = Missing)]
+[UnconditionalSuppressMessage("AOT", "IL3050", Justification = Missing)]
+internal static class Sequences
+{
+    private const string Missing = "If the code is missing, the data is refused.";
+
+    private static readonly Type[] ArraysInStructs =
+        [typeof(ImmutableArray<>), typeof(Memory<>), typeof(ReadOnlyMemory<>)];
+
+    // What the constructor of a class takes, or what implements an interface.
+    private static readonly Dictionary<Type, Type> Sources = new()
+    {
+        [typeof(LinkedList<>)] = typeof(List<>),
+        [typeof(Collection<>)] = typeof(List<>),
+        [typeof(ReadOnlyCollection<>)] = typeof(List<>),
+        [typeof(ReadOnlySet<>)] = typeof(HashSet<>),
+        [typeof(ReadOnlyDictionary<,>)] = typeof(Dictionary<,>),
+        [typeof(IImmutableList<>)] = typeof(ImmutableList<>),
+        [typeof(IImmutableSet<>)] = typeof(ImmutableHashSet<>),
+        [typeof(IImmutableQueue<>)] = typeof(ImmutableQueue<>),
+        [typeof(IImmutableStack<>)] = typeof(ImmutableStack<>),
+        [typeof(IImmutableDictionary<,>)] = typeof(ImmutableDictionary<,>),
+    };
+
+    public static bool IsArrayInStruct(string? typeName) => typeName?.EndsWith("[]", StringComparison.Ordinal) == false
+        && Array.Exists(ArraysInStructs, type => typeName.StartsWith($"{type.FullName}[", StringComparison.Ordinal));
+
+    public static bool IsFSharpList(Type type) => type is { Namespace: FSharpShape.Namespace, Name: "FSharpList`1" };
+
+    /// <summary>The shape for a value that names no type, or none that fits.</summary>
+    public static Shape ClassFor(Place place, ShapeCatalog catalog) =>
+        place.Shape is RefusedShape && place.Type.IsInterface ? SourceOf(place.Type, catalog) ?? place.Shape
+        : place.Shape;
+
+    /// <summary>The collection from which a value of a shape can be made; null if there is none.</summary>
+    public static CollectionShape? ContentOf(Shape shape, ShapeCatalog catalog) => shape switch
+    {
+        PartsShape parts when ArraysInStructs.Contains(shape.Type.Definition()) => parts.Parts[0].Shape as ArrayShape,
+        ObjectShape when ArraysInStructs.Contains(shape.Type.Definition()) || shape.Type.Is(typeof(ArraySegment<>))
+            || IsFSharpList(shape.Type) => catalog.Of(shape.Type.GenericTypeArguments[0].MakeArrayType()) as ArrayShape,
+        ObjectShape fields => fields.Collection ?? SourceOf(shape.Type, catalog),
+        _ => shape as CollectionShape,
+    };
+
+    /// <summary>Makes a collection that is stored as fields from one of its <see cref="ContentOf"/>.</summary>
+    [DynamicDependency(DynamicallyAccessedMemberTypes.PublicConstructors, typeof(LinkedList<>))]
+    [DynamicDependency(DynamicallyAccessedMemberTypes.PublicConstructors, typeof(Collection<>))]
+    [DynamicDependency(DynamicallyAccessedMemberTypes.PublicConstructors, typeof(ObservableCollection<>))]
+    public static object Create(Type type, object content)
+    {
+        if (IsFSharpList(type))
+        {
+            MethodInfo prepend = type.GetMethod("Cons")!;
+            return ((IEnumerable)content).Cast<object?>().Reverse().Aggregate(
+                type.GetProperty("Empty")!.GetValue(null)!, (tail, head) => prepend.Invoke(null, [head, tail])!);
+        }
+
+        if (type.IsFramework() || !type.IsAssignableTo(typeof(IList)))
+            return Activator.CreateInstance(type, [content])!;
+
+        IList list = (IList)Activator.CreateInstance(type, nonPublic: true)!;
+        list.Clear();
+        foreach (object? item in (IEnumerable)content)
+            list.Add(item);
+
+        return list;
+    }
+
+    private static CollectionShape? SourceOf(Type type, ShapeCatalog catalog) =>
+        type.SelfAndBases().FirstOrDefault(level => Sources.ContainsKey(level.Definition())) is { } known
+            ? catalog.Of(Sources[known.Definition()].MakeGenericType(known.GenericTypeArguments)) as CollectionShape
+            : null;
+}

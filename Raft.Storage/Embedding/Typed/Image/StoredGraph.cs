@@ -1,0 +1,136 @@
+using System.Text.Json;
+
+namespace Raft.Storage.Typed;
+
+/// <summary>A parsed image. It follows references, and finds the elements in every stored form of collection.</summary>
+internal sealed class StoredGraph
+{
+    // The framework's and the compiler's wrappers are stored as fields. One of these holds the wrapped collection.
+    private static readonly string[] WrappedFields = ["items", "list", "m_dictionary", "_set", "_items"];
+    private static readonly string[] HelperFields = ["_monitor", "_blockReentrancyCount", "_keys", "_values"];
+
+    private readonly Dictionary<int, JsonElement> _objects = [];
+
+    public StoredGraph(JsonElement image) => Index(image);
+
+    /// <summary>The shared objects by their ids.</summary>
+    public IReadOnlyDictionary<int, JsonElement> Objects => _objects;
+
+    public static JsonElement? Member(JsonElement value, JsonEncodedText name) =>
+        value.ValueKind == JsonValueKind.Object && value.TryGetProperty(name.EncodedUtf8Bytes, out JsonElement member)
+            ? member : null;
+
+    public static JsonProperty[] FieldsOf(JsonElement value) => value.ValueKind != JsonValueKind.Object ? []
+        : [.. value.EnumerateObject().Where(member => !member.Name.StartsWith('$'))];
+
+    public static JsonElement Bare(JsonElement value) => Member(value, ImageFormat.Value) ?? value;
+
+    public JsonElement Follow(JsonElement value) =>
+        Member(value, ImageFormat.Reference) is { } id ? _objects[id.GetInt32()] : value;
+
+    /// <summary>The collection inside any wrappers, or else the value itself.</summary>
+    public JsonElement Unwrap(JsonElement value)
+    {
+        value = Follow(value);
+        for (int depth = 0; depth < JsonCursor.MaxDepth
+            && Array.FindAll(FieldsOf(value), field => !HelperFields.Contains(field.Name)) is [var only]
+            && WrappedFields.Contains(only.Name); depth++)
+        {
+            value = Follow(only.Value);
+        }
+
+        return FieldsOf(value)
+            is [{ Name: "_object" or "_array" } array, { Name: "_index" or "_offset" } start, var length]
+            ? Slice(Bare(Follow(array.Value)), start.Value.GetInt32(), length.Value.GetInt32()) : value;
+    }
+
+    /// <summary>The elements or pairs of an unwrapped collection; null for any other value.</summary>
+    public List<JsonElement>? ItemsOf(JsonElement value)
+    {
+        List<JsonElement> items = [];
+        switch (FieldsOf(value))
+        {
+            case [] when Bare(value) is { ValueKind: JsonValueKind.Array } array && !IsText(array)
+                && Member(value, ImageFormat.Static) is null:
+                return [.. array.EnumerateArray()];
+            case [{ Name: "_item" } single]: // a collection expression
+                return [single.Value];
+            case [{ Name: "head" } head, { Name: "count" } count]: // a LinkedList
+                for (value = head.Value; items.Count < count.Value.GetInt32(); value = Field(value, "next"))
+                    items.Add(Field(value, "item"));
+
+                return items;
+            case [{ Name: "head" }, { Name: "tail" }]: // an F# list, whose end is a static instance
+                for (; Follow(value).TryGetProperty("tail", out JsonElement tail)
+                    && tail.ValueKind != JsonValueKind.Null; value = tail)
+                {
+                    items.Add(Field(value, "head"));
+                }
+
+                return items;
+            default:
+                return null;
+        }
+    }
+
+    /// <summary>Whether a value is nested as this build would nest one of a shape.</summary>
+    public bool HasFormOf(JsonElement value, Shape shape)
+    {
+        if (value.ValueKind == JsonValueKind.Null || shape is ConvertedShape
+            || (Member(value, ImageFormat.Type) ?? Member(Follow(value), ImageFormat.Static)) is not null)
+        {
+            return true;
+        }
+
+        value = Bare(Follow(value));
+        bool isArray = value.ValueKind == JsonValueKind.Array && !IsText(value);
+        return shape switch
+        {
+            CollectionShape when !isArray => shape.Type == typeof(byte[]) && value.ValueKind == JsonValueKind.String,
+            CollectionShape items => value.EnumerateArray().All(item => items.Value is null
+                ? HasFormOf(item, items.Key.Shape) : HasParts(item, [items.Key, items.Value])),
+            PartsShape { IsText: false } parts => HasParts(value, parts.Parts),
+            ObjectShape { Collection: not null } => isArray,
+            ObjectShape => value.ValueKind == JsonValueKind.Object,
+            _ => !isArray,
+        };
+
+        bool HasParts(JsonElement array, Place[] places) => IsArrayOf(array, places.Length)
+            && array.EnumerateArray().Zip(places).All(part => HasFormOf(part.First, part.Second.Shape));
+    }
+
+    public static bool IsArrayOf(JsonElement value, int length) =>
+        value.ValueKind == JsonValueKind.Array && value.GetArrayLength() == length;
+
+    // The form of a string with half a surrogate pair.
+    private static bool IsText(JsonElement array) => IsArrayOf(array, 2)
+        && array[0].ValueKind == JsonValueKind.String && array[0].ValueEquals("utf-16"u8)
+        && array[1].ValueKind == JsonValueKind.String && array[1].TryGetBytesFromBase64(out _);
+
+    /// <summary>The part of an array that a Memory or an ArraySegment refers to.</summary>
+    private static JsonElement Slice(JsonElement array, int start, int length) => JsonElement.Parse(
+        length == 0 ? "[]" : array.ValueKind == JsonValueKind.String
+            ? $"\"{Convert.ToBase64String(array.GetBytesFromBase64(), start, length)}\""
+            : $"[{string.Join(',', array.EnumerateArray().Skip(start).Take(length).Select(one => one.GetRawText()))}]",
+        ImageFormat.AnyDepth);
+
+    private JsonElement Field(JsonElement holder, string name) => Follow(holder).GetProperty(name);
+
+    private void Index(JsonElement value)
+    {
+        if (Member(value, ImageFormat.Id) is { ValueKind: JsonValueKind.Number } id)
+            _objects[id.GetInt32()] = value;
+
+        if (value.ValueKind == JsonValueKind.Array)
+        {
+            foreach (JsonElement item in value.EnumerateArray())
+                Index(item);
+        }
+        else if (value.ValueKind == JsonValueKind.Object && Member(value, ImageFormat.Static) is null)
+        {
+            // The content of a static instance has ids of its own.
+            foreach (JsonProperty member in value.EnumerateObject())
+                Index(member.Value);
+        }
+    }
+}
