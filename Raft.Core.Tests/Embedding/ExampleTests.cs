@@ -63,6 +63,15 @@ public sealed class ExampleTests
         Assert.That(await DotNetCli.RunInSourcesAsync(directory.Path, command), Does.Match(@"^14\s"));
     }
 
+    [Test]
+    public async Task ExplicitSchema_resumes_from_its_snapshot()
+    {
+        using TemporaryDirectory directory = new();
+        string[] command = ["dotnet", ProgramOf("ExplicitSchema"), .. TestCluster.FreeAddresses(1)];
+        Assert.That(await DotNetCli.RunInSourcesAsync(directory.Path, command), Does.StartWith("5 bolts"));
+        Assert.That(await DotNetCli.RunInSourcesAsync(directory.Path, command), Does.StartWith("10 bolts"));
+    }
+
     private static string ProgramOf(string name) =>
         Path.Combine(Examples, name, "bin", DotNetCli.Configuration, "net10.0", $"{name}.dll");
 

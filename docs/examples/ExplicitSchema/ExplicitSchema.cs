@@ -1,0 +1,43 @@
+using MessagePack;
+using Raft.Storage;
+
+namespace Embedding;
+
+/// <summary>A state machine whose data has a MessagePack schema. Each run adds to what the last one stored.</summary>
+public static class ExplicitSchema
+{
+    public static async Task Main(string[] arguments)
+    {
+        string address = arguments is [string given] ? given : "127.0.0.1:7001";
+        Warehouse warehouse = new();
+        await using RaftNode<long> node = await RaftNode.StartAsync(
+            new RaftNodeOptions { Directory = "node-schema", Address = address, Members = [address] }, warehouse);
+
+        Console.WriteLine($"{await warehouse.ProposeAsync(new Delivery("bolts", 5))} bolts");
+        await node.TakeSnapshotAsync();
+    }
+}
+
+public sealed class MessagePackFormat : IRaftSerializer
+{
+    public void Serialize<T>(Stream destination, T value) => MessagePackSerializer.Serialize(destination, value);
+
+    public T Deserialize<T>(Stream source) => MessagePackSerializer.Deserialize<T>(source);
+}
+
+// Only the keys are stored, so you can rename anything. Give a new member the next key, and never reuse one.
+[MessagePackObject]
+public sealed record Delivery([property: Key(0)] string Article, [property: Key(1)] long Count);
+
+[MessagePackObject]
+public sealed class Inventory
+{
+    [Key(0)]
+    public Dictionary<string, long> Counts { get; set; } = [];
+}
+
+public sealed class Warehouse() : RaftStateMachine<Inventory, Delivery, long>(new(), new MessagePackFormat())
+{
+    protected override long Apply(Delivery command) =>
+        State.Counts[command.Article] = State.Counts.GetValueOrDefault(command.Article) + command.Count;
+}
