@@ -18,6 +18,8 @@ internal static class Program
         ["replay-nodes", string file] => Show(NodeSchedule.Parse(File.ReadAllText(file)).Run(Console.Out)),
         ["planted-list"] => PlantedBugRunner.CheckList(),
         ["planted", .. string[] numbers] => PlantedBugRunner.Run(numbers),
+        ["deployed", string build, .. string[] addresses] =>
+            Storage.Typed.DeployTests.RunNodeAsync(build, addresses).GetAwaiter().GetResult(),
         _ => Usage(),
     };
 

@@ -17,8 +17,10 @@ namespace Raft.Core.Tests.Embedding;
 [TestFixture("238df452", "bytes", "Start the newer version", Category = "Nightly")]
 [TestFixture("b567e63b", "typed", "Start the newer release", Category = "Nightly")]
 [TestFixture("b567e63b", "dictionary", "Start the newer release", Category = "Nightly")]
-[TestFixture("3c98f16b", "typed", "Start the newer release")]
+[TestFixture("3c98f16b", "typed", "Start the newer release", Category = "Nightly")]
 [TestFixture("3c98f16b", "dictionary", "Start the newer release", Category = "Nightly")]
+[TestFixture("1fcecc38", "typed", "Start the newer release")]
+[TestFixture("1fcecc38", "dictionary", "Start the newer release", Category = "Nightly")]
 public sealed class PackageUpgradeTests(string release, string kind, string refusal)
 {
     // The typed state has a cache, and snapshots are frequent, so that each release reads those of the other.
@@ -53,7 +55,7 @@ public sealed class PackageUpgradeTests(string release, string kind, string refu
                 isTyped ? await ledger.ReadAsync(book => book.Sum()) : (await map.ListAsync()).Sum(item => item.Value));
         }
 
-        record Deposit(long Amount);
+        record Deposit(long Amount, DayOfWeek Day = default, int Priority = 3);
 
         class Book
         {

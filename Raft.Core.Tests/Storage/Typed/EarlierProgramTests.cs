@@ -71,6 +71,16 @@ public sealed class EarlierProgramTests
         Assert.That(Read<Renamed>(isEarlier: true).Name, Is.EqualTo("bank"));
 
     [Test]
+    public void SuchAProgram_AlsoIgnoresItInAnImage() => Assert.That(
+        Restore<Renamed>([2, 0, 0, 0, 0, .. """[{"Fax":5,"Name":"bank"}]"""u8], isEarlier: true).Name,
+        Is.EqualTo("bank"));
+
+    [Test]
+    public void AnUnknownMemberWithoutData_IsIgnored() => Assert.That(
+        Restore<Renamed>([1, 0, 0, 0, 0, .. """{"Fax":null,"Tags":[],"Name":"bank"}"""u8], isEarlier: false).Name,
+        Is.EqualTo("bank"));
+
+    [Test]
     public void ADeclaredRenaming_KeepsTheData() =>
         Assert.That(Read<Declared>(isEarlier: false).Show(), Is.EqualTo("bank 5 2"));
 

@@ -15,6 +15,7 @@ public sealed class HashCacheTests
     [
         name => new Eager(name), name => new OnDemand(name), name => new Flagged(name),
         name => new Segments([name, "b"]), name => new Generic<string>(name, 7),
+        name => new ByLambda(name), name => new ByOverride(name), name => new Deferred(name),
     ];
 
     [Test]
@@ -78,6 +79,37 @@ public sealed class HashCacheTests
         private int? _code;
 
         public override int GetHashCode() => _code ??= Hashing.Of(Name);
+    }
+
+    private sealed class ByLambda(string name) : Key(name)
+    {
+        private int? _code;
+
+        public override int GetHashCode() => _code ??= Name.Aggregate(0, (sum, part) => sum ^ Hashing.Of(part));
+    }
+
+    private abstract class ValueObject(string name) : Key(name)
+    {
+        private int? _code;
+
+        public override int GetHashCode() => _code ??= Compute();
+
+        protected abstract int Compute();
+    }
+
+    private sealed class ByOverride(string name) : ValueObject(name)
+    {
+        protected override int Compute() => Hashing.Of(Name);
+    }
+
+    private sealed class Deferred : Key
+    {
+        private readonly Lazy<int> _code;
+
+        public Deferred(string name)
+            : base(name) => _code = new(() => Hashing.Of(Name));
+
+        public override int GetHashCode() => _code.Value;
     }
 
     private sealed class Flagged(string name) : Key(name)

@@ -23,6 +23,9 @@ public sealed class ImageProperties
         DeclaredRenamed,
         DeclaredRemoved,
         Widened,
+        Respelled,
+        RemovedUnset,
+        OtherSequence,
         Renamed,
         Removed,
         Narrowed,
@@ -53,6 +56,10 @@ public sealed class ImageProperties
         Assert.That(RawGraph.FindDifference(graph, restored), Is.Null);
         Assert.That(((GraphGenerator.Node)copier.Copy(graph)!).Links, Has.Count.EqualTo(graph.Links.Count));
 
+        // A changed type beside it makes the whole image pass through the adapter.
+        object adapted = Images.Reread<(decimal, GraphGenerator.Node), (int, GraphGenerator.Node)>((1.0m, graph)).Item2;
+        Assert.That(RawGraph.FindDifference(graph, adapted), Is.Null, "adapted");
+
         // Where new keys appear depends on the keys that were removed.
         foreach (IDictionary map in graph.Links.Concat(restored.Links).OfType<IDictionary>().Where(
             map => !map.IsReadOnly && map.GetType().GenericTypeArguments[0] == typeof(int) && map.Count > 0))
@@ -72,9 +79,12 @@ public sealed class ImageProperties
         GraphGenerator generator = new(seed);
         (Change Change, Type Type, object? Value)[] fields = [.. Enumerable.Range(0, random.Next(1, 7)).Select(_ =>
         {
-            Change change = (Change)random.Next(random.Next(4) == 0 ? 9 : 6);
+            Change change = (Change)random.Next(random.Next(4) == 0 ? 12 : 9);
             GraphGenerator.Source source = generator.Choose(random.Next(3));
-            return change == Change.Widened ? (change, typeof(int), random.Next())
+            return change is Change.Widened or Change.Renamed or Change.Removed
+                    ? (change, typeof(int), random.Next(1, int.MaxValue))
+                : change == Change.RemovedUnset ? (change, source.Type, null)
+                : change == Change.OtherSequence ? (change, typeof(IEnumerable<int>), new LinkedList<int>([seed, 1]))
                 : change == Change.Narrowed ? (change, typeof(long), (object?)long.MaxValue)
                 : (change, source.Type, source.Next());
         })];
@@ -87,19 +97,24 @@ public sealed class ImageProperties
         }
 
         MemoryStream image = Images.Write(old, before);
-        if (Array.FindIndex(fields, field => field.Change >= Change.Renamed) is >= 0 and int lost)
+        string[] lost =
+            [.. fields.Index().Where(one => one.Item.Change >= Change.Renamed).Select(one => $"f{one.Index}")];
+        if (lost.Length > 0)
         {
             Assert.That(() => Images.Of(after).Read(image),
-                Throws.InstanceOf<SerializationException>().With.Message.Contains($"f{lost}"));
+                Throws.InstanceOf<SerializationException>().With.Message.Match(string.Join('|', lost)));
             return;
         }
 
+        // All other changes are compatible, so a refusal fails the property.
         object restored = Images.Of(after).Read(image)!;
-        int[] kept = [.. Enumerable.Range(0, fields.Length).Where(i => fields[i].Change != Change.DeclaredRemoved)];
+        int[] kept = [.. Enumerable.Range(0, fields.Length)
+            .Where(i => fields[i].Change is not (Change.DeclaredRemoved or Change.RemovedUnset))];
         object?[] expected = Array.ConvertAll(kept, i => fields[i].Change == Change.Added ? 42
+            : fields[i].Change == Change.OtherSequence ? new long[] { seed, 1 }
             : fields[i].Change == Change.Widened ? (long)(int)fields[i].Value! : fields[i].Value);
         object?[] actual = Array.ConvertAll(
-            kept, i => (after.GetField($"f{i}") ?? after.GetField($"g{i}"))!.GetValue(restored));
+            kept, i => after.GetFields().Single(field => field.Name[^1] == '0' + i).GetValue(restored));
         Assert.That(RawGraph.FindDifference(expected, actual), Is.Null);
     }
 
@@ -114,13 +129,14 @@ public sealed class ImageProperties
             .GetILGenerator();
         foreach ((int i, (Change change, Type type, _)) in isNew ? fields.Index().Reverse() : fields.Index())
         {
-            if (change == (isNew ? Change.Removed : Change.Added))
+            if (isNew ? change is Change.Removed or Change.RemovedUnset : change == Change.Added)
                 continue;
 
             Change applied = isNew ? change : Change.None;
             FieldBuilder field = (applied == Change.Moved ? parent : state).DefineField(
-                applied is Change.Renamed or Change.DeclaredRenamed ? $"g{i}" : $"f{i}",
-                applied == Change.Widened ? typeof(long)
+                applied is Change.Renamed or Change.DeclaredRenamed ? $"g{i}"
+                    : applied == Change.Respelled ? $"_F{i}" : $"f{i}",
+                applied == Change.Widened ? typeof(long) : applied == Change.OtherSequence ? typeof(long[])
                     : applied is Change.Narrowed or Change.Added ? typeof(int) : type,
                 FieldAttributes.Public);
             if (applied == Change.DeclaredRenamed)

@@ -61,7 +61,11 @@ public sealed class ImageTests
     public void FrameworkValues_AreRestored()
     {
         foreach (object value in Values())
+        {
             Assert.That(RawGraph.FindDifference(value, Restore(value)), Is.Null, value.GetType().Name);
+            object adapted = Reread<(decimal, object), (int, object)>((1.0m, value)).Item2;
+            Assert.That(RawGraph.FindDifference(value, adapted), Is.Null, value.GetType().Name);
+        }
     }
 
     [Test]

@@ -1,18 +1,15 @@
 using System.Collections.Immutable;
-using System.Formats.Tar;
-using System.IO.Compression;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using NUnit.Framework;
 using Raft.Storage;
 using Raft.Storage.Node;
-using Raft.Storage.Testing;
 
 namespace Raft.Core.Tests.Storage.Typed;
 
 /// <summary>Typed data that release 0.4.0 has written. The archive's README.txt describes it.</summary>
 [SetCulture("")]
-public sealed class Release040Tests
+public sealed class Release040Tests() : StoredRelease("3c98f16b")
 {
     private static readonly string[] Expected =
     [
@@ -23,25 +20,11 @@ public sealed class Release040Tests
         "user2 Gold 66.30 Card { Number = №42 } (2, 2.10)(22, 22.10)(42, 42.10)",
     ];
 
-    private TemporaryDirectory _directory = null!;
-
     private enum Tier
     {
         Basic,
         Gold,
     }
-
-    [OneTimeSetUp]
-    public async Task Unpack()
-    {
-        _directory = new TemporaryDirectory();
-        string archive = Path.Combine(SourceTree.Root, "Raft.Core.Tests", "Releases", "3c98f16b.tar.gz");
-        await using GZipStream tar = new(File.OpenRead(archive), CompressionMode.Decompress);
-        await TarFile.ExtractToDirectoryAsync(tar, _directory.Path, overwriteFiles: false);
-    }
-
-    [OneTimeTearDown]
-    public void Delete() => _directory.Dispose();
 
     [Test]
     public async Task AStateMachine_OpensWholeAndGoesOnWithImages()
@@ -77,28 +60,6 @@ public sealed class Release040Tests
             Assert.That((await map.GetAsync("key/020"))!.Value!.Describe(),
                 Is.EqualTo("user20 Gold 2.50 Voucher { Amount = 20 } (20, 2.50)"));
         }
-    }
-
-    private Task<RaftTestCluster<T>> OpenAsync<T>(string name, int firstPort, Func<int, IStateMachine<T>> create)
-    {
-        return RaftTestCluster.StartAsync(3, create, options => options with
-        {
-            ClusterName = name,
-            Directory = Path.Combine(_directory["library"], $"{name}-{PortOf(options)}"),
-            Address = $"127.0.0.1:{PortOf(options)}",
-            Members = [.. Enumerable.Range(firstPort, 3).Select(member => $"127.0.0.1:{member}")],
-            Disk = null,
-            TimeProvider = new ShiftedTime(),
-            DigestInterval = TimeSpan.Zero, // the final check would replay a log whose beginning it has not seen
-        });
-
-        int PortOf(RaftNodeOptions options) => firstPort + options.Members.ToList().IndexOf(options.Address);
-    }
-
-    /// <summary>Stays five minutes after the data was written, so that no timer fires and no token expires.</summary>
-    private sealed class ShiftedTime : TimeProvider
-    {
-        public override DateTimeOffset GetUtcNow() => new(2026, 1, 1, 0, 5, 0, TimeSpan.Zero);
     }
 
     [JsonDerivedType(typeof(Card), "card")]

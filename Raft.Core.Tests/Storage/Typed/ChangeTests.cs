@@ -1,0 +1,248 @@
+using System.Collections;
+using System.Collections.Concurrent;
+using System.Collections.Frozen;
+using System.Collections.Immutable;
+using System.Collections.ObjectModel;
+using System.Net;
+using System.Runtime.Serialization;
+using System.Text;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using Microsoft.FSharp.Collections;
+using NUnit.Framework;
+using Raft.Storage.Typed;
+
+namespace Raft.Core.Tests.Storage.Typed;
+
+/// <summary>The ordinary changes between two builds, in snapshots and in commands.</summary>
+public sealed class ChangeTests
+{
+    private static readonly JsonSerializerOptions Shown =
+        new() { IncludeFields = true, NumberHandling = JsonNumberHandling.AllowNamedFloatingPointLiterals };
+
+    private static readonly ConcurrentDictionary<Type, ImageFormat> Readers = new();
+
+    private static IEnumerable<TestCaseData> Changes()
+    {
+        List<int> shared = [1];
+        Old.Line line = new(1);
+        ImmutableArray<int> array = [1];
+        return
+        [
+            Keeps<int, long?>("a wider number", 5, "5"),
+            Keeps<long?, byte>("a narrower number", 5, "5"),
+            Keeps<decimal, double>("decimal to double", 1.50m, "1.5"),
+            Keeps<decimal, int>("decimal to int", 2.00m, "2"),
+            Keeps<double, decimal>("double to decimal", 1e-7, "0.0000001"),
+            Keeps<double, long>("double to long", 1e18, "1000000000000000000"),
+            Keeps<float, double>("an infinite float", float.PositiveInfinity, "Infinity"),
+            Keeps<object, long>("object to number", 5, "5"),
+            Keeps<int, DayOfWeek>("number to enum", 5, "5"),
+            Keeps<DayOfWeek, string>("enum to string", DayOfWeek.Friday, "Friday"),
+            Keeps<string, DayOfWeek>("string to enum", "Friday", "5"),
+            Keeps<char, string>("char to string", 'a', "a"),
+            Keeps<string, Uri>("string to Uri", "http://a/b", "http://a/b"),
+            Keeps<Uri, string>("Uri to string", new("http://a/b"), "http://a/b"),
+            Keeps<string, IPAddress?>("null to another class", null!, "null"),
+            Keeps<Old.Rights, New.Rights>("a new flag in All", Old.Rights.All, "3"),
+            Keeps<New.Rights, Old.Rights>("a new flag rolled back", New.Rights.Read | New.Rights.Write, "3"),
+            Refuses<New.Rights, Old.Rights>("a removed flag", New.Rights.All, "Delete"),
+            Refuses<decimal, int>("a lost fraction", 2.5m, "Item"),
+            Refuses<long, DayOfWeek>("a number too large for its enum", long.MaxValue, "Item"),
+            Keeps<byte[], List<byte>>("bytes to list", [1, 2], "[1,2]"),
+            Keeps<byte[], ReadOnlyMemory<byte>>("bytes to memory", [1, 2], "AQI="),
+            Keeps<ReadOnlyMemory<byte>, byte[]>("memory to bytes", new byte[] { 0, 1, 2 }.AsMemory(1), "AQI="),
+            Keeps<ImmutableArray<byte>, byte[]>("immutable bytes", [1, 2], "AQI="),
+            Keeps<ImmutableArray<string>, List<string>>("a default ImmutableArray", default, "[]"),
+            Keeps<ImmutableArray<int[]>, List<int[]>>("no nested sequences", [], "[]"),
+            Keeps<List<int[]>, ImmutableArray<int[]>>("one nested sequence", [[1]], "[[1]]"),
+            Keeps<List<int[]>, ImmutableArray<int[]>>("one empty nested sequence", [[]], "[[]]"),
+            Keeps<List<string?>, ImmutableArray<string?>>("one null element", [null], "[null]"),
+            Keeps<List<ImmutableArray<int>>, List<int[]>>("a changed inner sequence", [[1, 2]], "[[1,2]]"),
+            Keeps<HashSet<string>, string[]>("a dropped comparer", new(StringComparer.Ordinal) { "a" }, "[a]"),
+            Keeps<IReadOnlyList<Old.Line>, IReadOnlyList<Renamed>>("a renamed element", [line], "[{Count:1}]"),
+            Keeps<IReadOnlyList<Pet>, List<Pet>>("a covariant array", new Beagle[] { new() }, "[{Kind:Beagle}]"),
+            Keeps<(List<int>, List<int>), (long[], List<int>)>("sharing", (shared, shared), "{Item1:[1],Item2:[1]}"),
+            Keeps<ImmutableArray<int>[], List<int>[]>("a shared ImmutableArray", [array, array], "[[1],[1]]"),
+            Keeps<Old.Line[], Small[]>("class to struct", [line, line], "[{Count:1},{Count:1}]"),
+            Keeps<Small, Renamed>("struct to class", new(1), "{Count:1}"),
+            Keeps<Old.Line, Wrapped>("a property gets a field", line, "{Count:1}"),
+            Keeps<Wrapped, Old.Line>("a field becomes a property", new(1), "{Count:1}"),
+            Keeps<Old.Line, Optional>("an added parameter", line, "{Count:1,Limit:9}"),
+            Keeps<New.Line, Old.Line>("members that were never set", new(1), "{Count:1}"),
+            Keeps<New.Line[], Old.Line[]>("shared initial values", [new(1), new(2)], "[{Count:1},{Count:2}]"),
+            Keeps<New.Line, Lenient>("a type that opts out", new(1) { Coupon = "a" }, "{Count:1}"),
+            Refuses<New.Line, Old.Line>("a set string", new(1) { Coupon = "" }, "Coupon"),
+            Refuses<New.Line, Old.Line>("a nullable set to zero", new(1) { Discount = 0 }, "Discount"),
+            Refuses<New.Line, Old.Line>("a cleared switch", new(1) { Notifies = false }, "Notifies"),
+            Refuses<New.Line, Old.Line>("a filled list", new(1) { Tags = { "a" } }, "Tags"),
+            Refuses<New.Line[], Old.Line[]>("one set member of many", [new(1), new(1, 8), new(1)], "Limit"),
+            Keeps<Old.Fee, New.Fee>("a changed constant", Old.Fee.Usual, "{Amount:5,IsKnown:false}"),
+            Keeps<Old.Fee, New.Fee>("a renamed constant", Old.Fee.Free, "{Amount:0,IsKnown:true}"),
+            Keeps<Old.Plan, New.Plan>("a changed nested constant", Old.Plan.Basic, "{Fee:{Amount:5,IsKnown:false}}"),
+        ];
+    }
+
+    [TestCaseSource(nameof(Changes))]
+    public void AChange(Action check) => check();
+
+    [Test]
+    public void AnySequence_ReadsIntoAnyOther([Values(0, 1, 2, 60)] int count)
+    {
+        foreach ((Type from, object value) in SequencesOf([.. Enumerable.Range(0, count)]))
+            AssertReadByAll(from, value, SequencesOf<long>([]));
+    }
+
+    [Test]
+    public void AnyDictionary_ReadsIntoAnyOther([Values(1, 2, 6)] int count)
+    {
+        Dictionary<int, int> map = Enumerable.Range(0, count).ToDictionary(key => key);
+        map.Remove(0);
+        foreach ((Type from, object value) in DictionariesOf(map))
+            AssertReadByAll(from, value, DictionariesOf<long>([]));
+    }
+
+    [Test]
+    public void AMovedClass_IsFoundUnlessItsWriterHadTwoOfThatName()
+    {
+        Assert.That(ReadMoved<Pet>(new Beagle(), "ChangeTests+Beagle", "Animals.Beagle"), Is.TypeOf<Beagle>());
+        Assert.That(ReadMoved<object>(new List<Beagle>(), "ChangeTests+Beagle", "Animals.Beagle"),
+            Is.TypeOf<List<Beagle>>());
+        Assert.That(() => ReadMoved<Pet>(new New.Cat(), "New+Cat", "New+Beagle"),
+            Throws.TypeOf<SerializationException>());
+
+        static object? ReadMoved<T>(T value, string name, string stored) => Images.Of(typeof(T)).Read(
+            Encoding.UTF8.GetBytes(Encoding.UTF8.GetString(Images.Of(typeof(T)).ToBytes(value)).Replace(name, stored)));
+    }
+
+    private static void AssertReadByAll(Type from, object value, (Type, object)[] targets)
+    {
+        using IDisposable all = Assert.EnterMultipleScope();
+        byte[] image = Images.Of(from).ToBytes(value);
+        foreach ((Type to, _) in targets)
+        {
+            string change = $"{from.Name} to {to.Name}", read = "";
+            Assert.That(() => read = Show(Readers.GetOrAdd(to, type => Images.Of(type)).Read(image)!),
+                Throws.Nothing, change);
+            Assert.That(read, Is.EqualTo(Show(value)), change);
+        }
+
+        static string Show(object items) => Shapes.Join(((IEnumerable)items).Cast<object>());
+    }
+
+    private static (Type, object)[] SequencesOf<T>(T[] items) =>
+    [
+        As(items), As<List<T>>([.. items]), As<HashSet<T>>([.. items]), As<SortedSet<T>>([.. items]),
+        As(new Queue<T>(items)), As(new LinkedList<T>(items)), As<ImmutableArray<T>>([.. items]),
+        As<IImmutableList<T>>(ImmutableList.Create(items)), As<IReadOnlyList<T>>(items is [T one] ? [one] : [.. items]),
+        As<IEnumerable<T>>(items.ToImmutableArray()), As<Collection<T>>([.. items]), As(items.AsReadOnly()),
+        As<ObservableCollection<T>>([.. items]), As<Derived<T>>([.. items]), As(new FSharpSet<T>(items)),
+        As(ListModule.OfSeq(items)), As(new ArraySegment<T>(items)),
+    ];
+
+    private static (Type, object)[] DictionariesOf<T>(Dictionary<int, T> map) =>
+    [
+        As(map), As(new ConcurrentDictionary<int, T>(map)), As<IDictionary<int, T>>(new SortedList<int, T>(map)),
+        As(map.ToImmutableSortedDictionary()), As(map.ToFrozenDictionary()), As(map.AsReadOnly()),
+        As(new FSharpMap<int, T>(map.Select(pair => Tuple.Create(pair.Key, pair.Value)))),
+    ];
+
+    private static (Type, object) As<T>(T value) => (typeof(T), value!);
+
+    private static TestCaseData Keeps<TOld, TNew>(string name, TOld value, string expected) => Case<TOld, TNew>(
+        name, value,
+        read => Assert.That(JsonSerializer.Serialize(read(), Shown).Replace("\"", ""), Is.EqualTo(expected)));
+
+    private static TestCaseData Refuses<TOld, TNew>(string name, TOld value, string member) => Case<TOld, TNew>(
+        name, value,
+        read => Assert.That(Assert.Throws<SerializationException>(() => read())!.Message, Does.Contain(member)));
+
+    private static TestCaseData Case<TOld, TNew>(string name, TOld value, Action<Func<TNew>> check) =>
+        new TestCaseData(() =>
+        {
+            check(() => Images.Reread<Tuple<TOld>, Tuple<TNew>>(new(value)).Item1);
+            check(() => ((Tuple<TNew>)Images.Of(typeof(Tuple<TNew>), ImagePurpose.Value)
+                .Read(Images.Of(typeof(Tuple<TOld>), ImagePurpose.Value).ToBytes(Tuple.Create(value)))!).Item1);
+        }).SetArgDisplayNames(name);
+
+    private readonly record struct Small(int Count);
+
+    private sealed record Renamed(int Count);
+
+    private sealed record Optional(int Count, int Limit = 9);
+
+    [JsonUnmappedMemberHandling(JsonUnmappedMemberHandling.Skip)]
+    private sealed record Lenient(int Count);
+
+    private sealed class Wrapped(int count)
+    {
+        private readonly int _count = count;
+        public int Count => Math.Max(_count, 0);
+    }
+
+    private sealed class Derived<T> : List<T>;
+
+    private record Pet
+    {
+        public string Kind => GetType().Name;
+    }
+
+    private sealed record Beagle : Pet;
+
+    private static class Old
+    {
+        [Flags]
+        public enum Rights { Read = 1, Write = 2, All = 3 }
+
+        public sealed record Line(int Count);
+
+        public sealed record Cat : Pet;
+
+        public sealed class Fee
+        {
+            public static readonly Fee Usual = new(5), Free = new(0);
+            private Fee(int amount) => Amount = amount;
+            public int Amount { get; }
+        }
+
+        public sealed record Plan(Fee Fee)
+        {
+            public static readonly Plan Basic = new(Fee.Usual);
+        }
+    }
+
+    private static class New
+    {
+        [Flags]
+        public enum Rights { Read = 1, Write = 2, Delete = 4, All = 7 }
+
+        public sealed record Line(int Count, int Limit = 9)
+        {
+            public string? Coupon { get; init; }
+            public int? Discount { get; init; }
+            public bool Notifies { get; init; } = true;
+            public List<string> Tags { get; } = [];
+            public ImmutableArray<int> Days { get; } = [1];
+            public (Guid, DateTime) Origin { get; init; }
+            public DayOfWeek Day { get; init; }
+            public TimeSpan Timeout { get; } = TimeSpan.FromMinutes(5);
+            public Fee Fee { get; } = Fee.Usual;
+            public Renamed Part { get; } = new(3);
+        }
+
+        public sealed record Cat : Pet;
+
+        public sealed class Fee
+        {
+            public static readonly Fee Usual = new(7), None = new(0);
+            private Fee(int amount) => Amount = amount;
+            public int Amount { get; }
+            public bool IsKnown => this == Usual || this == None;
+        }
+
+        public sealed record Plan(Fee Fee)
+        {
+            public static readonly Plan Basic = new(Fee.Usual);
+        }
+    }
+}

@@ -1,0 +1,47 @@
+using System.Formats.Tar;
+using System.IO.Compression;
+using NUnit.Framework;
+using Raft.Storage;
+using Raft.Storage.Testing;
+
+namespace Raft.Core.Tests.Storage.Typed;
+
+/// <summary>Opens the clusters in the archive of a release.</summary>
+public abstract class StoredRelease(string commit)
+{
+    private TemporaryDirectory _directory = null!;
+
+    [OneTimeSetUp]
+    public async Task Unpack()
+    {
+        _directory = new TemporaryDirectory();
+        string archive = Path.Combine(SourceTree.Root, "Raft.Core.Tests", "Releases", $"{commit}.tar.gz");
+        await using GZipStream tar = new(File.OpenRead(archive), CompressionMode.Decompress);
+        await TarFile.ExtractToDirectoryAsync(tar, _directory.Path, overwriteFiles: false);
+    }
+
+    [OneTimeTearDown]
+    public void Delete() => _directory.Dispose();
+
+    protected Task<RaftTestCluster<T>> OpenAsync<T>(string name, int firstPort, Func<int, IStateMachine<T>> create)
+    {
+        return RaftTestCluster.StartAsync(3, create, options => options with
+        {
+            ClusterName = name,
+            Directory = Path.Combine(_directory["library"], $"{name}-{PortOf(options)}"),
+            Address = $"127.0.0.1:{PortOf(options)}",
+            Members = [.. Enumerable.Range(firstPort, 3).Select(member => $"127.0.0.1:{member}")],
+            Disk = null,
+            TimeProvider = new ShiftedTime(),
+            DigestInterval = TimeSpan.Zero, // the final check would replay a log whose beginning it has not seen
+        });
+
+        int PortOf(RaftNodeOptions options) => firstPort + options.Members.ToList().IndexOf(options.Address);
+    }
+
+    /// <summary>Stays five minutes after the data was written, so that no timer fires and no token expires.</summary>
+    private sealed class ShiftedTime : TimeProvider
+    {
+        public override DateTimeOffset GetUtcNow() => new(2026, 1, 1, 0, 5, 0, TimeSpan.Zero);
+    }
+}
