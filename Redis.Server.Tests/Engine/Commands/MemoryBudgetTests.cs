@@ -388,7 +388,7 @@ internal sealed class MemoryBudgetTests
     }
 
     /// <summary>An engine that applies every request as an entry.</summary>
-    private sealed class Replica : IDisposable
+    internal sealed class Replica : IDisposable
     {
         private long _index;
 

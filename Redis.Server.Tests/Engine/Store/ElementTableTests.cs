@@ -109,11 +109,11 @@ internal sealed class ElementTableTests
         SortedSetTable set = new();
         for (int i = 0; i < 20_000; i++)
             set.Set(Bytes($"{i,100}"), i % 20);
-        long full = set.HeapBytes;
+        long full = ObjectGraph.Measure(set);
         while (set.Count > 1000)
             set.RemoveRange(RankRange.Between(1000, 1500));
 
-        Assert.That(set.HeapBytes, Is.LessThan(full / 7));
+        Assert.That(ObjectGraph.Measure(set), Is.LessThan(full / 7));
         Assert.That(Enumerable.Range(0, 1000).Select(rank => Text(set.Order.Seek(rank).Member)),
             Is.EqualTo(Enumerable.Range(0, 1000).Select(rank => $"{rank * 20,100}")));
     }

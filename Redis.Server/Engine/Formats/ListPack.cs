@@ -13,6 +13,7 @@ internal struct ListPack
     public const int None = -1;
     public const int HeaderSize = 6; // the total size (4 bytes) and the element count (2 bytes)
     private const int EmptySize = HeaderSize + 1;
+    private const int MaxUntrimmedBytes = 512;
     private const int CountUnknown = ushort.MaxValue; // the header's count if the real one does not fit
 
     private byte[] _array;
@@ -296,6 +297,13 @@ internal struct ListPack
     {
         if (_capacity - Size >= 8)
             MoveTo(Size);
+    }
+
+    /// <summary>Releases unused capacity of its own array, if that is clearly more than growth reserves.</summary>
+    public void TrimExcess()
+    {
+        if (_capacity > MaxUntrimmedBytes && !IsSlice && _capacity - Size > Size / 5)
+            MoveTo(Size + (Size / 16));
     }
 
     /// <summary>

@@ -12,6 +12,10 @@ internal sealed class GroupVersionPart(CommandContext context) : ISnapshotPart
     private const string Field = "raft-group-version";
     private const string ShortcutsField = "raft-script-shortcuts";
 
+    /// <summary>Whether an auxiliary field says that the group has reached a version.</summary>
+    public static bool IsAtLeast(ReadOnlySpan<byte> name, ReadOnlySpan<byte> value, int version) =>
+        System.Text.Ascii.Equals(name, Field) && Numbers.TryParseInteger(value, out long stored) && stored >= version;
+
     public void Save(RdbExtras extras)
     {
         if (context.Version > GroupVersion.Oldest)

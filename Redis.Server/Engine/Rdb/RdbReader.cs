@@ -305,6 +305,8 @@ internal sealed class RdbReader
         }
 
         Extras.Add(new(name, value));
+        if (GroupVersionPart.IsAtLeast(name, value, Formats.GroupVersion.MemoryBudget))
+            _target?.ShrinksValues = true;
     }
 
     private void ReadKey(IKeyLoader keys, RdbType type, long expiry)

@@ -143,7 +143,7 @@ internal sealed class Databases
     /// </summary>
     public bool SawExpiredKey { get; set; }
 
-    /// <summary>Whether values that have shrunk are rebuilt, which shows in MEMORY USAGE.</summary>
+    /// <summary>Whether values give back spare memory, which shows in MEMORY USAGE.</summary>
     public bool ShrinksValues { get; set; }
 
     /// <summary>The observer of all key changes, or null if there is none.</summary>

@@ -20,9 +20,9 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     // Bytes of records moved per log entry during defragmentation.
     private const int DefragmentStepBytes = 512;
 
-    // Further bytes moved for each byte that the entry added. The free space of old blocks, at least a quarter of them,
+    // Further bytes moved for each byte that the entry added. The free space of old blocks, at least a fifth of them,
     // is not reused meanwhile. At this pace it is released as fast as new records need space.
-    private const int DefragmentPace = 3;
+    private const int DefragmentPace = 4;
 
     // The size of an out-of-line slot in MEMORY USAGE.
     private const int NominalSlotBytes = 40;
@@ -38,6 +38,10 @@ internal sealed class KeyTable : HashTable<KeyEntry>
 
     // How many of those slots have been measured since they were listed.
     private int _measured;
+
+    // Whether memory is given back (Databases.ShrinksValues).
+    private bool _shrinks;
+    private int _countAtTrim;
 
     public KeyTable()
         : this(new RecordArena())
@@ -225,9 +229,14 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     /// <summary>
     /// The first phase of finishing a log entry: packs the small values that it modified back into records.
     /// </summary>
-    /// <param name="shrinks">Whether values that are <see cref="RedisObject.IsSparse"/> are rebuilt.</param>
+    /// <param name="shrinks">Whether the table and its values give back spare memory from now on.</param>
     public void RepackModified(bool shrinks = false)
     {
+        _shrinks |= shrinks;
+        if (shrinks && Count < _countAtTrim)
+            TrimExcess();
+
+        _countAtTrim = Count;
         MeasureModified();
         foreach (int slot in _modified)
             Repack(slot, shrinks);
@@ -383,7 +392,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         if (packed.FitsRecord && TrySetRecord(ref entry, packed))
             return;
         RedisValue old = ValueAt(index);
-        if (old.CanHold(packed))
+        if (old.CanHold(packed, _shrinks ? 8 : 4))
         {
             RedisValue value = old.Overwrite(packed);
             if (entry.IsOutOfLine)
@@ -493,6 +502,9 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         if (item.Value.Pack(scratch) is { FitsRecord: true } packed && TrySetRecord(ref EntryAt(item.KeyIndex), packed))
             return;
         item.Value = item.Value.DetachFromRecord();
+        if (shrinks)
+            item.Value.Object?.TrimExcess();
+
         if (item.Name is null)
         {
             item.Name = _records.NameAt(item.Record).ToArray();

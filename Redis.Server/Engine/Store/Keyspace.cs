@@ -338,6 +338,8 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// </summary>
     public bool TryLoad(byte[] key, in RedisValue value, long expiry)
     {
+        if (_databases.ShrinksValues)
+            value.Object?.TrimExcess();
         int index = _keys.TryAdd(key, value);
         if (index < 0)
             return false;

@@ -27,8 +27,11 @@ internal readonly struct ElementAddress(long address)
 /// </remarks>
 internal sealed class ElementBlocks
 {
-    private const int MinBlockBytes = 128;
+    private const int MinGrowthBytes = 96;
     private const int MaxBlockBytes = 32 * 1024;
+
+    // A block grows up to this size, because each further block has an overhead.
+    private const int MaxResizedBytes = 2048;
 
     // A longer element gets a block of its own.
     private const int MaxSharedBytes = MaxBlockBytes / 8;
@@ -41,7 +44,7 @@ internal sealed class ElementBlocks
     private int _count;
     private int _current = None;
     private int _lastEvacuated;
-    private long _arrayBytes;
+    private int _unusedCount;
 
     // The heads of two lists: the blocks that wait for ReleaseEmptied, and the indexes that have no block.
     private int _emptied = None;
@@ -61,8 +64,10 @@ internal sealed class ElementBlocks
     /// <summary>The bytes of freed elements whose blocks are not yet released.</summary>
     public long FreedBytes { get; private set; }
 
-    /// <summary>The heap size, of which this object and the header of its array take 96 bytes.</summary>
-    public long HeapBytes => 96 + ((long)_blocks.Length * Unsafe.SizeOf<Block>()) + _arrayBytes;
+    /// <summary>Whether the list of blocks is mostly unused, and large in relation to the elements.</summary>
+    public bool IsSparse => _unusedCount > 2 + (_count / 2) && _unusedCount > LiveBytes / 1024;
+
+    private int GrowthBytes => (int)Math.Clamp(LiveBytes / 16, MinGrowthBytes, MaxBlockBytes);
 
     public ReadOnlySpan<byte> KeyAt(long address)
     {
@@ -114,7 +119,7 @@ internal sealed class ElementBlocks
             ref Block block = ref _blocks[index];
             _emptied = block.Next;
             FreedBytes -= block.FreedBytes;
-            _arrayBytes -= HeapSize.Array(block.Bytes!.Length);
+            _unusedCount++;
             block = new Block { Next = _unused };
             _unused = index;
         }
@@ -137,6 +142,13 @@ internal sealed class ElementBlocks
             CloseCurrent();
         long start = (long)_lastEvacuated << 32;
         return (start, start + block.Length);
+    }
+
+    /// <summary>Gives back the capacity that was reserved when the collection was larger.</summary>
+    public void TrimExcess()
+    {
+        if (_current != None)
+            TrimCurrent(GrowthBytes);
     }
 
     /// <summary>Returns a copy for reading, which shares the blocks and keeps all present addresses valid.</summary>
@@ -173,12 +185,25 @@ internal sealed class ElementBlocks
     {
         if (_current != None && _blocks[_current].Length + size <= _blocks[_current].Bytes!.Length)
             return _current;
-        // Blocks grow with the collection, but a few long elements must not give the short ones a large block.
-        long limit = _current == None ? 0 : Math.Min(LiveBytes / 3, 2L * _blocks[_current].Bytes!.Length);
-        int capacity = (int)Math.Clamp(limit, MinBlockBytes, MaxBlockBytes);
-        CloseCurrent();
         // Elements often have equal sizes, and then fill the block exactly.
-        return _current = AddBlock((capacity + size - 1) / size * size);
+        int growth = Math.Max(1, GrowthBytes / size) * size;
+        if (_current != None && _blocks[_current].Length + growth <= MaxResizedBytes)
+        {
+            Array.Resize(ref _blocks[_current].Bytes, _blocks[_current].Length + growth);
+            return _current;
+        }
+
+        if (_current != None)
+            TrimCurrent(maxSpareBytes: _blocks[_current].Length / 32);
+        CloseCurrent();
+        return _current = AddBlock(growth);
+    }
+
+    private void TrimCurrent(int maxSpareBytes)
+    {
+        ref Block block = ref _blocks[_current];
+        if (block.Bytes!.Length - block.Length > maxSpareBytes)
+            Array.Resize(ref block.Bytes, block.Length);
     }
 
     private void CloseCurrent()
@@ -199,13 +224,12 @@ internal sealed class ElementBlocks
     {
         int index = _unused;
         if (index != None)
-            _unused = _blocks[index].Next;
+            (_unused, _unusedCount) = (_blocks[index].Next, _unusedCount - 1);
         else
             index = _count++;
         if (index == _blocks.Length)
             Array.Resize(ref _blocks, index + (index / 2) + 2);
         _blocks[index] = new Block { Bytes = GC.AllocateUninitializedArray<byte>(capacity) };
-        _arrayBytes += HeapSize.Array(capacity);
         return index;
     }
 }

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 
 namespace Redis.Server.Engine.Values;
@@ -19,11 +20,8 @@ internal struct Element<TValue>
 internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
     where TValue : unmanaged
 {
-    // Moving an element costs about as much as this many bytes are worth, so short elements are moved less eagerly.
-    private const int MoveCostBytes = 48;
-    private const int MinCompactedBytes = 256;
+    private const int MinCompactedBytes = 64;
     private const int MaxSparseCount = 2048;
-    private const int SparseSlackBytes = 512;
 
     // Set if this table is a frozen view of another.
     private readonly FrozenEntries? _frozen;
@@ -38,13 +36,8 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
 
     public ElementBlocks Blocks { get; }
 
-    /// <summary>The heap size of the table and its elements.</summary>
-    public long HeapBytes => TableBytes + Blocks.HeapBytes;
-
-    /// <summary>
-    /// Whether a small table has kept the arrays of a much larger one. A large table shrinks by itself.
-    /// </summary>
-    public bool IsSparse => Count <= MaxSparseCount && TableBytes > (2L * Count * BytesPerEntry) + SparseSlackBytes;
+    /// <summary>Whether a small table has kept the list of blocks of a much larger one.</summary>
+    public bool IsSparse => Count <= MaxSparseCount && Blocks.IsSparse;
 
     /// <summary>The table's part of <see cref="RedisObject.MemoryBytes"/>, without the elements.</summary>
     public long NominalBytes => TableBytesFor(TableShape.NominalEntryBytes);
@@ -91,6 +84,12 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
         base.RemoveAt(index);
     }
 
+    public override void TrimExcess()
+    {
+        base.TrimExcess();
+        Blocks.TrimExcess();
+    }
+
     /// <summary>
     /// Reclaims the memory of removed and replaced elements. Call it after each such change: its work is then
     /// proportional to that change, plus one block.
@@ -99,7 +98,9 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
     public void Compact(Action<TValue, long>? onMoved = null)
     {
         Blocks.ReleaseEmptied();
-        while (Blocks.FreedBytes > MinCompactedBytes + ((Blocks.LiveBytes + ((long)Count * MoveCostBytes)) / 3))
+
+        // Entries with a score are counted more generously, and cost more to move.
+        while (Blocks.FreedBytes > MinCompactedBytes + (Blocks.LiveBytes / 6) + ((long)Count * Unsafe.SizeOf<TValue>()))
         {
             for ((long at, long end) = Blocks.BeginEvacuation(); at < end; at += Blocks.SizeAt(at))
             {

@@ -92,6 +92,8 @@ internal sealed class ExpiryTable
     /// <summary>Tells a frozen view that it will not be read again.</summary>
     public void MarkRead() => _times.MarkRead(Count);
 
+    public void TrimExcess() => _times.TrimExcess();
+
     public ExpiryTable Clone()
     {
         ExpiryTable clone = new();

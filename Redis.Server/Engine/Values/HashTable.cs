@@ -21,9 +21,13 @@ internal abstract class HashTable<TItem>
     private const int ChunkBits = 10;
     private const int ChunkSize = 1 << ChunkBits;
     private const int MinBuckets = TableShape.MinBuckets;
+    private const int MaxBucketsPerTrim = 16 * 1024;
 
     private Entry[][] _chunks = []; // trailing elements may be null (spare capacity)
     private int _chunkCount;
+
+    // The capacity of the first chunk in MEMORY USAGE, for which it doubles and all other chunks are whole.
+    private int _nominalCapacity;
 
     // Each bucket holds a link to the first entry of its chain. A link is an entry's index + 1, or 0 for none.
     private int[] _buckets = new int[MinBuckets];
@@ -48,7 +52,7 @@ internal abstract class HashTable<TItem>
     public int Count { get; protected set; }
 
     /// <summary>
-    /// The table's own bytes, excluding keys and values. Readable from any thread, but approximate while the table
+    /// The table's nominal bytes, excluding keys and values. Readable from any thread, but approximate while the table
     /// grows.
     /// </summary>
     public long TableBytes => TableBytesFor(Unsafe.SizeOf<Entry>());
@@ -58,6 +62,9 @@ internal abstract class HashTable<TItem>
 
     /// <summary>Whether an incremental rehash is in progress.</summary>
     public bool IsRehashing => _newBuckets != null;
+
+    // The entries by which the last chunk grows.
+    private int GrowthStep => Count == 0 ? MinBuckets : Math.Max(2 * MinBuckets, Count / 16);
 
     /// <summary>
     /// Looks up several hashes with interleaved chain walks and prefetching, so that their cache misses overlap.
@@ -128,6 +135,30 @@ internal abstract class HashTable<TItem>
         RehashStep();
     }
 
+    /// <summary>Gives back spare entries and buckets. That shows in <see cref="ScanBuckets"/>.</summary>
+    public virtual void TrimExcess()
+    {
+        for (int chunk = Count >> ChunkBits; chunk < _chunkCount; chunk++)
+        {
+            int used = Count - (chunk << ChunkBits);
+            if (_chunks[chunk].Length > Math.Max(0, used + (GrowthStep * 3 / 2)))
+                Array.Resize(ref _chunks[chunk], Math.Max(0, used + (GrowthStep / 2)));
+        }
+
+        // A rehash holds two arrays, and no further change may come to complete it.
+        if (_buckets.Length <= MaxBucketsPerTrim || _newBuckets?.Length < _buckets.Length)
+            Migrate(MaxBucketsPerTrim);
+
+        if (_newBuckets == null && Count < _buckets.Length / 16 * 7)
+        {
+            _nominalCapacity = (int)BitOperations.RoundUpToPowerOf2((uint)Math.Clamp(Count, MinBuckets, ChunkSize));
+            StartRehash((int)BitOperations.RoundUpToPowerOf2((uint)Math.Max(Count, MinBuckets)));
+            Migrate(MaxBucketsPerTrim);
+            if (_chunkCount == 2 && Count <= ChunkSize)
+                RemoveLastChunk();
+        }
+    }
+
     /// <summary>Permutes the entries: entry i moves to index <paramref name="indexes"/>[i].</summary>
     public virtual void Permute(ReadOnlySpan<int> indexes)
     {
@@ -149,7 +180,7 @@ internal abstract class HashTable<TItem>
         if (shape.Capacity > 0)
         {
             EnsureCapacity(0);
-            Array.Resize(ref _chunks[0], shape.Capacity);
+            _nominalCapacity = shape.Capacity;
         }
 
         // Keep the chains if possible, because ScanBuckets shows their order.
@@ -176,7 +207,7 @@ internal abstract class HashTable<TItem>
     public void Clear()
     {
         _chunks = [];
-        _chunkCount = 0;
+        _chunkCount = _nominalCapacity = 0;
         _buckets = new int[MinBuckets];
         _newBuckets = null;
         _migratedBuckets = 0;
@@ -264,8 +295,7 @@ internal abstract class HashTable<TItem>
     {
         Entry[][] chunks = _chunks;
         int count = Math.Min(_chunkCount, chunks.Length); // the two reads may race with a resize
-        // Only the first chunk starts small.
-        long entries = count == 1 ? chunks[0]?.Length ?? 0 : (long)count * ChunkSize;
+        long entries = count == 1 ? _nominalCapacity : (long)count * ChunkSize;
         return TableShape.OverheadBytes + (entries * entryBytes) + (8L * chunks.Length)
             + ((long)count * TableShape.ArrayHeader) + 4L * (_buckets.Length + (_newBuckets?.Length ?? 0));
     }
@@ -311,13 +341,15 @@ internal abstract class HashTable<TItem>
         {
             if (chunk == _chunks.Length)
                 Array.Resize(ref _chunks, chunk + chunk / 8 + 1);
-            _chunks[chunk] = new Entry[chunk == 0 ? MinBuckets : ChunkSize];
+            _chunks[chunk] = [];
             _chunkCount++;
         }
 
-        // Only the first chunk starts small.
+        if (chunk == 0 && index == _nominalCapacity)
+            _nominalCapacity = Math.Max(MinBuckets, 2 * index);
+
         if ((index & (ChunkSize - 1)) == _chunks[chunk].Length)
-            Array.Resize(ref _chunks[chunk], _chunks[chunk].Length * 2);
+            Array.Resize(ref _chunks[chunk], Math.Min(ChunkSize, _chunks[chunk].Length + GrowthStep));
     }
 
     private void RemoveLastChunk()
@@ -348,8 +380,15 @@ internal abstract class HashTable<TItem>
             return;
         // Shrinking takes larger steps, because the buckets are mostly empty. Also, only adds and removals advance a
         // rehash, and a table that has just been emptied may see few of them.
-        int step = _newBuckets.Length > _buckets.Length ? TableShape.GrowingStep : TableShape.ShrinkingStep;
-        int end = Math.Min(_migratedBuckets + step, _buckets.Length);
+        Migrate(_newBuckets.Length > _buckets.Length ? TableShape.GrowingStep : TableShape.ShrinkingStep);
+    }
+
+    private void Migrate(int buckets)
+    {
+        if (_newBuckets == null)
+            return;
+
+        int end = Math.Min(_migratedBuckets + buckets, _buckets.Length);
         while (_migratedBuckets < end)
         {
             int link = _buckets[_migratedBuckets];

@@ -72,7 +72,7 @@ internal sealed class RecordArena
     public long SpareBytes => (_units * Unit) - UsedBytes;
 
     /// <summary>Whether the arena is fragmented enough to start an evacuation.</summary>
-    public bool IsFragmented => _freeUnits > DefragmentThresholdUnits && _freeUnits > _units / 4 && !IsEvacuating;
+    public bool IsFragmented => _freeUnits > DefragmentThresholdUnits && _freeUnits > _units / 5 && !IsEvacuating;
 
     /// <summary>Whether an evacuation is in progress.</summary>
     public bool IsEvacuating => _evacuating.Count > 0;

@@ -39,6 +39,12 @@ internal abstract class RedisObject
     public virtual bool IsSparse => false;
 
     /// <summary>
+    /// Gives back spare capacity, so that the value takes at most 1.3 times its <see cref="CountedBytes"/>. It is
+    /// called after each change, so its amortized cost must be constant. It may change <see cref="MemoryBytes"/>.
+    /// </summary>
+    public abstract void TrimExcess();
+
+    /// <summary>
     /// The earliest expiry of a part of the value, such as a hash field; long.MaxValue if there is none.
     /// </summary>
     public virtual long EarliestExpiry => long.MaxValue;

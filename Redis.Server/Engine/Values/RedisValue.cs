@@ -183,14 +183,14 @@ internal readonly struct RedisValue
     }
 
     /// <summary>
-    /// Whether another string can reuse this string's own buffer: the new string must fit, and leave at most about a
-    /// quarter of the buffer unused. Long buffers are never reused, because a snapshot may share them.
+    /// Whether another string can reuse this string's own buffer: the new string must fit, and leave at most about its
+    /// length / <paramref name="divisor"/> unused. Long buffers are never reused, because a snapshot may share them.
     /// </summary>
-    public bool CanHold(PackedValue other) =>
+    public bool CanHold(PackedValue other, int divisor) =>
         other.Kind == RecordKind.Text && _data is byte[] && other.Bytes.Length is var length
         && (Offset == 0 || (IsInLongRecord && length > RecordHeader.MaxBytes))
         && Buffer.Length is <= FrozenString.MinLength and int capacity
-        && length <= capacity && capacity <= length + (length / 4) + 8;
+        && length <= capacity && capacity <= length + (length / divisor) + 8;
 
     /// <summary>Overwrites the buffer with a string for which <see cref="CanHold"/> is true.</summary>
     public RedisValue Overwrite(PackedValue other)

@@ -48,11 +48,11 @@ internal sealed class HashValue : RedisObject
     // A small table counts as flat whether it is or not, because loading a snapshot makes it so.
     public override long CountedBytes => (_expiry?.CountedBytes ?? 0)
         + (IsListPack ? CountedSize.OfPack(_pack.Size)
-            : IsFlatWithin(1) ? FlatHeaderBytes + TextBytes
+            : CountsAsFlat ? FlatHeaderBytes + TextBytes
             : CountedSize.Table + TextBytes + ((long)Count * CountedSize.TableEntry));
 
     public override bool IsSparse =>
-        _expiry?.IsSparse == true || (_table != null && (_table.IsSparse || IsFlatWithin(2)));
+        _expiry?.IsSparse == true || (_table != null && (_table.IsSparse || FitsFlat(_table)));
 
     /// <summary>The expiry times of the fields; null if no field expires.</summary>
     public ExpiryTable? Expiry => _expiry;
@@ -61,6 +61,8 @@ internal sealed class HashValue : RedisObject
     public ListPack? Packed => IsListPack ? _pack : null;
 
     private bool IsFlat => _shape.Buckets != 0;
+
+    private bool CountsAsFlat => _expiry == null && Count <= MaxFlatFields && TextBytes <= RecordHeader.MaxLongBytes;
 
     // The fields and values of a table, each rounded up to 8 bytes, which stands in for its header.
     private long TextBytes => _elementBytes - (2 * Count * HeapSize.Array(0));
@@ -282,6 +284,13 @@ internal sealed class HashValue : RedisObject
     /// <summary>Whether the field has expired at <paramref name="now"/>.</summary>
     public bool IsExpired(ReadOnlySpan<byte> field, long now) => _expiry != null && _expiry.IsExpired(field, now);
 
+    public override void TrimExcess()
+    {
+        _table?.TrimExcess();
+        _expiry?.TrimExcess();
+        _pack.TrimExcess();
+    }
+
     public override RedisObject Clone()
     {
         if (IsListPack)
@@ -344,9 +353,9 @@ internal sealed class HashValue : RedisObject
         return name.Length + length;
     }
 
-    /// <summary>Whether a table is within the limits of a flat hash, divided by <paramref name="divisor"/>.</summary>
-    private bool IsFlatWithin(int divisor) =>
-        _expiry == null && Count <= MaxFlatFields / divisor && TextBytes <= RecordHeader.MaxLongBytes / divisor;
+    /// <summary>Whether a copy is flat. A listpack needs up to 6 bytes more for a field than the table.</summary>
+    private bool FitsFlat(ElementTable<byte> table) =>
+        CountsAsFlat && FlatHeaderBytes + table.Blocks.LiveBytes + (6 * Count) <= RecordHeader.MaxLongBytes;
 
     private int Find(ReadOnlySpan<byte> field) =>
         _pack.Find(IsFlat ? PackedElement.FromBytes(field) : PackedElement.FromText(field), _pack.First, skip: 1);

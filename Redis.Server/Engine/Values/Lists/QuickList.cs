@@ -66,6 +66,21 @@ internal sealed class QuickList : RedisObject
     /// <summary>Gives a list that was just loaded the <see cref="Fill"/> that it was saved with.</summary>
     public void RestoreFill(int fill) => _fill = fill;
 
+    public override void TrimExcess()
+    {
+        if (_packBytes - _packSizes <= CountedBytes / 5)
+            return;
+
+        for (QuickListNode? node = _head; node != null; node = node.Next)
+        {
+            if (node.AccountedCapacity - node.AccountedSize > node.AccountedSize / 8)
+            {
+                node.Pack.Trim();
+                OnNodeResized(node, 0);
+            }
+        }
+    }
+
     public override RedisObject Clone()
     {
         QuickList clone = new(_fill);

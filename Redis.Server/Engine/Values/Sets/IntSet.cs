@@ -138,6 +138,13 @@ internal struct IntSet
             MoveTo(Bytes.Length);
     }
 
+    /// <inheritdoc cref="Formats.ListPack.TrimExcess"/>
+    public void TrimExcess()
+    {
+        if (_capacity > RecordHeader.MaxBytes && _capacity - Bytes.Length > Bytes.Length / 5)
+            MoveTo(Bytes.Length);
+    }
+
     /// <summary>Index of <paramref name="value"/>, or the complement of where it would be.</summary>
     private readonly int Search(long value)
     {

@@ -35,6 +35,8 @@ internal struct MemberPack
     /// <summary>If the listpack lies in a shared array, moves it to its own array.</summary>
     public void Detach() => _pack.Detach();
 
+    public void TrimExcess() => _pack.TrimExcess();
+
     public readonly bool Contains(ReadOnlySpan<byte> member) => Find(member) != ListPack.None;
 
     /// <summary>Appends a member that is not yet in the set.</summary>

@@ -202,6 +202,13 @@ internal sealed class SetValue : RedisObject
         return copy._table!.ScanBuckets(cursor, found);
     }
 
+    public override void TrimExcess()
+    {
+        _table?.TrimExcess();
+        _members.TrimExcess();
+        _integers.TrimExcess();
+    }
+
     public override RedisObject Clone()
     {
         if (_table == null)

@@ -17,9 +17,6 @@ internal sealed class ScoreTree(ElementBlocks members)
     /// </summary>
     public long MemoryBytes => 160 + Count * 24L;
 
-    /// <summary>Like <see cref="MemoryBytes"/>, but with a whole first leaf.</summary>
-    public long HeapBytes => 1000 + Count * 24L;
-
     /// <summary>Adds an entry, which must not exist yet.</summary>
     public void Add(double score, long address)
     {

@@ -7,8 +7,9 @@ namespace Redis.Server.Engine.Values;
 internal sealed class ScoreTreeLeaf(ElementBlocks members) : ScoreTreeNode
 {
     private const int MaxEntries = 64;
+    private const int GrowthStep = 8;
 
-    private readonly ScoredAddress[] _entries = new ScoredAddress[MaxEntries];
+    private ScoredAddress[] _entries = [];
 
     public ScoreTreeLeaf? Previous { get; private set; }
 
@@ -36,7 +37,7 @@ internal sealed class ScoreTreeLeaf(ElementBlocks members) : ScoreTreeNode
         int at = CountBelow(position);
         if (Count < MaxEntries)
         {
-            InsertAt(_entries, Count++, at, entry);
+            Insert(at, entry);
             return null;
         }
         ScoreTreeLeaf right = new(members) { Previous = this, Next = Next };
@@ -49,9 +50,9 @@ internal sealed class ScoreTreeLeaf(ElementBlocks members) : ScoreTreeNode
         Next = right;
         MoveToRight(right, MaxEntries - kept);
         if (at > kept || kept == MaxEntries)
-            InsertAt(right._entries, right.Count++, at - kept, entry);
+            right.Insert(at - kept, entry);
         else
-            InsertAt(_entries, Count++, at, entry);
+            Insert(at, entry);
         return right;
     }
 
@@ -63,6 +64,7 @@ internal sealed class ScoreTreeLeaf(ElementBlocks members) : ScoreTreeNode
         int removed = Math.Min(count, Count - rank);
         RemoveAt(_entries, Count, rank, removed);
         Count -= removed;
+        Fit(Count);
         return removed;
     }
 
@@ -85,21 +87,38 @@ internal sealed class ScoreTreeLeaf(ElementBlocks members) : ScoreTreeNode
     protected override void MoveToRight(ScoreTreeNode right, int count)
     {
         ScoreTreeLeaf other = (ScoreTreeLeaf)right;
+        other.Fit(other.Count + count);
         MoveToRight(_entries, Count, other._entries, other.Count, count);
         Count -= count;
         other.Count += count;
+        Fit(Count);
     }
 
     protected override void MoveFromRight(ScoreTreeNode right, int count)
     {
         ScoreTreeLeaf other = (ScoreTreeLeaf)right;
+        Fit(Count + count);
         MoveFromRight(_entries, Count, other._entries, other.Count, count);
         Count += count;
         other.Count -= count;
+        other.Fit(other.Count);
         if (other.Count > 0)
             return;
         Next = other.Next;
         if (Next != null)
             Next.Previous = this;
+    }
+
+    private void Insert(int index, ScoredAddress entry)
+    {
+        Fit(Count + 1);
+        InsertAt(_entries, Count++, index, entry);
+    }
+
+    /// <summary>Keeps the array near the number of entries, because a leaf may stay less than half full.</summary>
+    private void Fit(int count)
+    {
+        if (count > _entries.Length || count <= _entries.Length - (2 * GrowthStep))
+            Array.Resize(ref _entries, Math.Min(MaxEntries, count + GrowthStep));
     }
 }

@@ -19,7 +19,7 @@ internal abstract class ScoreTreeNode
     public abstract ScoreEntry Lowest { get; set; }
 
     /// <summary>Whether it has so few items that it should be merged with a sibling.</summary>
-    public bool IsUnderfull => Count < Capacity / 4;
+    public bool IsUnderfull => Count < Capacity * 3 / 8;
 
     protected abstract int Capacity { get; }
 

@@ -17,6 +17,8 @@ internal struct SortedSetPack
     /// <summary>If the listpack is a slice of a shared array, copies it to its own array.</summary>
     public void Detach() => _pack.Detach();
 
+    public void TrimExcess() => _pack.TrimExcess();
+
     public readonly int Count => _pack.Count / 2;
 
     /// <summary>Position of the entry of <paramref name="member"/>, or <see cref="ListPack.None"/>.</summary>

@@ -28,9 +28,6 @@ internal sealed class SortedSetTable
     /// <summary>The nominal size, including 40 bytes for this object.</summary>
     public long MemoryBytes => 40 + _scores.NominalBytes + _order.MemoryBytes + _memberBytes;
 
-    /// <summary>The heap size, including 112 bytes for this object and its delegate.</summary>
-    public long HeapBytes => 112 + _scores.HeapBytes + _order.HeapBytes;
-
     public ScoreTree Order => _order;
 
     /// <summary>The members and their scores, in the hash table's order rather than by score.</summary>

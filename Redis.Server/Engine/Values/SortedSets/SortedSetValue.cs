@@ -154,6 +154,12 @@ internal sealed class SortedSetValue : RedisObject
         _pack = default;
     }
 
+    public override void TrimExcess()
+    {
+        _table?.Members.TrimExcess();
+        _pack.TrimExcess();
+    }
+
     public override RedisObject Clone()
     {
         if (_table == null)

@@ -148,6 +148,24 @@ internal sealed class IdTable<T>
             Merge(place.Page);
     }
 
+    /// <summary>Gives back the spare capacity of all pages. Positions become invalid.</summary>
+    public void TrimExcess()
+    {
+        if (_pages.Length > 2 * (_end - _first))
+            (_pages, _first, _end) = (_pages[_first.._end], 0, _end - _first);
+
+        foreach (ref Page page in _pages.AsSpan(_first.._end))
+        {
+            int capacity = page.Count + (page.Count / 4);
+            if (capacity >= page.Capacity)
+                continue;
+
+            AddMemory(-page.MemoryBytes);
+            page = page.Copy(Generation, capacity);
+            AddMemory(page.MemoryBytes);
+        }
+    }
+
     /// <summary>
     /// Returns the index of the last page that starts at or before the id, or <c>_first - 1</c> if there is none.
     /// </summary>
@@ -210,7 +228,7 @@ internal sealed class IdTable<T>
     {
         ref Page found = ref _pages[page];
         if (found.CreatedInGeneration != Generation)
-            found = found.Copy(Generation);
+            found = found.Copy(Generation, found.Capacity);
         return found;
     }
 
@@ -255,6 +273,8 @@ internal sealed class IdTable<T>
         private int _first;
 
         public int Count { get; private set; }
+
+        public int Capacity => _ids.Length;
 
         /// <summary>
         /// The table's generation when this page was created. A page of an older generation may be shared.
@@ -350,9 +370,9 @@ internal sealed class IdTable<T>
             Count = index;
         }
 
-        public Page Copy(int generation)
+        public Page Copy(int generation, int length)
         {
-            Page copy = new(_ids.Length) { CreatedInGeneration = generation };
+            Page copy = new(length) { CreatedInGeneration = generation };
             copy.Append(this);
             return copy;
         }

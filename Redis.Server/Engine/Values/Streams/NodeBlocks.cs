@@ -23,6 +23,9 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     // A block is no larger than the stream's size divided by this number, which bounds the unused space.
     private const int MinBlockCount = 8;
 
+    // With SavesMemory, blocks are this much smaller in relation to the stream, and the smallest this much larger.
+    private const int SavingFactor = 4;
+
     // The block that is being filled, and where its next node begins.
     private byte[]? _block;
     private int _next;
@@ -30,21 +33,30 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     // An emptied block that is kept for reuse.
     private byte[]? _spareBlock;
 
+    /// <summary>Whether less space is reserved ahead. That shows in MEMORY USAGE, which old logs store.</summary>
+    public bool SavesMemory { get; set; }
+
+    /// <summary>An upper bound of the blocks' bytes that hold no node. <see cref="TrimExcess"/> measures it.</summary>
+    public long UnusedBytes { get; private set; }
+
     /// <summary>Allocates a new last node. Call <see cref="SealNode"/> on the previous last node first.</summary>
     /// <param name="entryBytes">The size of the node's first entry.</param>
     /// <param name="streamBytes">The size of all the stream's nodes.</param>
     public ListPack AllocateNode(int entryBytes, long streamBytes)
     {
-        if (entryBytes > DefaultNodeSize)
+        int factor = SavesMemory ? SavingFactor : 1;
+        long share = streamBytes / MinBlockCount / factor;
+        if (entryBytes > DefaultNodeSize || (SavesMemory && streamBytes < MinBlockCount * DefaultNodeSize))
             return ListPack.Create();
-        if (streamBytes < MinBlockCount * MinBlockSize)
+        if (share < factor * MinBlockSize)
             return ListPack.Create(DefaultNodeSize);
         if (_block is null || _next + NodeCapacity > _block.Length)
         {
-            int size = (int)Math.Min(streamBytes / MinBlockCount, MaxBlockSize);
+            int size = (int)Math.Min(share, MaxBlockSize);
             _block = _spareBlock?.Length >= size ? _spareBlock : GC.AllocateUninitializedArray<byte>(size);
             _spareBlock = null;
             _next = FirstNodeOffset;
+            UnusedBytes += _block.Length;
         }
 
         return ListPack.CreateIn(_block, _next, NodeCapacity);
@@ -59,8 +71,51 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
             node.Trim();
     }
 
-    /// <summary>Stops filling the current block, because a copy of the stream now shares it.</summary>
-    public void Share() => _block = null;
+    /// <summary>Returns the blocks for a copy of the stream. Neither fills the current block any further.</summary>
+    public NodeBlocks Share(IdTable<StreamNode> copy)
+    {
+        _block = null;
+        return new NodeBlocks(copy) { UnusedBytes = UnusedBytes };
+    }
+
+    /// <summary>Called before a node is removed or copied to an array of its own.</summary>
+    public void OnLeaving(in StreamNode node) => UnusedBytes += node.Pack.IsSlice ? node.Pack.Capacity : 0;
+
+    /// <summary>
+    /// If the blocks have much unused space, copies the nodes of the emptier ones to separate arrays. Returns the
+    /// change in the memory size of those nodes.
+    /// </summary>
+    public long TrimExcess(long streamBytes)
+    {
+        if (UnusedBytes <= streamBytes / 8)
+            return 0;
+
+        Dictionary<byte[], long> unused = [];
+        for (IdPosition at = nodes.First; !nodes.IsNone(at); at = nodes.Next(at))
+        {
+            if (nodes.ValueAt(at).Pack is { IsSlice: true, BackingArray: var block } pack)
+                unused[block] = unused.GetValueOrDefault(block, block.Length) - pack.Capacity;
+        }
+
+        UnusedBytes = unused.Values.Sum() + (_spareBlock?.Length ?? 0);
+        if (_block is not null && !unused.ContainsKey(_block))
+            _block = null;
+        if (UnusedBytes <= streamBytes / 8)
+            return 0;
+
+        long memoryChange = 0;
+        for (IdPosition at = nodes.First; !nodes.IsNone(at); at = nodes.Next(at))
+        {
+            if (nodes.ValueAt(at).Pack is { IsSlice: true, BackingArray: var block } && IsSparse(block))
+                memoryChange += Detach(at);
+        }
+
+        _block = _spareBlock = null;
+        UnusedBytes = unused.Sum(block => IsSparse(block.Key) ? 0 : block.Value);
+        return memoryChange;
+
+        bool IsSparse(byte[] block) => unused[block] > block.Length / 10;
+    }
 
     /// <summary>
     /// Called after a node was removed from the table. If few nodes remain in its block, copies them to separate
@@ -70,6 +125,7 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     {
         if (streamBytes < MaxBlockSize)
             _spareBlock = null;
+        OnLeaving(removed);
         byte[] block = removed.Pack.BackingArray;
         if (!removed.Pack.IsSlice)
             return 0;
@@ -90,12 +146,7 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
             return 0;
         long memoryChange = 0;
         for (IdPosition at = first; at != end; at = nodes.Next(at))
-        {
-            ref StreamNode node = ref nodes.ValueForWrite(at);
-            memoryChange -= node.MemoryBytes;
-            node.Detach(nodes.Generation);
-            memoryChange += node.MemoryBytes;
-        }
+            memoryChange += Detach(at);
 
         if (_block == block)
             _block = null;
@@ -107,6 +158,14 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
             _spareBlock = block;
         }
         return memoryChange;
+    }
+
+    private long Detach(IdPosition place)
+    {
+        ref StreamNode node = ref nodes.ValueForWrite(place);
+        long before = node.MemoryBytes;
+        node.Detach(nodes.Generation);
+        return node.MemoryBytes - before;
     }
 
     private bool IsIn(byte[] block, IdPosition place) =>

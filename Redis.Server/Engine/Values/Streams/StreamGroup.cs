@@ -160,6 +160,13 @@ internal sealed class StreamGroup : INamed
         CountPending(-_pending.Count);
     }
 
+    public void TrimExcess()
+    {
+        _pending.TrimExcess();
+        for (int i = 0; i < _consumers.Count; i++)
+            _consumers[i].Pending.TrimExcess();
+    }
+
     public bool TryFindPending(StreamId id, out PendingEntry entry)
     {
         bool isFound = _pending.TryFind(id, out IdPosition place);

@@ -19,6 +19,9 @@ internal sealed class StreamValue : RedisObject
     private const int CountedOverheadBytes = 640;
     private const int CountedNodeBytes = 72;
 
+    // What the nominal size leaves out of the objects of a stream, and of each group.
+    private const int UnlistedBytes = 240;
+
     private readonly MemoryCounter _memory = new();
     private readonly IdTable<StreamNode> _nodes;
     private readonly NodeBlocks _blocks;
@@ -26,6 +29,9 @@ internal sealed class StreamValue : RedisObject
     private int _count;
     private long _nodeBytes;
     private long _countedNodeBytes;
+
+    // The part of ExcessBytes that could not be given back.
+    private long _keptExcess;
 
     // Counts the nodes removed so far. A bookmark (the saved position of an entry) is valid only while this count is
     // unchanged.
@@ -41,9 +47,8 @@ internal sealed class StreamValue : RedisObject
     /// <summary>Creates a copy-on-write copy.</summary>
     private StreamValue(StreamValue other)
     {
-        other._blocks.Share();
         _nodes = other._nodes.Share(_memory);
-        _blocks = new NodeBlocks(_nodes);
+        _blocks = other._blocks.Share(_nodes);
         _groups = new NameTable<StreamGroup>(other._groups.Select(group => group.Share(_memory)));
         _count = other._count;
         (_nodeBytes, _countedNodeBytes) = (other._nodeBytes, other._countedNodeBytes);
@@ -89,6 +94,10 @@ internal sealed class StreamValue : RedisObject
 
     /// <summary>The nodes, for RDB files.</summary>
     public IdTable<StreamNode> Nodes => _nodes;
+
+    // About how much more heap the stream takes than it counts.
+    private long ExcessBytes =>
+        MemoryBytes + (UnlistedBytes * (1L + _groups.Count)) + _blocks.UnusedBytes - CountedBytes;
 
     /// <summary>Adds an entry. Its id has to be higher than <see cref="LastId"/>.</summary>
     /// <param name="id">The new entry's id.</param>
@@ -279,6 +288,29 @@ internal sealed class StreamValue : RedisObject
         FirstId = first.MoveNext() ? first.Id : StreamId.Min;
     }
 
+    public override void TrimExcess()
+    {
+        _blocks.SavesMemory = true;
+        long excess = ExcessBytes;
+        _keptExcess = Math.Min(_keptExcess, excess);
+        if (excess <= Math.Max(CountedBytes / 5, _keptExcess + (CountedBytes / 16)))
+            return;
+
+        _nodeBytes += _blocks.TrimExcess(_nodeBytes);
+        if (_nodes.Count > 0 && !_nodes.ValueAt(_nodes.Last).Pack.IsSlice)
+        {
+            ref StreamNode last = ref NodeForWrite(_nodes.Last);
+            last.Trim();
+            Account(last, 1);
+        }
+
+        _nodes.TrimExcess();
+        Producers?.All.TrimExcess();
+        for (int i = 0; i < _groups.Count; i++)
+            _groups[i].TrimExcess();
+        _keptExcess = ExcessBytes;
+    }
+
     public override RedisObject Clone() => new StreamValue(this);
 
     public override RedisObject Freeze() => new StreamValue(this);
@@ -375,6 +407,8 @@ internal sealed class StreamValue : RedisObject
     {
         ref StreamNode node = ref _nodes.ValueForWrite(place);
         Account(node, -1);
+        if (!node.IsUnshared(_nodes.Generation))
+            _blocks.OnLeaving(node);
         node.EnsureUnshared(_nodes.Generation);
         return ref node;
     }
@@ -405,7 +439,6 @@ internal sealed class StreamValue : RedisObject
         _removedNodeCount++;
     }
 
-    /// <summary>The id of a node's last entry, deleted or not, which Redis also uses to trim by MINID.</summary>
     /// <summary>Adds a node to the stream's sizes, or subtracts it if <paramref name="sign"/> is -1.</summary>
     private void Account(in StreamNode node, int sign)
     {
@@ -413,6 +446,7 @@ internal sealed class StreamValue : RedisObject
         _countedNodeBytes += sign * ((long)node.Pack.Size + CountedNodeBytes);
     }
 
+    /// <summary>The id of a node's last entry, deleted or not, which Redis also uses to trim by MINID.</summary>
     private StreamId LastIdOf(IdPosition place) => _nodes.ValueAt(place).LastIdFrom(_nodes.IdAt(place));
 
     private void DeleteWithin(IdPosition place, int position)
