@@ -112,6 +112,59 @@ internal sealed class EvictionTests
         Assert.That(cluster[1].Call("INFO errorstats"), Does.Not.Contain("OOM"));
     }
 
+    /// <summary>All nodes get pipelines of values of up to a tenth of the limit, which is 1 MiB.</summary>
+    [TestCase("allkeys-lru", "SET {0} {1}")]
+    [TestCase("allkeys-lru", "RAFT.ONCE {0} RPUSH {0} {1}")]
+    [TestCase("volatile-lru", "MULTI|HSET {0} field {1}|EXPIRE {0} 9000|EXEC")]
+    [TestCase("allkeys-lfu", "EVAL \"redis.call('set', KEYS[1], ARGV[1])\" 1 {0} {1}")]
+    [TestCase("allkeys-lru", "SETRANGE {0} 90000 x")]
+    [TestCase("volatile-ttl", "EVAL \"redis.call('setex', KEYS[1], 9000, string.rep('x', 20000))\" 1 {0}")]
+    public void ValuesThatGrow_GetNoOom(string policy, string requests)
+    {
+        using SimulatedCluster cluster = StartFull(policy);
+        string value = new('x', 100_000);
+        SimulatedClient[] clients = [.. cluster.Nodes.Select(node => node.Connect())];
+        List<SimulatedClient> awaited = [];
+        for (int key = 0; key < 18; key++)
+        {
+            foreach (string line in string.Format(CultureInfo.InvariantCulture, requests, key, value).Split('|'))
+            {
+                clients[key % 3].Send(Request.Parse(line));
+                awaited.Add(clients[key % 3]);
+            }
+        }
+
+        Assert.That(awaited.ConvertAll(client => client.Read()), Has.None.Contains("-"));
+        cluster[3].Restart();
+        cluster.RunUntil(() => cluster[3].IsLoaded);
+        cluster.Converge();
+        Assert.That(cluster.Nodes.Select(node => node.Digest).Distinct().Count(), Is.EqualTo(1));
+    }
+
+    [Test]
+    public void LargeWrites_WaitForTheVictimsOfThePolicy([Values(1, 2)] int node)
+    {
+        using SimulatedCluster cluster = StartFull("allkeys-lru");
+        using SimulatedClient client = cluster[node].Connect();
+        cluster.RunFor(2000);
+        Write(client, "hot", Hot.Length);
+        string value = new('x', 100_000);
+
+        Assert.That(client.Pipeline($"SET a {value}", $"SET b {value}", $"SET c {value}", "DEL c", "STRLEN b"),
+            Is.EqualTo((string[])["OK", "OK", "OK", "1", "100000"]));
+        Assert.That(client.Call($"EXISTS {string.Join(' ', Hot)}"), Is.EqualTo($"{Hot.Length}"));
+    }
+
+    [Test]
+    public void AWriteThatCannotFit_EvictsNothing()
+    {
+        using SimulatedCluster cluster = StartFull("allkeys-lru");
+        string keys = cluster[2].Call("DBSIZE");
+
+        Assert.That(cluster[2].Call($"SET huge {new string('x', 900_000)}"), Does.StartWith("-OOM"));
+        Assert.That(cluster[2].Call("DBSIZE"), Is.EqualTo(keys));
+    }
+
     [Test]
     public void WithNothingLeftToEvict_TheAnswerIsOom()
     {
@@ -394,6 +447,16 @@ internal sealed class EvictionTests
 
     private static SimulatedCluster Start(string policy, string more = "") => SimulatedCluster.Start(
         new ClusterSettings { Options = $"--maxmemory {Limit} --maxmemory-policy {policy} {more}" });
+
+    private static SimulatedCluster StartFull(string policy)
+    {
+        SimulatedCluster cluster = SimulatedCluster.Start(
+            new ClusterSettings { Memory = 8 << 20, Options = $"--maxmemory 1mb --maxmemory-policy {policy}" });
+        Assert.That(cluster[1].Call($"EVAL \"for i = 1, 1000 do redis.call('setex', -i, 900, ARGV[1]) end\" 0 {Value}"),
+            Is.EqualTo("nil"));
+        cluster.RunFor(200);
+        return cluster;
+    }
 
     private static void Write(SimulatedClient client, string prefix, int count, string expiry = "EX 9000")
     {

@@ -226,6 +226,9 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
 
         TickIfDue();
         ApplyLoop.GiveBackMemory();
+        if (_capacity.Heap.DataLimit != MemoryBudget.Unlimited)
+            ApplyLoop.Post(_capacity.MeasureHeap); // refused writes bring no entries
+
         _context.Budget.NextString.OnTick();
         ApplyLoop.Blocked.Reconciler.OnTick();
     }
@@ -261,11 +264,18 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
             return result;
         }, _ => Volatile.Write(ref _ticking, 0)) == ProposeResult.Accepted;
 
+    /// <summary>Every step ends by proposing what is queued.</summary>
+    private void RetryDeferredWrites() => Step(_ => _capacity.Eviction.Update(ApplyLoop.AppliedIndex));
+
     /// <summary>Called on the apply thread after a batch with entries.</summary>
     private void OnApplied()
     {
         Affinity.Require(ThreadRole.Apply);
         EndStartPauseIfDue();
+        _capacity.MeasureHeap();
+        if (_capacity.Eviction.IsDeferring)
+            RetryDeferredWrites();
+
         bool hasBacklog = ApplyLoop.NextDueTime < ApplyLoop.ClusterTime;
         TickIfDue(hasBacklog ? TicksPerBacklogRound : 1); // keys that expire together are removed over several ticks
     }
@@ -407,8 +417,11 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         }
     }
 
-    void IReplicaHost.OnStepCompleted(RaftServer server) =>
+    void IReplicaHost.OnStepCompleted(RaftServer server)
+    {
         Backpressure.Update(server.WaitingBytes + Replica.ForwardedBytes);
+        _capacity.Eviction.Update(ApplyLoop.AppliedIndex);
+    }
 
     void IReplicaHost.OnLogFailed(Exception exception) => LogFailed?.Invoke(exception);
 

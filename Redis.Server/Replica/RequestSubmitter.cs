@@ -98,7 +98,7 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
             else if (refusal is not null)
                 Refuse(queue, request, queue.Refusal ?? WithSlot(refusal, request));
             else if (request.Kind == RequestKind.Write)
-                Propose(queue, request, plan.Forwards);
+                Propose(queue, request, server!, plan.Forwards);
             else if (needsReadIndex)
                 request.MarkConfirming();
             else
@@ -193,12 +193,13 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
     /// Appends, forwards or refuses the run that begins with a write. Raft reports the outcome only after the current
     /// step, and by then the requests have been handed to the apply thread.
     /// </summary>
-    private void Propose(RequestQueue queue, ClientRequest write, bool forwards)
+    private void Propose(RequestQueue queue, ClientRequest write, RaftServer server, bool forwards)
     {
         // A new leader's writes must not overtake the writes that it forwarded to the previous leader.
         forwards |= replica.IsForwarding;
 
         WriteRun run = WriteRun.From(queue, write, group.AppliedVersion);
+        forwards = forwards || capacity.Defers(server, write.Payload.Span, run.Length, isQueued: false);
         if (ReplyInsteadOfEntry(run, forwards) is { } refusal)
         {
             for (int i = 0; i < run.Count; i++)
@@ -219,7 +220,7 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
             }
 
             // Queue the write for forwarding. A follower always does this. A leader does it too, while it transfers
-            // leadership or is overloaded.
+            // leadership, is overloaded or evicts keys for the write.
             backpressure.OnProposed(run.Length);
             replica.Forward(Pack(run, hasProposalId: true), RaftWaiter.Of(run));
         }

@@ -28,6 +28,26 @@ internal sealed class SmallHeapTests
         Assert.That(cluster.Nodes.Where(node => !node.IsRunning).Select(node => node.Output), Is.Empty);
     }
 
+    /// <summary>The index of a stream's producers is not counted.</summary>
+    [Test]
+    public async Task DataThatTakesMoreThanItCounts_IsRefusedOrEvicted([Values] bool evicts)
+    {
+        const string script = "for i = 1, 1000 do redis.call('xadd', KEYS[1], 'idmp', i, 1, '*', 'f', 1) end return 1";
+        using TestCluster cluster =
+            new("--maxmemory", "32mb", "--maxmemory-policy", evicts ? "allkeys-lru" : "noeviction");
+        cluster.Variables["DOTNET_GCHeapHardLimit"] = "6000000"; // 96 MB
+        TestNode node = (await cluster.AddAsync(1))[0];
+        await cluster.FormAsync();
+
+        string reply = ":1";
+        for (int key = 0; key < 170 && reply == ":1"; key++)
+            reply = await node.AskAsync("EVAL", script, "1", $"{key}");
+
+        Assert.That(reply, Does.StartWith(evicts ? ":1" : "-OOM"));
+        Assert.That(await node.AskAsync("FLUSHALL"), Is.EqualTo("+OK"));
+        Assert.That(await node.AskAsync("SET", "key", "value"), Is.EqualTo("+OK"));
+    }
+
     private static Task WriteAsync(TestNode node, int bytes, int pipeline, int rounds)
     {
         byte[] value = new byte[bytes];

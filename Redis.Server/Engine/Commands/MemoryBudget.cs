@@ -57,6 +57,9 @@ internal sealed class MemoryBudget(CommandContext context)
     private const int EvictionSlackShare = 128;
     private const int MaxEvictionSlack = 256 * 1024;
 
+    // A cache keeps this share of maxmemory free below the hard limit, for what a short request may build.
+    private const int CacheReserveShare = 10;
+
     private readonly Databases _databases = context.Databases;
 
     // What the running command may still allocate, and how much of that may remain as data.
@@ -136,14 +139,30 @@ internal sealed class MemoryBudget(CommandContext context)
         && context.State is { IsReplica: false, WriteGuard: not { IsReadOnly: true } }
         && _databases.CountEvictable(scope) > 0;
 
+    /// <summary>Whether keys are evicted to make space for a write. Thread-safe.</summary>
+    public bool EvictsForWrites => CanEvict(context.Options.Eviction)
+        && context.Version >= GroupVersion.EvictionForWrites && HardLimit != Unlimited;
+
+    /// <summary>The most data beside which a cache has space for a request. Thread-safe.</summary>
+    public long MaxUsedFor(RequestSize request)
+    {
+        long limit = MaxMemory, hardLimit = HardLimit;
+        long usual = Math.Max(limit, hardLimit - (limit / CacheReserveShare) - (2 * BytesPerWrite));
+        long charge = (request.Length * ArgumentCopies) + (request.Arguments * BytesPerArgument) + BytesPerWrite;
+        long fitting = Math.Max(hardLimit - charge, Math.Min(UsableHeap - charge, (FreeHeap(0) - charge) / 5 * 4));
+
+        // No request is worth half of the cache.
+        return fitting < limit / 2 ? usual : Math.Min(usual, fitting);
+    }
+
     /// <summary>
     /// The bytes that eviction should free now. It goes a little below maxmemory, so that one entry serves many writes.
-    /// Call it only between commands.
+    /// A lower <paramref name="target"/> takes the place of maxmemory. Call it only between commands.
     /// </summary>
-    public long MeasureBytesToEvict()
+    public long MeasureBytesToEvict(long target = Unlimited)
     {
         Settle();
-        long limit = MaxMemory;
+        long limit = Math.Min(MaxMemory, target);
         return CanEvict(context.Options.Eviction)
             ? UsedBytes - limit + Math.Min(limit / EvictionSlackShare, MaxEvictionSlack) : 0;
     }

@@ -7,7 +7,8 @@ namespace Redis.Server.Engine.Entries;
 
 /// <summary>
 /// The keys that the leader has chosen to evict, least valuable first. Layout: <see cref="EntryPayload.Eviction"/>, and
-/// for each key its database and length (4 bytes each, little-endian) and its name.
+/// for each key its database and length (4 bytes each, little-endian) and its name. If the data must fall below
+/// maxmemory, -1 (4 bytes) and that target (8 bytes) come before the keys.
 /// </summary>
 /// <remarks>
 /// Other entries may have overtaken the choice, such as PERSIST, DEL or a change of the policy. So the entry only
@@ -16,10 +17,16 @@ namespace Redis.Server.Engine.Entries;
 internal static class EvictionPayload
 {
     private const int MaxQuickLength = 16 * 1024;
+    private const int TargetMarker = -1;
 
-    public static byte[] Build(IReadOnlyList<Victim> victims)
+    // Keys of a migrating slot cannot be evicted. A search for others ends after this many.
+    private const int MaxMisses = 64;
+
+    public static byte[] Build(IReadOnlyList<Victim> victims, long target = MemoryBudget.Unlimited)
     {
         ByteBuilder payload = new ByteBuilder().Put(EntryPayload.Eviction);
+        if (target != MemoryBudget.Unlimited)
+            payload.Put(TargetMarker).Put(target);
         foreach ((Keyspace keyspace, int index) in victims)
             payload.Put(keyspace.Number).PutWord(keyspace.KeyAt(index));
         return payload.ToArray();
@@ -29,17 +36,51 @@ internal static class EvictionPayload
 
     public static void Apply(ReadOnlySpan<byte> payload, CommandContext context)
     {
-        bool needsExpiry = context.Options.Eviction == EvictionScope.Volatile;
         ByteReader reader = new(payload, 1);
-        for (int prefetched = 0; !reader.IsAtEnd && context.Budget.MeasureBytesToEvict() > 0; prefetched--)
+        long target = MemoryBudget.Unlimited;
+        if (!reader.IsAtEnd && reader.Int() == TargetMarker)
+            target = reader.Long();
+        else
+            reader = new ByteReader(payload, 1);
+
+        for (int prefetched = 0; !reader.IsAtEnd && context.Budget.MeasureBytesToEvict(target) > 0; prefetched--)
         {
             if (Prefetch.IsSupported && prefetched == 0)
                 prefetched = PrefetchNext(reader, context.Databases);
             int database = reader.Int();
-            ReadOnlySpan<byte> key = reader.Take(reader.Int());
-            if (context.State.Slots?.IsSettled(key) != false && context.Databases[database].Evict(key, needsExpiry))
-                ReservedKeys.Of(context)?.OnDeleted(database, key);
+            TryEvict(context, context.Databases[database], reader.Take(reader.Int()));
         }
+    }
+
+    /// <summary>
+    /// The last resort before a write would get OOM, because the leader cannot foresee what a script or SETRANGE adds.
+    /// The use of keys is not replicated, so this takes random keys, or under a volatile policy those that expire next.
+    /// </summary>
+    public static void EvictDownTo(long target, CommandContext context)
+    {
+        EvictionScope scope = context.Options.Eviction;
+        for (int misses = 0; misses < MaxMisses && context.Budget.MeasureBytesToEvict(target) > 0
+            && context.Budget.UsedBytes > target;)
+        {
+            ReadOnlySpan<Keyspace> keyspaces = context.Databases.Used;
+            long position = context.Step.Random.Next(context.Databases.CountEvictable(scope));
+            for (; position >= keyspaces[0].CountEvictable(scope); keyspaces = keyspaces[1..])
+                position -= keyspaces[0].CountEvictable(scope);
+
+            int index = scope == EvictionScope.Volatile ? keyspaces[0].FirstExpiring : (int)position;
+            misses = TryEvict(context, keyspaces[0], keyspaces[0].KeyAt(index)) ? 0 : misses + 1;
+        }
+    }
+
+    /// <summary>Returns false if the key's slot is migrating.</summary>
+    private static bool TryEvict(CommandContext context, Keyspace keyspace, ReadOnlySpan<byte> key)
+    {
+        if (context.State.Slots?.IsSettled(key) == false)
+            return false;
+
+        if (keyspace.Evict(key, needsExpiry: context.Options.Eviction == EvictionScope.Volatile))
+            ReservedKeys.Of(context)?.OnDeleted(keyspace.Number, key);
+        return true;
     }
 
     /// <summary>

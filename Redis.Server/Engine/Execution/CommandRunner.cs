@@ -166,6 +166,7 @@ internal sealed class CommandRunner
     {
         Enter(request);
         _context.Step.BeginEntry(entry, time, ordinal);
+        EvictFor(request);
         CompareMaxMemory();
         Run(request, client);
         if (_context.State.Waiting.IsWaiting && _context.Version >= GroupVersion.UsersOfWaiters)
@@ -465,6 +466,21 @@ internal sealed class CommandRunner
             }
 
             _once.End(once);
+        }
+    }
+
+    /// <summary>Makes space in a cache, except before a transaction whose watched keys could be evicted.</summary>
+    private void EvictFor(in PreparedRequest request)
+    {
+        if (!_context.Budget.EvictsForWrites || !request.Watched.IsEmpty)
+            return;
+
+        ReadOnlySpan<byte> payload = request.Payload.Span;
+        long maxUsed = _context.Budget.MaxUsedFor(RequestSize.Of(payload, payload.Length));
+        if (_context.Budget.UsedBytes > maxUsed
+            && _commands.Any(payload, static command => command.MayAddData || command is ScriptCommand))
+        {
+            EvictionPayload.EvictDownTo(maxUsed, _context);
         }
     }
 

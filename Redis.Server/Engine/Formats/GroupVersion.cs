@@ -286,6 +286,9 @@ internal static class GroupVersion
     /// <summary>The leader evicts keys (<see cref="Entries.EvictionPayload"/>), and nodes share their reads.</summary>
     public const int Eviction = 6;
 
+    /// <summary>Eviction may go below maxmemory, and a write that has outrun it evicts keys itself.</summary>
+    public const int EvictionForWrites = 7;
+
     /// <summary>The last change of such an option wins, also if it is an edit or comes with a backup.</summary>
     public const int OptionChanges = 6;
 

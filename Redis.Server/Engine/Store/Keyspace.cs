@@ -530,6 +530,9 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// <summary>Returns the index of one of the <see cref="ExpiringCount"/> keys that have an expiry.</summary>
     public int ExpiringAt(int position) => _expiries.KeyIndexAt(position);
 
+    /// <summary>The index of the key that expires first. Unlike other positions, it is the same on all nodes.</summary>
+    public int FirstExpiring => _expiries.EarliestKeyIndex;
+
     /// <summary>The memory that the removal of the key at an index frees.</summary>
     public long CountedBytesAt(int index) => _keys.CountedBytesAt(index) + KeyTable.BytesPerEntry;
 

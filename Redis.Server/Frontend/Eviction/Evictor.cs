@@ -7,8 +7,8 @@ using Redis.Server.Frontend.Requests;
 namespace Redis.Server.Frontend.Eviction;
 
 /// <summary>
-/// On the leader, proposes the deletion of keys while the data exceeds maxmemory. Writes do not wait for that: they may
-/// use the space up to the hard limit meanwhile. Apply thread only, unless stated otherwise.
+/// On the leader, proposes the deletion of keys while the data exceeds maxmemory. Writes may pass that a little, and
+/// then wait (<see cref="EvictionBackpressure"/>). Apply thread only, unless stated otherwise.
 /// </summary>
 internal sealed class Evictor
 {
@@ -18,6 +18,7 @@ internal sealed class Evictor
     private readonly ServerApplyLoop _applyLoop;
     private readonly ClientPause _pause;
     private readonly EvictionSection _options;
+    private readonly NodeCapacity _capacity;
     private readonly VictimSampler _sampler;
     private readonly Action _propose;
 
@@ -28,18 +29,27 @@ internal sealed class Evictor
     private bool _waitsForTick;
 
     public Evictor(CommandContext context, IGroupView group, IProposer proposer, ServerApplyLoop applyLoop,
-        ClientPause pause, EvictionSection options)
+        ClientPause pause, EvictionSection options, NodeCapacity capacity)
     {
         (_context, _group, _proposer, _applyLoop) = (context, group, proposer, applyLoop);
-        (_pause, _options, _propose) = (pause, options, Propose);
+        (_pause, _options, _capacity, _propose) = (pause, options, capacity, Propose);
         _sampler = new VictimSampler(context.Databases, key => context.State.Slots?.IsSettled(key) != false);
         applyLoop.Observers.EvictionDue = OnDue;
+        capacity.Eviction.TargetLowered = () => applyLoop.Add(Work.Run(CheckTarget));
+        applyLoop.EntriesApplied += CheckTarget;
     }
+
+    // The limit that a large write or the leader's heap sets below maxmemory, if any.
+    private long Target => _context.Budget.EvictsForWrites
+        && Math.Min(_capacity.Eviction.Target, _capacity.Heap.DataLimit) is var target
+        && target < _context.Budget.MaxMemory ? target : MemoryBudget.Unlimited;
+
+    private bool IsDue => _context.Budget.IsEvictionDue || _context.Budget.UsedBytes > Target;
 
     /// <summary>Called at each tick of the Raft clock, on its thread.</summary>
     public void OnTick()
     {
-        if (_context.Budget.IsEvictionDue && _group.State.Role == RaftRole.Leader)
+        if (IsDue && _group.State.Role == RaftRole.Leader)
         {
             _applyLoop.Post(() =>
             {
@@ -61,23 +71,28 @@ internal sealed class Evictor
     private void Propose()
     {
         // As in Redis, the data does not change during CLIENT PAUSE.
-        bool mayPropose =
-            _context.Budget.IsEvictionDue && !_applyLoop.IsStateIncomplete && _pause.Kind == PauseKind.None;
+        bool mayPropose = IsDue && !_applyLoop.IsStateIncomplete && _pause.Kind == PauseKind.None;
+        long target = Target;
 
         // The writes that wait in the log come before this entry, so it names victims for them too. It deletes only as
         // many as are needed then.
         IReadOnlyList<Victim> victims = !mayPropose ? [] : _sampler.Choose(
-            _context.Budget.MeasureBytesToEvict() + _group.Statistics.UncommittedBytes, _context.Options.Eviction,
-            _options.Order, _options.Samples);
+            _context.Budget.MeasureBytesToEvict(target) + _group.Statistics.UncommittedBytes,
+            _context.Options.Eviction, _options.Order, _options.Samples);
         _isBusy = victims.Count > 0
-            && _proposer.Append(EvictionPayload.Build(victims), OnResolved) == ProposeResult.Accepted;
-        _waitsForTick = !_isBusy && _context.Budget.IsEvictionDue;
+            && _proposer.Append(EvictionPayload.Build(victims, target), OnResolved) == ProposeResult.Accepted;
+        _waitsForTick = !_isBusy && IsDue;
     }
 
     private void OnResolved(ProposalFate fate, EntryId entry)
     {
         _isBusy = false;
-        if (_context.Budget.IsEvictionDue)
+        CheckTarget();
+    }
+
+    private void CheckTarget()
+    {
+        if (IsDue)
             OnDue();
     }
 }

@@ -70,7 +70,7 @@ internal sealed class NodeFrontend : IDisposable
         GroupClients groupClients = new(group, applyLoop, nodeClient, clients, options.Raft);
         _relay = new InvalidationRelay(
             applyLoop, nodeClient, groupClients, group, readBarrier, clients, invalidations, options.Raft);
-        _evictor = new Evictor(context, group, proposer, applyLoop, clients.Pause, options.Data.Eviction);
+        _evictor = new Evictor(context, group, proposer, applyLoop, clients.Pause, options.Data.Eviction, capacity);
         _usage = new UsageExchange(context, groupClients, applyLoop, nodeClient, options);
         _aboveLimit = new TimeAboveLimit(context.Budget);
         _slotIndexer = new SlotIndexer(databases, applyLoop, hooks);

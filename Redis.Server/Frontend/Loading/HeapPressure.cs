@@ -18,9 +18,22 @@ internal sealed class HeapPressure
     // Compacting a larger heap could take an election timeout, so there only a large allocation is worth it.
     private const long MaxSmallHeap = 1 << 30;
 
+    // Collections that measure the heap are this many times their duration apart, and at least this many milliseconds.
+    private const int MeasurementSpacing = 50;
+    private const int MinMeasurementInterval = 1000;
+
     private static readonly long Headroom = Math.Min(HeapBudget.Memory / 12, MaxHeadroom);
 
     private readonly List<(Func<bool> IsHolding, Action Release)> _holders = [];
+    private long _dataLimit = MemoryBudget.Unlimited;
+    private long _measuredData;
+    private long _nextMeasurement;
+
+    /// <summary>
+    /// While live objects fill the heap, the counted data that would fit. This defends against data that takes more
+    /// memory than it counts. Thread-safe.
+    /// </summary>
+    public long DataLimit => Volatile.Read(ref _dataLimit);
 
     /// <summary>Registers something that can give memory back. Holders are asked in the order of these calls.</summary>
     public void Add(Func<bool> isHolding, Action release) => _holders.Add((isHolding, release));
@@ -55,6 +68,52 @@ internal sealed class HeapPressure
             if (HasSpaceFor(bytes))
                 return;
         }
+    }
+
+    /// <summary>Updates <see cref="DataLimit"/>. Apply thread only, between entries.</summary>
+    /// <param name="data">The counted data.</param>
+    /// <param name="groupMemory">The memory that the group relies on. A smaller node must not limit the others.</param>
+    public void Measure(long data, long groupMemory)
+    {
+        long memory = Math.Max(HeapBudget.Memory, groupMemory), full = memory / 8 * 7, nearlyFull = full - memory / 32;
+        long start = Platform.TickCount;
+        _measuredData = Math.Min(_measuredData, data);
+        if (data - _measuredData < memory / 128 && start < _nextMeasurement)
+            return;
+
+        // With so little data, something else has filled the heap, and refusing or evicting would not help.
+        long minData = memory / 16, live = data < minData ? 0 : GC.GetTotalMemory(false);
+
+        // A large heap is not stopped for what may be only garbage.
+        if (live > full && memory > MaxSmallHeap && MeasureSurvivors() < nearlyFull)
+            live = 0;
+        if (live > full)
+        {
+            GC.Collect();
+            live = GC.GetTotalMemory(false);
+        }
+
+        // What this node alone holds gives way before any write does.
+        for (int i = 0; live > full && i < _holders.Count; i++)
+        {
+            if (!_holders[i].IsHolding())
+                continue;
+
+            _holders[i].Release();
+            GC.Collect();
+            live = GC.GetTotalMemory(false);
+        }
+
+        Volatile.Write(ref _dataLimit, live <= full ? MemoryBudget.Unlimited
+            : Math.Max(minData, (long)((double)data * nearlyFull / live)));
+        _measuredData = data;
+        _nextMeasurement = start + Math.Max(MinMeasurementInterval, MeasurementSpacing * (Platform.TickCount - start));
+    }
+
+    private static long MeasureSurvivors()
+    {
+        GCMemoryInfo background = GC.GetGCMemoryInfo(GCKind.Background), full = GC.GetGCMemoryInfo(GCKind.FullBlocking);
+        return (background.Index > full.Index ? background : full).PromotedBytes;
     }
 
     private static bool IsBelowLimit(long bytes) =>

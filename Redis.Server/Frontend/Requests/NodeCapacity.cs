@@ -1,3 +1,4 @@
+using Raft.Core;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Loading;
 
@@ -37,8 +38,16 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     /// <summary>Whether the data exceeds <see cref="MaxMemory"/>, and no key can be evicted. Thread-safe.</summary>
     public bool IsOutOfMemory => UsedMemory > MaxMemory && !CanEvict;
 
-    /// <summary>Whether that holds, and must be decided before a write enters the log. Thread-safe.</summary>
-    public bool RefusesBeforeLog => context.Version < GroupVersion.MemoryBudget && IsOutOfMemory;
+    /// <summary>Whether that holds in an older group, or this node's heap is full. Thread-safe.</summary>
+    public bool RefusesBeforeLog => (context.Version < GroupVersion.MemoryBudget && IsOutOfMemory)
+        || (UsedMemory > Heap.DataLimit && !context.Budget.EvictsForWrites);
+
+    /// <summary>
+    /// The data that counts against the commands that MULTI queues. A cache evicts keys for them later. Thread-safe.
+    /// </summary>
+    public long UsedMemoryForQueues => CanEvict ? Math.Min(UsedMemory, WriteLimit / 4 * 3) : UsedMemory;
+
+    public EvictionBackpressure Eviction { get; } = new(context);
 
     public HeapPressure Heap { get; } = new();
 
@@ -110,6 +119,25 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
         int offset = 0;
         return Check(payload[PipelinePayload.Next(payload, ref offset)], payload.Length);
     }
+
+    /// <summary>Whether a write must wait for eviction. If not, it counts as the next entry.</summary>
+    /// <param name="server">The leader.</param>
+    /// <param name="payload">The entry, or its first request.</param>
+    /// <param name="length">The length of the entry.</param>
+    /// <param name="isQueued">Whether the write is in a queue of proposals, which retries it.</param>
+    public bool Defers(RaftServer server, ReadOnlySpan<byte> payload, int length, bool isQueued)
+    {
+        int offset = 0;
+        if (!context.Budget.EvictsForWrites || !MayAddData(payload[PipelinePayload.Next(payload, ref offset)]))
+            return false;
+
+        RequestSize size = RequestSize.Of(payload, length);
+        long maxUsed = Math.Min(context.Budget.MaxUsedFor(size), Heap.DataLimit);
+        return !Eviction.TryAdmit(size, maxUsed, server.Cursors.Last + 1, isQueued ? payload : []);
+    }
+
+    /// <inheritdoc cref="HeapPressure.Measure" path="/summary"/>
+    public void MeasureHeap() => Heap.Measure(UsedMemory, context.Budget.Members.Smallest);
 
     private static bool NeedsMemory(Command command) =>
         command.Has(CommandFlags.DenyOom) && command is not ScriptCommand;

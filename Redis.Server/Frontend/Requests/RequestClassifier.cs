@@ -181,6 +181,6 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
     private bool ExceedsQueueMemory(Command command, bool mayBeRetry) =>
         node.Capacity.WriteLimit is > 0 and long limit
         && (command.Has(CommandFlags.DenyOom) && !mayBeRetry && node.Capacity.MayJudgeOnArrival(client.Requests)
-            ? node.Capacity.UsedMemory + node.Clients.QueuedBytes > limit
+            ? node.Capacity.UsedMemoryForQueues + node.Clients.QueuedBytes > limit
             : node.Clients.QueuedBytes > Math.Max(limit, MinQueueLimit));
 }

@@ -1,0 +1,109 @@
+namespace Redis.Server.Frontend.Requests;
+
+/// <summary>
+/// On the leader of a cache, defers a write until eviction has made space for it and for the writes before it. The
+/// write waits in its node's queue of proposals, which <see cref="WriteBackpressure"/> bounds. Called under the
+/// consensus lock, unless stated otherwise.
+/// </summary>
+internal sealed class EvictionBackpressure(CommandContext context)
+{
+    // Milliseconds without an eviction after which nothing is deferred. SCRIPT KILL may be queued behind a write.
+    private const int StallTimeout = 1000;
+
+    // Milliseconds after which no write overtakes a deferred one. A follower retries less often than the leader.
+    private const int MaxOvertakingTime = 50;
+
+    // Milliseconds without a retry after which a deferred write is presumed abandoned.
+    private const int RetryTimeout = 500;
+
+    private const int IdentifyingBytes = 256;
+
+    private readonly Queue<(long Index, long Bytes)> _unapplied = new();
+
+    // The first write in the queue of each node that waits, oldest first.
+    private readonly List<DeferredWrite> _deferred = [];
+    private long _unappliedBytes;
+    private (long Index, long Bytes) _last;
+    private long _evictedKeys;
+    private long? _stalledSince;
+    private long _target = MemoryBudget.Unlimited;
+
+    /// <summary>Called when <see cref="Target"/> has fallen.</summary>
+    public Action? TargetLowered { get; set; }
+
+    /// <summary>The most data beside which all deferred writes fit. Thread-safe.</summary>
+    public long Target => Volatile.Read(ref _target);
+
+    /// <summary>Whether a write waits. Thread-safe.</summary>
+    public bool IsDeferring => Target != MemoryBudget.Unlimited;
+
+    /// <summary>Forgets the writes that have been applied or abandoned.</summary>
+    public void Update(long appliedIndex)
+    {
+        while (_unapplied.TryPeek(out (long Index, long Bytes) write) && write.Index <= appliedIndex)
+            _unappliedBytes -= _unapplied.Dequeue().Bytes;
+        if (_last.Index <= appliedIndex)
+            (_unappliedBytes, _last) = (_unappliedBytes - _last.Bytes, default);
+
+        if (_deferred.RemoveAll(static write => Platform.TickCount - write.RetriedAt > RetryTimeout) > 0)
+            UpdateTarget();
+    }
+
+    /// <summary>Whether a write may enter the log now.</summary>
+    /// <param name="size">Its size.</param>
+    /// <param name="maxUsed">The most data beside which it fits.</param>
+    /// <param name="index">The index that its entry would get.</param>
+    /// <param name="queued">Its payload, by which a retry is recognized; empty if it is not queued yet.</param>
+    public bool TryAdmit(RequestSize size, long maxUsed, long index, ReadOnlySpan<byte> queued)
+    {
+        // The last write that was admitted may have been refused for another reason. It then left its index unused.
+        if (_last.Index < index && _last.Bytes > 0)
+            _unapplied.Enqueue(_last);
+        else
+            _unappliedBytes -= _last.Bytes;
+
+        _last = default;
+        bool fits = context.Budget.UsedBytes + _unappliedBytes <= maxUsed;
+        if (fits || _evictedKeys != context.Databases.EvictedKeys)
+            (_stalledSince, _evictedKeys) = (null, context.Databases.EvictedKeys);
+        if ((!fits || _deferred.Count > 0) && MustWait(fits, maxUsed, queued))
+            return false;
+
+        _last = (index, size.DataBytes);
+        _unappliedBytes += size.DataBytes;
+        return true;
+    }
+
+    private bool MustWait(bool fits, long maxUsed, ReadOnlySpan<byte> queued)
+    {
+        long now = Platform.TickCount;
+        uint id = KeyTable.HashOf(queued[..Math.Min(queued.Length, IdentifyingBytes)]);
+        int position = _deferred.Count - 1;
+        while (position >= 0 && _deferred[position].Id != id)
+            position--;
+
+        bool waits = fits ? position != 0 && now - _deferred[0].Since > MaxOvertakingTime
+            : now - (_stalledSince ??= now) <= StallTimeout;
+        if (position >= 0 && waits)
+            _deferred[position] = _deferred[position] with { MaxUsed = maxUsed, RetriedAt = now };
+        else if (position >= 0)
+            _deferred.RemoveAt(position);
+        else if (waits && !queued.IsEmpty)
+            _deferred.Add(new DeferredWrite(id, maxUsed, now, now));
+
+        UpdateTarget();
+        return waits;
+    }
+
+    private void UpdateTarget()
+    {
+        long target = MemoryBudget.Unlimited;
+        foreach (DeferredWrite write in _deferred)
+            target = Math.Min(target, write.MaxUsed);
+
+        if (Interlocked.Exchange(ref _target, target) > target)
+            TargetLowered?.Invoke();
+    }
+
+    private readonly record struct DeferredWrite(uint Id, long MaxUsed, long Since, long RetriedAt);
+}
