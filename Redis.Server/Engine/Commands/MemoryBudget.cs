@@ -148,7 +148,9 @@ internal sealed class MemoryBudget(CommandContext context)
     {
         long limit = MaxMemory, hardLimit = HardLimit;
         long usual = Math.Max(limit, hardLimit - (limit / CacheReserveShare) - (2 * BytesPerWrite));
-        long charge = (request.Length * ArgumentCopies) + (request.Arguments * BytesPerArgument) + BytesPerWrite;
+
+        // A script passes its arguments on through a buffer.
+        long charge = (request.Length * BufferCopies) + (request.Arguments * BytesPerArgument) + BytesPerWrite;
         long fitting = Math.Max(hardLimit - charge, Math.Min(UsableHeap - charge, (FreeHeap(0) - charge) / 5 * 4));
 
         // No request is worth half of the cache.

@@ -151,10 +151,14 @@ internal abstract class HashTable<TItem>
 
         if (_newBuckets == null && Count < _buckets.Length / 16 * 7)
         {
-            _nominalCapacity = (int)BitOperations.RoundUpToPowerOf2((uint)Math.Clamp(Count, MinBuckets, ChunkSize));
             StartRehash((int)BitOperations.RoundUpToPowerOf2((uint)Math.Max(Count, MinBuckets)));
             Migrate(MaxBucketsPerTrim);
-            if (_chunkCount == 2 && Count <= ChunkSize)
+        }
+
+        if (Count < _nominalCapacity / 2)
+        {
+            _nominalCapacity = (int)BitOperations.RoundUpToPowerOf2((uint)Math.Max(Count, MinBuckets));
+            if (_chunkCount > 1)
                 RemoveLastChunk();
         }
     }
