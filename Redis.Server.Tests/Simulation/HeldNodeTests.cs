@@ -1,6 +1,5 @@
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
-using Raft.Storage.Holds;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Modules.Backups;
 
@@ -77,7 +76,7 @@ internal sealed class HeldNodeTests
         for (int deaths = 0; deaths < 2; deaths++)
         {
             Nodes[0].Crash();
-            new ApplyMark(Nodes[0].MappedFile).Running = EntryPart.PositionOf(index, 0);
+            BitConverter.GetBytes(EntryPart.PositionOf(index, 0)).CopyTo(Nodes[0].MarkFile, 16); // the running command
             Nodes[0].Start();
             _cluster.RunUntil(() => Nodes[0].IsLoaded || Nodes[0].Held is not null);
         }
@@ -358,6 +357,43 @@ internal sealed class HeldNodeTests
         _cluster.RunUntil(() => victim.Held is not null);
         AssertAllServe(without: "nothing");
         Assert.That(victim.Call("GET script"), Is.EqualTo("1"));
+    }
+
+    [Test]
+    public void AnEntryThatWasAppliedBefore_HoldsNoNodeThatIsKilledInItsReplay()
+    {
+        Start(nodes: 1, survivor: 1);
+        SimulatedNode node = Nodes[0];
+        node.Call("SET fatal:hang x");
+        _cluster.RunFor(300);
+        node.Options = "";
+        for (int kills = 0; kills < 3; kills++)
+        {
+            node.Restart();
+            _cluster.RunFor(5000);
+            Assert.That(node.HangsInEntry);
+        }
+
+        node.Options = "--raft.fail-keys other:";
+        node.Restart();
+        AssertAllServe(without: "nothing");
+        Assert.That(node.Warnings, Has.None.Contains("is held"));
+    }
+
+    [Test]
+    public void TheApplyLoop_DoesNotWriteTheMarksFile_AlsoAfterAKill()
+    {
+        Start(nodes: 1);
+        RestartAll();
+        using SimulatedClient client = Nodes[0].Connect();
+        HashSet<string> contents = [];
+        for (int write = 0; write < 20; write++)
+        {
+            Assert.That(client.Call("SET a 1"), Is.EqualTo("OK"));
+            contents.Add(Convert.ToHexString(Nodes[0].MarkFile));
+        }
+
+        Assert.That(contents, Has.Count.AtMost(3), "only ticks write it");
     }
 
     [Test]

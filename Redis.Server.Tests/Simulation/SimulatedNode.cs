@@ -48,7 +48,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     public FaultyDisk Disk { get; private set; } = new();
 
     /// <summary>The content of raft.applying. It is never synced, so only a killed process leaves it.</summary>
-    public long[] MappedFile { get; private set; } = NewMappedFile();
+    public byte[] MarkFile { get; private set; } = new byte[ApplyMark.Length];
 
     /// <summary>Whether the process has ended in a request of raft.fail-keys, and was not started since.</summary>
     public bool HasDiedInEntry { get; private set; }
@@ -188,7 +188,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
         _process = null;
         process.Kill();
         Disk.Crash(kind, cluster.Random);
-        MappedFile = kind == CrashKind.Killed ? MappedFile : NewMappedFile();
+        MarkFile = kind == CrashKind.Killed ? MarkFile : new byte[ApplyMark.Length];
         cluster.Network.OnProcessEnded(process, hasPower: kind == CrashKind.Killed);
         process.CleanUp(() => server.DisposeAsync().AsTask().Wait());
         // Once its threads have unwound.
@@ -330,8 +330,6 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
 
         cluster.OnStepped(this);
     }
-
-    private static long[] NewMappedFile() => GC.AllocateArray<long>(ApplyMark.Length, pinned: true);
 
     private static bool IsInjected(Exception exception) =>
         exception.GetBaseException().TargetSite?.DeclaringType == typeof(InjectedFaults);

@@ -57,7 +57,7 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
 
     public NameCache Names { get; }
 
-    public long[] MappedFile => Node.MappedFile;
+    public byte[]? MarkFile => IsAlive ? Node.MarkFile : null;
 
     public int? LongAppendBytes => _cluster.Settings.LongAppendBytes;
 

@@ -20,8 +20,8 @@ internal interface ISimulatedPlatform
     /// <summary>The process's cache of the simulated name servers' answers.</summary>
     NameCache Names { get; }
 
-    /// <summary>A pinned array that outlives the process, in place of its one memory-mapped file.</summary>
-    long[]? MappedFile => null;
+    /// <summary>The content of the one file that is written but never synced: the apply mark.</summary>
+    byte[]? MarkFile => null;
 
     /// <summary>The size from which an append uses a link's second connection; null for the usual size.</summary>
     int? LongAppendBytes => null;

@@ -242,10 +242,10 @@ public abstract class ApplyLoop : IDisposable
     protected void ConfirmCommand(long index, int ordinal) => Gate.Confirm(index, ordinal);
 
     /// <summary>Records that the process has survived the command.</summary>
-    protected void EndCommand() => Gate.Mark.Pass();
+    protected void EndCommand() => Gate.Mark.End(isApplied: true);
 
     /// <summary>Called instead of <see cref="EndCommand"/> for a command that is postponed or abandoned.</summary>
-    protected void CancelCommand() => Gate.Mark.Running = 0;
+    protected void CancelCommand() => Gate.Mark.End(isApplied: false);
 
     /// <summary>
     /// Records that an entry has been applied. Call it for every entry, before replying to the entry's client.

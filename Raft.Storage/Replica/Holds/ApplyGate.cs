@@ -25,8 +25,8 @@ internal sealed class ApplyGate
     private long _promised;
     private long _confirmedBeforePromise;
 
-    /// <summary>Replaced only before the first entry, and by <see cref="Close"/>.</summary>
-    public ApplyMark Mark { get; set; } = ApplyMark.InMemory();
+    /// <summary>Replaced only before the first entry.</summary>
+    public ApplyMark Mark { get; set; } = new();
 
     public bool IsClosed => _isClosed;
 
@@ -43,7 +43,7 @@ internal sealed class ApplyGate
     /// <summary>Returns false if the command is skipped.</summary>
     public bool Begin(long index, int ordinal)
     {
-        Mark.Running = EntryPart.PositionOf(index, ordinal);
+        Mark.Begin(EntryPart.PositionOf(index, ordinal));
         return !IsSkipped(index, ordinal);
     }
 
@@ -83,14 +83,15 @@ internal sealed class ApplyGate
         }
     }
 
-    /// <summary>Leaves the mark as it is for the next run: a stop that abandons a command counts as a death.</summary>
+    /// <summary>Closes the mark, and ends a wait for a decision.</summary>
     public void Close()
     {
         lock (_lock)
         {
             if (!_isClosed)
-                (Mark, _isClosed) = (ApplyMark.InMemory(), true);
+                Mark.Close();
 
+            _isClosed = true;
             Monitor.PulseAll(_lock);
         }
     }

@@ -1,6 +1,5 @@
-using System.IO.MemoryMappedFiles;
-using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
+using Microsoft.Win32.SafeHandles;
 
 namespace Raft.Storage.Holds;
 
@@ -22,116 +21,213 @@ internal enum Evidence : long
 }
 
 /// <summary>
-/// Records which command is being applied, in a way that outlives the process however it ends. The record is a few
-/// words of a memory-mapped file, so marking a command is a store without a system call. Positions are those of
-/// <see cref="EntryPart.Position"/>.
+/// Records which command is being applied, so that the next run knows in which one the process has ended. Positions
+/// are those of <see cref="EntryPart.Position"/>.
 /// </summary>
 /// <remarks>
+/// <para>
+/// The mark is kept in memory, because a stalled disk must not stop the apply loop. Its file is written in the
+/// background at each tick, and at once when a command throws. So a sudden death in a quick command leaves no trace.
+/// The next start therefore writes the file around each command of its log that is not known to have been applied.
+/// </para>
+/// <para>
 /// The file is never synced. A power cut leaves an older version of its one sector, which is consistent in itself, so
-/// a death may be forgotten but is not counted twice. The mapping lasts as long as this object, because a thread that
-/// hangs in an entry may outlive the replica.
+/// a death may be forgotten but is not counted twice.
+/// </para>
 /// </remarks>
-internal sealed unsafe class ApplyMark
+internal sealed class ApplyMark
 {
     public const string FileName = "raft.applying";
 
-    /// <summary>The length of the file, in words.</summary>
-    public const int Length = 16;
+    /// <summary>The length of the file, in bytes.</summary>
+    public const int Length = 128;
 
     private const int DeathsToHold = 2;
 
-    private readonly Page* _page;
+    private static readonly TimeSpan SaveTimeout = TimeSpan.FromMilliseconds(200);
 
-    /// <summary>Keeps the mark in an array, which must be pinned.</summary>
-    public ApplyMark(long[] words)
-        : this(words, (Page*)Unsafe.AsPointer(ref MemoryMarshal.GetArrayDataReference(words)))
-    {
-    }
+    private readonly Lock _saving = new();
+    private SafeFileHandle? _file;
+    private bool _isStored;
+    private Page _page;
+    private Page _saved;
+    private volatile Task _backgroundSave = Task.CompletedTask;
 
-    private ApplyMark(object memory, Page* page)
-    {
-        Memory = memory;
-        _page = page;
-    }
+    // The last command that was in the log at the start.
+    private long _recovered;
+
+    // The command that ran at the last tick, and the last one that has lasted from one tick to the next.
+    private long _runningAtTick;
+    private long _lasting;
 
     /// <summary>The command that is being applied, or 0.</summary>
-    public long Running
-    {
-        get => Volatile.Read(ref _page->Running);
-        set => Volatile.Write(ref _page->Running, value);
-    }
+    public long Running => Volatile.Read(ref _page.Running);
 
     /// <summary>The last command that was applied, in this run or an earlier one.</summary>
-    public long Passed => Volatile.Read(ref _page->Passed);
+    public long Passed => Volatile.Read(ref _page.Passed);
 
     /// <summary>The command in which the process has died last, or 0.</summary>
-    public long Suspect => _page->Suspect;
+    public long Suspect => _page.Suspect;
 
     /// <summary>Whether it has died there so often that it must not try again by itself.</summary>
-    public bool IsHeld => _page->Deaths >= DeathsToHold;
+    public bool IsHeld => _page.Deaths >= DeathsToHold;
 
-    public Evidence Evidence => _page->Evidence;
-
-    /// <summary>Keeps the page from being collected or unmapped.</summary>
-    internal object Memory { get; }
-
-    /// <summary>A mark that ends with the process.</summary>
-    public static ApplyMark InMemory() => new(GC.AllocateArray<long>(Length, pinned: true));
+    public Evidence Evidence => _page.Evidence;
 
     /// <summary>Opens or creates a member's mark, and counts the death that it shows.</summary>
-    /// <exception cref="IOException">The file cannot be created or mapped.</exception>
-    public static ApplyMark Open(ReplicaFiles files)
+    /// <param name="files">The member's files.</param>
+    /// <param name="lastIndex">The last entry of its log.</param>
+    /// <exception cref="IOException">The file cannot be created or read.</exception>
+    public static ApplyMark Open(ReplicaFiles files, long lastIndex)
     {
-        ApplyMark mark = files.Directory.Disk is PosixDisk ? Map(files.Directory.PathOf(FileName))
-            : Platform.Simulation?.MappedFile is { } simulated ? new ApplyMark(simulated) : InMemory();
-        if (mark._page->StoreId != files.Identity.StoreId)
-            *mark._page = new Page { StoreId = files.Identity.StoreId }; // new, or left by an earlier member
+        ApplyMark mark = Read(files);
+        if (files.Directory.Disk is PosixDisk)
+        {
+            mark._file = File.OpenHandle(files.Directory.PathOf(FileName), FileMode.OpenOrCreate, FileAccess.Write,
+                FileShare.ReadWrite | FileShare.Delete);
+        }
+
+        mark._recovered = EntryPart.PositionOf(Math.Max(lastIndex, EntryPart.IndexOf(mark.Suspect)), EntryPart.Whole);
+        if (mark._page is { IsOpen: not 0, Suspect: 0 })
+            mark._page.MayHavePassed = mark._recovered;
+
+        (mark._page.IsOpen, mark._isStored) = (1, true);
+        mark.Save();
+        return mark;
+    }
+
+    /// <summary>A copy of the mark that a member's next start will find.</summary>
+    /// <exception cref="IOException">The file cannot be read.</exception>
+    public static ApplyMark Read(ReplicaFiles files)
+    {
+        string path = files.Directory.PathOf(FileName);
+        byte[]? bytes = files.Directory.Disk is not PosixDisk ? Platform.Simulation?.MarkFile
+            : File.Exists(path) ? File.ReadAllBytes(path) : null;
+        ApplyMark mark = new();
+        if (!MemoryMarshal.TryRead(bytes, out mark._page) || mark._page.StoreId != files.Identity.StoreId)
+            mark._page = new Page { StoreId = files.Identity.StoreId }; // new, or left by an earlier member
 
         mark.CountDeath();
         return mark;
     }
 
-    /// <summary>Records that the running command has been applied.</summary>
-    public void Pass()
+    public void Begin(long position)
     {
-        long position = _page->Running;
-        if (position > _page->Passed)
-            Volatile.Write(ref _page->Passed, position);
+        Volatile.Write(ref _page.Running, position);
+        if (position <= _recovered && position > _page.Passed)
+            Save();
+    }
 
-        Running = 0;
+    /// <summary>Records that the running command has been applied, or else that it is postponed or abandoned.</summary>
+    public void End(bool isApplied)
+    {
+        long position = _page.Running;
+        bool isNew = position > _page.Passed;
+        if (isNew && isApplied)
+            Volatile.Write(ref _page.Passed, position);
+
+        Volatile.Write(ref _page.Running, 0);
+        if (isNew && position <= _recovered)
+            Save();
+        else if (isNew && position == Volatile.Read(ref _lasting))
+            SaveInBackground().Wait(SaveTimeout); // or a kill right after the reply would count against the command
+    }
+
+    public void OnTick()
+    {
+        long position = Running;
+        if (position == _runningAtTick && position != 0)
+            Volatile.Write(ref _lasting, position);
+
+        _runningAtTick = position;
+        if (_backgroundSave.IsCompleted && Capture() != _saved)
+            _ = SaveInBackground();
+    }
+
+    /// <summary>Leaves the mark for the next run. A stop that abandons a command counts as a death.</summary>
+    public void Close()
+    {
+        Volatile.Write(ref _lasting, Running);
+        _page.IsOpen = 0;
+        SaveInBackground().Wait(SaveTimeout);
+        _isStored = false;
+        _file?.Dispose();
     }
 
     /// <summary>Records that the running command has thrown an exception.</summary>
-    public void NoteFailure() => _page->FailedAt = Running;
+    public void NoteFailure()
+    {
+        // The run that was killed recorded no such failure, so it may have applied the command, and replied.
+        if (Running <= _page.MayHavePassed)
+            _page.Passed = Math.Max(Passed, Running);
 
-    public void NoteSlow(long position) => _page->SlowAt = position;
+        _page.FailedAt = Running;
+        Save();
+    }
+
+    public void NoteSlow(long position) => _page.SlowAt = position;
 
     /// <summary>Records the build and its memory. Returns true if they differ from those of the last run.</summary>
     public bool ChangeEnvironment(long environment) =>
-        Interlocked.Exchange(ref _page->Environment, environment) != environment;
+        Interlocked.Exchange(ref _page.Environment, environment) != environment;
 
     /// <summary>Ends the hold. One more death in the same entry begins it again.</summary>
     public void AllowRetry()
     {
         if (IsHeld)
-            (_page->Deaths, _page->Evidence) = (DeathsToHold - 1, Evidence | Evidence.Retried);
+            (_page.Deaths, _page.Evidence) = (DeathsToHold - 1, Evidence | Evidence.Retried);
     }
 
-    public void ClearSuspect() => (_page->Deaths, _page->Suspect, _page->Evidence) = (0, 0, Evidence.None);
+    public void ClearSuspect() => (_page.Deaths, _page.Suspect, _page.Evidence) = (0, 0, Evidence.None);
 
-    private static ApplyMark Map(string path)
+    /// <summary>The file's next content. A quick command is left out, because it would stay there too long.</summary>
+    private Page Capture()
     {
-        const int bytes = Length * sizeof(long);
-        using FileStream file = new(
-            path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.ReadWrite | FileShare.Delete, bufferSize: 0);
-        if (file.Length < bytes)
-            file.Write(new byte[bytes]); // allocates the block now: on a full disk, a store to a hole would be fatal
+        long position = Running;
+        bool isRecorded = position <= _recovered || position == _lasting || position == _page.FailedAt;
+        return _page with { Running = isRecorded ? position : 0 };
+    }
 
-        using MemoryMappedFile mapped = MemoryMappedFile.CreateFromFile(
-            file, mapName: null, capacity: 0, MemoryMappedFileAccess.ReadWrite, HandleInheritability.None,
-            leaveOpen: true);
-        MemoryMappedViewAccessor view = mapped.CreateViewAccessor(0, bytes);
-        return new ApplyMark(view, (Page*)(view.SafeMemoryMappedViewHandle.DangerousGetHandle() + view.PointerOffset));
+    private Task SaveInBackground()
+    {
+        if (_file is null)
+        {
+            Save();
+            return Task.CompletedTask;
+        }
+
+        // Saves run one after another, so that a stalled disk occupies only one thread.
+        TaskCompletionSource saved = new();
+        Interlocked.Exchange(ref _backgroundSave, saved.Task).ContinueWith(_ => SharedThreads.Files.Post(() =>
+        {
+            Save();
+            saved.SetResult();
+        }), CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
+        return saved.Task;
+    }
+
+    private void Save()
+    {
+        lock (_saving)
+        {
+            if (!_isStored)
+                return;
+
+            _saved = Capture();
+            ReadOnlySpan<byte> bytes = MemoryMarshal.AsBytes(new ReadOnlySpan<Page>(in _saved));
+            try
+            {
+                if (_file is not null)
+                    RandomAccess.Write(_file, bytes, 0);
+                else if (Platform.Simulation?.MarkFile is { } simulated)
+                    bytes.CopyTo(simulated);
+            }
+            catch (Exception exception)
+                when (exception is IOException or UnauthorizedAccessException or ObjectDisposedException)
+            {
+                _saved = default; // the next tick tries again, and the log reports a disk that has failed
+            }
+        }
     }
 
     private void CountDeath()
@@ -140,8 +236,13 @@ internal sealed unsafe class ApplyMark
         if (position == 0)
             return;
 
-        Evidence evidence = (_page->FailedAt == position ? Evidence.Failed : Evidence.None)
-            | (_page->SlowAt == position ? Evidence.Slow : Evidence.None);
+        Evidence evidence = (_page.FailedAt == position ? Evidence.Failed : Evidence.None)
+            | (_page.SlowAt == position ? Evidence.Slow : Evidence.None);
+
+        // A command that has been applied before is known to end, so the process was merely killed.
+        (_page.Running, _page.FailedAt, _page.SlowAt) = (0, 0, 0);
+        if (position <= Passed && !evidence.HasFlag(Evidence.Failed))
+            return;
 
         // A heap that fills up over many entries does not run out at the same one each time. So a failure also counts
         // if it comes before the previous one.
@@ -155,13 +256,12 @@ internal sealed unsafe class ApplyMark
         if (evidence == Evidence.None && position < Suspect)
             position = Suspect;
 
-        (_page->Running, _page->FailedAt, _page->SlowAt) = (0, 0, 0);
-        (_page->Suspect, _page->Deaths, _page->Evidence) = (position, _page->Deaths + 1, Evidence | evidence);
+        (_page.Suspect, _page.Deaths, _page.Evidence) = (position, _page.Deaths + 1, Evidence | evidence);
     }
 
     /// <summary>The layout of the file. The words after these are zero.</summary>
-    [StructLayout(LayoutKind.Sequential, Size = Length * sizeof(long))]
-    private struct Page
+    [StructLayout(LayoutKind.Sequential, Size = Length)]
+    private record struct Page
     {
         public long StoreId;
         public long Environment;
@@ -172,5 +272,11 @@ internal sealed unsafe class ApplyMark
         public long Suspect;
         public long Deaths;
         public Evidence Evidence;
+
+        // 1 unless the process has stopped in order.
+        public long IsOpen;
+
+        // A run that was killed may have applied the commands up to here after its last tick.
+        public long MayHavePassed;
     }
 }

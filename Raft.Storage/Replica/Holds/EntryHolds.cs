@@ -47,6 +47,7 @@ public sealed class EntryHolds
     private readonly HoldCoordinator _coordinator;
     private readonly byte _skipKind;
     private HoldFile _file = null!;
+    private HoldState _state;
     private Call? _call;
     private volatile EntryPart? _held;
     private volatile EntryPart? _slow;
@@ -65,9 +66,6 @@ public sealed class EntryHolds
     private long _startedAt;
     private long _nextHeartbeatAt;
     private long _nextRequestAt;
-    private bool _wantsSnapshot;
-    private bool _mustReload;
-    private bool _awaitsRestart;
 
     internal EntryHolds(RaftReplica replica, IHoldHost host, IPeerLinks links, ReplicaOptions options)
     {
@@ -97,6 +95,10 @@ public sealed class EntryHolds
 
     private long Reached => Math.Max(_gate.Reached, EntryPart.PositionOf(Applied, EntryPart.Whole));
 
+    private bool HasLeaderAppliedHeldEntry => _held is { } held && _leaderApplied >= held.Index;
+
+    private bool HasReachedHeldEntry => _held is { } held && Applied + 1 >= held.Index;
+
     private bool WantsPolls => _held is not null || _file.Promise.Index != 0 || _call is not null;
 
     /// <summary>What an entry of the log skips; null for any other entry.</summary>
@@ -116,7 +118,7 @@ public sealed class EntryHolds
     /// <exception cref="IOException">The files cannot be written.</exception>
     public static EntryPart? RequestSkip(ReplicaFiles files, long index, bool isForced)
     {
-        ApplyMark mark = ApplyMark.Open(files);
+        ApplyMark mark = ApplyMark.Read(files);
         EntryPart part = EntryPart.IndexOf(mark.Suspect) == index
             ? EntryPart.At(mark.Suspect)! : new EntryPart(index, EntryPart.Whole);
         if (mark.Passed >= part.Start && !isForced)
@@ -163,7 +165,13 @@ public sealed class EntryHolds
     }
 
     /// <summary>Has a held member load the leader's snapshot. False unless the leader has applied the entry.</summary>
-    public bool Reload() => _replica.Read(_ => _wantsSnapshot = _leaderApplied >= _held?.Index, false);
+    public bool Reload() => _replica.Read(_ =>
+    {
+        if (_state is HoldState.Held or HoldState.AwaitingSnapshot)
+            _state = HasLeaderAppliedHeldEntry ? HoldState.AwaitingSnapshot : HoldState.Held;
+
+        return _state == HoldState.AwaitingSnapshot;
+    }, false);
 
     /// <summary>Offline: skips a command whose skip is not in this member's log. Call it before the entry.</summary>
     public void Assume(EntryPart skipped) => _gate.Skip(skipped);
@@ -187,7 +195,7 @@ public sealed class EntryHolds
 
         try
         {
-            _gate.Mark = ApplyMark.Open(_replica.Files!);
+            _gate.Mark = ApplyMark.Open(_replica.Files!, server.Cursors.Last);
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
         {
@@ -252,7 +260,7 @@ public sealed class EntryHolds
     {
         Affinity.Require(ThreadRole.Consensus);
         if (poll.Term != server.Term || (poll.Term, poll.Round).CompareTo(_polled) < 0
-            || !HasSeen(server, poll.DecidedThrough) || _awaitsRestart)
+            || !HasSeen(server, poll.DecidedThrough) || _state == HoldState.AwaitingRestart)
         {
             return;
         }
@@ -267,7 +275,7 @@ public sealed class EntryHolds
         }
 
         Update(server);
-        if (poll.Applied >= _held?.Index && MayRetryDespite(Evidence.Slow))
+        if (HasLeaderAppliedHeldEntry && MayRetryDespite(Evidence.Slow))
         {
             RetryBecause("the leader has applied it");
             Update(server);
@@ -301,6 +309,7 @@ public sealed class EntryHolds
             (_snapshotsReceived, _seen) = (_replica.Snapshots.ReceivedCount, 0); // the host has dropped what it saw
 
         WatchRunningCommand(server);
+        Mark.OnTick();
         if (WantsPolls || _slow is not null)
             ReadAhead(server.Cursors.Committed, LookAheadBytes);
 
@@ -356,23 +365,26 @@ public sealed class EntryHolds
         if (_file.Requested is { } requested && (requested.Index <= applied || IsSkipped(requested)))
             WithdrawRequest();
 
-        EntryPart? held = Mark.IsHeld && !(_file.Requested?.Position < Mark.Suspect)
-            ? EntryPart.At(Mark.Suspect) : _file.Requested;
+        EntryPart? held = Mark.IsHeld ? EntryPart.At(Mark.Suspect) : null;
+        if (_file.Requested is { } wanted && (held is null || wanted.Position < held.Position))
+            held = wanted;
+
         long holdAt = Earlier(held?.Index ?? 0, _file.Promise.Index > applied ? _file.Promise.Index : 0);
         if (holdAt != server.HeldAt)
             server.HoldAt(holdAt);
 
-        if (held?.Position != _held?.Position)
+        bool hasMoved = held?.Position != _held?.Position, mustReload = _state == HoldState.MustReload;
+        if ((hasMoved || mustReload) && _state != HoldState.AwaitingRestart)
+            _state = held is null ? HoldState.Applying : HoldState.Held;
+
+        if (hasMoved)
         {
-            (_held, _wantsSnapshot) = (held, false);
+            _held = held;
             _host.OnChanged();
         }
 
-        if (_mustReload)
-        {
-            _mustReload = false;
+        if (mustReload)
             _replica.Digests.Reload(server);
-        }
 
         if (_call is { IsSkipped: true })
             EndCall(SkipOutcome.Skipped, 0);
@@ -391,7 +403,7 @@ public sealed class EntryHolds
             {
                 budget -= entry.Payload.Length + EntryOverhead;
                 OnDelivering(entry);
-                if (!_host.IsOffline && !(Applied + 1 >= _held?.Index))
+                if (!_host.IsOffline && !HasReachedHeldEntry)
                     _host.OnLookAhead(entry);
             }
         }
@@ -407,7 +419,7 @@ public sealed class EntryHolds
         }
 
         _coordinator.OnSkipCommitted(loggedAt);
-        if (IsSkipped(part) || _awaitsRestart)
+        if (IsSkipped(part) || _state == HoldState.AwaitingRestart)
             return; // a skip that is read again does not answer a request for another command of its entry
 
         if (_call?.Request.Index == part.Index)
@@ -421,7 +433,7 @@ public sealed class EntryHolds
                 "Entry {Index} was skipped, but this node has applied it. It serves nothing until it has reloaded its "
                 + "state", part.Index);
             _replica.Loop.Enqueue(() => _replica.Loop.DiscardsEntries = true);
-            _mustReload = true;
+            _state = HoldState.MustReload;
         }
         else
         {
@@ -430,11 +442,13 @@ public sealed class EntryHolds
             _file.Promise = default; // a promise is given only when all earlier skips are known, so this one ends it
             _file.Save();
             _skips = [.. _file.Skips];
-            _awaitsRestart = part.Includes(Mark.Running);
+            if (part.Includes(Mark.Running))
+                _state = HoldState.AwaitingRestart;
+
             _gate.Skip(part);
         }
 
-        if (_awaitsRestart)
+        if (_state == HoldState.AwaitingRestart)
             _host.OnRunningCommandSkipped(part);
         else
             _gate.Promise(_file.Promise.Index);
@@ -466,7 +480,7 @@ public sealed class EntryHolds
             Current = _held?.Position ?? Mark.Running,
             IsHeld = _held is not null,
             WantsPolls = WantsPolls,
-            WantsSnapshot = _wantsSnapshot,
+            WantsSnapshot = _state == HoldState.AwaitingSnapshot,
             Request = _call is { IsSkipped: false } ? _call.Request : default,
         };
         if (server.Role == RaftRole.Leader)
