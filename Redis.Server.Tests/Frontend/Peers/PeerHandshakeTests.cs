@@ -47,6 +47,20 @@ internal sealed class PeerHandshakeTests
             Throws.InstanceOf<IOException>().With.Message.EqualTo("no answer within 20 ms"));
     }
 
+    [Test]
+    public async Task AnUpgradedGroup_RelaysWithAnOlderOne_ButRefusesAnOlderMember([Range(4, 6)] int version)
+    {
+        PeerIdentity identity = new(new string('c', 32), PeerHandshake.OtherGroup, "127.0.0.1:1", Login: null,
+            TimeSpan.FromSeconds(20), GroupVersion.Newest);
+        ScriptedTransport older = new($"+OK {version}\r\n");
+        Assert.That(await PeerHandshake.DialAsync(older, identity, 0, PeerPurpose.Proxy), Is.EqualTo(version));
+
+        using Simulation.SimulatedCluster cluster = Simulation.SimulatedCluster.Start();
+        string start = $"RAFT.PEER {version} {cluster[1].Server.Host.Self.ClusterId}";
+        Assert.That(cluster[1].Call($"{start} 0 0 10.0.1.1:6379 PROXY"), Is.EqualTo($"OK {version}"));
+        Assert.That(cluster[1].Call($"{start} 2 1 10.0.0.2:6379"), Does.Contain("not spoken here"));
+    }
+
     private static async Task<IOException?> FailureAsync(string answer)
     {
         try

@@ -82,9 +82,10 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
         }
 
         string clusterId = Encoding.Latin1.GetString(args[2]);
-        refusal = FindRefusal(args, client, version, clusterId, (int)from, to) ?? "";
         PeerPurpose purpose = args.Count <= 6 ? PeerPurpose.Raft
             : args.Is(6, "lane"u8) ? PeerPurpose.Lane : PeerPurpose.Proxy;
+        refusal = PeerHandshake.VersionRefusal(version, PeerHandshake.RequiredOf((int)from, purpose, group.Version))
+            ?? FindRefusal(args, client, clusterId, (int)from, to) ?? "";
         if (purpose == PeerPurpose.Raft && group.IsStarted && clusterId != group.Self.ClusterId)
             membership.ReportForeignCluster(clusterId, Encoding.Latin1.GetString(args[5]));
 
@@ -188,12 +189,8 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
         return control.ServePeerAsync(transport, from, address, isLane: purpose == PeerPurpose.Lane, logger);
     }
 
-    private string? FindRefusal(
-        CommandArgs args, ClientConnection client, long version, string clusterId, int from, long to)
+    private string? FindRefusal(CommandArgs args, ClientConnection client, string clusterId, int from, long to)
     {
-        if (PeerHandshake.VersionRefusal(version, group.Version) is { } tooOld)
-            return tooOld;
-
         // A node that is loading or joining cannot take messages yet.
         if (!group.IsStarted)
         {

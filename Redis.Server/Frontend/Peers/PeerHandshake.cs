@@ -125,7 +125,7 @@ internal static class PeerHandshake
             }
         }
 
-        return ReadVersion(reply, identity.GroupVersion);
+        return ReadVersion(reply, RequiredOf(identity.NodeId, purpose, identity.GroupVersion));
     }
 
     private static async Task<string> ReadLineAsync(TransportReader input)
@@ -141,6 +141,14 @@ internal static class PeerHandshake
         input.Consume(end + 2);
         return line;
     }
+
+    /// <summary>
+    /// The version that the other side must support. A node of another group applies none of this group's entries, and
+    /// needs only the forms of relayed requests.
+    /// </summary>
+    public static int RequiredOf(int from, PeerPurpose purpose, int groupVersion) =>
+        from == OtherGroup && purpose == PeerPurpose.Proxy
+            ? Math.Min(groupVersion, GroupVersion.OrderedMetadata) : groupVersion;
 
     /// <summary>The newest version that both sides support, or 0 if there is none.</summary>
     public static int Negotiate(long offered) =>
