@@ -10,6 +10,7 @@ namespace Redis.Server.Tests.Simulation;
 /// <summary>Options that decide an application's results have one value in a group.</summary>
 internal sealed class GroupOptionTests
 {
+    private const string WithDebug = "--enable-debug-command yes";
     private const string LongScript = "EVAL \"redis.call('SET', 'k', 1) for i = 1, 1500000 do end return 1\" 0";
 
     [Test]
@@ -101,6 +102,101 @@ internal sealed class GroupOptionTests
         follower.Restart();
 
         AssertTimeout(cluster, 0);
+    }
+
+    [Test]
+    public void AStaleMemberThatLeads_ChangesNoOption_AndIsReported([Values(0, 60)] int timeout, [Values] bool atOnce)
+    {
+        using SimulatedCluster cluster =
+            SimulatedCluster.Start(new ClusterSettings { Options = $"--timeout {timeout}" });
+        cluster[1].Call("SETRANGE data 200000 x");
+        SimulatedNode added = cluster.AddNode();
+        added.Options = "--timeout 80 --databases 2 --maxmemory 100000 --maxmemory-policy allkeys-lru";
+        added.Start();
+        cluster.RunUntil(() => added.Voters == 4);
+        cluster.RunFor(atOnce ? 0 : 1000);
+        for (int run = 0; run < 2; run++)
+        {
+            cluster.Leader.Call("RAFT.TRANSFER_LEADER 4");
+            AssertTimeout(cluster, timeout);
+            Assert.That(added.IsLeader);
+            Assert.That(added.Connect().Pipeline("EXISTS data", "COPY data copy DB 9 REPLACE"), Has.All.EqualTo("1"));
+            Assert.That(added.Call("INFO raft"), Does.Contain($"timeout '80' (the group has '{timeout}')"));
+            Assert.That(cluster[1].Call("INFO raft"), Does.Not.Contain("options_warning"));
+            added.Compact();
+            added.Restart();
+            cluster.RunFor(4000);
+        }
+    }
+
+    [Test]
+    public void TheNumberOfDatabases_FollowsAnEdit()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Options = "--databases 20" });
+        RestartAll(cluster, "--databases 4");
+
+        Assert.That(cluster.Nodes.Select(node => node.Server.Context.Options.Databases), Has.All.EqualTo(4));
+    }
+
+    [Test]
+    public void AThreshold_ReachesANewMemberThroughASnapshot()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        cluster[1].Connect().Pipeline(
+            "CONFIG SET hash-max-listpack-entries 2 hll-sparse-max-bytes 0 set-max-intset-entries 1",
+            "HSET h 1 a 2 b 3 c", "PFADD hll a", "SADD s 1 2", "SPOP s");
+        cluster[1].Compact();
+        cluster.AddNode().Start();
+        cluster.RunUntil(() => cluster[4].Voters == 4);
+        cluster[1].Call("HSET later 1 a 2 b 3 c");
+
+        AssertAlike(cluster);
+        Assert.That(cluster.Nodes.SelectMany(
+            node => node.Connect().Pipeline("OBJECT ENCODING h", "OBJECT ENCODING later")),
+            Has.All.EqualTo("hashtable"));
+    }
+
+    [Test]
+    public void WhatDebugSetsOnTheLeader_HoldsOnAllNodes_AndInSnapshots()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Options = WithDebug });
+        Assert.That(cluster[1].Call("DEBUG QUICKLIST-PACKED-THRESHOLD 5b"), Is.EqualTo("OK"));
+        foreach ((string write, int blocks) in new[] { ("RPUSH l a element b", 3), ("LINSERT l BEFORE b another", 4) })
+        {
+            cluster[1].Call(write);
+            AssertAlike(cluster);
+            foreach (SimulatedNode node in cluster.Nodes)
+            {
+                Assert.That(node.Call("DEBUG OBJECT l"), Does.Contain($" ql_nodes:{blocks} "));
+                Assert.That(node.Call("DUMP l"), Is.EqualTo(cluster[1].Call("DUMP l")));
+                Assert.That(node.Call("DEBUG RELOAD"), Is.EqualTo("OK"));
+            }
+        }
+    }
+
+    [Test]
+    public void Populate_FillsAllNodes([Values(1, 2)] int node)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Options = WithDebug });
+
+        Assert.That(cluster[node].Call("DEBUG POPULATE 2500 all"), Is.EqualTo("OK"));
+        Assert.That(cluster[3].Call("GET all:2499"), Is.EqualTo("value:2499"));
+        AssertAlike(cluster);
+    }
+
+    [Test]
+    public void RoleAndReplication_ReportTheLeader()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        cluster.Converge();
+
+        Assert.That(cluster[1].Call("ROLE"),
+            Does.Match(@"^\[master, \d+, \[(\[10.0.0.[23], 6379, \d+\](, )?){2}\]\]$"));
+        Assert.That(cluster[1].Call("INFO replication"), Does.Contain("role:master\r\n")
+            .And.Match(@"slave1:ip=10.0.0.[23],port=6379,state=online,offset=\d+,lag=\d+\r\n"));
+        Assert.That(cluster[2].Call("ROLE"), Does.Match(@"^\[slave, 10.0.0.1, 6379, connected, \d+\]$"));
+        Assert.That(cluster[2].Call("INFO replication"), Does.Contain("role:slave\r\n")
+            .And.Contain("master_host:10.0.0.1\r\nmaster_port:6379\r\n").And.Contain("master_link_status:up\r\n"));
     }
 
     [Test]
@@ -223,6 +319,12 @@ internal sealed class GroupOptionTests
 
         CommandContext context = new() { Table = new CommandTable(Array.Empty<Command>()) };
         Assert.Throws<FormatException>(() => new GroupOptionState(context).Restore(extras));
+    }
+
+    private static void AssertAlike(SimulatedCluster cluster)
+    {
+        cluster.Converge();
+        Assert.That(cluster.Nodes.Select(node => node.Digest), Has.All.EqualTo(cluster[1].Digest));
     }
 
     private static void RestartAll(SimulatedCluster cluster, string options)

@@ -7,6 +7,7 @@ namespace Redis.Server.Tests.Simulation;
 internal sealed class SimulatedMemoryTests
 {
     private const long Small = 8 << 20;
+    private const string Cache = "--maxmemory 1gb --maxmemory-policy allkeys-lru";
 
     [Test]
     public void EachWriteOfAPipeline_IsJudgedInLogOrder([Values(1, 2)] int node)
@@ -49,9 +50,91 @@ internal sealed class SimulatedMemoryTests
     }
 
     [Test]
-    public void TheSmallestMember_SetsTheLimits_UntilItGrowsOrLeaves([Values] bool leaves)
+    public void OneSmallMember_CostsNoKeyAndNoWrite_AlsoAsTheLeader(
+        [Values("", "--maxmemory 1gb", Cache)] string options)
     {
-        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Options = "--maxmemory 1gb" });
+        using SimulatedCluster cluster = StartWithData(3, options);
+        Shrink(cluster, cluster[3]);
+        Assert.That(cluster[1].Call("RAFT.TRANSFER_LEADER 3"), Is.EqualTo("OK"));
+        AssertUnharmed(cluster);
+
+        cluster[3].Crash();
+        cluster[1].Compact();
+        cluster[1].Restart();
+        cluster.RunUntil(() => cluster[1].IsLoaded && cluster.CurrentLeader is not null);
+        AssertUnharmed(cluster);
+        Assert.That(cluster[1].Call("INFO raft"),
+            Does.Contain("raft_memory_warning:node 3 has memory for 1 MB").And.Not.Contain("lowered"));
+    }
+
+    [Test]
+    public void ASmallLeader_CostsNoKey_WhenItRaisesTheVersion()
+    {
+        using SimulatedCluster cluster = new(new ClusterSettings { Options = Cache });
+        (cluster.VersionLimit, cluster[1].Memory) = (GroupVersion.MemoryBudget - 1, Small);
+        cluster.Form();
+        cluster[1].Call("SETRANGE data 2000000 x");
+
+        cluster.VersionLimit = GroupVersion.Newest;
+        AssertUnharmed(cluster);
+        Assert.That(cluster[1].Server.Context.Budget.Members.Smallest, Is.EqualTo(cluster.Settings.Memory));
+    }
+
+    [Test]
+    public void ASmallMajority_LowersTheLimit_AndStatusSaysWhy()
+    {
+        using SimulatedCluster cluster = StartWithData(3, "--maxmemory 1gb");
+        Shrink(cluster, cluster[2]);
+        Shrink(cluster, cluster[3]);
+        Assert.That(cluster[1].Call("SET a 1"), Does.StartWith("-OOM"));
+        Assert.That(cluster[1].Call("INFO raft"), Does.Not.Contain("raft_memory_warning")
+            .And.Contain("lowered from 1024 MB to 1 MB, because no majority of the voters has more than 8 MB"));
+
+        // Learners do not count, and a change that does not lower the limit further is accepted.
+        Assert.That(cluster[1].Call("RAFT.NODE ROLE 2 LEARNER"), Is.EqualTo("OK"));
+        Assert.That(cluster[1].Call("RAFT.NODE ROLE 3 LEARNER"), Is.EqualTo("OK"));
+        AssertUnharmed(cluster);
+    }
+
+    [TestCase("REMOVE 2", 0)]
+    [TestCase("ROLE 2 LEARNER", 0)]
+    [TestCase("ROLE 3 VOTER", 2)]
+    [TestCase("REPLACE 2 3", 1)]
+    public void AChangeOfVoters_IsRefused_OnlyWhileTheDataWouldNotFit(string change, int learners)
+    {
+        using SimulatedCluster cluster = StartWithData(3, Cache);
+        Shrink(cluster, cluster[3]);
+        for (int i = 0; i < learners; i++)
+            Assert.That(cluster[1].Call($"RAFT.NODE ROLE {3 - i} LEARNER"), Is.EqualTo("OK"));
+
+        Assert.That(cluster[1].Call($"RAFT.NODE {change}"), Does.Contain("would then have memory for only 1.00M"));
+        AssertUnharmed(cluster);
+        cluster[1].Call("DEL data");
+        cluster.Converge();
+        Assert.That(cluster[1].Call($"RAFT.NODE {change}"), Is.EqualTo("OK"));
+    }
+
+    [TestCase(1, Small, "would then have memory for only")]
+    [TestCase(1, 4 * Small, "OK")]
+    [TestCase(2, Small, "OK")]
+    public void ASmallNode_Joins_UnlessTheLimitWouldFallBelowTheData(int nodes, long memory, string reply)
+    {
+        using SimulatedCluster cluster = StartWithData(nodes, Cache + " --raft.join-timeout 3000");
+        SimulatedNode added = cluster.AddNode();
+        (added.Memory, added.Arguments) = (memory, ["--raft.bootstrap", ""]);
+        added.Start();
+        cluster.RunUntil(() => added.IsUninitialized);
+
+        Assert.That(added.Call($"RAFT.CLUSTER JOIN {cluster[1].Address}"), Does.Contain(reply));
+        AssertUnharmed(cluster);
+    }
+
+    [Test]
+    public void InOlderLogs_TheSmallestMemberSetsTheLimits_UntilItGrowsOrLeaves([Values] bool leaves)
+    {
+        using SimulatedCluster cluster = new(new ClusterSettings { Options = "--maxmemory 1gb" });
+        cluster.VersionLimit = GroupVersion.MajorityMemory - 1;
+        cluster.Form();
         cluster[3].Memory = Small;
         cluster[3].Restart();
         cluster.RunUntil(() => cluster[3].IsLoaded && cluster[1].Server.Context.Budget.Members.Smallest == Small);
@@ -114,5 +197,27 @@ internal sealed class SimulatedMemoryTests
 
         Assert.That(cluster[2].Call($"SET a {new string('x', 3 << 20)}"), Does.StartWith("-OOM"));
         Assert.That(cluster[1].LastIndex, Is.EqualTo(last));
+    }
+
+    /// <summary>The data is twice what a small node holds.</summary>
+    private static SimulatedCluster StartWithData(int nodes, string options)
+    {
+        SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = nodes, Options = options });
+        cluster[1].Call("SETRANGE data 2000000 x");
+        return cluster;
+    }
+
+    private static void Shrink(SimulatedCluster cluster, SimulatedNode node)
+    {
+        node.Memory = node.HeapLimit = Small;
+        node.Restart();
+        cluster.RunUntil(() => cluster[1].Server.Context.Budget.Members.ByNode[node.Id] == Small);
+        cluster.RunFor(300);
+    }
+
+    private static void AssertUnharmed(SimulatedCluster cluster)
+    {
+        cluster.RunFor(1000);
+        Assert.That(cluster.Leader.Connect().Pipeline("SET a 1", "EXISTS data"), Is.EqualTo(["OK", "1"]));
     }
 }

@@ -6,21 +6,24 @@ namespace Redis.Server.Replica;
 /// <summary>
 /// The replicated values of the options that hold for the whole group (<see cref="OptionFlags.Group"/>). The last
 /// change of an option wins, whether by CONFIG SET or by a member's restart with an edited configuration. An option
-/// that was never changed follows the leader's configuration. Apply thread only.
+/// that was never changed keeps the value of the group's initial configuration. Apply thread only.
 /// </summary>
 /// <remarks>
 /// A list of values is a count, then names and values, each with its length. An entry is the kind, a node id, whether
-/// that node leads, its configuration, and its values of CONFIG SET. Then comes whether it has restarted with that
-/// configuration, or in a legacy entry its defaults. The snapshot field is a format byte, the overrides, the number of
-/// configurations, and each of them after its node id.
+/// its configuration becomes the initial one, that configuration, and its values of CONFIG SET. Then comes whether it
+/// has restarted with that configuration, or in a legacy entry its defaults. The snapshot field is a format byte, the
+/// overrides, the number of configurations, and each of them after its node id.
 /// </remarks>
 internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart
 {
     /// <summary>The override of an option whose line was removed. Defaults may depend on the node's memory.</summary>
     public const string OwnDefault = "\0";
 
-    /// <summary>No member has this id. It stands for the latest leader that has announced its configuration.</summary>
-    public const int Leader = 0;
+    /// <summary>
+    /// The id of the initial configuration, which no member has. Before <see cref="GroupVersion.StableOptions"/>, each
+    /// leader replaced that configuration with its own.
+    /// </summary>
+    public const int Initial = 0;
 
     private const string Field = "raft-group-options";
     private const byte Format = 1;
@@ -41,16 +44,16 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart
         context.State.Parts.Get(static owner => new GroupOptionState(owner));
 
     public static byte[] BuildEntry(
-        int node, bool leads, OptionValues configuration, OptionValues overrides, bool isRestart) =>
+        int node, bool isInitial, OptionValues configuration, OptionValues overrides, bool isRestart) =>
     [
-        EntryPayload.OptionChanges, .. Encode(node), leads ? (byte)1 : (byte)0, .. Encode(configuration),
+        EntryPayload.OptionChanges, .. Encode(node), isInitial ? (byte)1 : (byte)0, .. Encode(configuration),
         .. Encode(overrides), isRestart ? (byte)1 : (byte)0,
     ];
 
     public static byte[] BuildLegacyEntry(
-        int node, bool leads, OptionValues configuration, OptionValues overrides, OptionValues defaults) =>
+        int node, bool isInitial, OptionValues configuration, OptionValues overrides, OptionValues defaults) =>
     [
-        EntryPayload.GroupOptions, .. Encode(node), leads ? (byte)1 : (byte)0, .. Encode(configuration),
+        EntryPayload.GroupOptions, .. Encode(node), isInitial ? (byte)1 : (byte)0, .. Encode(configuration),
         .. Encode(overrides), .. Encode(defaults),
     ];
 
@@ -61,9 +64,13 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart
     public void Apply(ReadOnlySpan<byte> payload)
     {
         ByteReader reader = new(payload, 1);
-        (int node, bool leads) = (reader.Int(), reader.Byte() != 0);
+        (int node, bool isInitial) = (reader.Int(), reader.Byte() != 0);
         OptionValues configuration = ReadValues(ref reader), added = ReadValues(ref reader);
-        if (reader.Byte() != 0)
+
+        // A member may restart before it has announced the file with which it joined. That is no edit.
+        bool isNew = context.Version >= GroupVersion.StableOptions && ConfigurationOf(node) is null
+            && ConfigurationOf(Initial) is not null;
+        if (reader.Byte() != 0 && !isNew)
         {
             // A node announces nothing while it has only defaults, is alone, or the group's version is too old. Its
             // edit may then be older than the group's changes, so it replaces none of them.
@@ -76,14 +83,14 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart
             }
         }
 
-        Record(node, leads, configuration, added);
+        Record(node, isInitial, configuration, added);
     }
 
     /// <summary>Before <see cref="GroupVersion.OptionChanges"/> an edit only ends an override.</summary>
     public void ApplyLegacy(ReadOnlySpan<byte> payload)
     {
         ByteReader reader = new(payload, 1);
-        (int node, bool leads) = (reader.Int(), reader.Byte() != 0);
+        (int node, bool isInitial) = (reader.Int(), reader.Byte() != 0);
         OptionValues configuration = ReadValues(ref reader), previous = ConfigurationOf(node) ?? configuration;
         OptionValues added = ReadValues(ref reader), defaults = ReadValues(ref reader);
         foreach ((string name, string value) in Overrides)
@@ -97,7 +104,7 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart
             }
         }
 
-        Record(node, leads, configuration, added);
+        Record(node, isInitial, configuration, added);
     }
 
     public void Save(RdbExtras extras)
@@ -146,12 +153,12 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart
         Changed?.Invoke();
     }
 
-    private void Record(int node, bool leads, OptionValues configuration, OptionValues added)
+    private void Record(int node, bool isInitial, OptionValues configuration, OptionValues added)
     {
         Overrides = Overrides.SetItems(added);
         _configurations[node] = configuration;
-        if (leads)
-            _configurations[Leader] = configuration;
+        if (isInitial)
+            _configurations[Initial] = configuration;
 
         Changed?.Invoke();
     }

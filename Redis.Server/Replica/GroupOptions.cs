@@ -1,8 +1,17 @@
+using System.Globalization;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 using OptionValues = System.Collections.Immutable.ImmutableSortedDictionary<string, string>;
 
 namespace Redis.Server.Replica;
+
+/// <summary>How this run of a node has become a member.</summary>
+internal enum MemberOrigin
+{
+    Founded,
+    Joined,
+    Restarted,
+}
 
 /// <summary>
 /// Keeps this node's option table and the <see cref="GroupOptionState"/> in line. CONFIG SET changes the table first,
@@ -11,6 +20,9 @@ namespace Redis.Server.Replica;
 /// </summary>
 internal sealed class GroupOptions
 {
+    // It cannot be set at run time, but has one value in the group like the others.
+    private const string Databases = "databases";
+
     private readonly ServerOptions _options;
     private readonly OptionTable _table;
     private readonly CommandContext _context;
@@ -18,6 +30,7 @@ internal sealed class GroupOptions
     private readonly Consensus _consensus;
     private readonly SharedOptions _dataOptions;
     private readonly NodeIdentity _self;
+    private readonly NodeStatus _status;
     private readonly ILogger _logger;
 
     // The values other than defaults that this node started with, and those that CONFIG REWRITE has left since. The
@@ -37,21 +50,26 @@ internal sealed class GroupOptions
     private volatile bool _isDueAsLeader;
     private volatile bool _isDueAsFollower;
     private volatile bool _hasState;
+    private volatile bool _hasInitial;
+
+    // The group version at the first configuration entry that names this node; 0 until then.
+    private volatile int _firstVersion;
 
     public GroupOptions(
         ServerOptions options, CommandContext context, Consensus consensus, SharedOptions dataOptions,
-        NodeIdentity self, ILogger logger)
+        NodeIdentity self, NodeStatus status, ILogger logger)
     {
         (_table, _context, _consensus, _dataOptions) = (options.Table, context, consensus, dataOptions);
-        (_options, _self, _logger) = (options, self, logger);
+        (_options, _self, _status, _logger) = (options, self, status, logger);
+        dataOptions.IsStale = () => AwaitsDefaults;
         _state = GroupOptionState.Of(context);
         _state.Changed += Reconcile;
         _saved = _started = ValuesOf(Options.Where(option => !option.IsDefault));
         UpdateDue();
     }
 
-    /// <summary>Whether the node was a member when it started. Set before Raft's clock runs.</summary>
-    public bool IsRestart { get; set; }
+    /// <summary>Set before Raft runs.</summary>
+    public MemberOrigin Origin { get; set; } = MemberOrigin.Restarted;
 
     /// <summary>Whether <see cref="ProposeIfDue"/> has something to propose. Thread-safe.</summary>
     public bool IsDue => (Leads ? _isDueAsLeader : _isDueAsFollower) && CanPropose;
@@ -61,12 +79,35 @@ internal sealed class GroupOptions
     private bool CanPropose => _context.Version >= GroupVersion.GroupOptions && _consensus.State.Leader != 0
         && (_hasState || _consensus.Read(static (server, _) => server.Configuration.Members.Count > 1, false));
 
+    /// <summary>
+    /// Whether this node has brought a configuration of its own into a group that has announced none, and so has only
+    /// defaults. If it leads before the group has recorded that, it records it itself.
+    /// </summary>
+    private bool AwaitsDefaults => Origin == MemberOrigin.Joined && _firstVersion >= GroupVersion.StableOptions
+        && !_hasInitial && !_started.IsEmpty;
+
+    /// <summary>A founder replaces the initial configuration that an imported snapshot may have brought.</summary>
+    private bool MaySetInitial => _context.Version < GroupVersion.StableOptions || !_hasInitial
+        || (Origin == MemberOrigin.Founded && !_isStartAnnounced);
+
     /// <summary>The configuration to announce next.</summary>
     private OptionValues Configuration => _isStartAnnounced ? _saved : _started;
 
     private bool IsRewriteWaiting => !Configuration.SequenceEqual(_saved);
 
-    private IEnumerable<Option> Options => _table.All.Where(option => option.Has(OptionFlags.Group));
+    private IEnumerable<Option> Options =>
+        _table.All.Where(option => option.Has(OptionFlags.Group) || option.Name == Databases);
+
+    /// <summary>Called for each configuration entry that is applied.</summary>
+    public void OnConfigurationApplied(ClusterConfiguration configuration)
+    {
+        if (_firstVersion == 0 && configuration.Find(_self.NodeId) is not null)
+            _firstVersion = _context.Version;
+
+        // The founder's options must be in the log before another member can lead.
+        if (Origin == MemberOrigin.Founded && configuration.Members.Count > 1 && IsDue)
+            _consensus.ApplyLoop.Post(ProposeIfDue);
+    }
 
     /// <inheritdoc cref="INodeControl.ShareOptions"/>
     public bool Share(IEnumerable<Option> changed, Action done)
@@ -75,6 +116,7 @@ internal sealed class GroupOptions
         OptionValues values = ValuesOf(changed.Where(option => option.Has(OptionFlags.Group)));
         OptionValues saved = _options.Configured?.Rewritten is { } rewritten
             ? rewritten.RemoveRange(rewritten.Keys.Where(name => rewritten[name] == _table.Find(name)!.DefaultText))
+                .SetItems(_started.Where(pair => pair.Key == Databases))
             : _saved;
         if (values.IsEmpty && saved.SequenceEqual(_saved))
             return false;
@@ -112,13 +154,21 @@ internal sealed class GroupOptions
 
     private bool Propose(Action<bool> done)
     {
-        if (!Leads)
+        if (Leads && AwaitsDefaults)
+        {
+            OptionValues none = GroupOptionState.NoValues;
+            _consensus.ProposeViaLeader(
+                GroupOptionState.BuildEntry(GroupOptionState.Initial, true, none, none, false), static _ => { });
+        }
+
+        if (!Leads || Origin == MemberOrigin.Joined)
             _pending = _pending.RemoveRange(_early);
 
         _early.Clear();
         OptionValues proposed = _pending;
         byte[] entry = _context.Version >= GroupVersion.OptionChanges
-            ? GroupOptionState.BuildEntry(_self.NodeId, Leads, Configuration, proposed, IsRestart && !_isStartAnnounced)
+            ? GroupOptionState.BuildEntry(_self.NodeId, Leads && MaySetInitial && !AwaitsDefaults, Configuration,
+                proposed, Origin == MemberOrigin.Restarted && !_isStartAnnounced)
             : GroupOptionState.BuildLegacyEntry(_self.NodeId, Leads, Configuration, proposed,
                 GroupOptionState.NoValues.SetItems(Options.Select(o => KeyValuePair.Create(o.Name, o.DefaultText))));
         bool isProposed = _consensus.ProposeViaLeader(entry, fate =>
@@ -143,11 +193,18 @@ internal sealed class GroupOptions
         if (!_hasState)
             return;
 
-        UpdateDue();
+        List<string> differences = [];
         foreach (Option option in Options)
         {
             string before = option.FullText, value = ValueOf(option.Name) ?? option.DefaultText;
-            if (value == before)
+            string configured = _saved.GetValueOrDefault(option.Name, option.DefaultText);
+            if (configured != value)
+                differences.Add($"{option.Name} '{configured}' (the group has '{value}')");
+
+            if (option.Name == Databases)
+                _dataOptions.Databases = int.Parse(value, CultureInfo.InvariantCulture);
+
+            if (value == before || option.Name == Databases)
                 continue;
 
             if (_table.Set([(option.Name, value)]) is { } refusal)
@@ -159,12 +216,20 @@ internal sealed class GroupOptions
             _logger.LogInformation(
                 "{Name} changes from '{Before}' to the group's value '{Value}'", option.Name, before, value);
         }
+
+        _status.OptionsWarning = differences.Count == 0 ? ""
+            : $"its configuration has {string.Join(", ", differences)}. CONFIG SET changes the group's value, and "
+                + "CONFIG REWRITE this node's file";
+
+        // Only now, because the clock's thread may then propose the table's values.
+        _hasInitial = _state.ConfigurationOf(GroupOptionState.Initial) is not null;
+        UpdateDue();
     }
 
     private void UpdateDue()
     {
         _isDueAsFollower = !_pending.IsEmpty || IsRewriteWaiting || !IsAnnouncedAs(_self.NodeId);
-        _isDueAsLeader = _isDueAsFollower || !IsAnnouncedAs(GroupOptionState.Leader);
+        _isDueAsLeader = _isDueAsFollower || (MaySetInitial && !IsAnnouncedAs(GroupOptionState.Initial));
     }
 
     /// <summary>A group in which everybody has only defaults needs no announcements.</summary>
@@ -186,7 +251,7 @@ internal sealed class GroupOptions
         }
 
         string? value = _state.Overrides.GetValueOrDefault(name)
-            ?? (_state.ConfigurationOf(GroupOptionState.Leader) ?? _started).GetValueOrDefault(name);
+            ?? (_state.ConfigurationOf(GroupOptionState.Initial) ?? _started).GetValueOrDefault(name);
         return value == GroupOptionState.OwnDefault ? null : value;
     }
 }

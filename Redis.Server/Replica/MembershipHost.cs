@@ -6,7 +6,7 @@ namespace Redis.Server.Replica;
 /// Connects Raft.Storage's <see cref="ClusterMembership"/>, which bootstraps and joins clusters, to the server's
 /// options and life cycle.
 /// </summary>
-internal sealed class MembershipHost(RaftHost host, ServerOptions options) : IMembershipHost
+internal sealed class MembershipHost(RaftHost host, ServerOptions options, VoterMemoryCheck memory) : IMembershipHost
 {
     /// <summary>The names of the server's options and commands, which the library quotes in its messages.</summary>
     private static readonly SettingNames ServerSettingNames = new(
@@ -49,7 +49,13 @@ internal sealed class MembershipHost(RaftHost host, ServerOptions options) : IMe
 
     public Task<string> BootstrapAsync(string? clusterId) => host.Startup.InitAsync(clusterId);
 
-    public void EnterCluster(string clusterId, int nodeId) => host.Startup.BecomeMember(clusterId, nodeId);
+    public void EnterCluster(string clusterId, int nodeId)
+    {
+        host.GroupOptions.Origin = MemberOrigin.Joined;
+        host.Startup.BecomeMember(clusterId, nodeId);
+    }
+
+    public Task<string?> CheckVotersAsync(IReadOnlyList<Member> voters) => memory.RunAsync(voters);
 
     public ProposeResult Propose(EntryProposal propose, Action<ProposalFate> done) =>
         host.Consensus.Propose(propose, done);

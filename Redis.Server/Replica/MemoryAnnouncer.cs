@@ -3,42 +3,68 @@ using Microsoft.Extensions.Logging;
 namespace Redis.Server.Replica;
 
 /// <summary>
-/// Keeps this node's record in <see cref="GroupMemory"/> up to date, and warns if the group cannot hold maxmemory.
+/// Keeps this node's record in <see cref="GroupMemory"/> up to date, and warns if the group cannot hold maxmemory, or
+/// a member cannot hold what the group accepts.
 /// </summary>
 internal sealed class MemoryAnnouncer(
-    ServerOptions options, CommandContext context, IProposer proposer, NodeIdentity self, ILogger logger)
+    ServerOptions options, CommandContext context, IProposer proposer, NodeIdentity self, NodeStatus status,
+    ILogger logger)
 {
     private volatile bool _isProposing;
-    private (long Wanted, long Lowered) _warnedOf;
+
+    // The inputs of the present warnings. The records are replaced whole at each change.
+    private (object? Records, long Wanted, long Limit) _examined;
+
+    private GroupMemory Members => context.Budget.Members;
 
     /// <summary>Called at each tick, once an entry of the current term is applied.</summary>
     public void OnTick()
     {
-        if (context.Version < GroupVersion.MemoryBudget || _isProposing)
+        if (context.Version < GroupVersion.MemoryBudget)
             return;
 
-        if (!context.Budget.Members.Differs(self.NodeId, options.ProcessMemory))
-        {
-            WarnIfLowered();
-        }
-        else
-        {
-            _isProposing = true;
-            byte[] entry = [EntryPayload.MemberMemory, .. GroupMemory.Encode(self.NodeId, options.ProcessMemory)];
-            if (!proposer.ProposeViaLeader(entry, _ => _isProposing = false))
-                _isProposing = false;
-        }
+        UpdateWarnings();
+        if (_isProposing || !Members.Differs(self.NodeId, options.ProcessMemory))
+            return;
+
+        _isProposing = true;
+        byte[] entry = [EntryPayload.MemberMemory, .. GroupMemory.Encode(self.NodeId, options.ProcessMemory)];
+        if (!proposer.ProposeViaLeader(entry, _ => _isProposing = false))
+            _isProposing = false;
     }
 
-    private void WarnIfLowered()
+    /// <summary>Also called while this node is held, perhaps for lack of memory.</summary>
+    public void UpdateWarnings()
     {
-        long wanted = options.Data.MaxMemory, lowered = context.Budget.Lower(wanted);
-        if (wanted <= lowered || _warnedOf == (wanted, lowered))
+        IReadOnlyDictionary<int, long> records = Members.ByNode;
+        long wanted = options.Data.MaxMemoryIn(context.Version), limit = context.Budget.Lower(wanted);
+        if (_examined == (records, wanted, limit))
             return;
 
-        _warnedOf = (wanted, lowered);
-        logger.LogWarning(
-            "maxmemory is lowered from {Wanted} MB to {Lowered} MB, because the smallest member has {Memory} MB of memory. Give the nodes more memory to store more",
-            wanted >> 20, lowered >> 20, context.Budget.Members.Smallest >> 20);
+        _examined = (records, wanted, limit);
+        string who = context.Version >= GroupVersion.MajorityMemory
+            ? "no majority of the voters has more than" : "the smallest member has";
+        string lowered = wanted <= limit ? ""
+            : $"maxmemory is lowered from {wanted >> 20} MB to {limit >> 20} MB, because {who} "
+                + $"{Members.Smallest >> 20} MB of memory. Give the nodes more memory to store more";
+        if (lowered.Length > 0 && lowered != status.MaxMemoryWarning)
+            logger.LogWarning("{Warning}", lowered);
+
+        List<string> small = [];
+        foreach ((int node, long recorded) in records)
+        {
+            long memory = node == self.NodeId ? options.ProcessMemory : recorded;
+            long capacity = MemoryBudget.MaxMemoryFor(memory);
+            if (Members.Exceeds(memory) && capacity < limit)
+            {
+                small.Add($"node {node} has memory for {capacity >> 20} MB of data, but the group accepts "
+                    + $"{limit >> 20} MB, so that node may stop. Give it more memory, or lower maxmemory");
+            }
+        }
+
+        foreach (string warning in small.Except(status.SmallMembers))
+            logger.LogWarning("A member is too small: {Warning}", warning);
+
+        (status.MaxMemoryWarning, status.SmallMembers) = (lowered, small);
     }
 }

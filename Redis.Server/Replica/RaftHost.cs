@@ -21,7 +21,6 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     private readonly Completion _ended = new();
     private readonly GroupUpgrade _upgrade;
     private readonly MemoryAnnouncer _memory;
-    private readonly GroupOptions _groupOptions;
     private int _wasRemoved;
 
     public RaftHost(
@@ -74,12 +73,14 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         };
         Consensus.CreateReplica(settings, SnapshotFormat);
         SharedOptions = new SharedOptions(options, context, Consensus);
-        _groupOptions = new GroupOptions(options, context, Consensus, SharedOptions, Self, _logger);
+        GroupOptions = new GroupOptions(options, context, Consensus, SharedOptions, Self, Status, _logger);
         _upgrade = new GroupUpgrade(context, Consensus, Mesh, options);
-        _memory = new MemoryAnnouncer(options, context, Consensus, Self, _logger);
+        _memory = new MemoryAnnouncer(options, context, Consensus, Self, Status, _logger);
         Consensus.Group.ProposedVersion = () => _upgrade.Proposed;
         NodeClient = new NodeClient(options, dial);
-        Membership = new ClusterMembership(Replica, Mesh, new MembershipHost(this, options),
+        VoterMemoryCheck memoryCheck = new(context, NodeClient, options);
+        Hooks.NodeSubcommands["memory"] = (_, _, answer) => memoryCheck.ReplyMemory(answer);
+        Membership = new ClusterMembership(Replica, Mesh, new MembershipHost(this, options, memoryCheck),
             new RespMembershipProtocol(NodeClient, Self.ForPeers), MembershipHost.OptionsFrom(options.Raft), _logger);
         LogEvents logEvents = new(Consensus, ApplyLoop, Meter, Fail, options, _logger);
         ClusterBootstrap bootstrap = new(Consensus, ApplyLoop, _upgrade, SharedOptions,
@@ -119,6 +120,8 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
 
     /// <summary>Replicates the options that affect data, so that all nodes apply entries alike.</summary>
     public SharedOptions SharedOptions { get; }
+
+    public GroupOptions GroupOptions { get; }
 
     /// <summary>
     /// The group version: the feature level of this Raft group. The leader raises it with a log entry once all members
@@ -161,7 +164,9 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     {
         Replica.Ticked += Tick;
         Startup.Open(formsAlone);
-        _groupOptions.IsRestart = Startup.Files!.IsMember;
+        if (!Startup.Files!.IsMember && GroupOptions.Origin != MemberOrigin.Joined)
+            GroupOptions.Origin = MemberOrigin.Founded; // unless it joins later
+
         Replica.StartClock();
     }
 
@@ -223,7 +228,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
 
     public void OverrideDataOptions(Func<DataOptions, DataOptions> change) => SharedOptions.Override(change);
 
-    public bool ShareOptions(IEnumerable<Option> changed, Action done) => _groupOptions.Share(changed, done);
+    public bool ShareOptions(IEnumerable<Option> changed, Action done) => GroupOptions.Share(changed, done);
 
     public void ReloadData() => SnapshotFormat.Reload(Replica.ConfigurationAt(ApplyLoop.AppliedIndex));
 
@@ -328,6 +333,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     private void OnConfigurationApplied(ClusterConfiguration configuration)
     {
         Membership.OnConfigurationApplied(Replica.ConfigurationAt(ApplyLoop.AppliedIndex), configuration);
+        GroupOptions.OnConfigurationApplied(configuration);
         if (configuration.HasRemoved(Self.NodeId))
             OnRemoved();
     }
@@ -343,8 +349,12 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
             SharedOptions.ProposeIfChanged();
             _upgrade.ProposeIfDue();
             _memory.OnTick();
-            if (_groupOptions.IsDue)
-                ApplyLoop.Post(_groupOptions.ProposeIfDue);
+            if (GroupOptions.IsDue)
+                ApplyLoop.Post(GroupOptions.ProposeIfDue);
+        }
+        else if (Status.Held is not null)
+        {
+            _memory.UpdateWarnings();
         }
     }
 

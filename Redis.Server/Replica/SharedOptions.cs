@@ -4,14 +4,20 @@ namespace Redis.Server.Replica;
 
 /// <summary>
 /// Replicates the options that affect data, such as encoding thresholds, so that all nodes apply entries alike. The
-/// leader proposes its configured values in a log entry, and they take effect when that entry is applied. If a new
-/// leader's values differ from the replicated ones, it proposes its values too.
+/// leader proposes the group's values (<see cref="GroupOptions"/>) in a log entry, and they take effect when that entry
+/// is applied.
 /// </summary>
 internal sealed class SharedOptions(ServerOptions options, CommandContext context, Consensus consensus)
 {
     // The options whose proposal is in flight; null if there is none.
     private DataOptions? _proposed;
     private volatile DataOptions _overrides = new();
+
+    /// <summary>The group's number of databases, which the option table cannot take because it is immutable.</summary>
+    public int Databases { get; set; } = options.Data.Databases;
+
+    /// <summary>Whether the option table may still hold the values of a new member's own file.</summary>
+    public Func<bool> IsStale { get; set; } = static () => false;
 
     /// <summary>
     /// Changes settings that have no option in redis.conf. The changes apply to the group while this node is the
@@ -26,10 +32,11 @@ internal sealed class SharedOptions(ServerOptions options, CommandContext contex
     /// <summary>On the leader: proposes this node's options if they differ from the group's. Thread-safe.</summary>
     public void ProposeIfChanged()
     {
-        if (consensus.State.Role != RaftRole.Leader)
+        if (consensus.State.Role != RaftRole.Leader || IsStale())
             return;
 
-        DataOptions wanted = WithOwnValues(_overrides) with { Databases = options.Data.Databases };
+        int databases = context.Version >= GroupVersion.StableOptions ? Databases : options.Data.Databases;
+        DataOptions wanted = WithOwnValues(_overrides) with { Databases = databases };
         if (wanted == (Volatile.Read(ref _proposed) ?? context.Options))
             return;
 
@@ -71,7 +78,7 @@ internal sealed class SharedOptions(ServerOptions options, CommandContext contex
             StreamIdmp = context.Version >= GroupVersion.Redis88Details
                 ? (data.StreamIdmpDuration, data.StreamIdmpMaxSize) : values.StreamIdmp,
             OnceRetention = data.OnceRetention,
-            MaxMemory = context.Version >= GroupVersion.MemoryBudget ? data.MaxMemory : 0,
+            MaxMemory = context.Version >= GroupVersion.MemoryBudget ? data.MaxMemoryIn(context.Version) : 0,
             Eviction = context.Version >= GroupVersion.Eviction ? data.Evicts : EvictionScope.None,
         };
     }

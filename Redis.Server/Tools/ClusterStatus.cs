@@ -101,8 +101,9 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     {
         if (QuerySeed(output, json) is not { } seed)
             return false;
-        List<MemberStatus> members =
-            [new(seed.NodeId, $"{host}:{port}", seed.IsVoting, seed, ""), .. QueryPeers(seed)];
+        // The given address may be that of a service, at which any member answers.
+        string address = seed.Field("raft_address") is { Length: > 0 } own ? own : $"{host}:{port}";
+        List<MemberStatus> members = [new(seed.NodeId, address, seed.IsVoting, seed, ""), .. QueryPeers(seed)];
         members.Sort((a, b) => a.Id.CompareTo(b.Id));
         long lastIndex = members.Max(m => m.Info?.Number("raft_current_index") ?? 0);
         long leader = LeaderOf(seed, members);
@@ -152,9 +153,10 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         if (groups.Count == 0)
             return;
         output.WriteLine();
-        output.WriteLine(GroupStatus.Headings);
+        int width = MemberStatus.WidthOf(groups.Select(group => group.Leader));
+        output.WriteLine(GroupStatus.Headings(width));
         foreach (GroupStatus group in groups)
-            output.WriteLine(group.ToLine());
+            output.WriteLine(group.ToLine(width));
     }
 
     private static void ShowTable(
@@ -170,20 +172,26 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
             if (seed.Field(field) is { Length: > 0 } warning)
                 output.WriteLine($"WARNING: {warning}");
         }
-        output.WriteLine(MemberStatus.Headings);
+        int width = MemberStatus.WidthOf(members.Select(member => member.Address));
+        output.WriteLine(MemberStatus.Headings(width));
         foreach (MemberStatus member in members)
-            output.WriteLine(member.ToLine(member.Id == leader, lastIndex));
+            output.WriteLine(member.ToLine(member.Id == leader, lastIndex, width));
         foreach (MemberStatus member in members)
         {
             foreach (string field in (string[])
             [
                 "raft_cluster_warning", "raft_access_warning", "raft_digest_warning", "raft_backup_warning",
-                "raft_held_warning",
+                "raft_held_warning", "raft_options_warning",
             ])
             {
                 if (member.Info?.Field(field) is { Length: > 0 } warning)
                     output.WriteLine($"WARNING of node {member.Id}: {warning}");
             }
+        }
+        foreach (string field in (string[])["raft_maxmemory_warning", "raft_memory_warning"])
+        {
+            foreach (string warning in members.Select(member => member.Info?.Field(field) ?? "").Except([""]))
+                output.WriteLine($"WARNING: {warning}");
         }
     }
 }

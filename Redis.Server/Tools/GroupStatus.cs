@@ -12,12 +12,12 @@ namespace Redis.Server.Tools;
 /// <param name="Keys">The number of keys.</param>
 internal sealed record GroupStatus(string Id, string Leader, int Nodes, int Slots, int Leaving, long Keys)
 {
-    public static string Headings { get; } =
-        $"{"group",-32} {"leader",-22} {"nodes",5} {"slots",6} {"leaving",8} {"keys",12}";
+    public static string Headings(int width) =>
+        $"{"group",-32} {"leader".PadRight(width)} {"nodes",5} {"slots",6} {"leaving",8} {"keys",12}";
 
-    public string ToLine() => Leader.Length == 0
-        ? $"{Id,-32} {"none answers",-22} {Nodes,5} {Slots,6}"
-        : $"{Id,-32} {Leader,-22} {Nodes,5} {Slots,6} {Leaving,8} {Keys,12}";
+    public string ToLine(int width) => Leader.Length == 0
+        ? $"{Id,-32} {"none answers".PadRight(width)} {Nodes,5} {Slots,6}"
+        : $"{Id,-32} {Leader.PadRight(width)} {Nodes,5} {Slots,6} {Leaving,8} {Keys,12}";
 
     /// <summary>Queries all shard groups that a node knows. Returns an empty list if there is only one group.</summary>
     public static IReadOnlyList<GroupStatus> Query(string host, int port, NodeAccess access, TimeSpan timeout)

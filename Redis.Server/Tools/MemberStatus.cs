@@ -13,8 +13,11 @@ namespace Redis.Server.Tools;
 /// <param name="Failure">The reason why <paramref name="Info"/> is null; otherwise empty.</param>
 internal sealed record MemberStatus(long Id, string Address, bool IsVoting, RaftInfo? Info, string Failure)
 {
+    /// <summary>The width of a column for these addresses.</summary>
+    public static int WidthOf(IEnumerable<string> addresses) => addresses.Select(one => one.Length).Append(22).Max();
+
     /// <summary>The headings of the table.</summary>
-    public static string Headings { get; } = $"{"node",-5} {"address",-22} {"role",-10} {"vote",-5} "
+    public static string Headings(int width) => $"{"node",-5} {"address".PadRight(width)} {"role",-10} {"vote",-5} "
         + $"{"applied",10} {"behind",8} {"log",10} {"snapshot",10} {"fsync avg",10} {"disk free",10}";
 
     /// <summary>Creates a row. The node at the member's address may turn out to be a different one.</summary>
@@ -39,14 +42,14 @@ internal sealed record MemberStatus(long Id, string Address, bool IsVoting, Raft
     public long? Lag(long lastIndex) =>
         Info is null ? null : Math.Max(0, lastIndex - Info.Number("raft_last_applied_index"));
 
-    public string ToLine(bool isCurrentLeader, long lastIndex)
+    public string ToLine(bool isCurrentLeader, long lastIndex, int width)
     {
         if (Info is null)
-            return $"{Id,-5} {Address,-22} {Failure}";
+            return $"{Id,-5} {Address.PadRight(width)} {Failure}";
 
         string role = Info.IsLeader && !isCurrentLeader ? "deposed" // another node leads in a later term
             : Info.IsLearner ? "learner" : Info.Role;
-        return $"{Id,-5} {Address,-22} {role,-10} {(Info.IsVoting ? "yes" : "no"),-5} "
+        return $"{Id,-5} {Address.PadRight(width)} {role,-10} {(Info.IsVoting ? "yes" : "no"),-5} "
             + $"{Info.Number("raft_last_applied_index"),10} {Lag(lastIndex),8} "
             + $"{InfoText.HumanBytes(Info.Number("raft_file_size")),10} {Info.Number("raft_snapshot_last_idx"),10} "
             + $"{Info.Number("raft_fsync_avg_microseconds") + " µs",10} "

@@ -66,6 +66,10 @@ internal sealed class MembershipContext(
     /// </summary>
     public T Read<T>(Func<RaftServer, T> read, T otherwise) => replica.Read(read, otherwise);
 
+    /// <summary>The host's objection to members gaining and losing their votes, or null.</summary>
+    public Task<string?> CheckVotersAsync(IEnumerable<int> gaining, IEnumerable<int> losing) => host.CheckVotersAsync(
+        [.. Configuration.Members.Where(one => (one.IsVoter || gaining.Contains(one.Id)) && !losing.Contains(one.Id))]);
+
     /// <inheritdoc cref="RaftReplica.Step"/>
     public void Step(Action<RaftServer> input) => replica.Step(input);
 }

@@ -50,16 +50,18 @@ internal sealed class MembershipRequestHandler(
                     (server, out entry) => server.MoveMember(id, request.Address, out entry));
                 break;
             case MembershipChange.SetRole:
-                Change(request.Role == MemberRole.Learner ? QuorumCheck.RunAsync(context, id) : NoObjection,
+                Change(request.Role == MemberRole.Learner
+                        ? QuorumCheck.RunAsync(context, id) : context.CheckVotersAsync([id], []),
                     (server, out entry) => server.ChangeRole(id, request.Role, out entry));
                 break;
             case MembershipChange.Demote:
                 Change(QuorumCheck.RunAsync(context, id), (server, out entry) => server.DemoteMember(id, out entry));
                 break;
             case MembershipChange.Replace:
-                Change(NoObjection, (server, out entry) => server.ReplaceVoters(
-                    [.. request.Replacements.Select(pair => pair.Successor)],
-                    [.. request.Replacements.Select(pair => pair.Voter)], out entry));
+                int[] successors = [.. request.Replacements.Select(pair => pair.Successor)];
+                int[] voters = [.. request.Replacements.Select(pair => pair.Voter)];
+                Change(context.CheckVotersAsync(successors, voters),
+                    (server, out entry) => server.ReplaceVoters(successors, voters, out entry));
                 break;
             case MembershipChange.TransferLeadership:
                 _ = TransferAsync(id, reply);
@@ -170,7 +172,10 @@ internal sealed class MembershipRequestHandler(
                 }
             }
 
-            return await verification.ConfigureAwait(false);
+            bool willVote = registered.Length == 0
+                ? request.Role == MemberRole.Voter : registered.All(member => member.Role == MemberRole.Voter);
+            return await verification.ConfigureAwait(false)
+                ?? (willVote ? await CheckNewVoterAsync(address).ConfigureAwait(false) : null);
         }
 
         ProposeResult Admit(RaftServer server, out EntryId entry)
@@ -246,6 +251,18 @@ internal sealed class MembershipRequestHandler(
             _ = ChangeAsync(NoObjection, remove, () => retry, reply);
 
         return true;
+    }
+
+    /// <summary>Other nodes that are catching up may get their votes before or after this one.</summary>
+    private async Task<string?> CheckNewVoterAsync(string address)
+    {
+        IReadOnlyList<Member> members = context.Configuration.Members;
+        Member[] voters = [.. members.Where(member => member.IsVoter), new Member(0, IsVoter: false, address)];
+        Member[] pending = [.. members.Where(
+            member => member is { IsVoter: false, Role: MemberRole.Voter } && context.Mesh.IsConnected(member.Id))];
+        string? objection = await context.Host.CheckVotersAsync(voters).ConfigureAwait(false);
+        return objection is not null || pending.Length == 0 ? objection
+            : await context.Host.CheckVotersAsync([.. voters, .. pending]).ConfigureAwait(false);
     }
 
     private async Task<string?> CheckRemovalAsync(int id, bool canBeForced) =>

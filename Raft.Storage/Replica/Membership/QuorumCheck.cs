@@ -4,7 +4,8 @@ namespace Raft.Storage.Membership;
 
 /// <summary>
 /// Checks on the leader that a voter can safely be removed or demoted. A majority of the remaining voters must respond;
-/// otherwise nothing could be committed any more, not even an entry that reverts the change.
+/// otherwise nothing could be committed any more, not even an entry that reverts the change. The host may
+/// object too.
 /// </summary>
 /// <remarks>
 /// A machine that has just failed still looks healthy, and its last replies may be in flight. So only replies to a new
@@ -17,6 +18,9 @@ internal static class QuorumCheck
     /// <returns>The reason to refuse the change. Null if the change is safe, or if this node no longer leads.</returns>
     public static async Task<string?> RunAsync(MembershipContext context, int nodeId)
     {
+        if (await context.CheckVotersAsync([], [nodeId]).ConfigureAwait(false) is { } refusal)
+            return refusal;
+
         long began = Platform.TickCount;
         long round = 0;
         context.Step(server => round = server.BeginRound());

@@ -26,7 +26,8 @@ internal sealed class MemoryBudgetTests
     [Test]
     public void ANodeThatIsAddedOrRemoved_NeverSeesItselfWithoutItsMemory()
     {
-        GroupMemory memory = new();
+        using Replica node = new();
+        GroupMemory memory = node.Budget.Members;
         memory.SetMembers([1]);
         memory.Apply(GroupMemory.Encode(1, Memory));
         Thread applying = new(() =>
@@ -331,7 +332,8 @@ internal sealed class MemoryBudgetTests
     {
         RdbExtras extras = [];
         extras.Add("raft-member-memory", [1, 2, 3]);
-        Assert.Throws<FormatException>(() => new GroupMemory().Restore(extras));
+        using Replica node = new();
+        Assert.Throws<FormatException>(() => node.Budget.Members.Restore(extras));
     }
 
     /// <summary>One node keeps its state, and the other often loads a snapshot and discards its replies.</summary>

@@ -4,24 +4,39 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Commands;
 
 /// <summary>
-/// The memory of each member's process, as replicated state. The smallest decides the <see cref="MemoryBudget"/>.
+/// The memory of each member's process, as replicated state. What a majority of the voters has decides the
+/// <see cref="MemoryBudget"/>, so a smaller member fails alone.
 /// </summary>
 /// <remarks>
-/// Members are assumed to be alike: the entry that raises the group version gives all of them the leader's memory, and
-/// a new member is taken to have as much as the smallest. A member whose memory differs says so in an entry. The
+/// A new member is assumed to have as much as that majority. A member whose memory differs says so in an entry. The
 /// snapshot field is a format byte, and then a node id (4 bytes) and its memory (8 bytes) for each member.
 /// </remarks>
-internal sealed class GroupMemory : ISnapshotPart
+internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
 {
     private const string Field = "raft-member-memory";
     private const byte Format = 1;
     private const int MemberLength = sizeof(int) + sizeof(long);
 
-    // Replaced whole, because another thread that saw a member without its record would propose that needlessly.
-    private volatile State _state = new([], []);
+    // Machines of one size report slightly different memory.
+    private const int ToleranceShare = 32;
 
-    /// <summary>The least memory of a member; 0 while none is known. Thread-safe.</summary>
-    public long Smallest { get; private set; }
+    // Replaced whole, because another thread that saw a member without its record would propose that needlessly.
+    private volatile State _state = new([], [], []);
+
+    /// <summary>The memory that sets the group's limits; 0 while it is not known. Thread-safe.</summary>
+    public long Smallest => CountsMajority ? _state.OfMajority : _state.OfAll;
+
+    /// <summary>The memory of each member that has a record. Thread-safe.</summary>
+    public IReadOnlyDictionary<int, long> ByNode => _state.Memory;
+
+    private bool CountsMajority => context.Version >= GroupVersion.MajorityMemory;
+
+    /// <summary>The most memory that a majority of these voters has.</summary>
+    public static long MajorityOf(IReadOnlyCollection<long> voters) =>
+        voters.OrderDescending().ElementAtOrDefault(voters.Count / 2);
+
+    /// <summary>Whether a node has clearly less memory than the group's limits assume. Thread-safe.</summary>
+    public bool Exceeds(long memory) => memory < Smallest - (Smallest / ToleranceShare);
 
     /// <summary>The part of an entry that gives a member's memory.</summary>
     public static byte[] Encode(int node, long bytes)
@@ -33,17 +48,22 @@ internal sealed class GroupMemory : ISnapshotPart
 
     /// <summary>Whether the node is a member for which other memory is recorded, or none. Thread-safe.</summary>
     public bool Differs(int node, long bytes) =>
-        _state is var (members, memory) && members.Contains(node) && memory.GetValueOrDefault(node) != bytes;
+        _state is var (members, _, memory) && members.Contains(node) && memory.GetValueOrDefault(node) != bytes;
 
-    /// <summary>Applies a configuration.</summary>
-    public void SetMembers(int[] members) => Update(members, node => _state.Memory.GetValueOrDefault(node, Smallest));
+    /// <summary>Applies a configuration: its members, and its voters, of which a joint one has two sets.</summary>
+    public void SetMembers(int[] members, params int[][] quorums) =>
+        Update(members, quorums, node => _state.Memory.GetValueOrDefault(node, Smallest));
 
-    /// <summary>Applies what <see cref="Encode"/> returned. Members without a record get the same memory.</summary>
+    /// <summary>Applies what <see cref="Encode"/> returned.</summary>
     public void Apply(ReadOnlySpan<byte> encoded)
     {
         int sender = BinaryPrimitives.ReadInt32LittleEndian(encoded);
         long bytes = BinaryPrimitives.ReadInt64LittleEndian(encoded[sizeof(int)..]);
-        Update(_state.Members, node => node == sender ? bytes : _state.Memory.GetValueOrDefault(node, bytes));
+
+        // The sender may be the one small member, so its memory says nothing about those without a record.
+        long assumed = CountsMajority ? 0 : bytes;
+        Update(_state.Members, _state.Quorums,
+            node => node == sender ? bytes : _state.Memory.GetValueOrDefault(node, assumed));
     }
 
     public void Save(RdbExtras extras)
@@ -65,14 +85,18 @@ internal sealed class GroupMemory : ISnapshotPart
                 memory[reader.Int()] = reader.Long();
         }
 
-        Replace(_state.Members, memory);
+        _state = new State(_state.Members, _state.Quorums, memory);
     }
 
-    private void Update(int[] members, Func<int, long> memoryOf) => Replace(members, new SortedList<int, long>(
-        members.Where(node => memoryOf(node) > 0).ToDictionary(static node => node, memoryOf)));
+    private void Update(int[] members, int[][] quorums, Func<int, long> memoryOf) => _state = new State(
+        members, quorums, new(members.Where(node => memoryOf(node) > 0).ToDictionary(static node => node, memoryOf)));
 
-    private void Replace(int[] members, SortedList<int, long> memory) =>
-        (_state, Smallest) = (new State(members, memory), memory.Count == 0 ? 0 : memory.Values.Min());
+    private sealed record State(int[] Members, int[][] Quorums, SortedList<int, long> Memory)
+    {
+        public long OfAll { get; } = Memory.Values.DefaultIfEmpty().Min();
 
-    private sealed record State(int[] Members, SortedList<int, long> Memory);
+        public long OfMajority { get; } = Quorums.DefaultIfEmpty(Members)
+            .Min(voters => MajorityOf([.. voters.Select(node => Memory.GetValueOrDefault(node, long.MaxValue))]))
+            is < long.MaxValue and long known ? known : 0;
+    }
 }

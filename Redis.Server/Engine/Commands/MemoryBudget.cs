@@ -68,7 +68,7 @@ internal sealed class MemoryBudget(CommandContext context)
     private long _resultBytes;
     private long _unreportedBytes;
 
-    public GroupMemory Members { get; } = new();
+    public GroupMemory Members { get; } = new(context);
 
     public NextStringBuffer NextString { get; } = new();
 

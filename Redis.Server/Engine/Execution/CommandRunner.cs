@@ -392,10 +392,11 @@ internal sealed class CommandRunner
                     if (_context.Version < GroupVersion.OrderedRights)
                         ReplicatedUsers.Of(_context).ResetRevision(); // earlier releases have no revision of the users
 
-                    if (payload[1] > _context.Version && payload.Length > 3)
+                    bool isRaised = payload[1] > _context.Version;
+                    _context.Version = Math.Max(_context.Version, payload[1]);
+                    if (isRaised && payload.Length > 3)
                         _context.Budget.Members.Apply(payload[3..]);
 
-                    _context.Version = Math.Max(_context.Version, payload[1]);
                     _context.State.VersionRaised?.Invoke();
                     break;
                 case EntryPayload.MemberMemory:

@@ -292,6 +292,12 @@ internal static class GroupVersion
     /// <summary>The last change of such an option wins, also if it is an edit or comes with a backup.</summary>
     public const int OptionChanges = 6;
 
+    /// <summary>A change of leader changes no option.</summary>
+    public const int StableOptions = 7;
+
+    /// <summary>The memory of a majority of the voters sets the limits, not that of the smallest member.</summary>
+    public const int MajorityMemory = 7;
+
     /// <summary>Redis replicas get DEL for an expired key before a write that has read it as absent.</summary>
     public const int ExpiredSources = 6;
 

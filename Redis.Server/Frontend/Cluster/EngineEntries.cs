@@ -28,7 +28,11 @@ internal static class EngineEntries
     public static void Observe(this CommandContext context, ClusterConfiguration configuration)
     {
         context.State.Majority = configuration.Members.Count(static member => member.IsVoter) / 2 + 1;
-        context.Budget.Members.SetMembers([.. configuration.Members.Select(static member => member.Id)]);
+        context.Budget.Members.SetMembers([.. configuration.Members.Select(static member => member.Id)],
+            VotersExcept(MemberVote.Incoming), VotersExcept(MemberVote.Outgoing));
+
+        int[] VotersExcept(MemberVote vote) =>
+            [.. configuration.Members.Where(one => one.IsVoter && one.Vote != vote).Select(static one => one.Id)];
     }
 
     /// <summary>The error reply for a proposal that was not accepted.</summary>

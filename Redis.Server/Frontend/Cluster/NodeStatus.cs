@@ -76,4 +76,13 @@ internal sealed class NodeStatus
 
     /// <summary>How other nodes' users or passwords differ from this node's; empty if they do not.</summary>
     public string AccessWarning { get; set; } = "";
+
+    /// <summary>How this node's configuration differs from the group's options; empty if it does not.</summary>
+    public string OptionsWarning { get; set; } = "";
+
+    /// <summary>That maxmemory has been lowered, and why; otherwise empty.</summary>
+    public string MaxMemoryWarning { get; set; } = "";
+
+    /// <summary>A warning for each member that cannot hold as much data as the group accepts.</summary>
+    public IReadOnlyList<string> SmallMembers { get; set; } = [];
 }

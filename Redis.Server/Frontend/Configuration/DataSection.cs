@@ -7,9 +7,13 @@ internal sealed class DataSection(OptionTable table)
 
     private readonly MaxMemoryOption _maxMemory = table.BeginSection(OptionSection.Data).Add(new MaxMemoryOption(
         "maxmemory",
-        "Memory for data; beyond it writes are refused, or keys evicted. 0, or more than the smallest member can hold: what it can hold, a little less than half of a container."));
+        "Memory for data; beyond it writes are refused, or keys evicted. 0, or more than a majority of the voters can hold: what they can hold, a little less than half of a container."));
 
     public long MaxMemory => _maxMemory.Bytes;
+
+    /// <summary>maxmemory for the group. A default that follows this node's container must not limit others.</summary>
+    public long MaxMemoryIn(int groupVersion) =>
+        groupVersion >= GroupVersion.MajorityMemory && _maxMemory.IsDefault ? 0 : MaxMemory;
 
     public void SetDefaultMaxMemory(long bytes) => _maxMemory.SetAutomatic(bytes);
 

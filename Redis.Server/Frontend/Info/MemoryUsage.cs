@@ -30,7 +30,8 @@ internal sealed class MemoryUsage
         System = heap.TotalAvailableMemoryBytes;
         Clients = clients.BufferBytes;
         LogCache = group.Statistics.CacheBytes;
-        Limit = Math.Min(options.Data.MaxMemory, capacity.MaxMemory);
+        Limit = options.Data.MaxMemory > 0 && capacity.MaxMemory < MemoryBudget.Unlimited
+            ? capacity.MaxMemory : options.Data.MaxMemory;
         CachedScripts = scripts.Cache.Bytes;
         Functions = scripts.Libraries.Bytes;
     }
@@ -70,7 +71,7 @@ internal sealed class MemoryUsage
     /// <summary>The log entries cached in memory.</summary>
     public long LogCache { get; }
 
-    /// <summary>maxmemory, lowered to what the smallest member holds; 0 if it is not set.</summary>
+    /// <summary>maxmemory, lowered to what a majority of the voters holds; 0 if it is not set.</summary>
     public long Limit { get; }
 
     /// <summary>The script cache.</summary>

@@ -47,6 +47,15 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
         if (string.Join("; ", membership.ForeignClusterWarnings) is { Length: > 0 } foreign)
             Field(text, "cluster_warning", foreign);
 
+        if (nodeStatus.OptionsWarning is { Length: > 0 } differences)
+            Field(text, "options_warning", differences);
+
+        if (nodeStatus.MaxMemoryWarning is { Length: > 0 } lowered)
+            Field(text, "maxmemory_warning", lowered);
+
+        if (nodeStatus.SmallMembers is { Count: > 0 } small)
+            Field(text, "memory_warning", string.Join("; ", small));
+
         // Optional features of the server insert their own fields at named places like this one.
         hooks.InfoRows.Write("raft_warnings", text);
         Section(text, "stats");
@@ -139,6 +148,9 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
         int number = 0; // counts the lines; it is not the node id
         foreach (Raft.Core.Member member in members.Where(m => m.Id != group.Self.NodeId))
             WritePeer(text, ++number, member, figures.Clocks);
+
+        if (status.Configuration.Find(group.Self.NodeId) is { } self)
+            Field(text, "address", self.Address);
 
         Section(text, "log");
         LogCursors cursors = status.Cursors;

@@ -26,8 +26,8 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     /// </summary>
     public long UsedMemory => context.Budget.UsedBytes;
 
-    /// <summary>The limit in effect: maxmemory, or what the smallest member holds. Thread-safe.</summary>
-    public long MaxMemory => context.Budget.Lower(options.Data.MaxMemory);
+    /// <summary>The limit in effect: maxmemory, or what a majority of the voters holds. Thread-safe.</summary>
+    public long MaxMemory => context.Budget.Lower(options.Data.MaxMemoryIn(context.Version));
 
     /// <summary>
     /// The data at which writes are refused, or 0. While keys can be evicted, it is the hard limit. Thread-safe.

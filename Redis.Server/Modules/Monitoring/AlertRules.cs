@@ -95,6 +95,11 @@ internal static class AlertRules
             + "Above 100 % writes are refused",
         "Delete keys, raise maxmemory on all nodes, or add a group."));
 
+    public static AlertRule MemberTooSmall { get; } = Add(new("RedisRaftMemberTooSmall", Warning, For: "1m",
+        "max by (job) (raft_small_members) > 0",
+        "{{ $labels.job }} accepts more data than {{ $value }} of its members can hold",
+        "redis-raft-server status HOST:PORT names them. Give them more memory, or lower maxmemory."));
+
     public static AlertRule ForeignClusters { get; } = Add(new("RedisRaftForeignClusters", Critical, For: "1m",
         "raft_foreign_clusters > 0",
         "{{ $labels.instance }} has found nodes of another cluster: clients may reach either cluster",

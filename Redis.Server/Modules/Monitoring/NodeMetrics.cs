@@ -148,6 +148,8 @@ internal static class NodeMetrics
                 ? [new(held.Index, new("command", held.Command), new KeyValuePair<string, object?>("user", held.User))]
                 : [new(0)],
             null, "The entry at which this node is held, or 0");
+        metrics.Gauge("raft.small.members", "Members that cannot hold as much data as the group accepts",
+            () => node.Status.SmallMembers.Count);
         metrics.Gauge("raft.access.differs", "1 while another node has different users or passwords for clients",
             () => node.Status.AccessWarning.Length > 0 ? 1 : 0);
         metrics.Meter.CreateObservableGauge("tls.certificate.left.seconds",

@@ -32,7 +32,6 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
         node.Hooks.CheckRequest = filter.Refusal;
         node.Hooks.ExternalReplication = this;
         node.Hooks.NodeSubcommands["replicas"] = RenewFeed;
-        node.Hooks.NodeSubcommands["memory"] = SourceAdmission.ReplyMemory;
         node.Hooks.InfoRows.Add("stats.sync", text => InfoText.Fields(text,
             ("sync_full", _replicas.FullSyncCount),
             ("sync_partial_ok", _replicas.PartialSyncCount),

@@ -96,6 +96,8 @@ internal sealed class ClusterReportTests
     [TestCase("RedisRaftStateDiffers", "raft_state_differs", 0, 1, "node1:6379 has found that the nodes' data differs")]
     [TestCase("RedisRaftNodeHeld", "raft_held_index", 0, 123456789,
         "node1:6379 serves no data: it is held at entry 123456789 (command set, user app)")]
+    [TestCase("RedisRaftMemberTooSmall", "raft_small_members", 0, 1,
+        "The cluster accepts more data than 1 of its members can hold")]
     [TestCase("RedisRaftAccessDiffers", "raft_access_differs", 0, 1,
         "node1:6379 and another node have different users or passwords for clients")]
     [TestCase("RedisRaftFileDamaged", "raft_disk_damaged_files", 0, 1,
@@ -202,6 +204,7 @@ internal sealed class ClusterReportTests
             "RedisRaftForeignClusters" => Healthy with { ForeignClusters = (int)value },
             "RedisRaftStateDiffers" => Healthy with { StateDiffers = value > 0 },
             "RedisRaftNodeHeld" => Healthy with { Held = value > 0 ? new((long)value, "set", "app") : null },
+            "RedisRaftMemberTooSmall" => Healthy with { SmallMembers = (int)value },
             "RedisRaftAccessDiffers" => Healthy with { AccessDiffers = value > 0 },
             "RedisRaftFileDamaged" => Healthy with { DamagedFiles = (int)value },
             "RedisRaftDiskUnreliable" => Healthy with { DamageFound = (long)value },

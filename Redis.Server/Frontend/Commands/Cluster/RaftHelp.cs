@@ -13,7 +13,7 @@ internal static class RaftHelp
         ["RAFT.NODE"] =
         [
             ("ADD <id> <host:port> [LEARNER]", "Register a node before it joins. Id 0 takes the next free one."),
-            ("REMOVE <id> [FORCE]", "Remove a member; with FORCE even if the rest has no majority that answers."),
+            ("REMOVE <id> [FORCE]", "Remove a member; with FORCE even if the rest lacks a majority or memory."),
             ("MOVE <id> <host:port>", "Change the address of a member."),
             ("ROLE <id> LEARNER|VOTER", "Make a member a learner or a voter."),
             ("REPLACE <old> <new> [<old> <new> ...]", "Give the votes of old members to learners, in one step."),

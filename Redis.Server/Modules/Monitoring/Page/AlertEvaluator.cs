@@ -35,6 +35,9 @@ internal static class AlertEvaluator
         if (fresh.Any(member => member.Latest!.IsRestoring))
             firing.Add(AlertRules.RestoreUnfinished.Fire());
 
+        if (fresh.Select(member => member.Latest!.SmallMembers).DefaultIfEmpty().Max() is > 0 and int small)
+            firing.Add(AlertRules.MemberTooSmall.Fire(("value", Number(small))));
+
         double overdue = fresh.Select(member => member.Latest!.ArchiveOverdue).DefaultIfEmpty().Max();
         if (overdue > AlertRules.MaxArchiveOverdueSeconds)
             firing.Add(AlertRules.ArchiveLate.Fire(("value", Number((long)overdue))));

@@ -106,6 +106,9 @@ internal sealed record NodeReport
     /// <summary>Whether another node has different users or passwords for clients.</summary>
     public bool AccessDiffers { get; init; }
 
+    /// <summary>The number of members that cannot hold as much data as the group accepts.</summary>
+    public int SmallMembers { get; init; }
+
     /// <summary>Damaged files that are not replaced yet.</summary>
     public int DamagedFiles { get; init; }
 
@@ -189,6 +192,7 @@ internal sealed record NodeReport
             LastBackupAge = metrics.Read("raft.backup.last.age.seconds"),
             ForeignClusters = node.Membership.ForeignClusterWarnings.Count,
             AccessDiffers = node.Status.AccessWarning.Length > 0,
+            SmallMembers = node.Status.SmallMembers.Count,
             DamagedFiles = (int)(metrics.Read("raft.disk.damaged.files") ?? 0),
             DamageFound = (long)(metrics.Read("raft.disk.damage.found") ?? 0),
             StateDiffers = node.Control.Digests.NeedsAttention,

@@ -7,7 +7,7 @@ namespace Redis.Server.Modules.RedisReplication;
 /// committed entry that exhausts the memory would stop every node, and again at each start. Used by one link.
 /// </summary>
 /// <param name="host">This node.</param>
-/// <param name="capacity">The bytes of data that the member with the least memory can hold.</param>
+/// <param name="capacity">The bytes of data that the group can hold.</param>
 internal sealed class SourceAdmission(ModuleContext node, long capacity)
 {
     /// <summary>How the reason begins when a full sync is refused for lack of memory. The log records it.</summary>
@@ -38,14 +38,17 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
     private string Shortage => $"a node has memory for {InfoText.HumanBytes(capacity)} of data, and the cluster "
         + $"holds {InfoText.HumanBytes(node.Capacity.UsedMemory)}. Give the nodes more memory";
 
-    /// <summary>Asks the members for their memory. One that does not tell is assumed to have enough.</summary>
+    /// <summary>Asks the voters for their memory. One that does not tell is assumed to have enough.</summary>
     public static async Task<SourceAdmission> CreateAsync(ModuleContext node, TimeSpan timeout)
     {
         using CancellationTokenSource limit = Platform.NewTimeout(timeout);
-        long[] others = await Task.WhenAll(node.Group.Members.LeaderFirst
-            .Where(member => member.Id != node.Group.Self.NodeId && node.Group.IsConnected(member.Id))
+        long[] others = await Task.WhenAll((node.Group.Status?.Configuration.Members ?? [])
+            .Where(member => member.IsVoter && member.Id != node.Group.Self.NodeId && node.Group.IsConnected(member.Id))
             .Select(member => AskAsync(member.Address))).ConfigureAwait(false);
-        return new SourceAdmission(node, HeapBudget.DataCapacity(others.Append(HeapBudget.Memory).Min()));
+
+        // The leader must be among that majority, because it loads a full sync before it completes it.
+        long memory = Math.Min(HeapBudget.Memory, GroupMemory.MajorityOf([.. others, HeapBudget.Memory]));
+        return new SourceAdmission(node, HeapBudget.DataCapacity(memory));
 
         async Task<long> AskAsync(string address)
         {
@@ -60,13 +63,6 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
                 return long.MaxValue;
             }
         }
-    }
-
-    /// <summary>RAFT.NODE MEMORY: the memory of this process, in bytes.</summary>
-    public static LocalResult ReplyMemory(ClientConnection client, CommandArgs args, RespWriter reply)
-    {
-        reply.Integer(HeapBudget.Memory);
-        return LocalResult.Replied;
     }
 
     /// <summary>Why a full sync cannot continue with a chunk of this length, or null.</summary>

@@ -1,0 +1,63 @@
+using System.Globalization;
+using Raft.Core;
+
+namespace Redis.Server.Replica;
+
+/// <summary>
+/// Refuses a change of voters that would lower the group's memory limit below its data, which would stop all writes or
+/// evict keys.
+/// </summary>
+internal sealed class VoterMemoryCheck(CommandContext context, NodeClient client, ServerOptions options)
+{
+    private GroupMemory Members => context.Budget.Members;
+
+    /// <inheritdoc cref="IMembershipHost.CheckVotersAsync"/>
+    public async Task<string?> RunAsync(IReadOnlyList<Member> voters)
+    {
+        // Nobody is asked if the present voters alone keep the limit.
+        if (context.Version < GroupVersion.MajorityMemory || context.Databases.Count == 0
+            || Judge([.. voters.Select(voter => voter.IsVoter ? RecordOf(voter) : 0)]) is null)
+        {
+            return null;
+        }
+
+        return Judge(await Task.WhenAll(voters.Select(MemoryOfAsync)).ConfigureAwait(false));
+    }
+
+    /// <summary>RAFT.NODE MEMORY: the memory of this process, in bytes.</summary>
+    public LocalResult ReplyMemory(RespWriter reply)
+    {
+        reply.Integer(options.ProcessMemory);
+        return LocalResult.Replied;
+    }
+
+    private string? Judge(long[] voters)
+    {
+        long memory = GroupMemory.MajorityOf(voters);
+        long limit = MemoryBudget.MaxMemoryFor(memory), used = context.Budget.UsedBytes;
+        return !Members.Exceeds(memory) || used <= limit ? null
+            : $"a majority of the voters would then have memory for only {InfoText.HumanBytes(limit)} of data, and the "
+                + $"group holds {InfoText.HumanBytes(used)}. Give the smaller nodes more memory first";
+    }
+
+    private long RecordOf(Member member) => Members.ByNode.GetValueOrDefault(member.Id, Members.Smallest);
+
+    /// <summary>A node may get its vote before it has announced its memory, so it is asked.</summary>
+    private async Task<long> MemoryOfAsync(Member member)
+    {
+        if (member.IsVoter)
+            return RecordOf(member);
+
+        try
+        {
+            using CancellationTokenSource limit = Platform.NewTimeout(options.Raft.ElectionTimeout);
+            RespReply reply =
+                await client.CallAsync(member.Address, ["RAFT.NODE", "MEMORY"], limit.Token).ConfigureAwait(false);
+            return long.TryParse(reply.Text, CultureInfo.InvariantCulture, out long bytes) ? bytes : RecordOf(member);
+        }
+        catch (Exception exception) when (exception is IOException or OperationCanceledException)
+        {
+            return RecordOf(member);
+        }
+    }
+}
