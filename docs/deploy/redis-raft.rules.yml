@@ -76,6 +76,15 @@ groups:
           summary: "The data of {{ $labels.instance }} takes {{ $value | humanize }} % of maxmemory. Above 100 % writes are refused"
           action: "Delete keys, raise maxmemory on all nodes, or add a group."
 
+      - alert: RedisRaftMemberTooSmall
+        expr: max by (job) (raft_small_members) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} accepts more data than {{ $value }} of its members can hold"
+          action: "redis-raft-server status HOST:PORT names them. Give them more memory, or lower maxmemory."
+
       - alert: RedisRaftForeignClusters
         expr: raft_foreign_clusters > 0
         for: 1m
