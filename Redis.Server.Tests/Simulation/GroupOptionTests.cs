@@ -187,7 +187,8 @@ internal sealed class GroupOptionTests
     [Test]
     public void RoleAndReplication_ReportTheLeader()
     {
-        using SimulatedCluster cluster = SimulatedCluster.Start();
+        using SimulatedCluster cluster =
+            SimulatedCluster.Start(new ClusterSettings { Options = "--raft.follower-proxy no" });
         cluster.Converge();
 
         Assert.That(cluster[1].Call("ROLE"),

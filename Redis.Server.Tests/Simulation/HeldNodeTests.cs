@@ -77,6 +77,7 @@ internal sealed class HeldNodeTests
         {
             Nodes[0].Crash();
             BitConverter.GetBytes(EntryPart.PositionOf(index, 0)).CopyTo(Nodes[0].MarkFile, 16); // the running command
+            Array.Clear(Nodes[0].MarkFile, 24, 8); // the last applied one
             Nodes[0].Start();
             _cluster.RunUntil(() => Nodes[0].IsLoaded || Nodes[0].Held is not null);
         }
@@ -340,13 +341,15 @@ internal sealed class HeldNodeTests
     }
 
     [Test]
-    public void ANodeThatIsKilledTwiceInAnInnocentEntry_DoesNotStayHeld([Values(1, 3)] int nodes)
+    public void ANodeThatIsKilledRepeatedlyInAnInnocentEntry_DoesNotStayHeld([Values(1, 3)] int nodes)
     {
         Start(nodes: nodes);
         SimulatedNode victim = Nodes[^1];
         victim.SyncDelay = TimeSpan.FromMilliseconds(nodes == 1 ? 20 : 0);
         Send("EVAL \"for i = 1, 20 do redis.call('info', 'cluster') end redis.call('set', 'script', 1)\" 0");
-        for (int kills = 0; kills < 2; kills++)
+
+        // The first kill comes before a tick has recorded the command.
+        for (int kills = 0; kills < 3; kills++)
         {
             // Only the leader's next answer ends the wait, so a follower must not have it yet.
             _cluster.RunUntil(() => victim.HasBlockedThread && victim.Server.Host.ApplyLoop.Gate.Mark.Running != 0);

@@ -43,6 +43,7 @@ internal sealed class ApplyMark
     public const int Length = 128;
 
     private const int DeathsToHold = 2;
+    private const int MinTickMilliseconds = 50;
 
     private static readonly TimeSpan SaveTimeout = TimeSpan.FromMilliseconds(200);
 
@@ -59,6 +60,7 @@ internal sealed class ApplyMark
     // The command that ran at the last tick, and the last one that has lasted from one tick to the next.
     private long _runningAtTick;
     private long _lasting;
+    private long _nextTickAt;
 
     /// <summary>The command that is being applied, or 0.</summary>
     public long Running => Volatile.Read(ref _page.Running);
@@ -92,7 +94,6 @@ internal sealed class ApplyMark
             mark._page.MayHavePassed = mark._recovered;
 
         (mark._page.IsOpen, mark._isStored) = (1, true);
-        mark.Save();
         return mark;
     }
 
@@ -133,8 +134,12 @@ internal sealed class ApplyMark
             SaveInBackground().Wait(SaveTimeout); // or a kill right after the reply would count against the command
     }
 
-    public void OnTick()
+    public void OnTick(long now)
     {
+        if (now < _nextTickAt)
+            return;
+
+        _nextTickAt = now + MinTickMilliseconds;
         long position = Running;
         if (position == _runningAtTick && position != 0)
             Volatile.Write(ref _lasting, position);
@@ -206,7 +211,8 @@ internal sealed class ApplyMark
         return saved.Task;
     }
 
-    private void Save()
+    /// <summary>Writes the file on this thread.</summary>
+    public void Save()
     {
         lock (_saving)
         {

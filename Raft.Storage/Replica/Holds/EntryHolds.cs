@@ -205,6 +205,7 @@ public sealed class EntryHolds
         if (Mark.ChangeEnvironment(_host.Environment) && Mark.IsHeld)
             RetryBecause("its build or its memory has changed");
 
+        Mark.Save();
         (_skips, _startedAt) = ([.. _file.Skips], Now);
         _polled = (_file.Promise.Term, _file.Promise.Round);
         _gate.Promise(_file.Promise.Index);
@@ -309,7 +310,7 @@ public sealed class EntryHolds
             (_snapshotsReceived, _seen) = (_replica.Snapshots.ReceivedCount, 0); // the host has dropped what it saw
 
         WatchRunningCommand(server);
-        Mark.OnTick();
+        Mark.OnTick(Now);
         if (WantsPolls || _slow is not null)
             ReadAhead(server.Cursors.Committed, LookAheadBytes);
 

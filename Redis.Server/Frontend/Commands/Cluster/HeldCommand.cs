@@ -91,8 +91,8 @@ internal sealed class HeldCommand(IGroupView group, NodeStatus nodeStatus, Entry
         {
             SkipOutcome.Applied =>
                 "ERR node {1} has applied entry {0}. At each held node, send RAFT.HELD RELOAD or give it more memory",
-            SkipOutcome.AppliedBeforeRestart => "ERR node {1} applied entry {0} before it restarted, so its client may "
-                + "have got a reply. Give that node more memory, or add FORCE to lose the write",
+            SkipOutcome.AppliedBeforeRestart => "ERR node {1} may have applied entry {0} before it restarted, and "
+                + "replied. Give that node more memory, or add FORCE to lose the write",
             SkipOutcome.MemberUnreachable => "ERR node {1} does not answer, and may have applied entry {0}. Start it, "
                 + "or add FORCE if it cannot be started",
             SkipOutcome.MemberTooOld => "ERR node {1} runs a release that cannot skip entries. Upgrade it first",
