@@ -187,8 +187,7 @@ internal sealed class GroupOptionTests
     [Test]
     public void RoleAndReplication_ReportTheLeader()
     {
-        using SimulatedCluster cluster =
-            SimulatedCluster.Start(new ClusterSettings { Options = "--raft.follower-proxy no" });
+        using SimulatedCluster cluster = SimulatedCluster.Start();
         cluster.Converge();
 
         Assert.That(cluster[1].Call("ROLE"),
@@ -196,7 +195,7 @@ internal sealed class GroupOptionTests
         Assert.That(cluster[1].Call("INFO replication"), Does.Contain("role:master\r\n")
             .And.Match(@"slave1:ip=10.0.0.[23],port=6379,state=online,offset=\d+,lag=\d+\r\n"));
         Assert.That(cluster[2].Call("ROLE"), Does.Match(@"^\[slave, 10.0.0.1, 6379, connected, \d+\]$"));
-        Assert.That(cluster[2].Call("INFO replication"), Does.Contain("role:slave\r\n")
+        Assert.That(cluster[2].Call("INFO"), Does.Contain("role:slave\r\n")
             .And.Contain("master_host:10.0.0.1\r\nmaster_port:6379\r\n").And.Contain("master_link_status:up\r\n"));
     }
 
