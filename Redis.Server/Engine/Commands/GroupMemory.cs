@@ -95,7 +95,8 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
     {
         public long OfAll { get; } = Memory.Values.DefaultIfEmpty().Min();
 
-        public long OfMajority { get; } = Quorums.DefaultIfEmpty(Members)
+        // A snapshot is loaded before its configuration is applied.
+        public long OfMajority { get; } = Quorums.DefaultIfEmpty([.. Memory.Keys])
             .Min(voters => MajorityOf([.. voters.Select(node => Memory.GetValueOrDefault(node, long.MaxValue))]))
             is < long.MaxValue and long known ? known : 0;
     }
