@@ -2,13 +2,14 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Applications;
 
-/// <summary>Applications whose node stays up while the majority is away for a minute.</summary>
-[TestFixture]
+/// <summary>Applications whose node stays up while the majority is away for less, or more, than 20 s.</summary>
+[TestFixture(15)]
+[TestFixture(60)]
 [Category("Long")]
 [Category("Nightly")]
-internal sealed class LongOutageTests() : Failovers(kills: 1)
+internal sealed class LongOutageTests(int seconds) : Failovers(kills: 1)
 {
-    protected override TimeSpan Outage => TimeSpan.FromMinutes(1);
+    protected override TimeSpan Outage => TimeSpan.FromSeconds(seconds);
 
     protected override IReadOnlyDictionary<string, Starter> Applications { get; } = new Dictionary<string, Starter>
     {
@@ -19,11 +20,12 @@ internal sealed class LongOutageTests() : Failovers(kills: 1)
         ["StackExchange.Redis"] = (nodes, _) => DotNetApplications.WriteAndHearAsync(nodes),
     };
 
-    [TestCase("Celery", 0)]
     [TestCase("BullMQ", 0)]
     // These may have a job in hand whose next request fails, or give up on their own pop after a few seconds.
+    [TestCase("Celery", 1)]
     [TestCase("Sidekiq", 1)]
     [TestCase("RQ", 1)]
     [TestCase("StackExchange.Redis", int.MaxValue)] // its subscriber misses messages while it reconnects
-    public Task ContinuesAfterwards(string application, int mayLose) => CheckAsync(application, mayLose);
+    public Task ContinuesAfterwards(string application, int mayLoseInLongOutage) =>
+        CheckAsync(application, seconds < 20 ? 0 : mayLoseInLongOutage);
 }

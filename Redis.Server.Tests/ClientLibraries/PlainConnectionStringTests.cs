@@ -81,7 +81,8 @@ internal sealed class PlainConnectionStringTests() : SharedCluster(3)
         using TestClient early = await follower.ConnectAsync();
         Assert.That(await early.AskAsync("INFO", "replication"), Does.Contain("role:master"));
         leader.Process.Kill();
-        Assert.That(await early.IsClosedAsync());
+        await Eventually.TrueAsync("the role to change", async () =>
+            (await early.AskAsync("INFO", "replication")).Contains("role:slave", StringComparison.Ordinal));
         using TestClient late = await follower.ConnectAsync();
         Assert.That(await late.AskAsync("INFO", "replication"), Does.Contain("role:slave"));
         await using ConnectionMultiplexer redis = await ConnectAsync(follower.Address);

@@ -193,7 +193,7 @@ internal sealed class ArrivalOrderTests
     }
 
     [TestCase(12, "[subscribe, news, 1]")]
-    [TestCase(60, "-TRYAGAIN")]
+    [TestCase(60, "closed")]
     public void ASubscriptionBehindALargeValue_Waits_AndIsNotRedirected(int seconds, string reply)
     {
         const int size = 1_200_000;
@@ -202,7 +202,10 @@ internal sealed class ArrivalOrderTests
         _cluster[1].Connect().Send(new Request("SET", "large", new string('v', size)));
         _cluster.RunFor(100);
 
-        Assert.That(_cluster[2].Call("SUBSCRIBE news"), Does.StartWith(reply));
+        SimulatedClient client = _cluster[2].Connect();
+        client.Send("SUBSCRIBE news");
+        _cluster.RunUntil(() => client.Available > 0 || client.IsClosed);
+        Assert.That(client.Available > 0 ? client.Read() : "closed", Is.EqualTo(reply));
     }
 
     [TestCase("CLIENT TRACKING ON", "SET k v", "[invalidate, [k]]")]

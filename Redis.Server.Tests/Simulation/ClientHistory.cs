@@ -22,10 +22,13 @@ internal sealed class ClientHistory
             HasEndedWithNode = node is not { IsUp: true, IsStopping: false } || node.Server != server;
             SnapshotsAtEnd = now(node).Snapshots;
             _wasHeldAtEnd = !HasEndedWithNode && node.Held is not null;
+            HasEndedInOutage = !HasEndedWithNode
+                && node.ExpiredAt >= (Pending?.Sent.Time ?? Operations.LastOrDefault()?.Sent.Time);
 
             // Subscribers are dismissed after a snapshot, and the connections of a deleted user are closed.
             if (!HasEndedWithNode && name[0] == Workload.General && !MayBeKilled && !HasTimedOutBehindScript
-                && !KnowsRole && DismissedWhile is null && !MayBeResetAfterFailedLogin)
+                && !KnowsRole && DismissedWhile is null && !MayBeResetAfterFailedLogin && !HasEndedInOutage
+                && !IsClosedInsteadOfError)
             {
                 throw new SimulationException("connection closed", $"n{node.Id} closed {name} without cause");
             }
@@ -63,12 +66,13 @@ internal sealed class ClientHistory
         : Operations.Skip(_answered).Take(_wasHeldAtEnd ? int.MaxValue : 1)
             .FirstOrDefault(one => one.Command?.Has(CommandFlags.Blocking) == true);
 
-    /// <summary>Whether its node may know it as a worker, and so keeps the subscribers of its host.</summary>
-    public bool IsWorker => Connection.Socket is { Peer.IsClosed: false }
-        && Operations.Exists(one => one.Command?.Has(CommandFlags.Blocking) == true);
+    /// <summary>Whether its node closed it after an outage that was long enough to send clients away.</summary>
+    public bool HasEndedInOutage { get; private set; }
 
-    /// <summary>Whether an unanswered request has no deadline during an outage. Others may share its entry.</summary>
-    public bool AwaitsOutcome => Operations.Skip(_answered).Any(one => one.AwaitsOutcome);
+    /// <summary>The first unanswered pop, or EXEC with one. Only that may outlast an outage.</summary>
+    public Operation? PendingPop => Operations.Skip(_answered).FirstOrDefault(one => one.MayPop || (one.Name == "exec"
+        && Operations.TakeWhile(earlier => earlier != one).Reverse().TakeWhile(queued => queued.Name != "exec")
+            .Any(queued => queued.MayPop)));
 
     /// <summary>Whether an operator has named it in CLIENT KILL.</summary>
     public bool MayBeKilled { get; set; }
@@ -106,6 +110,10 @@ internal sealed class ClientHistory
     private bool MayBeResetAfterFailedLogin => _answered == 0 && Operations is [{ Name: "auth" } login, ..]
         && Ascii.Equals(login.Request.Args[^1], Swarm.NewPassword) && login.Sent.Applied < login.Sent.Committed
         && Operations.Exists(one => one.Request.Args.Length > 10 || one.Request.Args.Any(arg => arg.Length > 16384));
+
+    /// <summary>After the timeout, a pop, script or transaction that cannot wait ends its connection.</summary>
+    private bool IsClosedInsteadOfError => Operations.Skip(_answered)
+        .Any(one => (one.Name == "exec" || one.Command?.TakesIf is not null) && Node.OverdueAt >= one.Sent.Time);
 
     private bool HasTimedOutBehindScript => _answered > 0 && Operations[_answered - 1] is var last
         && Replies.IsUnknown(last.Reply!.Raw) && Node.ScriptOverdueAt >= last.Sent.Time;

@@ -54,7 +54,8 @@ internal sealed class ForwardedWriteTests
         TimeSpan deadline = cluster.Now + TimeSpan.FromSeconds(3);
 
         cluster.RunUntil(() => client.Available > 0 || cluster.Now >= deadline);
-        Assert.That(client.Available > 0 ? client.Read() : "waits", Does.StartWith(command[0] == 'B' ? "waits" : "-"));
+        Assert.That(client.Available > 0 ? client.Read() : "waits",
+            Does.StartWith(command[0] is 'B' or 'S' ? "waits" : "-"));
         cluster.RunFor(500);
         Assert.That(cluster[2].Call("RAFT.HEALTH"), Does.StartWith("follower unready"));
         cluster.Network.Heal();

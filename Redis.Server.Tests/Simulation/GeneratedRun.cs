@@ -26,6 +26,9 @@ internal sealed class GeneratedRun : IDisposable
     // A request may wait for a leader, for a barrier, for its entry, and for its own timeout.
     private static readonly TimeSpan ReplyDeadline = 5 * ResponseTimeout;
 
+    // Twice the timeout, and once more for a barrier or a pause that had begun.
+    private static readonly TimeSpan LeaveDeadline = 3.2 * ResponseTimeout;
+
     // Within this time a healthy cluster removes the waiter of a client that has left.
     private static readonly TimeSpan CleanUpTime = TimeSpan.FromSeconds(2.5);
 
@@ -38,6 +41,7 @@ internal sealed class GeneratedRun : IDisposable
     private readonly Procedures _procedures;
     private readonly FatalEntries _fatalEntries;
     private readonly Dictionary<ClientHistory, TimeSpan> _inContactAt = [];
+    private readonly Dictionary<SimulatedNode, TimeSpan> _knewLeaderAt = [];
     private readonly Dictionary<int, (Node? Server, long Snapshots, long Index)> _sampled = [];
     private readonly HashSet<SnapshotId> _seenSnapshots = [];
     private TimeSpan _disturbedAt;
@@ -54,6 +58,7 @@ internal sealed class GeneratedRun : IDisposable
         _procedures = new Procedures(_cluster, _history, _operators, _faults);
         _fatalEntries = new FatalEntries(_cluster, _history, _operators, _faults);
         _cluster.Stepped += Observe;
+        _cluster.Stepped += ObserveOutage;
         _cluster.Store.Writing = (name, file) => ArchiveSteps.CheckUpload(_cluster, _history, name, file);
     }
 
@@ -223,18 +228,42 @@ internal sealed class GeneratedRun : IDisposable
             throw new SimulationException("options differ", string.Join(" and ", seen));
     }
 
-    /// <summary>A subscriber waits for messages as others do for replies, so the same deadline applies.</summary>
+    /// <summary>
+    /// A node that is cut off keeps no client that subscribes, caches or waits, unless a leader may have its pop.
+    /// </summary>
     private void CheckContact(ClientHistory client)
     {
-        if (client.Node.KnowsLeader || !client.Node.IsUp || client.IsReadingPaused || _faults.IsStalled(client.Node)
-            || _history.Clients.Exists(one => one.Node == client.Node && one.IsWorker))
+        SimulatedNode node = client.Node;
+        if (node.KnowsLeader || !node.IsUp || client.IsReadingPaused || _faults.IsStalled(node)
+            || client is { Subscription: null, Pending: null, Cached.Count: 0 } || MayAwaitPop(client))
         {
             _inContactAt.Remove(client);
         }
-        else if (!_inContactAt.TryAdd(client, _cluster.Now) && _cluster.Now - _inContactAt[client] > ReplyDeadline)
+        else if (!_inContactAt.TryAdd(client, _cluster.Now) && _cluster.Now - _inContactAt[client] > LeaveDeadline)
         {
-            throw new SimulationException("messages", $"{client.Subscription} stays at a node without a leader");
+            throw new SimulationException("outage", $"{client.Name} stays at n{node.Id}: {client.Pending}");
         }
+    }
+
+    /// <summary>A pop that was sent after its node last knew a leader is in no log of this group.</summary>
+    private bool MayAwaitPop(ClientHistory client) => client.PendingPop is { } pop
+        && (pop.Sent.Time <= _knewLeaderAt.GetValueOrDefault(client.Node) || client.Node.HasBlockedThread
+            || _history.Features.HasFlag(Features.Groups));
+
+    /// <summary>A node sends its clients away only when the cluster has been disturbed for twice the timeout.</summary>
+    private void ObserveOutage(SimulatedNode node)
+    {
+        if (node.KnowsLeader)
+            _knewLeaderAt[node] = _cluster.Now;
+
+        OutageStage stage = node.Server.Host.Consensus.Group.Outage;
+        node.OverdueAt = stage == OutageStage.None ? node.OverdueAt : _cluster.Now;
+        if (stage != OutageStage.Expired)
+            return;
+
+        node.ExpiredAt = _cluster.Now;
+        if (_history.Clients.Count > 0 && _cluster.Now - _history.DisturbedSince < 1.8 * ResponseTimeout)
+            throw new SimulationException("outage", $"n{node.Id} sends its clients away too early");
     }
 
     private void CheckNoFalseDamage()
@@ -438,11 +467,9 @@ internal sealed class GeneratedRun : IDisposable
 
         foreach (ClientHistory client in _clients.Open)
         {
-            if (client.Subscription is not null)
-                CheckContact(client);
-
+            CheckContact(client);
             if (client.IsReadingPaused || _faults.IsStalled(client.Node)
-                || client.Pending is not { MayBlockForever: false } || (_disturbedAt == now && client.AwaitsOutcome))
+                || client.Pending is not { MayBlockForever: false } || (_disturbedAt == now && MayAwaitPop(client)))
             {
                 client.ProgressAt = now;
             }

@@ -133,6 +133,15 @@ internal sealed class HistoryChecker
             throw new SimulationException("needless error", $"{operation}: a blocked client waits or is disconnected");
         }
 
+        // A snapshot may hide an outcome, and a node that stops answers all that is left.
+        bool getsNoError = operation.Name is "subscribe" or "psubscribe" or "lpop" or "rpop" or "lmpop" or "blpop";
+        if (getsNoError && operation.Token is null && reply.Raw.AsSpan().StartsWith("-TIMEOUT"u8)
+            && operation.Sent.Snapshots == operation.Answered.Snapshots && operation.Sent.Snapshots >= 0
+            && !operation.Client.HasEndedWithNode)
+        {
+            throw new SimulationException("needless error", $"{operation}: it waits or is disconnected");
+        }
+
         // A BUSY node does not answer another's question about its clients.
         bool mayMeetBusyNode = operation.Name == "client" && _history.Features.HasFlag(Features.BusyScripts);
 

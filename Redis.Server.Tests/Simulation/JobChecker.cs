@@ -108,6 +108,10 @@ internal sealed class JobChecker : IKeyspaceObserver
         if (pop.Reply is null && (worker.HasLeft || worker.MayBeKilled || worker.HasPausedReading))
             return true;
 
+        // A script is given up after twice the timeout, unlike a pop command.
+        if (pop is { Reply: null, Name: "eval" } && worker.HasEndedInOutage)
+            return true;
+
         TimeSpan? end = pop.Reply is null ? worker.ClosedAt : pop.Answered.Time;
         return (worker.HasEndedWithNode || _history.Features.HasFlag(Features.Groups))
             && _history.Failures.Exists(failure => failure.From <= end && failure.To >= pop.Sent.Time - RecoveryTime);

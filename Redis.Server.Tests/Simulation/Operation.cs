@@ -1,4 +1,5 @@
 using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Scripting;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -54,9 +55,8 @@ internal sealed class Operation(ClientHistory client, Request request, Command? 
     /// <summary>When its node had read all of it; null if it never has.</summary>
     public TimeSpan? ArrivedAt => client.Connection.Socket?.Peer.ReadAt(EndOffset);
 
-    /// <summary>Whether it waits through an outage, because it blocks or may take an element.</summary>
-    public bool AwaitsOutcome => command is not null
-        && (command.Has(CommandFlags.Blocking) || Name is "exec" || command.TakesIf is not null);
+    /// <summary>Whether it is a command that may remove what it returns. Scripts do not count.</summary>
+    public bool MayPop => command is { TakesIf: not null } and not ScriptCommand;
 
     public Moment Answered { get; set; }
 

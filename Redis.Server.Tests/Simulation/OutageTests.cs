@@ -4,11 +4,19 @@ using Redis.Server.Tests.Modules.Sharding;
 
 namespace Redis.Server.Tests.Simulation;
 
-/// <summary>An outage that outlasts every timeout looks like a Redis that stalls to those who take or wait.</summary>
+/// <summary>What the clients of a node see while it cannot commit.</summary>
 internal sealed class OutageTests
 {
     private const string ShortTimeout = "--raft.proxy-response-timeout 1500";
     private const int Outage = 6000;
+    private const string LongTimeout = "--raft.proxy-response-timeout 6000";
+    private const string Script = "EVAL \"return redis.call('incr', KEYS[1])\" 1 n";
+
+    private static readonly string[] Waiting =
+    [
+        Script, $"{Script}; PING", "MULTI; INCR n; EXEC", "MULTI; GET n; EXEC", "SUBSCRIBE news", "PSUBSCRIBE *",
+        "SSUBSCRIBE news", "XREAD BLOCK 1 STREAMS s $", $"HELLO 3; MULTI; {Script}; EXEC", "SET lock 1 PX 500 NX",
+    ];
 
     private SimulatedCluster _cluster = null!;
 
@@ -26,7 +34,7 @@ internal sealed class OutageTests
             ("ZADD k# 1 job", "ZMPOP 1 k# MIN"), ("SET k# job", "GETDEL k#"), ("SET k# job", "GETSET k# 0"),
             ("SET k# job", "SET k# 0 GET"), ("HSET k# f job", "HGETDEL k# FIELDS 1 f"),
             ("XGROUP CREATE k# g 0 MKSTREAM; XADD k# * f job", "XREADGROUP GROUP g c NOACK STREAMS k# >"),
-            ("RPUSH k# job", "EVAL \"return redis.call('lpop', KEYS[1])\" 1 k#"),
+            ("RPUSH k# job", "EVAL \"return redis.call('del', 'other')\" 0; PING; LPOP k#"),
             ("RPUSH k# job", "MULTI; RPOP k#; EXEC"), ("RPUSH k# job", "DEL other; LPOP k#"),
             ("RPUSH k# job", "MULTI; CONFIG SET slowlog-max-len 5; RPOP k#; EXEC"),
         ];
@@ -47,28 +55,36 @@ internal sealed class OutageTests
 
         _cluster.RunFor(Outage);
         Assert.That(new[] { before.Read(TimeSpan.Zero), after.Read(TimeSpan.Zero) }, Has.All.StartsWith("-TIMEOUT"));
+        Assert.That(workers.Select(worker => worker.IsClosed), Has.All.False);
         _cluster[2].SyncDelay = _cluster[3].SyncDelay = TimeSpan.Zero;
         _cluster.Network.Heal();
+        _cluster.RunFor(5000);
 
+        // A pop that no leader has committed is not sent to the next one, so its job is still there.
         foreach ((int i, SimulatedClient worker) in workers.Index())
-            Assert.That(LinesOf(jobs[i].Take, i).Select(_ => worker.Read()).ToArray()[^1], Does.Contain("job"));
+        {
+            string[] lines = LinesOf(jobs[i].Take, i), replies = Received(worker);
+            Assert.That(worker.IsClosed, Is.EqualTo(replies.Length < lines.Length), jobs[i].Take);
+            Assert.That((worker.IsClosed ? _cluster.Leader.Connect().Pipeline(lines) : replies)[^1],
+                Does.Contain("job"));
+        }
 
         static string[] LinesOf(string text, int i) => text.Replace("#", $"{i}", StringComparison.Ordinal).Split("; ");
     }
 
     [Test]
-    public void ABlockingCommand_WaitsThroughTheOutage_WheneverItArrives(
-        [Values(-100, 0, 2500, 5000)] int arrival, [Values(1, 2)] int node)
+    public void ABlockingCommand_WaitsThroughAShortOutage_WheneverItArrives(
+        [Values(-100, 0, 2500, 8000)] int arrival, [Values(1, 2)] int node)
     {
-        Start();
+        Start(LongTimeout);
         SimulatedClient worker = _cluster[node].Connect(), leaving = _cluster[node].Connect();
         _cluster.Scheduler.After(TimeSpan.FromMilliseconds(100), null, Isolate);
         _cluster.RunFor(100 + arrival);
         leaving.Send("BRPOP jobs 0");
         worker.Send("BRPOP jobs 0");
-        _cluster.RunFor(Outage - arrival);
+        _cluster.RunFor(8100 - arrival);
         leaving.Dispose();
-        _cluster.RunFor(2000);
+        _cluster.RunFor(700);
 
         Assert.That((worker.Available, worker.IsClosed), Is.EqualTo((0, false)));
         Assert.That(_cluster[node].Call("INFO clients"), Does.Contain("connected_clients:2\r"));
@@ -94,29 +110,135 @@ internal sealed class OutageTests
     }
 
     [Test]
-    public void ATransaction_WaitsThroughTheOutage_IfItsHostRunsAWorker(
-        [Values(0, 2500, 5000)] int arrival, [Values(1, 2)] int node, [Values] bool hasWorker)
+    public void WhatMustGetNoError_WaitsForTwiceTheTimeout_AndIsThenClosedAndNeverSent(
+        [Values(0, 3000, 8500)] int arrival, [Values(1, 2)] int node, [Values] bool isLong)
+    {
+        Start(LongTimeout);
+        string[] requests = arrival == 0 ? Waiting : [.. Waiting, "LPOP l", "BRPOP l 0.01", "MULTI; SPOP l; EXEC"];
+        _cluster.Network.Partition(node);
+        _cluster.RunFor(arrival);
+        SimulatedClient[] clients = SendEach(node, requests), plain = SendEach(node, "GET n", "SET k v");
+        _cluster.RunFor(9000 - arrival);
+        Assert.That(plain.Select(one => one.Read(TimeSpan.Zero)), Has.All.Match("^-(TIMEOUT|CLUSTERDOWN)"));
+        Assert.That(clients.Concat(plain).Select(one => one.IsClosed), Has.All.False);
+
+        _cluster.RunFor(isLong ? 5500 : 0);
+        Assert.That(clients.Select(one => one.IsClosed), Has.All.EqualTo(isLong));
+        Array.ForEach([3 - node, 3], other => _cluster.Network.Reset(node, other));
+        _cluster.Network.Heal();
+        _cluster.RunFor(4000);
+
+        foreach ((string request, string[] replies) in requests.Zip(clients.Select(Received)))
+        {
+            Assert.That(replies, Has.None.StartsWith("-"), request);
+            Assert.That(replies.Length < request.Split("; ").Length, Is.EqualTo(isLong), request);
+        }
+
+        Assert.That(_cluster[node].Call("GET n"), Is.EqualTo(isLong ? "nil" : "4"));
+    }
+
+    [Test]
+    public void ANodeThatCannotCommit_SendsItsClientsAway_ExceptOperators(
+        [Values("leader", "follower", "unheard", "no proxy")] string place)
+    {
+        Start(place == "no proxy" ? "--raft.follower-proxy no" : "");
+        int node = place is "leader" or "no proxy" ? 1 : 2;
+        SimulatedClient[] leaving = SendEach(node, "SUBSCRIBE news", "HELLO 3; CLIENT TRACKING ON; GET k",
+            "BRPOP jobs 0", "XREAD BLOCK 0 STREAMS s $", "WAIT 5 0");
+        SimulatedClient plain = _cluster[node].Connect(), admin = _cluster[node].Connect();
+        admin.Call(place == "no proxy" ? "INFO raft" : "INFO replication");
+        _cluster.RunFor(50);
+        if (place == "unheard")
+            _cluster.Network.Cut(2, 1);
+        else
+            _cluster.Network.Partition(node);
+
+        Assert.That(plain.Call("SET k 1"), Does.StartWith("-TIMEOUT"));
+        _cluster.RunFor(Outage);
+        Assert.That(leaving.Select(one => one.IsClosed), Has.All.True);
+        Assert.That(plain.Call("GET k"), Does.Match("^-(TIMEOUT|CLUSTERDOWN)"));
+        _cluster.RunUntil(() => plain.IsClosed, TimeSpan.FromMilliseconds(10));
+        Assert.That(admin.Pipeline("SENTINEL get-master-addr-by-name mymaster", "SENTINEL MASTERS", "PING"),
+            Is.EqualTo(["nil", "[]", "PONG"]));
+
+        _cluster.Network.Heal();
+        _cluster.RunFor(4000);
+        Assert.That(admin.Call("SENTINEL get-master-addr-by-name mymaster"), Does.Contain(_cluster.Leader.Host));
+        Assert.That(admin.Call("SUBSCRIBE news"), Is.EqualTo("[subscribe, news, 1]"));
+        _cluster.Leader.Call("LPUSH jobs a");
+        _cluster.RunFor(Outage);
+        Assert.That((_cluster.Leader.Call("LLEN jobs"), admin.IsClosed), Is.EqualTo(("1", false)));
+    }
+
+    [Test]
+    public void ARequestForAGroupWithoutMajority_IsClosedWithoutAnError([Values(0, 3000)] int arrival)
+    {
+        SimulatedShards shards = new(new ClusterSettings { Options = ShortTimeout }, "0:16000", "16001:16383");
+        _cluster = shards.Cluster;
+        shards.LinkAll();
+        SimulatedClient[] blocked = SendEach(5, "BRPOP jobs 0");
+        _cluster.RunFor(100);
+        _cluster[2].Crash();
+        _cluster[3].Crash();
+        _cluster.RunFor(arrival);
+        SimulatedClient[] clients = [.. blocked, .. SendEach(5, Script, "MULTI; INCR n; EXEC")];
+        _cluster.RunFor(2500);
+        Assert.That(clients[1..].Select(one => one.IsClosed), Has.All.False);
+
+        _cluster.RunUntil(() => clients.All(one => one.IsClosed), TimeSpan.FromMilliseconds(Outage));
+        Assert.That(clients.SelectMany(Received), Has.None.StartsWith("-"));
+    }
+
+    [Test]
+    public void AStalledScript_KeepsItsClientsForTwiceTheTimeout()
     {
         Start();
-        SimulatedClient acknowledging = _cluster[node].Connect(), other = _cluster[node].Connect();
-        other.Call(hasWorker ? "BRPOP jobs 0.01" : "HSET other job 1");
-        acknowledging.Pipeline("HSET unacked job 1", "MULTI", "HDEL unacked job");
-        Isolate();
-        _cluster.RunFor(arrival);
-        acknowledging.Send("EXEC");
-        _cluster.RunFor(Outage);
-        _cluster.Network.Heal();
+        SimulatedClient[] clients = SendEach(1, "PING", "SUBSCRIBE news", "BRPOP jobs 0");
+        _cluster.RunFor(50);
+        Stall(_cluster[1], clients[0], Isolate);
+        _cluster.RunFor(2500);
+        Assert.That(clients.Select(one => one.IsClosed), Has.All.False);
 
-        Assert.That(acknowledging.Read(), hasWorker ? Is.EqualTo("[1]") : Does.Match("^-(TIMEOUT|CLUSTERDOWN)"));
+        _cluster.RunFor(1000);
+        Assert.That(clients.Select(one => one.IsClosed), Has.All.True);
+        Assert.That(clients.SelectMany(Received), Has.None.StartsWith("-"));
+    }
+
+    /// <summary>Redisson's replicated mode polls this at all nodes.</summary>
+    [Test]
+    public void WithFollowersAsReplicas_OnlyTheNewLeaderSaysMaster()
+    {
+        Start("--raft.follower-role replica");
+        _cluster.Network.Partition(1);
+        _cluster.RunFor(Outage);
+
+        Assert.That(
+            _cluster.Nodes.Where(one => one.Call("INFO replication").Contains("role:master", StringComparison.Ordinal)),
+            Is.EqualTo([_cluster.Leader]));
+    }
+
+    [Test]
+    public void ASilentFollower_IsListedAsDown_UntilItAnswersAgain()
+    {
+        Start();
+        foreach (bool isSilent in (bool[])[true, false])
+        {
+            _cluster[3].Pause(isSilent);
+            _cluster.RunFor(2500);
+            string[] lists = _cluster[1].Connect().Pipeline(
+                "SENTINEL REPLICAS mymaster", "SENTINEL SENTINELS mymaster", "CLUSTER NODES", "CLUSTER SHARDS");
+            Assert.That(lists.Select(list => list.Split(["s_down", "fail"], StringSplitOptions.None).Length - 1),
+                Has.All.EqualTo(isSilent ? 1 : 0));
+        }
     }
 
     [Test]
     public void ASubscriptionLateInAnOutage_PrecedesTheFirstMessageAfterIt([Values(100, 400, 700)] int before)
     {
-        Start();
+        Start(LongTimeout);
         SimulatedClient subscriber = _cluster[2].Connect(), publisher = _cluster[2].Connect();
         Isolate();
-        _cluster.RunFor(Outage);
+        _cluster.RunFor(8100);
         subscriber.Send("SUBSCRIBE news");
         _cluster.RunFor(before);
         _cluster.Network.Heal();
@@ -124,7 +246,7 @@ internal sealed class OutageTests
 
         string receivers = publisher.Call("PUBLISH news m");
 
-        Assert.That(receivers, Is.EqualTo(subscriber.Read().StartsWith('-') ? "0" : "1"));
+        Assert.That((receivers, subscriber.Read()), Is.EqualTo(("1", "[subscribe, news, 1]")));
     }
 
     [Test]
@@ -143,26 +265,13 @@ internal sealed class OutageTests
     }
 
     [Test]
-    public void ASubscriber_IsSentAway_UnlessItsHostRunsAWorker([Values] bool hasWorker)
-    {
-        Start();
-        SimulatedClient subscriber = _cluster[2].Connect(), other = _cluster[2].Connect();
-        subscriber.Call("SUBSCRIBE control");
-        other.Call(hasWorker ? "BRPOP jobs 0.01" : "RPOP jobs");
-        Isolate();
-        _cluster.RunFor(Outage);
-
-        Assert.That(subscriber.IsClosed, Is.EqualTo(!hasWorker));
-    }
-
-    [Test]
     public void AClientThatIsSentAway_FirstGetsItsPop_AndBeginsNoOtherRequest([Values] bool usesSentinel)
     {
         Start(usesSentinel ? "--raft.follower-proxy no --sentinel-port 26379" : "");
         SimulatedClient worker = _cluster[1].Connect();
         worker.Pipeline("HELLO 3", "RPUSH jobs a b", usesSentinel ? "PING" : "SUBSCRIBE news");
-        worker.Send("LPOP jobs", usesSentinel ? "BLPOP idle 0" : "PING"); // a subscriber that blocks may stay
-        Isolate();
+        worker.Send("LPOP jobs", usesSentinel ? "BLPOP idle 0" : "PING");
+        Array.ForEach([2, 3], follower => _cluster.Network.Cut(follower, 1));
         _cluster.RunFor(Outage);
         worker.Send("LPOP jobs");
         _cluster.Network.Heal();
@@ -305,6 +414,17 @@ internal sealed class OutageTests
 
         Assert.That(worker.Read(), Does.Match(@"^(a|\[jobs, a\])$"));
     }
+
+    private static string[] Received(SimulatedClient client) =>
+        [.. Enumerable.Range(0, client.Available).Select(_ => client.Read())];
+
+    /// <summary>Sends each pipeline on a connection of its own.</summary>
+    private SimulatedClient[] SendEach(int node, params string[] pipelines) => Array.ConvertAll(pipelines, lines =>
+    {
+        SimulatedClient client = _cluster[node].Connect();
+        client.Send(lines.Split("; "));
+        return client;
+    });
 
     private void Start(string options = "") =>
         _cluster = SimulatedCluster.Start(new ClusterSettings { Options = $"{ShortTimeout} {options}".Trim() });

@@ -11,6 +11,9 @@ namespace Redis.Server.Tests.Simulation;
 /// <summary>A node that gets the entry of a pop inside a snapshot still sends its client the elements.</summary>
 internal sealed class PopInSnapshotTests
 {
+    // The outages here outlast this once. After twice as long, scripts would be given up.
+    private const string OneTimeout = "--raft.proxy-response-timeout 6000";
+
     // In each line, # stands for its number.
     private static readonly (string Fill, string Take)[] Jobs =
     [
@@ -80,7 +83,7 @@ internal sealed class PopInSnapshotTests
             "EVAL \"local job = redis.call('lpop', KEYS[1]) redis.call('info', 'keyspace') return job\" 1 jobs";
         _cluster = SimulatedCluster.Start(new ClusterSettings
         {
-            Options = "--raft.proxy-response-timeout 1500",
+            Options = OneTimeout,
             LinkDelay = TimeSpan.FromMilliseconds(10),
         });
         _cluster[1].Connect().Pipeline("RPUSH jobs a", "RPUSH other b c");
@@ -225,7 +228,7 @@ internal sealed class PopInSnapshotTests
         text.Replace("#", $"{i}", StringComparison.Ordinal).Split("; ");
 
     private void Start() =>
-        _cluster = SimulatedCluster.Start(new ClusterSettings { Options = "--raft.proxy-response-timeout 1500" });
+        _cluster = SimulatedCluster.Start(new ClusterSettings { Options = OneTimeout });
 
     private int SavedBytes(int node = 1)
     {

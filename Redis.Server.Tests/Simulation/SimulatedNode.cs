@@ -112,6 +112,12 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     /// <summary>When a script had last waited too long for the leader.</summary>
     public TimeSpan? ScriptOverdueAt { get; private set; }
 
+    /// <summary>When it last was so far into an outage that it sent clients away.</summary>
+    public TimeSpan? ExpiredAt { get; set; }
+
+    /// <summary>When it last had been unable to commit for one timeout or more.</summary>
+    public TimeSpan? OverdueAt { get; set; }
+
     /// <summary>When a script last made it BUSY.</summary>
     public TimeSpan? BusyAt { get; private set; }
 
@@ -170,7 +176,8 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
             Store.Attach(_options);
             _server = new Node(_options, new NodeLogger(cluster, process), sink: null);
             _server.Host.Upgrade.Limit = cluster.VersionLimit;
-            _server.Host.ApplyLoop.ScriptAnswers.Overdue += () => ScriptOverdueAt = cluster.Now;
+            _server.Host.ApplyLoop.ScriptAnswers.Overdue += what =>
+                (ScriptOverdueAt, ExpiredAt) = (cluster.Now, what == OutageEvent.Expiry ? cluster.Now : ExpiredAt);
             ScriptMonitor scripts = Scripts.Of(_server.Context).Monitor;
             scripts.Host = new ObservedScriptHost(scripts.Host!, () => BusyAt = cluster.Now);
             _ = RunAsync(_server, process);

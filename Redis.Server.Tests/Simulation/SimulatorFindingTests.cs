@@ -12,10 +12,10 @@ namespace Redis.Server.Tests.Simulation;
 public sealed class SimulatorFindingTests
 {
     [Test]
-    public void AScriptThatLosesItsMajority_LetsOnlyPopsWaitBeyondTheDeadline([Values(1, 60_000)] int busyThreshold)
+    public void AScriptThatLosesItsMajority_FailsOnlyPlainRequestsAtTheDeadline([Values(1, 60_000)] int busyThreshold)
     {
         using SimulatedCluster cluster = SimulatedCluster.Start(
-            new() { Options = $"--raft.proxy-response-timeout 2000 --busy-reply-threshold {busyThreshold}" });
+            new() { Options = $"--raft.proxy-response-timeout 4000 --busy-reply-threshold {busyThreshold}" });
         SimulatedNode node = cluster[1];
         using SimulatedClient caller = node.Connect(), writer = node.Connect(), reader = node.Connect();
         using SimulatedClient worker = node.Connect(), subscriber = node.Connect();
@@ -29,11 +29,11 @@ public sealed class SimulatorFindingTests
         writer.Send("SET k v");
         reader.Send("GET n");
 
-        cluster.RunFor(2500);
+        cluster.RunFor(4500);
 
         Assert.That(new[] { worker, caller }.Select(one => (one.Available, one.IsClosed)), Has.All.EqualTo((0, false)));
         Assert.That(writer.Read(TimeSpan.Zero), Does.StartWith("-TIMEOUT not committed"));
-        Assert.That(new[] { writer.IsClosed, subscriber.IsClosed }, Has.All.True);
+        Assert.That((writer.IsClosed, subscriber.IsClosed), Is.EqualTo((true, false)));
         Assert.That(reader.Read(TimeSpan.Zero), Does.StartWith("-BUSY"));
 
         cluster.Network.Heal();

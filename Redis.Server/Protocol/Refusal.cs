@@ -59,6 +59,7 @@ internal sealed class Refusal
     public static readonly Refusal NoCluster = new("NOCLUSTER ", Unavailable, "No Raft Cluster");
     public static readonly Refusal Joining = new("NOCLUSTER ", Unavailable, "No Raft Cluster (joining now)");
     public static readonly Refusal InDoubt = new("TIMEOUT ", RefusalTraits.Transient, "not committed yet");
+    public static readonly Refusal Busy = new("BUSY ", RefusalTraits.Transient);
     public static readonly Refusal NoSharding = Final("ERR RedisRaft sharding not enabled");
     public static readonly Refusal TooLarge = Final("ERR Command is too large for a log entry");
 

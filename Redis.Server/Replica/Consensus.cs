@@ -303,27 +303,33 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     /// <summary>
     /// Whether a waiting proposal is to be dropped: true for a blocking command whose client has disconnected. The
     /// command would otherwise pop an element that was pushed after the disconnection, and the element would be lost.
-    /// Also true for any write of a killed client.
+    /// Also true for any write that has outlasted an outage, or whose client this node has closed.
     /// </summary>
     bool IReplicaHost<RaftWaiter>.IsWithdrawn(in RaftWaiter waiter) =>
         waiter is { Queue.Lifecycle.IsGone: true, Request.MayBlock: true }
-            or { Queue.Lifecycle.State: ConnectionState.Killed };
+            or { Queue.Lifecycle.MayPropose: false } or { Request.IsExpired: true };
 
-    /// <summary>
-    /// Giving up would lose the elements of a pop or a claim, and the place of a subscription. A blocking command also
-    /// waits for a leader, unless the node that relays it can try another.
-    /// </summary>
-    bool IReplicaHost<RaftWaiter>.AwaitsOutcome(in RaftWaiter waiter, ReadOnlySpan<byte> payload, bool mayCommit) =>
-        Group.SupportsProposalIds && waiter switch
-        {
-            { Queue: null } => payload is [EntryPayload.Subscribers, ..]
-                || (mayCommit && payload is [EntryPayload.Claim, ..]),
-            { Queue.Lifecycle.IsGone: true } => false,
-            { Request.MayBlock: true, Queue: var queue } =>
-                mayCommit || !(queue.Blocking.IsWithdrawn || queue.Client.IsProxied),
-            { Request: { } request, Queue: var queue } when queue.WaitsThroughOutage(request) => true,
-            _ => mayCommit && waiter.Takes,
-        };
+    bool IReplicaHost<RaftWaiter>.AwaitsOutcome(in RaftWaiter waiter, ReadOnlySpan<byte> payload, bool mayCommit)
+    {
+        if (!Group.SupportsProposalIds)
+            return false;
+
+        // Giving up would lose the place of a subscription, or the elements of a claim.
+        if (waiter.Queue is not { } queue)
+            return payload is [EntryPayload.Subscribers, ..] || (mayCommit && payload is [EntryPayload.Claim, ..]);
+
+        // The node that has relayed a request can try another member.
+        if (queue.Lifecycle.IsGone || (!mayCommit && (queue.Client.IsProxied || queue.Blocking.IsWithdrawn)))
+            return false;
+
+        if (!(waiter.Request!.IsExpired |= Group.Outage == OutageStage.Expired))
+            return OutageRules.Waits(OutageEvent.Timeout, waiter.Policy, mayCommit);
+
+        // Closing the connection would also lose the reply to a pop that is pipelined after this request.
+        OutageAction action = OutageRules.Decide(OutageEvent.Expiry, waiter.Policy, mayCommit);
+        return action == OutageAction.Wait || (action == OutageAction.Close && mayCommit
+            && OutageRules.AnyWaits(OutageEvent.Expiry, queue, waiter.Number));
+    }
 
     void IReplicaHost<RaftWaiter>.OnCommitted(in LogEntry entry, ProposalId id, in RaftWaiter waiter) =>
         ApplyLoop.Add(new Work(WorkKind.Apply, waiter.Queue, waiter.Number, entry,
@@ -353,9 +359,12 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
             if (reason == ProposalRefusal.Withdrawn)
                 queue.Lifecycle.CloseIfGone();
 
+            DismissIfExpired(waiter);
             byte[] reply = reason switch
             {
-                ProposalRefusal.Aborted or ProposalRefusal.Withdrawn => queue.NullReply,
+                ProposalRefusal.Aborted => queue.NullReply,
+                ProposalRefusal.Withdrawn when queue.Lifecycle.MayPropose && !waiter.Request!.IsExpired =>
+                    queue.NullReply,
                 ProposalRefusal.TooLarge => Refusal.TooLarge.Reply,
                 ProposalRefusal.DiskIsFull or ProposalRefusal.OutOfMemory =>
                     _capacity.ReplyTo(waiter.Request!.Command, reason),
@@ -378,10 +387,34 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
             return;
         }
 
-        WorkKind kind = waiter.IsRead ? WorkKind.FailReads : WorkKind.FailWrite;
+        if (waiter.IsRead)
+        {
+            ApplyLoop.Add(Work.Run(BindReadFailure(waiter)));
+            ApplyLoop.Add(Work.Advance(waiter.Queue));
+            return;
+        }
+
+        DismissIfExpired(waiter);
         for (int i = 0; i < waiter.Count; i++)
-            ApplyLoop.Add(new Work(kind, waiter.Queue, waiter.Number + i));
+            ApplyLoop.Add(new Work(WorkKind.FailWrite, waiter.Queue, waiter.Number + i));
     }
+
+    /// <summary>Runs under the consensus lock, so that no later write of the connection is sent any more.</summary>
+    private static void DismissIfExpired(in RaftWaiter waiter)
+    {
+        if (waiter is { Request.IsExpired: true, Queue: { Client.IsProxied: false } queue })
+            queue.Lifecycle.Enter(EndReason.Outage);
+    }
+
+    /// <summary>Fails a batch's reads. A transaction, which ends its batch, requests another read index.</summary>
+    private Action BindReadFailure(RaftWaiter reader) => () =>
+    {
+        RequestQueue queue = reader.Queue!;
+        bool waits = queue.Find(reader.Number) is { State: RequestState.Confirming } last && Group.ForwardsRequests
+            && !queue.Lifecycle.IsGone && !queue.Blocking.IsWithdrawn && Group.Outage != OutageStage.Expired
+            && OutageRules.Waits(OutageEvent.Timeout, last.Policy) && Replica.TryRead(reader);
+        queue.FailUnconfirmedReads(waits ? reader.Number - 1 : reader.Number);
+    };
 
     void IReplicaHost<RaftWaiter>.OnProposalRequeued(in RaftWaiter waiter) =>
         waiter.Queue?.Blocking.ForgetEntry(waiter.Number);

@@ -57,7 +57,12 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
     public bool MayTrailFollower =>
         Replica.Read(static server => server.AnnouncedIndex > server.Cursors.Committed, false);
 
-    public bool ReachesLeader => Replica.ReachesLeader;
+    public OutageStage Outage => (Replica.OutageDuration / options.ProxyResponseTimeout) switch
+    {
+        >= OutageRules.TimeoutsUntilExpiry => OutageStage.Expired,
+        >= 1 => OutageStage.Overdue,
+        _ => OutageStage.None,
+    };
 
     /// <summary>
     /// Whether all members understand the entries that this node forwards, with their proposal ids. A group that is
@@ -80,6 +85,9 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
     public long ReadTime() => State.Role == RaftRole.Leader ? Time : Replica.LeaderTime ?? Time;
 
     public PeerLink? LinkTo(int nodeId) => consensus.Mesh.LinkTo(nodeId);
+
+    public bool IsSilent(int nodeId) =>
+        Status?.Peers.Any(peer => peer.Id == nodeId && peer.Silence > 2 * options.ElectionTimeout) == true;
 
     // A snapshot discards the configurations before it, so the index is read under the lock that guards them.
     public bool WasRemoved(int nodeId) => Replica.Read(

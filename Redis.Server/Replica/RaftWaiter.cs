@@ -23,16 +23,16 @@ internal readonly record struct RaftWaiter(
     /// </summary>
     public ClientRequest? Request => Queue?[Number];
 
-    /// <summary>Whether one of the client's writes is a pop.</summary>
-    public bool Takes
+    /// <summary>The writes of one entry have one outcome, so the highest of their policies applies.</summary>
+    public OutagePolicy Policy
     {
         get
         {
-            bool takes = false;
-            for (int i = 0; i < Count && Queue is not null && !IsRead; i++)
-                takes |= Queue[Number + i].Takes;
+            OutagePolicy policy = OutagePolicy.Plain;
+            for (int i = 0; i < Count; i++)
+                policy = OutageRules.Max(policy, Queue![Number + i].Policy);
 
-            return takes;
+            return policy;
         }
     }
 

@@ -146,8 +146,18 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
         bool isUp = nodeStatus.State == NodeState.Up
             || (nodeStatus is { HasStarted: true, Held: null } && pause.IsActive);
         return isUp
-            && (server.Leader != 0 || replica.ExpectsLeader || queue.WaitsThroughOutage(queue[queue.LastStaged]))
+            && (server.Leader != 0 || replica.ExpectsLeader || WaitsForLeader(queue))
             && (group.ForwardsRequests || (group.SupportsProposalIds && OnlyPublishes(queue)));
+    }
+
+    /// <summary>Whether a batch is queued although no leader is expected. Its plain requests then fail soon.</summary>
+    private static bool WaitsForLeader(RequestQueue queue)
+    {
+        OutagePolicy policy = OutagePolicy.Plain;
+        for (long number = queue.LastPublished + 1; number <= queue.LastStaged; number++)
+            policy = OutageRules.Max(policy, queue[number].Policy);
+
+        return !queue.Client.IsProxied && OutageRules.Waits(OutageEvent.Timeout, policy, mayCommit: false);
     }
 
     /// <summary>
@@ -235,6 +245,8 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
         (RequestQueue queue, ClientRequest write) = (run.Queue, run.First);
         if (write.Watches is { AbortsExec: true })
             return queue.NullReply;
+        if (!queue.Lifecycle.MayPropose)
+            return Refusal.NoLeader.Reply;
         if (backpressure.IsOverdue)
             return Refusal.Overloaded.Reply;
 

@@ -6,7 +6,7 @@ namespace Raft.Storage.Driver;
 /// The reads that wait for a read index (Raft thesis, 6.4), on a leader or a follower. If the leader is lost, the index
 /// is requested again from the next one. Used under the lock that guards the Raft server.
 /// </summary>
-internal sealed class PendingReads<TWaiter>(IReplicaHost<TWaiter> host, TimeProvider time)
+internal sealed class PendingReads<TWaiter>(IReplicaHost<TWaiter> host, TimeProvider time, OutageTimer outage)
 {
     private readonly Queue<(long ReadId, TWaiter Reader)> _waiting = new();
     private readonly StallTimer _stall = new(time);
@@ -30,6 +30,7 @@ internal sealed class PendingReads<TWaiter>(IReplicaHost<TWaiter> host, TimeProv
     public void Confirm(long readId)
     {
         Invariant.Check(readId <= _readId, "only a requested read is confirmed");
+        outage.OnReadConfirmed();
         while (_waiting.TryPeek(out (long ReadId, TWaiter Reader) read) && read.ReadId <= readId)
         {
             _waiting.Dequeue();

@@ -70,6 +70,9 @@ internal sealed class ProposalForwarder<TWaiter>(
     /// <summary>Whether any proposal is unresolved. New proposals must then queue after it.</summary>
     public bool HasProposals => _proposals.HasProposals;
 
+    /// <summary>Whether a proposal waits on beyond its timeout. The host is asked about it at each tick.</summary>
+    public bool IsAnyOverdue => _proposals.Overdue > 0;
+
     /// <summary>The size of the unresolved proposals.</summary>
     public long Bytes => _proposals.Bytes;
 
@@ -213,7 +216,7 @@ internal sealed class ProposalForwarder<TWaiter>(
         long completed = _proposals.Completed + _proposals.Overdue;
         long expired = _stall.Sample(completed, _proposals.Completed + _proposals.Count, timeout, isPaused,
             uncommittedBytes + _proposals.OldestLength);
-        if (expired > completed)
+        if (expired > completed || IsAnyOverdue)
             Abandon((int)(expired - _proposals.Completed), mayWaitOn: true);
 
         return expired > completed;

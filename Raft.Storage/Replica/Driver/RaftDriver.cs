@@ -71,7 +71,8 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         Action<RaftServer> flushCommit = server => _commitNotifier!.Flush(server, _roundTrips);
         _commitNotifier = new CommitNotifier(time, () => Steps.Step(flushCommit));
         _commitStall = new StallTimer(time);
-        Reads = new PendingReads<TWaiter>(host, time);
+        Outage = new OutageTimer(time);
+        Reads = new PendingReads<TWaiter>(host, time, Outage);
         LeaderTime = new LeaderTime(time);
         Forwarding = new ProposalForwarder<TWaiter>(_links, _header, admission, host, time);
     }
@@ -87,6 +88,8 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     /// <summary>The leader's clock, for reads at a follower.</summary>
     public LeaderTime LeaderTime { get; }
+
+    public OutageTimer Outage { get; }
 
     public ReplicaCounters Counters { get; } = new();
 
@@ -352,8 +355,11 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         if (Forwarding.TryResolve(entry.Id, id.Session == Forwarding.Session ? id.Sequence : 0, out TWaiter own))
         {
             Invariant.Check(!hasWaiter, "a waiter is in only one queue");
-            waiter = own;
+            (waiter, hasWaiter) = (own, true);
         }
+
+        if (hasWaiter)
+            Outage.OnCommitted();
 
         if (id.Session == 0)
             _host.OnCommitted(entry, id, waiter);
@@ -574,14 +580,19 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         long completed = _resolved + _overdue;
         long expired = _commitStall.Sample(completed, _resolved + _pending.Count, timeout, _isApplyLagging, bytes);
         bool hasExpired = expired > completed;
-        if (hasExpired)
+        if (hasExpired || _overdue > 0)
             AbandonPending((int)(expired - _resolved));
 
         // The proposals in Forwarding were made after those in _pending, so they must not time out first.
         hasExpired |= Forwarding.Expire(timeout, isPaused: _isApplyLagging || _pending.Count > _overdue, bytes);
         hasExpired |= Reads.Expire(timeout, isPaused: _isApplyLagging);
         if (hasExpired)
+        {
             Volatile.Write(ref _timeouts, _timeouts + 1);
+            Outage.OnTimedOut();
+        }
+
+        Outage.OnTick(timeout, Forwarding.ReachesLeader, _overdue > 0 || Forwarding.IsAnyOverdue, _isApplyLagging);
     }
 
     /// <summary>Fails the oldest appended proposals, except those whose outcome the host awaits.</summary>

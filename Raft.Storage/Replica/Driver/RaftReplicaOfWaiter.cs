@@ -115,6 +115,12 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     /// <summary>Within a step: whether a leader is reachable, or was within the request timeout.</summary>
     public bool ExpectsLeader => ForwarderOfStep().ExpectsLeader;
 
+    /// <summary>
+    /// For how long this member has reached no leader, or its requests have made no progress; otherwise zero. A lack of
+    /// progress shows only once a request has timed out. Thread-safe.
+    /// </summary>
+    public TimeSpan OutageDuration => Driver.Outage.Elapsed;
+
     internal RaftDriver<TWaiter> Driver { get; }
 
     internal override long Timeouts => Driver.Timeouts;

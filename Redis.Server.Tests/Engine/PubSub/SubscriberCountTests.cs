@@ -182,7 +182,7 @@ internal sealed class SubscriberCountTests
     {
         SimulatedClient cutOff = Subscribe(node), other = Subscribe(3), plain = _cluster[node].Connect();
         _cluster.Network.Partition(node);
-        _cluster.RunFor(5000);
+        _cluster.RunFor(11_000);
         Assert.That(cutOff.IsClosed, Is.False);
         _cluster.RunFor(5000);
         Assert.That((cutOff.IsClosed, other.IsClosed, plain.IsClosed), Is.EqualTo((true, false, false)));

@@ -124,18 +124,6 @@ internal sealed class SubscribersOfAnyNodeTests() : FreshSimulation("--notify-ke
     }
 
     [Test]
-    public void WithoutAMajority_SubscribingEventuallyFails()
-    {
-        SimulatedNode follower = Cluster.Followers[0];
-        Assert.That(follower.Ask("CONFIG", "SET", "raft.proxy-response-timeout", "300"), Is.EqualTo("+OK"));
-        foreach (SimulatedNode node in Cluster.Nodes.Where(node => node != follower))
-            node.Crash();
-        Poll("the node to miss its leader",
-            () => follower.Ask("GET", "a").StartsWith("-CLUSTERDOWN", StringComparison.Ordinal));
-        Assert.That(follower.Ask("SUBSCRIBE", "news"), Is.EqualTo("-CLUSTERDOWN No raft leader"));
-    }
-
-    [Test]
     public void ANodeThatSkipsEntries_EndsItsSubscribersConnections()
     {
         SimulatedNode leader = Cluster.Leader;

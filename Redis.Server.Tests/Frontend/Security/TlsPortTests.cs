@@ -52,6 +52,18 @@ internal sealed class TlsPortTests
         }
     }
 
+    [Test]
+    public async Task ANodeWithOnlyATlsPort_ServesAlone_AndNamesTheOptionThatAClusterNeeds()
+    {
+        using TestAuthority authority = new("ours");
+        using TestCluster cluster = await TestCluster.FormAsync(
+            1, new ClientProfile(authority, authority.Issue("client")), [.. authority.ServerOptions("node")]);
+
+        Assert.That(await cluster.Nodes[0].AskAsync("SET", "a", "1"), Is.EqualTo("+OK"));
+        await Eventually.TrueAsync("the warning", () =>
+            Task.FromResult(cluster.Nodes[0].Output.Contains("need tls-cluster yes", StringComparison.Ordinal)));
+    }
+
     /// <summary>docs/security.md, "Turn on TLS in a running cluster".</summary>
     [Test]
     public async Task ARunningCluster_ChangesOverToTls()

@@ -87,9 +87,13 @@ internal sealed class SentinelTests() : SharedCluster(
         Assert.That(await multiplexer.AskAsync("SUBSCRIBE", "__Booksleeve_MasterChanged"), Does.Contain(":1]"));
         using TestClient everything = await Others(before).First().ConnectAsync();
         Assert.That(await everything.AskAsync("PSUBSCRIBE", "*"), Does.Contain(":1]"));
+        using TestClient lettuce = await ConnectAsync(Others(before).First(), onSentinelPort: true);
+        Assert.That(await lettuce.AskAsync("PSUBSCRIBE", "*"), Does.Contain(":1]"));
 
         before.Process.Kill();
         TestNode after = await Cluster.LeaderAsync();
+        await Eventually.TrueAsync("the pattern to match the failover", async () =>
+            ReplyText.Of(await lettuce.ReadAsync()).Contains("$+switch-master", StringComparison.Ordinal));
         foreach (TestClient subscriber in subscribers)
         {
             Assert.That(ReplyText.Of(await subscriber.ReadAsync()),

@@ -82,7 +82,7 @@ internal sealed class PayloadCommands(CommandTable table)
     }
 
     /// <summary>Whether the request is or contains a pop. With a token it is none: a retry gets its reply.</summary>
-    public bool Takes(ReadOnlySpan<byte> payload)
+    public bool Takes(ReadOnlySpan<byte> payload, bool includesScripts = true)
     {
         bool takes = false;
         payload = FramesIn(payload);
@@ -91,7 +91,8 @@ internal sealed class PayloadCommands(CommandTable table)
             if (command == OnceCommand.Row)
                 return false;
 
-            takes |= command?.Takes(args) == true;
+            takes |= command?.Takes(args) == true
+                && (includesScripts || !command.Categories.HasFlag(AclCategories.Scripting));
         }
 
         return takes;

@@ -169,10 +169,7 @@ internal sealed class Channels
     /// Disconnects all subscribers. Used when this node may have skipped published messages, so that clients notice the
     /// gap.
     /// </summary>
-    public void DisconnectAll() => DisconnectAll(except: static _ => false);
-
-    /// <inheritdoc cref="DisconnectAll()"/>
-    public void DisconnectAll(Predicate<ISubscriber> except)
+    public void DisconnectAll()
     {
         HashSet<ISubscriber> all = [];
         foreach (Dict<HashSet<ISubscriber>> table in _tables)
@@ -181,7 +178,6 @@ internal sealed class Channels
                 all.UnionWith(table.ValueAt(i));
         }
 
-        all.RemoveWhere(except);
         foreach (ISubscriber subscriber in all)
         {
             UnsubscribeAll(subscriber);

@@ -47,7 +47,8 @@ internal sealed class ClientDrain(ServerApplyLoop applyLoop, ClientRegistry clie
                     hooks.Router?.Unblock(queue, UnblockReason.TimedOut);
             }
 
-            MayLoseElements = applyLoop.Blocked.Reconciler.IsClaiming || Queues.Any(static queue => queue.AwaitsPop());
+            MayLoseElements = applyLoop.Blocked.Reconciler.IsClaiming
+                || Queues.Any(static queue => OutageRules.AnyWaits(OutageEvent.Dismissal, queue));
 
             // A deferred command, such as WAIT or SHUTDOWN itself, has nothing to lose.
             return Queues.All(static queue => queue.Output.IsClosed || (!queue.IsSubmitting
@@ -81,7 +82,7 @@ internal sealed class ClientDrain(ServerApplyLoop applyLoop, ClientRegistry clie
         foreach (ClientConnection client in clients.All.Where(GetsOnlyReplies))
         {
             if (client.Requests.InFlight == 0 && (client.IsPaused || !onlyHeldBack))
-                client.Output.ShutdownWhenSent();
+                client.EndBeforeStop();
         }
     }
 

@@ -6,7 +6,7 @@ using Redis.Server.Frontend.Security;
 
 namespace Redis.Server.Frontend.Clients;
 
-/// <summary>Applies changes of users, options and leaders to the connected clients.</summary>
+/// <summary>Applies changes of users, options and leaders, and outages, to the connected clients.</summary>
 internal sealed class ClientEvents(ServerOptions options, Databases databases, Channels channels,
     Invalidations invalidations, IGroupView group, ServerApplyLoop applyLoop, UserDirectory users,
     ClientRegistry clients, ReportedRole role)
@@ -15,20 +15,36 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     private bool _wasLeader;
     private bool _knewLeader;
 
+    private bool _isSweepPosted;
+
     public void Subscribe()
     {
         users.Deleted += user => applyLoop.Post(() => DisconnectClientsOf(user));
         users.Changed += (user, _) => applyLoop.Post(() => DisconnectSubscribersOf(user));
-        applyLoop.ScriptAnswers.Overdue += () =>
+        applyLoop.ScriptAnswers.Overdue += what =>
         {
             foreach (ClientConnection client in clients.All)
-                client.ApplySide.OnScriptOverdue();
+                client.ApplySide.OnScriptOverdue(what);
         };
         invalidations.FindClient = id => clients.Find(id)?.ApplySide;
         invalidations.EnforceLimit(options.TrackingTableMaxKeys);
         options.Table.Changed += _ => applyLoop.Post(() => invalidations.EnforceLimit(options.TrackingTableMaxKeys));
         NotifyAsConfigured();
         group.StateChanged += change => OnLeaderChanged(change);
+    }
+
+    /// <summary>Sends clients away from a node that cannot commit. Called by one timer.</summary>
+    public void OnTick()
+    {
+        if (group.Outage != OutageStage.Expired || Interlocked.Exchange(ref _isSweepPosted, true))
+            return;
+
+        applyLoop.Post(() =>
+        {
+            Volatile.Write(ref _isSweepPosted, false);
+            foreach (ClientConnection client in group.Outage == OutageStage.Expired ? clients.All : [])
+                client.ApplySide.OnOutageExpired();
+        });
     }
 
     /// <summary>

@@ -11,7 +11,7 @@ namespace Redis.Server.Frontend.Clients;
 /// </summary>
 internal sealed class ClientMaintenance(
     ClientRegistry clients, SubscriptionBarrier subscriptions, ReportedRole role, Action sampleRates,
-    ClientEviction eviction, ServerOptions options)
+    ClientEviction eviction, ClientEvents events, ServerOptions options)
     : IDisposable
 {
     private const int TicksPerSecond = 10;
@@ -35,6 +35,7 @@ internal sealed class ClientMaintenance(
         subscriptions.OnTick();
         clients.Order.OnTick(options.Raft.ProxyResponseTimeout);
         role.OnTick();
+        events.OnTick();
         if (++_ticks % TicksPerSecond == 0)
             CloseIdleAndSlow();
     }

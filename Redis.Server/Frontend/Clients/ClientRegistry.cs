@@ -81,10 +81,6 @@ internal sealed class ClientRegistry(string seed)
 
     public IEnumerable<ClientConnection> InAnyOrder => _clients.Values;
 
-    /// <summary>The hosts of the connections that have sent a blocking command.</summary>
-    public HashSet<string> HostsOfWorkers() =>
-        [.. _clients.Values.Where(static client => client.HasBlocked).Select(static client => client.Host)];
-
     public ClientConnection? Find(long id) => _clients.GetValueOrDefault(id);
 
     /// <summary>Bytes that all clients have queued by MULTI.</summary>

@@ -1,3 +1,4 @@
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Requests;
 using Redis.Server.Frontend.Security;
@@ -8,7 +9,8 @@ namespace Redis.Server.Frontend.Clients;
 /// The apply thread's view of a client connection: it executes node-local commands, and delivers replies and push
 /// messages. Apply thread only, except for members that are documented as thread-safe.
 /// </summary>
-internal sealed class LocalClient(ConnectionContext node, ClientConnection connection) : IRequester, ISubscriber
+internal sealed class LocalClient(ConnectionContext node, IGroupView group, ClientConnection connection)
+    : IRequester, ISubscriber
 {
     private static readonly Refusal[] Outages =
         [Refusal.NoLeader, Refusal.InDoubt, Refusal.NotRelayed, Refusal.Overloaded, Refusal.Transferring, Refusal.Held];
@@ -19,16 +21,11 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
 
     public string Name => connection.Session.Name;
 
-    public string Host => connection.Host;
-
     public string UserName => connection.Session.User.Name;
 
     public ClientLogin? Login => connection.Session.Login;
 
     public bool IsProxied => false;
-
-    public bool SharesHostWithWorker =>
-        node.Clients.InAnyOrder.Any(other => other.HasBlocked && other.Host == connection.Host);
 
     public ISubscriber Subscriber => this;
 
@@ -58,6 +55,8 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     public int ArgumentBytes { get; private set; }
 
     private RequestQueue Requests => connection.Requests;
+
+    private bool ObservesLog => Subscriptions.Total > 0 || Requests.Tracking is not null;
 
     private OutputBufferLimit OutputLimit => Subscriptions.Total > 0
         ? node.Options.OutputBufferLimits.PubSub : node.Options.OutputBufferLimits.Normal;
@@ -145,31 +144,40 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     }
 
     /// <summary>
-    /// Called when a script has waited too long for the leader. A request that cannot get BUSY gets TIMEOUT. Its
-    /// connection ends, because the request keeps its slot until the script continues. Subscribers and caching clients
-    /// are disconnected too, since they would miss messages.
+    /// Sends the client away if it subscribes, caches or waits. Called repeatedly in <see cref="OutageStage.Expired"/>.
+    /// Proposals and relayed requests have their own deadlines, and end in <see cref="Respond"/>.
     /// </summary>
-    public void OnScriptOverdue()
+    public void OnOutageExpired()
+    {
+        bool waits = Requests.Head is { State: RequestState.Blocked or RequestState.Deferred } head
+            && head.Policy != OutagePolicy.Plain && !OutageRules.AnyWaits(OutageEvent.Expiry, Requests);
+        if (waits || (ObservesLog && connection.Session.ModulePort is null))
+            connection.End(EndReason.Outage);
+    }
+
+    /// <summary>
+    /// Called when a script has waited too long for the leader. A plain request that cannot get BUSY gets TIMEOUT. Its
+    /// connection ends, because the request keeps its slot until the script continues.
+    /// </summary>
+    public void OnScriptOverdue(OutageEvent what)
     {
         // Only clients with queued work get BUSY, and a read without a leader has none.
         if (Requests.Head is { State: RequestState.Confirming })
             node.ApplyLoop.Add(Work.Advance(Requests));
 
-        // These wait for their outcome, as in any outage. The flush for a lost leader is queued behind the script.
-        if (Requests.Head is { MayBlock: true } || Requests.AwaitsPop())
-        {
-            if (Requests.Tracking is { } tracking)
-                node.ApplyLoop.Observers.Invalidations.InvalidateAllNow(tracking);
-
-            return;
-        }
+        // The flush for a lost leader is queued behind the script.
+        if (Requests.Tracking is { } tracking)
+            node.ApplyLoop.Observers.Invalidations.InvalidateAllNow(tracking);
 
         bool waits = Requests.Head is { WasRelayed: true }
             or { State: not (RequestState.Confirming or RequestState.Ready or RequestState.Resolved) };
-        if (!Requests.Lifecycle.SendsReplies || !(waits || Subscriptions.Total > 0 || Requests.Tracking is not null))
+        if (!Requests.Lifecycle.SendsReplies || OutageRules.AnyWaits(what, Requests)
+            || !(waits || (ObservesLog && what == OutageEvent.Expiry)))
+        {
             return;
+        }
 
-        if (waits && !Requests.WantsNoReply)
+        if (waits && !Requests.WantsNoReply && !ClosesOnFailure(Requests.Head!))
             connection.Output.Append([(byte)'-', .. Errors.NotCommitted, .. "\r\n"u8]);
 
         connection.Output.Flush();
@@ -182,9 +190,8 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         if (!Requests.Lifecycle.SendsReplies)
             return; // the script's own reply was begun before, so it is not muted
 
-        // Workers take an error in reply to a blocking command as fatal, but all of them survive a lost connection.
         Refusal? refusal = reply.Head is [(byte)'-', ..] ? Refusal.Parse(reply.Head) : null;
-        if (refusal is not null && Requests.Head is { MayBlock: true } && Array.Exists(Outages, refusal.Is))
+        if (refusal is not null && Requests.Head is { } request && ClosesInsteadOf(refusal, request))
         {
             connection.End(EndReason.GroupUnreachable);
             return;
@@ -198,6 +205,8 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
 
         if (refusal?.Is(Refusal.Moved) == true)
             node.Hooks.Moved?.Invoke(connection);
+        else if (refusal is not null && ClosesAfter(refusal))
+            Requests.Lifecycle.Enter(EndReason.Outage);
     }
 
     public void OnAnswered()
@@ -258,4 +267,26 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
 
         connection.End(lacksMemory ? EndReason.Killed : EndReason.OutputLimit);
     }
+
+    private static bool ClosesOnFailure(ClientRequest request) =>
+        OutageRules.Decide(OutageEvent.Failure, request.Policy, mayCommit: false) == OutageAction.Close;
+
+    /// <summary>
+    /// A blocking command never gets the error of an outage. Others do before the timeout, for example at a node that
+    /// does not forward. A request that has run here is not Resolved, so a script's own error is always sent. So is an
+    /// error that precedes the reply to a pop.
+    /// </summary>
+    private bool ClosesInsteadOf(Refusal refusal, ClientRequest request) => Array.Exists(Outages, refusal.Is)
+        && (request.MayBlock || (ClosesOnFailure(request) && request.State == RequestState.Resolved
+            && (!Requests.Lifecycle.MayPropose || ((request.WasRelayed || group.Outage != OutageStage.None)
+                && !OutageRules.AnyWaits(OutageEvent.Dismissal, Requests)))));
+
+    /// <summary>
+    /// Libraries ignore the error of a subscription, and repeat it only on a new connection. The errors of other local
+    /// commands are for operators, who stay.
+    /// </summary>
+    private bool ClosesAfter(Refusal refusal) => Requests.Head?.Command is LocalCommand local
+        ? local.Subscription is (_, true) && (refusal.Has(RefusalTraits.NodeUnavailable)
+            || (refusal.Is(Refusal.Busy) && group.Outage != OutageStage.None))
+        : group.Outage == OutageStage.Expired && (Array.Exists(Outages, refusal.Is) || refusal.Is(Refusal.Busy));
 }

@@ -105,7 +105,7 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
         foreach (ClientConnection client in clients.All)
         {
             if (client.Session.ReportedRole is not var (query, wasMaster)
-                || wasMaster == IsMaster(client.Session, query) || (wasMaster && ServesWrites))
+                || wasMaster == IsMaster(client.Session, query) || (wasMaster && MayStay(client.Session)))
             {
                 continue;
             }
@@ -118,6 +118,13 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
         if (notifies)
             channels.PublishServerEvent(StackExchangeChannel, "*"u8.ToArray(), null);
     }
+
+    /// <summary>
+    /// In an outage, <see cref="OutageRules"/> decides. But StackExchange.Redis holds connections to all nodes, and
+    /// moves to another as soon as it learns the new role.
+    /// </summary>
+    private bool MayStay(ClientSession session) =>
+        session.IsStackExchange ? ServesWrites : options.Raft.FollowerProxy && nodeStatus.State == NodeState.Up;
 
     private bool IsMaster(ClientSession session, RoleQuery query) => !group.IsFollower
         || (ServesWrites && !session.KnowsTopology && options.Raft.FollowerRole switch

@@ -26,22 +26,19 @@ internal sealed class SubscriptionChange(ClientConnection client, Action<RespWri
     /// <summary>The tick count at which the wait began.</summary>
     public long Since { get; set; }
 
-    /// <summary>The reply to the requests that subscribe, if the wait has failed.</summary>
-    public byte[]? Refusal { get; set; }
+    /// <summary>Whether the connection ends, so that the requests that subscribe get no reply.</summary>
+    public bool IsAbandoned { get; set; }
 }
 
 /// <summary>
 /// Gives each change of subscriptions a position in the log: it takes effect, and is confirmed, directly after the
 /// entry that counts it (<see cref="SubscriberReporter"/>). Messages are log entries too, so a subscriber receives
 /// exactly those that count it, and none from before its subscription. While older members prevent such entries, a read
-/// barrier takes their place. During an election a client waits for up to raft.proxy-response-timeout. Apply thread
-/// only, unless stated otherwise.
+/// barrier takes their place. A subscription that cannot be made gets no error: its connection ends. Apply thread only,
+/// unless stated otherwise.
 /// </summary>
 internal sealed class SubscriptionBarrier
 {
-    // A subscription whose entry is only slow waits this many timeouts, because many clients ignore its error.
-    private const int TimeoutsWithLeader = 3;
-
     private readonly ClientRegistry _clients;
     private readonly ElectionPause _pause;
     private readonly IGroupView _group;
@@ -50,7 +47,7 @@ internal sealed class SubscriptionBarrier
     private readonly NodeStatus _nodeStatus;
     private readonly Channels _channels;
     private readonly RaftSection _options;
-    private readonly StallTimer _cutOffTimer = new(Platform.Time);
+    private readonly StallTimer _divergedTimer = new(Platform.Time);
 
     // All unanswered changes, and those among them that no entry or barrier in flight covers.
     private readonly HashSet<SubscriptionChange> _pending = [];
@@ -109,10 +106,9 @@ internal sealed class SubscriptionBarrier
     /// <summary>Enforces deadlines, and repeats what has failed. Called periodically from any thread.</summary>
     public void OnTick()
     {
-        // The subscribers of a node that is cut off get no messages. Disconnecting them lets them try another node.
-        bool missesMessages = !_channels.IsEmpty && (!_group.ReachesLeader || _nodeStatus.IsDiverged);
-        if (_cutOffTimer.HasExpired(missesMessages ? 1 : 0, _options.ProxyResponseTimeout))
-            _applyLoop.Post(DisconnectSubscribers);
+        // The subscribers of a diverged node get no messages. Disconnecting them lets them try another node.
+        if (_divergedTimer.HasExpired(_nodeStatus.IsDiverged ? 1 : 0, _options.ProxyResponseTimeout))
+            _applyLoop.Post(_channels.DisconnectAll);
 
         if (!_isTickPosted && (_isAnyPending || !Reporter.IsIdle))
         {
@@ -121,30 +117,19 @@ internal sealed class SubscriptionBarrier
         }
     }
 
-    /// <summary>
-    /// A worker's subscriber stays, and stalls like its blocking command. Celery reopens all its connections when one
-    /// ends, and exits at the first error that they get.
-    /// </summary>
-    private void DisconnectSubscribers()
-    {
-        HashSet<string> spared = _nodeStatus.IsDiverged ? [] : _clients.HostsOfWorkers();
-        _channels.DisconnectAll(except: subscriber => subscriber is LocalClient client && spared.Contains(client.Host));
-    }
-
     private void Reconcile()
     {
         _isTickPosted = false;
         _hasFailed = false;
-        bool isSlow = _group.ReachesLeader && _nodeStatus.State == NodeState.Up;
-        Refusal refusal = isSlow ? Refusal.Overloaded : Refusal.NoLeader;
-        long overdue = Platform.TickCount
-            - ((long)_options.ProxyResponseTimeout.TotalMilliseconds * (isSlow ? TimeoutsWithLeader : 1));
         foreach (SubscriptionChange change in _pending.ToArray())
         {
+            double timeouts = (Platform.TickCount - change.Since) / _options.ProxyResponseTimeout.TotalMilliseconds;
             if (change.Client.Lifecycle.HasInputEnded)
-                Finish(change, refusal: []);
-            else if (change.Since <= overdue || !(change.Subscribes || HasLeader || _pause.IsActive))
-                Finish(change, _group.RefusalFor(Need.LeaderOrProxy) ?? refusal.Reply);
+                Finish(change, isAbandoned: true);
+            else if (change.Subscribes && timeouts >= OutageRules.TimeoutsUntilExpiry)
+                Dismiss(change);
+            else if (!change.Subscribes && (timeouts >= 1 || !(HasLeader || _pause.IsActive)))
+                Finish(change, isAbandoned: false);
         }
 
         _waiting.RemoveAll(change => !_pending.Contains(change));
@@ -187,10 +172,7 @@ internal sealed class SubscriptionBarrier
         foreach (SubscriptionChange change in fate == ProposalFate.Unknown ? batch : [])
         {
             if (change.Subscribes && _pending.Contains(change))
-            {
-                change.Client.ApplySide.CloseAfterPending();
-                Finish(change, refusal: []);
-            }
+                Dismiss(change);
         }
 
         batch.RemoveAll(change => !_pending.Contains(change));
@@ -203,7 +185,7 @@ internal sealed class SubscriptionBarrier
         foreach (SubscriptionChange change in batch)
         {
             if (hasPassed || !change.Subscribes)
-                Finish(change, refusal: null);
+                Finish(change, isAbandoned: false);
             else
                 _waiting.Add(change);
         }
@@ -211,15 +193,21 @@ internal sealed class SubscriptionBarrier
         SubmitSoon();
     }
 
+    private void Dismiss(SubscriptionChange change)
+    {
+        change.Client.ApplySide.CloseAfterPending();
+        Finish(change, isAbandoned: true);
+    }
+
     /// <summary>Runs the requests of a change, unless they have been answered already.</summary>
-    private void Finish(SubscriptionChange change, byte[]? refusal)
+    private void Finish(SubscriptionChange change, bool isAbandoned)
     {
         if (!_pending.Remove(change))
             return;
 
         _isAnyPending = _pending.Count > 0;
         Reporter.RemoveIntents(change.Client.ApplySide, change.Intents);
-        change.Refusal = refusal;
+        change.IsAbandoned = isAbandoned;
         _passing = change;
         _applyLoop.CompleteNow(change.Client.Requests, change.Run);
         _passing = null;

@@ -15,6 +15,19 @@ internal enum Need
     LeaderOrProxy,
 }
 
+/// <summary>For how long a node has been unable to commit.</summary>
+internal enum OutageStage
+{
+    /// <summary>Not at all, or for less than raft.proxy-response-timeout. Every request waits.</summary>
+    None,
+
+    /// <summary>For that timeout. Plain reads and writes fail.</summary>
+    Overdue,
+
+    /// <summary>For twice as long. Clients are sent away.</summary>
+    Expired,
+}
+
 /// <summary>What this node knows of its Raft group. Read-only and thread-safe.</summary>
 internal interface IGroupView
 {
@@ -48,8 +61,7 @@ internal interface IGroupView
     /// <summary>Whether this node leads, and a follower may have acknowledged writes not yet committed here.</summary>
     bool MayTrailFollower { get; }
 
-    /// <summary>Whether this node leads, or has a connection to the leader.</summary>
-    bool ReachesLeader { get; }
+    OutageStage Outage { get; }
 
     /// <summary>Whether this node forwards writes to the leader while it is a follower.</summary>
     bool ForwardsRequests { get; }
@@ -76,6 +88,9 @@ internal interface IGroupView
     PeerLink? LinkTo(int nodeId);
 
     bool IsConnected(int nodeId) => LinkTo(nodeId) is { IsConnected: true };
+
+    /// <summary>Whether a member has stopped answering, even if it is connected. Only the leader can tell.</summary>
+    bool IsSilent(int nodeId);
 
     /// <summary>Whether an applied configuration has removed the node with this id.</summary>
     bool WasRemoved(int nodeId);

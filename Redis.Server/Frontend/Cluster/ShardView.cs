@@ -45,7 +45,8 @@ internal sealed record ShardView(string Id, IReadOnlyList<SlotRange> Ranges, IRe
         new(members.NameOf(member.Id), member.Address, member.Id == members.Leader?.Id)
         {
             IsDisconnected = member.Id != members.Self && !group.IsConnected(member.Id),
-            HasFailed = members.Leader is not null && group.LinkTo(member.Id) is { IsDown: true },
+            HasFailed = members.Leader is not null
+                && (group.LinkTo(member.Id) is { IsDown: true } || group.IsSilent(member.Id)),
         };
 
     private static ShardView Of(ShardGroup group) =>

@@ -89,8 +89,8 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
 
         if (passed is null)
             reply.Error("OOM the names of this node's subscriptions would exceed 128 MB"u8);
-        else if (passed.Refusal is { } failure)
-            reply.Raw(failure);
+        else if (passed.IsAbandoned)
+            return LocalResult.Replied;
         else if (RecheckPermissions(client) is { } error)
             reply.Error(error);
         else

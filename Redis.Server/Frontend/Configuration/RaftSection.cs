@@ -112,7 +112,7 @@ internal sealed class RaftSection(OptionTable table)
 
     private readonly IntegerOption _proxyResponseTimeout = table.Add(Milliseconds(
         "raft.proxy-response-timeout", 10000,
-        "How long a request waits for a leader, for its answer, or for the answer of another group."));
+        "How long a plain request waits in an outage. After twice this time, waiting clients are disconnected."));
 
     public TimeSpan ProxyResponseTimeout => TimeSpan.FromMilliseconds(_proxyResponseTimeout.Value);
 

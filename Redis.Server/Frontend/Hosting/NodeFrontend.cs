@@ -52,6 +52,9 @@ internal sealed class NodeFrontend : IDisposable
                 options.Security.AclFile);
         }
 
+        if (nodeClient.LacksTls)
+            _logger.LogWarning("This node cannot form a cluster with others: {Advice}", NodeClient.TlsAdvice);
+
         _access = new AccessComparison(group, nodeStatus, nodeClient, users, options,
             loggers.CreateRaftLogger<AccessComparison>());
         _certificates = new CertificateExpiryMonitor(() => tls.CertificateExpiries,
@@ -77,11 +80,11 @@ internal sealed class NodeFrontend : IDisposable
         Drain = new ClientDrain(applyLoop, clients, hooks);
         ClientEviction eviction = new(clients, options, _logger);
         capacity.Heap.Add(() => eviction.HasLargeBuffers, eviction.FreeMemory);
-        _maintenance = new ClientMaintenance(clients, barrier, role,
-            () => meter.Sampler.Sample(clients.Traffic, meter.Statistics.Processed, capacity.UsedMemory), eviction,
-            options);
         ClientEvents events =
             new(options, databases, channels, invalidations, group, applyLoop, users, clients, role);
+        _maintenance = new ClientMaintenance(clients, barrier, role,
+            () => meter.Sampler.Sample(clients.Traffic, meter.Statistics.Processed, capacity.UsedMemory), eviction,
+            events, options);
         events.Subscribe();
 
         _modules = [.. modules.Select(module => module.Attach(node)).OfType<IModuleService>()];

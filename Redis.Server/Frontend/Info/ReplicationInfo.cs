@@ -139,7 +139,7 @@ internal sealed class ReplicationInfo(ServerOptions options, CommandContext cont
 
         foreach (PeerStatus peer in status?.Peers ?? [])
         {
-            if (!group.IsConnected(peer.Id) || peer.Silence > 2 * options.Raft.ElectionTimeout)
+            if (!group.IsConnected(peer.Id) || group.IsSilent(peer.Id))
                 continue;
 
             (string host, int port) = HostPort.Parse(peer.Address);

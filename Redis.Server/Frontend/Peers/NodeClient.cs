@@ -6,6 +6,11 @@ namespace Redis.Server.Frontend.Peers;
 /// <summary>Sends RESP requests to other nodes on dedicated connections, with this node's login.</summary>
 internal sealed class NodeClient(ServerOptions options, TransportDialer dial)
 {
+    public const string TlsAdvice = "with port 0 and a tls-port, all nodes need tls-cluster yes";
+
+    /// <summary>Whether this node accepts only TLS, but connects without it. That suits a single node only.</summary>
+    public bool LacksTls => options is { Port: 0, Tls.Port: > 0, PeersUseTls: false };
+
     /// <summary>Opens a connection to another node.</summary>
     public TransportDialer Dial => dial;
 
@@ -14,8 +19,15 @@ internal sealed class NodeClient(ServerOptions options, TransportDialer dial)
     public async Task<RespReply> CallAsync(string address, IReadOnlyList<string> words, CancellationToken cancellation)
     {
         using RespClient client = await DialAsync(address, cancellation).ConfigureAwait(false);
-        return await LogInAsync(client, options.PeerCredentials, cancellation).ConfigureAwait(false)
-            ?? await client.CallAsync(words, cancellation).ConfigureAwait(false);
+        try
+        {
+            return await LogInAsync(client, options.PeerCredentials, cancellation).ConfigureAwait(false)
+                ?? await client.CallAsync(words, cancellation).ConfigureAwait(false);
+        }
+        catch (IOException exception) when (LacksTls)
+        {
+            throw new IOException($"{exception.Message} ({TlsAdvice})", exception);
+        }
     }
 
     /// <summary>

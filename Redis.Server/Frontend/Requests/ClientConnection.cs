@@ -53,13 +53,13 @@ internal sealed class ClientConnection
     private long _timedSince;
     private long _timedRequest;
 
-    public ClientConnection(ConnectionContext node, Transport transport, ClientSession session)
+    public ClientConnection(PipelineContext node, Transport transport, ClientSession session)
     {
         _node = node;
         Socket = new ClientSocket(transport, session, node.Options, () => Lifecycle.ReadsAfterEnd,
             () => LogOutOfMemory("reply"));
         Session = session;
-        ApplySide = new LocalClient(node, this);
+        ApplySide = new LocalClient(node, node.Group, this);
         Requests = new RequestQueue(ApplySide, Output);
         Place = new ArrivalOrder.Place(Requests);
         Transaction = new TransactionQueue(node.Clients.CountQueued);
@@ -73,12 +73,6 @@ internal sealed class ClientConnection
     public ClientSocket Socket { get; }
 
     public ArrivalOrder.Place Place { get; }
-
-    /// <summary>The client's address without its port.</summary>
-    public string Host => Session.Address[..Math.Max(0, Session.Address.LastIndexOf(':'))];
-
-    /// <summary>Whether the client has ever sent a blocking command.</summary>
-    public bool HasBlocked { get; set; }
 
     public ConnectionLifecycle Lifecycle => Requests.Lifecycle;
 
@@ -264,21 +258,18 @@ internal sealed class ClientConnection
 
     /// <summary>
     /// Moves the connection to the <see cref="ConnectionLifecycle.StateAfter"/> the reason, and does what that takes.
-    /// Thread-safe, but the states before Quiescing and the loss of the user belong to the apply thread.
+    /// Thread-safe, but the states before Lingering and the loss of the user belong to the apply thread.
     /// </summary>
     public void End(EndReason reason)
     {
         ConnectionState next = ConnectionLifecycle.StateAfter(reason);
-        if (Lifecycle.TryBecome(next, reason))
+        if (Lifecycle.Enter(reason))
             ReportLimit(reason);
 
-        if (reason == EndReason.Dismissed)
-        {
-            Lifecycle.TryBecome(ConnectionState.Quiescing, reason);
+        if (next == ConnectionState.Dismissed)
             _node.ApplyLoop.Blocked.Withdraw(Requests);
-            EndIfIdle();
-        }
-        else if (next < ConnectionState.Quiescing)
+
+        if (next < ConnectionState.Lingering)
         {
             EndIfIdle();
         }
@@ -307,8 +298,8 @@ internal sealed class ClientConnection
     public void EndIfIdle()
     {
         ConnectionState state = Lifecycle.State;
-        if (state is ConnectionState.Open or > ConnectionState.Quiescing || OwesReply()
-            || (state != ConnectionState.Quiescing && (IsPaused || ApplySide.ReceivesPushes)))
+        if (state is ConnectionState.Open or > ConnectionState.Dismissed || OwesReply()
+            || (state < ConnectionState.Quiescing && (IsPaused || ApplySide.ReceivesPushes)))
         {
             return;
         }
@@ -329,8 +320,20 @@ internal sealed class ClientConnection
 
         Output.ShutdownWhenSent();
 
-        // A dismissed client must not be kept by a request that can wait forever, such as WAIT.
-        bool OwesReply() => Lifecycle.Reason == EndReason.Dismissed ? Requests.AwaitsPop() : Requests.InFlight > 0;
+        // A dismissed client must not be kept by a request that can wait forever, such as WAIT. In an outage, Raft
+        // must first give up on its proposals, or it could resend them after the connection has ended.
+        bool OwesReply() => state != ConnectionState.Dismissed ? Requests.InFlight > 0
+            : OutageRules.AnyWaits(OutageEvent.Dismissal, Requests) || (!Lifecycle.MayPropose
+                && (Requests.HasLaterWrite()
+                    || Requests.Head?.State is RequestState.Proposed or RequestState.Resolved));
+    }
+
+    /// <summary>Ends the stream of an idle client without the apply thread, which may be stuck. Thread-safe.</summary>
+    public void EndBeforeStop()
+    {
+        Lifecycle.TryBecome(ConnectionState.Dismissed, EndReason.NodeStopping);
+        Lifecycle.TryBecome(ConnectionState.Lingering, EndReason.NodeStopping);
+        Output.ShutdownWhenSent();
     }
 
     /// <summary>Logs that the connection is closed for lack of memory. Thread-safe.</summary>

@@ -117,14 +117,13 @@ internal sealed class ClientRequest
     /// <summary>Whether it is a blocking command. No later request is staged until it is answered.</summary>
     public bool MayBlock { get; set; }
 
-    /// <summary>
-    /// Whether it is a pop (<see cref="Command.TakesIf"/>) or a transaction with one, and has no token. TIMEOUT would
-    /// lose its elements, because the entry can still commit, so its client waits for the real outcome.
-    /// </summary>
-    public bool Takes { get; set; }
+    public OutagePolicy Policy { get; set; }
 
-    /// <summary>Whether it is a transaction that writes and has no token.</summary>
-    public bool IsPlainTransaction { get; set; }
+    /// <summary>Whether its reply may be the only copy of what it removes (<see cref="PopReplies"/>).</summary>
+    public bool Takes => Policy >= OutagePolicy.Script;
+
+    /// <summary>Whether its proposal has met <see cref="OutageEvent.Expiry"/>, and so goes to no new leader.</summary>
+    public bool IsExpired { get; set; }
 
     /// <summary>Whether it is a single command with an idempotency token (RAFT.ONCE).</summary>
     public bool HasToken { get; set; }
@@ -201,7 +200,7 @@ internal sealed class ClientRequest
     public void MarkBlocked(ReadOnlyMemory<byte> payload)
     {
         Become(RequestState.Blocked);
-        Payload = payload;
+        (Payload, IsExpired) = (payload, false);
     }
 
     /// <summary>
@@ -251,8 +250,8 @@ internal sealed class ClientRequest
     {
         Become(RequestState.Free);
         (Payload, Reply, Header, Watches, Database) = (default, default, null, null, 0);
-        MayBlock = Takes = IsPlainTransaction = HasToken = false;
-        UsesClusterTime = IsFailedCall = WasRelayed = false;
+        Policy = OutagePolicy.Plain;
+        MayBlock = IsExpired = HasToken = UsesClusterTime = IsFailedCall = WasRelayed = false;
         _parsed.Clear();
         if (_rented is { } rented)
         {

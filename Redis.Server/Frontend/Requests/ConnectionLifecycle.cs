@@ -14,6 +14,9 @@ internal enum ConnectionState : byte
     /// <summary>No request begins any more. One that has just begun is still answered.</summary>
     Quiescing,
 
+    /// <summary>Like Quiescing, but only the requests that <see cref="OutageRules"/> names are awaited.</summary>
+    Dismissed,
+
     /// <summary>All due replies are written and the stream ends. Input is discarded until the client closes.</summary>
     Lingering,
 
@@ -33,8 +36,11 @@ internal enum EndReason : byte
     None,
     RoleChanged,
 
-    /// <summary>The client must connect again. It begins no more requests, and only its pops are awaited.</summary>
+    /// <summary>The client must connect again.</summary>
     Dismissed,
+
+    /// <summary>The same, because this node has long been unable to commit.</summary>
+    Outage,
     NodeStopping,
 
     /// <summary>QUIT, or a CLIENT KILL of the caller itself.</summary>
@@ -69,6 +75,7 @@ internal sealed class ConnectionLifecycle
     // The state in the low byte, and the reason above it, so that they change together.
     private volatile int _current;
     private volatile bool _hasInputEnded;
+    private volatile bool _isGivenUp;
     private bool _isPresumedGone;
 
     public ConnectionState State => (ConnectionState)(byte)_current;
@@ -82,6 +89,9 @@ internal sealed class ConnectionLifecycle
 
     /// <summary>False if a blocking command could pop an element that nobody receives. Network thread only.</summary>
     public bool MayBeginBlocking => !_isPresumedGone;
+
+    /// <summary>False once this node has given up on the client, whose writes must not take effect late.</summary>
+    public bool MayPropose => !_isGivenUp && State != ConnectionState.Killed;
 
     public bool SendsReplies => State < ConnectionState.Muted;
 
@@ -97,7 +107,8 @@ internal sealed class ConnectionLifecycle
     public static ConnectionState StateAfter(EndReason reason) => reason switch
     {
         EndReason.None => ConnectionState.Open,
-        EndReason.RoleChanged or EndReason.Dismissed => ConnectionState.Retiring,
+        EndReason.RoleChanged => ConnectionState.Retiring,
+        EndReason.Dismissed or EndReason.Outage => ConnectionState.Dismissed,
         EndReason.NodeStopping => ConnectionState.Stopping,
         EndReason.Quit or EndReason.ProtocolError or EndReason.InputEnded or EndReason.TooManyClients
             or EndReason.UserDeleted => ConnectionState.Closing,
@@ -108,7 +119,7 @@ internal sealed class ConnectionLifecycle
     public static bool MayBecome(ConnectionState from, ConnectionState to) => to switch
     {
         ConnectionState.Quiescing => from is ConnectionState.Retiring,
-        ConnectionState.Lingering => from is ConnectionState.Quiescing,
+        ConnectionState.Lingering => from is ConnectionState.Quiescing or ConnectionState.Dismissed,
         _ => from < to,
     };
 
@@ -122,6 +133,15 @@ internal sealed class ConnectionLifecycle
         }
 
         return false;
+    }
+
+    /// <summary>Enters the state that follows from a reason, and returns whether it did.</summary>
+    public bool Enter(EndReason reason)
+    {
+        if (reason is EndReason.Outage or EndReason.GroupUnreachable or EndReason.ScriptOverdue)
+            _isGivenUp = true;
+
+        return TryBecome(StateAfter(reason), reason);
     }
 
     public void OnInputEnded() => _hasInputEnded = true;

@@ -85,7 +85,7 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
             client.Requests.IsSubmitting = true;
             bool needsInput = _pipeline.SubmitBatch();
             client.Requests.IsSubmitting = false;
-            if (Lifecycle.State == ConnectionState.Quiescing)
+            if (Lifecycle.State is ConnectionState.Quiescing or ConnectionState.Dismissed)
                 node.ApplyLoop.Post(client.EndIfIdle);
 
             if (needsInput && isOverLimit)

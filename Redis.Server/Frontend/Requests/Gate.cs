@@ -117,7 +117,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         client.Session.LastCommand = command.FullName;
         ClientRequest staged = pipeline.Stage(command.EntersLog ? RequestKind.Write : RequestKind.Read, command, frame);
         staged.KeepArguments(args);
-        staged.Takes = command.Takes(args);
+        staged.Policy = OutageRules.PolicyOf(command, args);
         return true;
     }
 

@@ -42,9 +42,6 @@ internal interface IRequester : IDenialObserver
     /// <summary>Whether the client is connected to another node, which relays its requests.</summary>
     bool IsProxied { get; }
 
-    /// <summary>Whether a connection from its host has sent a blocking command. Slow, and thread-safe.</summary>
-    bool SharesHostWithWorker => false;
-
     /// <summary>Receives push messages; null for a relayed session, whose own node sends them.</summary>
     ISubscriber? Subscriber { get; }
 

@@ -180,6 +180,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         ReadOnlySpan<byte> request = read.Payload.Span;
         UserPayload.Take(ref request, out _);
         byte[] user = read.Payload.Span[..^request.Length].ToArray();
+        read.Policy = read is { Command: not null, HasToken: false } ? OutagePolicy.Script : read.Policy;
         byte[] payload = [.. (read.Takes ? queue.HeaderOfPop(user, _context.Version) : user) ?? [], .. request];
         read.MarkProposed();
         submitter.ProposeAgain(queue, payload);

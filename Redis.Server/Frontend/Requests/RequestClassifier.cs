@@ -94,7 +94,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         if (client.Transaction.IsOpen && command is not LocalCommand { IsNeverQueued: true })
         {
             Enqueue(command, frame);
-            client.Transaction.Takes |= command.Takes(args);
+            client.Transaction.Policy = OutageRules.Max(client.Transaction.Policy, OutageRules.PolicyOf(command, args));
 
             // Only an entry orders the end of a subscription after the messages that have arrived before it.
             client.Transaction.HasWrite |=
@@ -107,7 +107,11 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
             ? AccessCheck.WithCallerRights(client, node.Group.Version, frame) : frame;
         Classify(command, args, token.IsInFrame ? OnceRules.WithLimits(node.Capacity, command, frame) : frame);
         ClientRequest staged = client.Requests[client.Requests.LastStaged];
-        (staged.HasToken, staged.Takes) = (token.IsInFrame, !token.IsInFrame && command.Takes(args));
+        staged.HasToken = token.IsInFrame;
+        if (staged.Kind == RequestKind.Write && !token.IsInFrame)
+            staged.Policy = OutageRules.PolicyOf(command, args);
+        if (staged.MayBlock || role == LocalRole.Wait || command is LocalCommand { Subscription: not null })
+            staged.Policy = OutageRules.Max(staged.Policy, OutagePolicy.NoError);
         if (changesUsers)
             pipeline.DrainAfterThis();
     }

@@ -150,7 +150,7 @@ internal sealed class RequestPipeline
             return;
         }
 
-        Stage(RequestKind.Write, command, bytes).MayBlock = _client.HasBlocked = true;
+        Stage(RequestKind.Write, command, bytes).MayBlock = true;
         DrainAfterThis();
     }
 

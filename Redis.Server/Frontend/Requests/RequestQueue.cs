@@ -198,33 +198,6 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
         return false;
     }
 
-    /// <summary>
-    /// Whether a request waits even for a leader, without a deadline. Celery's workers exit at an error in reply to a
-    /// blocking command, and to the transactions with which their other connections acknowledge jobs.
-    /// </summary>
-    public bool WaitsThroughOutage(ClientRequest request) =>
-        !Client.IsProxied && (request.MayBlock || (request.IsPlainTransaction && Client.SharesHostWithWorker));
-
-    /// <summary>Whether a pop in flight waits for its outcome, for a client that is there. Apply thread only.</summary>
-    public bool AwaitsPop()
-    {
-        for (long number = _lastAnswered + 1; number <= LastPublished && !Lifecycle.IsGone; number++)
-        {
-            ClientRequest request = this[number];
-            bool mayHaveTaken = request.State switch
-            {
-                RequestState.Proposed or RequestState.Resolved => true,
-                RequestState.Relayed => !request.MayBlock,
-                RequestState.Blocked => Blocking.Entry is null, // it was served, and its claim may commit
-                _ => false,
-            };
-            if (request.Takes && mayHaveTaken)
-                return true;
-        }
-
-        return false;
-    }
-
     /// <summary>Shrinks the ring after a burst, if few slots were needed since the last call. Thread-safe.</summary>
     public void TrimExcess()
     {

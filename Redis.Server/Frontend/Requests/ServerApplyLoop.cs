@@ -303,9 +303,6 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             case WorkKind.FailWrite:
                 work.Queue!.FailInDoubtWrite(work.Number, work.Entry.Payload);
                 break;
-            case WorkKind.FailReads:
-                work.Queue!.FailUnconfirmedReads(work.Number);
-                break;
             case WorkKind.Resolve:
                 work.Queue!.Resolve(work.Number, work.Entry.Payload);
                 break;
@@ -522,7 +519,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         for (int ordinal = _next.Ordinal; work.Queue is { } queue && ordinal < RequestCountOf(work); ordinal++)
         {
             long number = work.Number + ordinal;
-            if (queue.Find(number) is { Takes: true })
+            if (queue.Find(number) is { } write && OutageRules.Waits(OutageEvent.Snapshot, write.Policy))
                 _discardedPops.Add(new MissedWrite(queue, number, work.Proposal, work.Entry.Id.Position, ordinal));
             else
                 queue.FailInDoubtWrite(number);

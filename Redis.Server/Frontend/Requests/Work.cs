@@ -16,9 +16,6 @@ internal enum WorkKind : byte
     /// <summary>End a write whose entry is not applied here. Without a reply, its outcome is unknown.</summary>
     FailWrite,
 
-    /// <summary>Fail the reads of a batch, because no leader has confirmed their read index.</summary>
-    FailReads,
-
     /// <summary>Deliver a finished reply: the error for a refused write, or the reply to a forwarded request.</summary>
     Resolve,
 

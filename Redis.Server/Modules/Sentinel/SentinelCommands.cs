@@ -65,7 +65,7 @@ internal sealed class SentinelCommands(ServerOptions options, IGroupView group, 
 
     private void Masters(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        IReadOnlyList<string> names = view.Master is null ? [] : view.Names;
+        IReadOnlyList<string> names = view.NamesMaster ? view.Names : [];
         reply.ArrayHeader(names.Count);
         foreach (string name in names)
             Master(client, name, reply);

@@ -33,6 +33,9 @@ internal sealed class SentinelView(
     /// <summary>The current or most recent leader; null before the first election.</summary>
     public Raft.Core.Member? Master => Group.Leader ?? PreviousMaster;
 
+    /// <summary>False after a long outage, because libraries believe the first Sentinel that names one.</summary>
+    public bool NamesMaster => Master is not null && group.Outage != OutageStage.Expired;
+
     public int Majority => (Group.LeaderFirst.Count(member => member.IsVoter) / 2) + 1;
 
     private Raft.Core.Member? PreviousMaster =>
@@ -40,11 +43,11 @@ internal sealed class SentinelView(
 
     /// <summary>
     /// Whether a master name refers to this cluster. If sentinel-name is not set, every name does, and the name is
-    /// remembered for publishing events. False while no leader has been known.
+    /// remembered for publishing events. False unless <see cref="NamesMaster"/>.
     /// </summary>
     public bool AcceptsName(string name)
     {
-        if (Master is null)
+        if (!NamesMaster)
             return false;
 
         if (options.Sentinel.Name.Length == 0 && _names.Count < MaxNames && !_names.Contains(name))
@@ -53,9 +56,9 @@ internal sealed class SentinelView(
         return options.Sentinel.Name.Length == 0 || name == options.Sentinel.Name;
     }
 
-    /// <summary>Whether a member is this node or is connected to it.</summary>
+    /// <summary>Whether a member is this node, or is connected to it and not silent.</summary>
     public bool IsReachable(Raft.Core.Member member) =>
-        member.Id == group.Self.NodeId || group.IsConnected(member.Id);
+        member.Id == group.Self.NodeId || (group.IsConnected(member.Id) && !group.IsSilent(member.Id));
 
     /// <summary>
     /// Returns a member's Sentinel address. It assumes that sentinel-port minus port is the same on all nodes.

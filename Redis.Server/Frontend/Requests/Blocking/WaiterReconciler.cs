@@ -26,8 +26,6 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
 
     private readonly HashSet<EntryPosition> _beingRemoved = [];
     private readonly HashSet<EntryPosition> _beingClaimed = [];
-    // Measures how long the leader has been unreachable.
-    private readonly StallTimer _noLeaderTimer = new(Platform.Time);
     private bool _isConfirming;
     private bool _hasSuspendedOrphans;
     private bool _isClaimPosted;
@@ -44,18 +42,15 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
     /// <summary>Called at each tick of the Raft clock.</summary>
     public void OnTick()
     {
-        // The first argument is 1 while there is something to time (no leader is reachable), and otherwise 0.
-        bool isCutOff =
-            _noLeaderTimer.HasExpired(group.ReachesLeader ? 0 : 1, options.ProxyResponseTimeout);
         long now = Platform.Time.Milliseconds();
-        if ((now < _nextCheck && !isCutOff) || applyLoop.WaiterCount == 0)
+        if (now < _nextCheck || applyLoop.WaiterCount == 0)
             return;
 
         _nextCheck = now + Interval;
         applyLoop.Post(() =>
         {
-            if (isCutOff)
-                ReleaseDepartedClients();
+            if (group.Outage != OutageStage.None)
+                ReleaseClients();
 
             Reconcile();
             RemoveWaitersOfSilentNodes();
@@ -188,13 +183,17 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
     }
 
     /// <summary>
-    /// Only a log entry can end a blocked command, so a client waits through an outage, as at a Redis that stalls. One
-    /// that has left must not keep its connection for so long.
+    /// Only a log entry can end a blocked command, but a client that has left must not keep its connection for a whole
+    /// outage. The node that relays a client closes it at this error.
     /// </summary>
-    private void ReleaseDepartedClients()
+    private void ReleaseClients()
     {
-        foreach ((EntryPosition id, _) in Requests.Clients.Where(static wait => wait.Value.Lifecycle.IsGone).ToArray())
-            Requests.Abandon(id);
+        foreach ((EntryPosition id, RequestQueue queue) in Requests.Clients.ToArray())
+        {
+            bool isExpired = queue.Client.IsProxied && group.Outage == OutageStage.Expired;
+            if (queue.Lifecycle.IsGone || (isExpired && !OutageRules.AnyWaits(OutageEvent.Expiry, queue)))
+                Requests.Abandon(id);
+        }
     }
 
     /// <summary>

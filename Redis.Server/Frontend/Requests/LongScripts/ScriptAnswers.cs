@@ -42,7 +42,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
     /// Raised on the apply thread each time a script has waited for raft.proxy-response-timeout. The script cannot end
     /// without its answer, but no client may wait with it.
     /// </summary>
-    public event Action? Overdue;
+    public event Action<OutageEvent>? Overdue;
 
     /// <summary>
     /// Whether a script was abandoned halfway, so that the state is unusable until a snapshot replaces it. Apply thread
@@ -96,6 +96,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
         long proposedInTerm = 0;
         bool wasRefused = false;
         StallTimer? timer = null;
+        int round = 0;
         Answer? answer;
         while ((answer = Find(entry, number)) is null)
         {
@@ -126,7 +127,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
             bool isOverdue = timer.HasExpired(1, options.ProxyResponseTimeout);
             scriptMonitor.ServeOtherClients(isOverdue);
             if (isOverdue)
-                Overdue?.Invoke();
+                Overdue?.Invoke(++round < OutageRules.TimeoutsUntilExpiry ? OutageEvent.Timeout : OutageEvent.Expiry);
         }
 
         IsStale |= answer.Value.Verdict == ScriptVerdict.Abandoned;

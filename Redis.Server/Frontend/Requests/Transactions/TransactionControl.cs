@@ -202,8 +202,8 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
             queue.OnExecStaged();
             ClientRequest exec =
                 pipeline.StageEndOfWatch(queue.HasWrite ? RequestKind.Write : RequestKind.Read, null, payload);
-            exec.IsPlainTransaction = queue.HasWrite && !queue.HasIdempotencyToken;
-            exec.Takes = queue.Takes && exec.IsPlainTransaction;
+            exec.Policy = queue.HasIdempotencyToken ? OutagePolicy.Plain
+                : OutageRules.Max(queue.HasWrite ? queue.Policy : default, OutagePolicy.NoError);
             pipeline.DrainAfterThis(); // a queued HELLO or AUTH may change what follows
         }
 

@@ -18,8 +18,8 @@ internal sealed class TransactionQueue(Action<long> onBytesChanged)
     /// <summary>Whether a queued command needs a log entry.</summary>
     public bool HasWrite { get; set; }
 
-    /// <summary>Whether a queued command is a pop.</summary>
-    public bool Takes { get; set; }
+    /// <summary>The highest policy of the queued commands.</summary>
+    public OutagePolicy Policy { get; set; }
 
     /// <summary>Whether a queued command changes which writes the client observes.</summary>
     public bool ChangesObserver { get; private set; }
@@ -113,7 +113,7 @@ internal sealed class TransactionQueue(Action<long> onBytesChanged)
         HasQueueError = false;
         Token = null;
         HasWrite = false;
-        Takes = false;
+        Policy = OutagePolicy.Plain;
         ChangesObserver = false;
         ChangesKeys = false;
         IsHeldByWritePause = false;

@@ -126,8 +126,17 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
 
         ClientRequest staged = queue.Stage(kind, null, payload);
         staged.Watches = execWatches;
-        staged.Takes = kind == RequestKind.Write && _commands.Takes(payload.Span);
         staged.MayBlock = (request.Traits & ProxyTraits.MayBlock) != 0;
+        staged.Policy = kind == RequestKind.Write ? PolicyOf(payload.Span, staged.MayBlock) : OutagePolicy.Plain;
+    }
+
+    private OutagePolicy PolicyOf(ReadOnlySpan<byte> write, bool mayBlock)
+    {
+        if (_commands.Takes(write))
+            return _commands.Takes(write, includesScripts: false) ? OutagePolicy.Pop : OutagePolicy.Script;
+
+        return mayBlock || new Envelope(write).Request is [EntryPayload.Transaction, ..]
+            ? OutagePolicy.NoError : OutagePolicy.Plain;
     }
 
     private void OnNote(long session, ProxyNote note)

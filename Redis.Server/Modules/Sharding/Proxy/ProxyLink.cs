@@ -138,7 +138,7 @@ internal sealed class ProxyLink : IPeerReceiver
         {
             ProxySession[] timedOut = [.. _byId.Values.Where(session =>
                 session.Calls.TryPeek(out ProxiedCall call) && !call.MayWait
-                    && now - call.SentAt > limit.TotalMilliseconds && !session.AwaitsOutcome)];
+                    && now - call.SentAt > limit.TotalMilliseconds && !session.Waits(limit))];
             foreach (ProxySession session in timedOut)
             {
                 FailAll(session, NoReply);
@@ -146,7 +146,7 @@ internal sealed class ProxyLink : IPeerReceiver
             }
 
             bool isRetired = _closeAt != long.MaxValue;
-            shouldClose = _isBroken || (now > _closeAt && !_byId.Values.Any(static session => session.AwaitsOutcome))
+            shouldClose = _isBroken || (now > _closeAt && !_byId.Values.Any(session => session.Waits(limit)))
                 || (isRetired && _byId.Values.All(session => session.Calls.Count == 0));
         }
 

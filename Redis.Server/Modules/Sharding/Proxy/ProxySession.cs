@@ -29,7 +29,7 @@ internal readonly record struct ProxyCandidate(
 /// client. <c>SentAt</c> is a tick count, and <c>MayWait</c> marks a blocking command.
 /// </summary>
 internal readonly record struct ProxiedCall(
-    long SessionNumber, long QueueNumber, long SentAt, bool MayWait, bool MayTake);
+    long SessionNumber, long QueueNumber, long SentAt, bool MayWait, OutagePolicy Policy);
 
 /// <summary>
 /// One client's requests on one link. A session ends with its link and its id is never reused, so a late reply cannot
@@ -87,9 +87,9 @@ internal sealed class ProxySession(long id, RequestQueue queue)
     }
 
     public void AddCall(long streamNumber, bool mayWait) =>
-        Calls.Enqueue(new ProxiedCall(++_sent, streamNumber, Platform.TickCount, mayWait,
-            MayTake: !mayWait && Queue[streamNumber] is { Kind: RequestKind.Write, Takes: true }));
+        Calls.Enqueue(new ProxiedCall(++_sent, streamNumber, Platform.TickCount, mayWait, Queue[streamNumber].Policy));
 
-    /// <summary>Whether giving up on the calls could lose an element that a connected client would get.</summary>
-    public bool AwaitsOutcome => !Queue.Lifecycle.IsGone && Calls.Any(static call => call.MayTake);
+    /// <summary>Whether a call outlasts its timeout. The other group ends a blocking one itself.</summary>
+    public bool Waits(TimeSpan timeout) => !Queue.Lifecycle.IsGone && Calls.Any(call => !call.MayWait
+        && OutageRules.Waits(OutageRules.EventAfter(Platform.TickCount - call.SentAt, timeout), call.Policy));
 }

@@ -20,8 +20,9 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
     public bool TryFollow(RequestQueue queue, ReadOnlySpan<byte> reply, ReadOnlyMemory<byte> payload)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (queue.Client.IsProxied || !queue.Lifecycle.SendsReplies || Refusal.Parse(reply) is not { } refusal
-            || !refusal.Has(RefusalTraits.Retryable) || queue.Head is not { } head)
+        if (queue.Client.IsProxied || queue.Lifecycle is not { SendsReplies: true, MayPropose: true }
+            || Refusal.Parse(reply) is not { } refusal || !refusal.Has(RefusalTraits.Retryable)
+            || queue.Head is not { } head)
         {
             return false;
         }
@@ -37,6 +38,9 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
 
         TimeSpan timeout = isForCoordinator
             ? options.ConnectionTimeout + options.ResponseTimeout : options.ProxyResponseTimeout;
+        if (!isForCoordinator && OutageRules.Waits(OutageEvent.Timeout, head.Policy, mayCommit: false))
+            timeout *= OutageRules.TimeoutsUntilExpiry;
+
         RedirectState state = routing.Redirect = earlier
             ?? new RedirectState(head.Number, Platform.TickCount + (long)timeout.TotalMilliseconds, isForCoordinator);
         string? address = refusal.Address;
@@ -85,8 +89,8 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
                 ? (shards.Coordination.AcceptsChanges ? groups.Own : shards.Coordination.Coordinator)
             : address is not null ? groups.GroupAt(address) ?? groups.Own
             : _commands.FirstSlot(head.Payload.Span) is { } slot ? groups.Serving(slot) : groups.Own;
-        if (group is null || proxy.LinkTo(group, address ?? (group == groups!.Own ? ownLeader() : null))
-            is not { } link)
+        if (group is null || !queue.Lifecycle.MayPropose
+            || proxy.LinkTo(group, address ?? (group == groups!.Own ? ownLeader() : null)) is not { } link)
         {
             Refuse(queue, Refusal.NoLeader.Reply);
             return;

@@ -1,0 +1,38 @@
+namespace Raft.Storage.Driver;
+
+/// <summary>
+/// Measures for how long this member has been unable to commit: it reaches no leader, or its requests time out although
+/// it does. Used under the lock that guards the Raft server, except for <see cref="Elapsed"/>.
+/// </summary>
+internal sealed class OutageTimer(TimeProvider time)
+{
+    private long _elapsed;
+    private long _sampledAt = time.Milliseconds();
+    private bool _hasTimedOut;
+
+    public TimeSpan Elapsed => TimeSpan.FromMilliseconds(Volatile.Read(ref _elapsed));
+
+    public void OnTimedOut() => _hasTimedOut = true;
+
+    /// <summary>Ends the outage at the next tick, unless proposals are still overdue: a read needs no disk.</summary>
+    public void OnReadConfirmed() => _hasTimedOut = false;
+
+    /// <summary>Called when a proposal of this member is committed.</summary>
+    public void OnCommitted()
+    {
+        _hasTimedOut = false;
+        Volatile.Write(ref _elapsed, 0);
+    }
+
+    /// <summary>The time that a member with a leader spends applying its backlog does not count.</summary>
+    public void OnTick(TimeSpan timeout, bool reachesLeader, bool isAnyOverdue, bool isApplyLagging)
+    {
+        // As in StallTimer, a long gap between two ticks means that this process was paused.
+        long now = time.Milliseconds();
+        long limit = (long)timeout.TotalMilliseconds;
+        long elapsed = _elapsed + (reachesLeader && isApplyLagging ? 0 : Math.Min(now - _sampledAt, 1 + (limit / 4)));
+        _sampledAt = now;
+        Volatile.Write(
+            ref _elapsed, _hasTimedOut || isAnyOverdue ? Math.Max(elapsed, limit) : reachesLeader ? 0 : elapsed);
+    }
+}

@@ -1,0 +1,102 @@
+using Redis.Server.Frontend.Cluster;
+
+namespace Redis.Server.Frontend.Requests;
+
+/// <summary>What giving up on a request would cost, in rising order. It is assigned at staging.</summary>
+internal enum OutagePolicy : byte
+{
+    /// <summary>Nothing: its client expects errors, or can retry with a token.</summary>
+    Plain,
+
+    /// <summary>A transaction, subscription, blocking command or lock: an error would be fatal, or ignored.</summary>
+    NoError,
+
+    /// <summary>A script that writes, or a transaction with one. It may contain a pop.</summary>
+    Script,
+
+    /// <summary>A pop command, or a transaction with one. Its reply is the only copy of what it removes.</summary>
+    Pop,
+}
+
+internal enum OutageEvent : byte
+{
+    /// <summary><see cref="OutageStage.Overdue"/> is reached, also behind a stalled script or at a relay.</summary>
+    Timeout,
+
+    /// <summary>The same for <see cref="OutageStage.Expired"/>.</summary>
+    Expiry,
+
+    /// <summary>The request cannot wait, because an outage has already made it fail.</summary>
+    Failure,
+
+    /// <summary>Its entry is discarded for a snapshot, which may bring its reply (<see cref="PopReplies"/>).</summary>
+    Snapshot,
+
+    /// <summary>The node sends the client away, or stops.</summary>
+    Dismissal,
+}
+
+internal enum OutageAction : byte
+{
+    Wait,
+    Error,
+    Close,
+}
+
+/// <summary>The one table that decides what becomes of a request whose outcome does not arrive.</summary>
+internal static class OutageRules
+{
+    /// <summary>After so many times raft.proxy-response-timeout, clients are sent to another node.</summary>
+    public const int TimeoutsUntilExpiry = 2;
+
+    /// <summary><paramref name="mayCommit"/> says whether the request's entry may be in a leader's log.</summary>
+    public static OutageAction Decide(OutageEvent what, OutagePolicy policy, bool mayCommit) =>
+        (what, policy, mayCommit) switch
+        {
+            (OutageEvent.Timeout, >= OutagePolicy.NoError, _) => OutageAction.Wait,
+            (OutageEvent.Expiry, OutagePolicy.Pop, true) => OutageAction.Wait,
+            (OutageEvent.Snapshot or OutageEvent.Dismissal, >= OutagePolicy.Script, true) => OutageAction.Wait,
+            (OutageEvent.Expiry or OutageEvent.Failure, >= OutagePolicy.NoError, _) => OutageAction.Close,
+            (OutageEvent.Dismissal, _, _) => OutageAction.Close,
+            _ => OutageAction.Error,
+        };
+
+    public static bool Waits(OutageEvent what, OutagePolicy policy, bool mayCommit = true) =>
+        Decide(what, policy, mayCommit) == OutageAction.Wait;
+
+    /// <summary>Whether a request from this number on waits, for a client that is there.</summary>
+    public static bool AnyWaits(OutageEvent what, RequestQueue queue, long from = 0)
+    {
+        for (long number = Math.Max(from, queue.LastAnswered + 1); number <= queue.LastPublished; number++)
+        {
+            ClientRequest request = queue[number];
+            bool mayCommit = request.State switch
+            {
+                RequestState.Proposed => true,
+                RequestState.Resolved => request.Reply.Span is not [(byte)'-', ..],
+                RequestState.Relayed => !request.MayBlock,
+                RequestState.Blocked => queue.Blocking.Entry is null, // it was served, and its claim may commit
+                _ => false,
+            };
+            if (Waits(what, request.Policy, mayCommit))
+                return !queue.Lifecycle.IsGone;
+        }
+
+        return false;
+    }
+
+    /// <summary>The event for a wait that has timed out.</summary>
+    public static OutageEvent EventAfter(long milliseconds, TimeSpan timeout) =>
+        milliseconds >= TimeoutsUntilExpiry * timeout.TotalMilliseconds ? OutageEvent.Expiry : OutageEvent.Timeout;
+
+    /// <summary>The policy of a write without a token, unless it blocks.</summary>
+    public static OutagePolicy PolicyOf(Command command, in CommandArgs args) =>
+        command.Takes(args) ? command is ScriptCommand ? OutagePolicy.Script : OutagePolicy.Pop
+        : IsLock(command, args) ? OutagePolicy.NoError : OutagePolicy.Plain;
+
+    public static OutagePolicy Max(OutagePolicy one, OutagePolicy other) => one > other ? one : other;
+
+    /// <summary>SET with NX and an expiry. Celery takes a lock whenever it reconnects, and exits at an error.</summary>
+    private static bool IsLock(Command command, in CommandArgs args) =>
+        args.Count == 6 && command.Name == "set" && (args.Is(3, "nx"u8) || args.Is(5, "nx"u8));
+}
