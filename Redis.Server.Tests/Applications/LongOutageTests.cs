@@ -21,7 +21,7 @@ internal sealed class LongOutageTests(int seconds) : Failovers(kills: 1)
     };
 
     [TestCase("BullMQ", 0)]
-    // These may have a job in hand whose next request fails, or give up on their own pop after a few seconds.
+    // These may have a job in hand whose next request fails.
     [TestCase("Celery", 1)]
     [TestCase("Sidekiq", 1)]
     [TestCase("RQ", 1)]

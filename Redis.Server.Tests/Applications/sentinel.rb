@@ -40,7 +40,8 @@ def sidekiq
   Redis.silence_deprecations = true
   require 'sidekiq/launcher'
   Sidekiq.logger.level = Logger::FATAL
-  Sidekiq.redis = OPTIONS
+  # A worker that gives up on its BRPOP in an outage loses the job, as with a Redis that stalls.
+  Sidekiq.redis = OPTIONS.key?(:sentinels) ? OPTIONS : OPTIONS.merge(network_timeout: 90)
   job = Class.new do
     include Sidekiq::Worker
     def perform(number) = say("! #{number}")
