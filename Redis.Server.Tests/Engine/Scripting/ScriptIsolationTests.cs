@@ -4,9 +4,16 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Tests.Engine.Scripting;
 
 /// <summary>
-/// What outlives a script in the Lua state (the list is in docs/architecture.md) cannot be seen by the next. Each case
-/// leaves something on one node, and then looks for it there and on a new node.
+/// What outlives a script in the Lua state cannot be seen by the next. Each case leaves something on one node, and then
+/// looks for it there and on a new node.
 /// </summary>
+/// <remarks>
+/// Garbage cannot be seen, because only a script's own work starts a collection, which is always full, and finalizers
+/// and weak tables are disabled. Interned strings, call frames and compiled code count only in the leader's verdict on
+/// memory. The thread's stack, hook and sampling begin alike for every script, and each script has its own range of
+/// addresses. Globals and libraries are complete before the first script, and read-only. Each call replaces KEYS, ARGV,
+/// registered functions, settings, the numbers of tostring and the seed.
+/// </remarks>
 [TestFixture]
 internal sealed class ScriptIsolationTests
 {
