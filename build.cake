@@ -80,8 +80,10 @@ BenchmarkTask("ClusterBenchmark", "cluster", ["rounds", "quick", "wide", "tls", 
     "Measures three nodes against one fsyncing redis-server; --rounds=N, --quick, --wide, --tls, --replicated, --open-loop, --baseline=SERVER, --etcd=PROGRAM, --recorded=FILE, --output=FILE; --draw=FILE draws the chart of earlier figures.");
 BenchmarkTask("RoundTrips", "round-trips", ["link", "nodes", "only", "quick", "etcd", "server"],
     "Measures latency in round trips between nodes, beside etcd if it is installed; --link=MILLISECONDS, --nodes=5, --only=NAME, --quick, --etcd=PROGRAM, --server=SERVER.");
-BenchmarkTask("Workloads", "workloads", ["rounds", "only", "quick", "baseline", "server"],
-    "Measures the leader's processor time for scripts and common commands against redis-server; --rounds=N, --only=NAME, --quick, --baseline=SERVER, --server=SERVER.");
+BenchmarkTask("Workloads", "workloads", ["rounds", "only", "quick", "tls", "baseline", "server"],
+    "Measures the leader's processor time for scripts and common commands against redis-server; --rounds=N, --only=NAME, --quick, --tls, --baseline=SERVER, --server=SERVER.");
+BenchmarkTask("Idle", "idle", ["quick", "server"],
+    "Measures the processor time of idle nodes, and of nodes with waiting workers, against redis-server; --quick, --server=SERVER.");
 BenchmarkTask("SocketBenchmark", "sockets", ["only", "quick", "rounds", "baseline"],
     "Compares the epoll loop with System.IO.Pipelines by processor time per request; --quick, --rounds=N, --only=NAME, --baseline=SERVER.");
 BenchmarkTask("Endurance", "endurance", ["minutes", "rate", "output"],

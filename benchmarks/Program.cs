@@ -22,6 +22,8 @@ try
         return BystanderBenchmark.Run(work);
     if (args is ["endurance", .. string[] hours])
         return EnduranceBenchmark.Run(hours);
+    if (args is ["idle", .. string[] window])
+        return IdleBenchmark.Run(window);
     if (args is ["large-cluster", .. string[] size])
         return LargeClusterBenchmark.Run(size);
     if (args is ["large-data", .. string[] rows])

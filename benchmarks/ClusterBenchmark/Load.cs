@@ -12,6 +12,9 @@ internal sealed record Load(string Command, int Clients, int Pipeline, int Reque
     /// <summary>How many different keys are drawn at random.</summary>
     public int Keys { get; init; } = 100_000;
 
+    /// <summary>Whether each request has a new connection.</summary>
+    public bool Reconnects { get; init; }
+
     /// <summary>The request's arguments, unless redis-benchmark's built-in test is used.</summary>
     public IReadOnlyList<string> Words { get; init; } = [];
 

@@ -24,7 +24,7 @@ internal static class LoadGenerator
         ProcessStartInfo start = new("redis-benchmark",
         [
             "-h", host, "-p", Text(port), "-t", load.Command.ToLowerInvariant(), "-n", Text(requests), "-c",
-            Text(load.Clients),
+            Text(load.Clients), "-k", load.Reconnects ? "0" : "1",
             "-P", Text(load.Pipeline), "-d", Text(load.ValueBytes), "-r", Text(load.Keys), "--csv",
             .. options, .. load.Words,
         ])

@@ -1,3 +1,5 @@
+using System.Net.Security;
+using System.Security.Cryptography.X509Certificates;
 using Benchmarks.Measuring;
 using Redis.Server.Tests.Harness;
 using Redis.Server.Tools;
@@ -21,6 +23,9 @@ internal sealed class Targets : IDisposable
 
     /// <summary>What redis-benchmark needs to speak TLS; empty without.</summary>
     public IReadOnlyList<string> ToolOptions { get; private set; } = [];
+
+    /// <summary>What our own client needs to speak TLS; null without.</summary>
+    public SslClientAuthenticationOptions? ClientTls { get; private set; }
 
     /// <summary>The indexes of the started targets.</summary>
     public IEnumerable<int> Started => _addresses.Keys;
@@ -94,6 +99,12 @@ internal sealed class Targets : IDisposable
     {
         string[] options = Keep(new TestAuthority("benchmark")).ServerOptions("node");
         ToolOptions = ["--tls", "--cert", options[1], "--key", options[3], "--cacert", options[5]];
+        X509Certificate2 certificate = Keep(X509Certificate2.CreateFromPemFile(options[1], options[3]));
+        ClientTls = new SslClientAuthenticationOptions
+        {
+            ClientCertificateContext = SslStreamCertificateContext.Create(certificate, null, offline: true),
+            RemoteCertificateValidationCallback = (_, shown, _, _) => certificate.Equals(shown),
+        };
         return options;
     }
 

@@ -45,7 +45,7 @@ internal sealed record Workload(string Name, Load Load, double Goal = 1)
 
     public static IReadOnlyList<Workload> All { get; } =
     [
-        Of("lock script", 60_000, "EVAL", LockScript, "1", $"lock:{Key}", "owner"),
+        Of("lock script", 60_000, "EVAL", LockScript, "1", $"lock:{Key}", "owner") with { Goal = 1.2 },
         Of("rate limit script", 40_000, "EVAL", RateLimitScript, "1", $"rate:{Key}", Key),
         Of("job script", 20_000, "EVAL", JobScript, "1", $"job:{Key}", Job),
         Of("SET of 1 KiB with expiry", 60_000, "SET", $"s:{Key}", new string('x', 1024), "EX", "600"),
@@ -58,6 +58,14 @@ internal sealed record Workload(string Name, Load Load, double Goal = 1)
         new("GET, 16 pipelined", new Load("GET", 50, 16, 1_000_000), 0.9),
         new("SET, 50 clients", new Load("SET", 50, 1, 100_000), 1.3),
         new("GET, 50 clients", new Load("GET", 50, 1, 100_000), 1.15),
+    ];
+
+    public static IReadOnlyList<Workload> WithTls { get; } =
+    [
+        new("SET, 50 clients", new Load("SET", 50, 1, 40_000), 1.5),
+        new("GET, 50 clients", new Load("GET", 50, 1, 60_000), 1.3),
+        new("SET, 16 pipelined", new Load("SET", 50, 16, 300_000), 1.2),
+        new("GET, a new connection each", new Load("GET", 4, 1, 800) { Reconnects = true }, 1.5),
     ];
 
     /// <summary>Gives a server the script or the data that the load needs, and returns the load to run.</summary>

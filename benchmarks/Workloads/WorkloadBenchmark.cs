@@ -19,9 +19,9 @@ internal static class WorkloadBenchmark
     public static int Run(IReadOnlyList<string> arguments)
     {
         BenchmarkPlan plan = BenchmarkPlan.ParseOnly(
-            "Workloads", arguments, "--only", "--rounds", "--quick", "--nodes", "--server", "--baseline");
-        Workload[] rows =
-            [.. Workload.All.Where(row => row.Name.Contains(plan.Only, StringComparison.OrdinalIgnoreCase))];
+            "Workloads", arguments, "--only", "--rounds", "--quick", "--nodes", "--server", "--baseline", "--tls");
+        Workload[] rows = [.. (plan.WithTls ? Workload.WithTls : Workload.All)
+            .Where(row => row.Name.Contains(plan.Only, StringComparison.OrdinalIgnoreCase))];
         if (rows.Length == 0)
             throw new ArgumentException($"--only: no row's name contains '{plan.Only}'");
         if (!OperatingSystem.IsLinux())
@@ -101,7 +101,7 @@ internal static class WorkloadBenchmark
     private static RespReply Call(Targets targets, int target, params IReadOnlyList<string> words)
     {
         (string host, int port) = targets.AddressOf(target);
-        using RespClient client = RespDialer.Open(host, port, TimeSpan.FromSeconds(30));
+        using RespClient client = RespDialer.Open(host, port, TimeSpan.FromSeconds(30), targets.ClientTls);
         RespReply reply = client.Call(words);
         return reply.IsError ? throw new IOException($"{Targets.NameOf(target)} refuses {words[0]}: {reply}") : reply;
     }
