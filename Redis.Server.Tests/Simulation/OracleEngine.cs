@@ -42,8 +42,9 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
         Scripts.Of(Context).Monitor.Host = new LoggedScriptAnswers(log);
         Scripts.Of(Context).NodeLocalHandlers = static command => command is LocalCommand { RunsInScripts: true }
             ? static (_, reply) => reply.Error("ERR the leader's reply replaces this one") : null;
-        if (file is not null && Load(file) is { } fields)
-            Context.Observe(fields.Configuration); // the voters decide the memory limit
+
+        // The voters decide the memory limit.
+        Context.Observe((file is null ? null : Load(file))?.Configuration ?? _members);
 
         Context.Reply = _reply;
         Context.State.Waiting.Replies = this;

@@ -266,6 +266,7 @@ internal sealed class FrozenShape : CollectionShape
 /// images, because that serializer supports neither unions nor all keys.
 /// </summary>
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = "A type without the constructor is refused.")]
+[UnconditionalSuppressMessage("Trimming", "IL2062", Justification = "A type without the constructor is refused.")]
 [UnconditionalSuppressMessage("Trimming", "IL2072", Justification = "A type without the constructor is refused.")]
 [UnconditionalSuppressMessage("AOT", "IL3050", Justification = "A type whose code is missing is refused.")]
 internal sealed class FSharpShape(ShapeCatalog catalog, Type type) : CollectionShape(catalog, type)
