@@ -94,22 +94,26 @@ internal sealed class PinnedOutputTests
     [Test]
     public void Lists_KeepTheirNodes()
     {
+        // Later versions give back spare capacity. Their scripts get MEMORY USAGE from the leader, so it may change.
+        using LocalExecutor old = new(OracleRelease.Redis88) { Version = GroupVersion.MemoryBudget - 1 };
         using LocalExecutor executor = new(OracleRelease.Redis88);
-        executor.Options = executor.Options with { QuickListPackedThreshold = 5000 };
+        old.Options = executor.Options = executor.Options with { QuickListPackedThreshold = 5000 };
         AssertPinned("d299d2722962d57b", 1500, random =>
         {
             string element = $"{random.Next()}".PadRight(1 << random.Next(8, 14));
             string index = $"{random.Next(20)}", pivot = executor.Run("LINDEX", "l", index).AsString;
-            executor.Run(random.Next(9) switch
+            string[] command = random.Next(9) switch
             {
                 0 => ["LPUSH", "l", element],
                 1 => ["RPUSH", "l", element],
                 2 => ["LSET", "l", index, element],
                 3 => ["LTRIM", "l", "1", "25"],
                 4 or 5 => ["LREM", "l", "1", pivot],
-                _ => new[] { "LINSERT", "l", random.Next(2) == 0 ? "BEFORE" : "AFTER", pivot, element },
-            });
-            return [.. executor.Run("DUMP", "l").Raw, .. BitConverter.GetBytes(executor.Keyspace.MemoryOf("l"u8))];
+                _ => ["LINSERT", "l", random.Next(2) == 0 ? "BEFORE" : "AFTER", pivot, element],
+            };
+            executor.Run(command);
+            old.Run(command);
+            return [.. executor.Run("DUMP", "l").Raw, .. BitConverter.GetBytes(old.Keyspace.MemoryOf("l"u8))];
         });
     }
 

@@ -17,6 +17,21 @@ internal sealed class ScoreTreeTests
         Verify(tree, [.. model]);
     }
 
+    [TestCase(6, ExpectedResult = false)]
+    [TestCase(7, ExpectedResult = true)]
+    public bool ALexicalRangeOverUnequalScores_IsTheSameForEveryOrderOfInsertion(int version)
+    {
+        using LocalExecutor node = new() { Version = version };
+        for (int i = 0; i < 1000; i++)
+        {
+            node.Run("ZADD", "rising", $"{i}", $"{i * 389 % 1000}");
+            node.Run("ZADD", "falling", $"{999 - i}", $"{(999 - i) * 389 % 1000}");
+        }
+
+        return Enumerable.Range(10, 90).All(bound => node.Run("ZLEXCOUNT", "rising", "-", $"[{bound}").Raw
+            .SequenceEqual(node.Run("ZLEXCOUNT", "falling", "-", $"[{bound}").Raw));
+    }
+
     [TestCase(true)]
     [TestCase(false)]
     public void A_large_set_stays_consistent_in_either_order(bool isForward)

@@ -301,6 +301,9 @@ internal static class GroupVersion
     /// <summary>Redis replicas get DEL for an expired key before a write that has read it as absent.</summary>
     public const int ExpiredSources = 6;
 
+    /// <summary>A lexicographic range over unequal scores does not depend on how the sorted set was built.</summary>
+    public const int LexicalSearchByRank = 7;
+
     /// <summary>The highest version that this release (0.6.0) supports.</summary>
     public const int Newest = 7;
 }

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Types;
@@ -32,7 +33,7 @@ internal static class RangeArguments
         range = default;
         if (TryMember(min, isStart: true, out LexBound start) && TryMember(max, isStart: false, out LexBound end))
         {
-            range = new LexRange(start, end);
+            range = new LexRange(start, end) { SearchesByRank = context.Version >= GroupVersion.LexicalSearchByRank };
             return true;
         }
         context.Reply.Error("ERR min or max not valid string range item"u8);

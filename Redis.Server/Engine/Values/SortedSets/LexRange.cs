@@ -15,6 +15,9 @@ internal readonly ref struct LexRange
     /// <summary>Where the range ends.</summary>
     public LexBound End { get; }
 
+    /// <summary>Whether the group has reached <see cref="Formats.GroupVersion.LexicalSearchByRank"/>.</summary>
+    public bool SearchesByRank { get; init; }
+
     public bool IsEmpty => Start.IsAfter(End);
 }
 

@@ -79,6 +79,23 @@ internal sealed class ScoreTree(ElementBlocks members)
         return count + ((ScoreTreeLeaf)node).CountBelow(bound);
     }
 
+    /// <summary>
+    /// Bisects the ranks. Unlike <see cref="CountBelow"/>, it gives one result for every shape of the tree, even if the
+    /// members are not in the bound's order. Loading a snapshot changes the shape.
+    /// </summary>
+    public int SearchByRank(LexBound bound)
+    {
+        int low = 0, high = Count;
+        while (low < high)
+        {
+            int middle = (low + high) >>> 1;
+            ScoreTreeCursor entry = Seek(middle);
+            (low, high) = bound.IsAbove(entry.Score, entry.Member) ? (middle + 1, high) : (low, middle);
+        }
+
+        return low;
+    }
+
     /// <summary>The entry of <paramref name="rank"/>, which must exist.</summary>
     public ScoreTreeCursor Seek(int rank)
     {

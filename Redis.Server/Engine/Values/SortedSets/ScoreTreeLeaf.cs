@@ -7,7 +7,6 @@ namespace Redis.Server.Engine.Values;
 internal sealed class ScoreTreeLeaf(ElementBlocks members) : ScoreTreeNode
 {
     private const int MaxEntries = 64;
-    private const int GrowthStep = 8;
 
     private ScoredAddress[] _entries = [];
 
@@ -118,7 +117,8 @@ internal sealed class ScoreTreeLeaf(ElementBlocks members) : ScoreTreeNode
     /// <summary>Keeps the array near the number of entries, because a leaf may stay less than half full.</summary>
     private void Fit(int count)
     {
-        if (count > _entries.Length || count <= _entries.Length - (2 * GrowthStep))
-            Array.Resize(ref _entries, Math.Min(MaxEntries, count + GrowthStep));
+        int step = count < MaxEntries / 2 ? 4 : 8;
+        if (count > _entries.Length || count <= _entries.Length - (2 * step))
+            Array.Resize(ref _entries, Math.Min(MaxEntries, count + step));
     }
 }

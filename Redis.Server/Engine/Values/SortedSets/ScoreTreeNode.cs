@@ -19,7 +19,8 @@ internal abstract class ScoreTreeNode
     public abstract ScoreEntry Lowest { get; set; }
 
     /// <summary>Whether it has so few items that it should be merged with a sibling.</summary>
-    public bool IsUnderfull => Count < Capacity * 3 / 8;
+    /// <remarks>Old logs depend on it: the tree's shape shows in their lexical ranges over unequal scores.</remarks>
+    public bool IsUnderfull => Count < Capacity / 4;
 
     protected abstract int Capacity { get; }
 
