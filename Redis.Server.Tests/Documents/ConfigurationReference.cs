@@ -35,7 +35,7 @@ internal static class ConfigurationReference
         |---|---|
         | `min-replicas-to-write`, `min-replicas-max-lag` | A write needs a majority of the voters, no more and no less |
         | `hide-user-data-from-log` | Log messages may name keys, users and commands |
-        | `stop-writes-on-bgsave-error` | Writes are refused only when [the disks fill](operations.md#full-disks) |
+        | `stop-writes-on-bgsave-error` | Writes are refused only when [the disks fill](troubleshooting.md#full-disks) |
         | `replica-serve-stale-data`, `replica-read-only` | Every node serves writes and linearizable reads |
 
         `loadmodule PATH` has no effect either, nor have `list-max-ziplist-entries`, `list-max-ziplist-value` and

@@ -50,7 +50,7 @@ internal sealed class OverloadTests
     }
 
     [Test]
-    [Explicit("Half a gigabyte through the disk; figures stand in docs/operations.md.")]
+    [Explicit("Half a gigabyte through the disk.")]
     [Category("Nightly")]
     public async Task WithoutAMajority_WritesWait_AndMemoryStaysBounded()
     {

@@ -1,7 +1,7 @@
 namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
-/// The exit codes of the process. Scripts and supervisors rely on the numbers, which docs/operations.md lists.
+/// The exit codes of the process. Scripts and supervisors rely on the numbers, which docs/troubleshooting.md lists.
 /// </summary>
 internal static class ExitCode
 {
