@@ -38,6 +38,13 @@ internal sealed class AlertFileTests
         }
     }
 
+    [Test]
+    public void EveryRunbook_IsASectionOfTheManual()
+    {
+        foreach (string[] target in AlertRules.All.Select(rule => rule.Runbook.Split('#')))
+            Assert.That(LinkTests.Anchors(SourceTree.PathOf("docs", target[0])), Does.Contain(target[1]));
+    }
+
     private static string Yaml(AlertRule rule) => $"""
               - alert: {rule.Name}
                 expr: {rule.Expression}
@@ -47,6 +54,7 @@ internal sealed class AlertFileTests
                 annotations:
                   summary: "{rule.Summary}"
                   action: "{rule.Action}"
+                  runbook: "docs/{rule.Runbook}"
 
         """;
 }

@@ -44,7 +44,7 @@ internal sealed partial class LinkTests
     }
 
     // GitHub's rule: lower case, punctuation dropped, spaces to hyphens.
-    private static IEnumerable<string> Anchors(string path) => Heading().Matches(File.ReadAllText(path))
+    internal static IEnumerable<string> Anchors(string path) => Heading().Matches(File.ReadAllText(path))
         .Select(h => Dropped().Replace(h.Groups[1].Value.Trim().ToLowerInvariant(), "").Replace(' ', '-'));
 
     [GeneratedRegex(@"\]\((?!https?:|mailto:)([^)\s]+)\)")]

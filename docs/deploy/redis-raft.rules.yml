@@ -12,6 +12,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has no leader: it refuses reads and writes"
           action: "Start the nodes that are down. redis-raft-server status HOST:PORT shows which. If all run, read their logs."
+          runbook: "docs/troubleshooting.md#there-is-no-leader"
 
       - alert: RedisRaftSeveralLeaders
         expr: count by (job) (raft_role == 3) > 1
@@ -21,6 +22,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has {{ $value }} leaders: its nodes belong to several clusters"
           action: "Compare raft_dbid in INFO raft of the nodes. JOIN the wrong ones again with an empty directory."
+          runbook: "docs/troubleshooting.md#there-are-two-clusters"
 
       - alert: RedisRaftMemberSilent
         expr: max by (job, peer) (raft_peer_silence) > 10
@@ -30,6 +32,7 @@ groups:
         annotations:
           summary: "Node {{ $labels.peer }} of {{ $labels.job }} has not answered the leader for {{ $value }} s"
           action: "Start or replace it: another failure may stop the cluster."
+          runbook: "docs/troubleshooting.md#a-node-is-down"
 
       - alert: RedisRaftNodeDown
         expr: up == 0 and on (job) last_over_time(raft_role[1d])
@@ -39,6 +42,7 @@ groups:
         annotations:
           summary: "Prometheus cannot read the metrics of {{ $labels.instance }}"
           action: "Check that the node runs, and its metrics-port and metrics-bind."
+          runbook: "docs/troubleshooting.md#a-node-is-down"
 
       - alert: RedisRaftDiskFull
         expr: raft_disk_free_bytes < raft_disk_wanted_bytes
@@ -48,6 +52,7 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} has {{ $value | humanize1024 }}B free. A leader whose disk is nearly full refuses writes"
           action: "Free up disk space, or give the data directory a larger disk."
+          runbook: "docs/troubleshooting.md#full-disks"
 
       - alert: RedisRaftFileDamaged
         expr: raft_disk_damaged_files > 0
@@ -57,6 +62,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has damaged files that it has not replaced: a restart may fail"
           action: "Its log names them, and says why a snapshot failed. Fix that, or replace the node."
+          runbook: "docs/troubleshooting.md#a-file-is-damaged"
 
       - alert: RedisRaftDiskUnreliable
         expr: raft_disk_damage_found > 0
@@ -66,6 +72,7 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} has damaged {{ $value }} files since the node started"
           action: "The node replaces them from memory. Check the disk, and replace it if this recurs."
+          runbook: "docs/troubleshooting.md#a-file-is-damaged"
 
       - alert: RedisRaftMemoryFull
         expr: 100 * redis_memory_bytes / redis_memory_limit_bytes > 90
@@ -74,7 +81,8 @@ groups:
           severity: critical
         annotations:
           summary: "The data of {{ $labels.instance }} takes {{ $value | humanize }} % of maxmemory. Above 100 % writes are refused"
-          action: "Delete keys, raise maxmemory on all nodes, or add a group."
+          action: "Delete keys, raise maxmemory, or add a group."
+          runbook: "docs/troubleshooting.md#memory-is-full"
 
       - alert: RedisRaftMemberTooSmall
         expr: max by (job) (raft_small_members) > 0
@@ -84,6 +92,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} accepts more data than {{ $value }} of its members can hold"
           action: "redis-raft-server status HOST:PORT names them. Give them more memory, or lower maxmemory."
+          runbook: "docs/troubleshooting.md#a-member-is-too-small"
 
       - alert: RedisRaftForeignClusters
         expr: raft_foreign_clusters > 0
@@ -93,6 +102,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has found nodes of another cluster: clients may reach either cluster"
           action: "redis-raft-server status HOST:PORT names them. Find out which cluster has the data before you remove anything."
+          runbook: "docs/troubleshooting.md#there-are-two-clusters"
 
       - alert: RedisRaftStateDiffers
         expr: raft_state_differs > 0
@@ -102,6 +112,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has found that the nodes' data differs"
           action: "redis-raft-server status HOST:PORT says whether it was repaired. Check that node's memory."
+          runbook: "docs/troubleshooting.md#nodes-whose-data-differs"
 
       - alert: RedisRaftNodeHeld
         expr: raft_held_index > 0
@@ -110,7 +121,8 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} serves no data: it is held at entry {{ $value | printf `%.0f` }} (command {{ $labels.command }}, user {{ $labels.user }})"
-          action: "Give it more memory, or use RAFT.HELD RETRY, RELOAD or SKIP as in docs/operations.md."
+          action: "Give it more memory, or use RAFT.HELD RETRY, RELOAD or SKIP as in docs/troubleshooting.md."
+          runbook: "docs/troubleshooting.md#a-node-is-held"
 
       - alert: RedisRaftAccessDiffers
         expr: raft_access_differs > 0
@@ -120,6 +132,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} and another node have different users or passwords for clients"
           action: "redis-raft-server status HOST:PORT says which. Give all nodes the same requirepass and users."
+          runbook: "docs/security.md#where-users-are-stored"
 
       - alert: RedisRaftCertificateExpires
         expr: tls_certificate_left_seconds < 14 * 86400
@@ -129,6 +142,7 @@ groups:
         annotations:
           summary: "{{ $labels.option }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           action: "Renew it as in docs/security.md. Nodes and clients refuse an expired certificate."
+          runbook: "docs/security.md#renewing"
 
       - alert: RedisRaftBackupOld
         expr: max by (job) (raft_backup_age_seconds) > 2 * max by (job) (raft_backup_interval_seconds)
@@ -138,6 +152,7 @@ groups:
         annotations:
           summary: "The last backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old"
           action: "The nodes' logs say why the last backup failed. Check the directory or program of backup-to."
+          runbook: "docs/backups.md#set-up-backups"
 
       - alert: RedisRaftArchiveLate
         expr: max by (job) (raft_archive_overdue_seconds) > 30
@@ -147,6 +162,7 @@ groups:
         annotations:
           summary: "The log archive of {{ $labels.job }} is {{ $value }} s overdue"
           action: "The leader's log says why. Check the directory or program of backup-to on all nodes."
+          runbook: "docs/backups.md#the-log-archive"
 
       - alert: RedisRaftArchiveGap
         expr: max by (job) (raft_archive_recent_gap) > 0
@@ -156,6 +172,7 @@ groups:
         annotations:
           summary: "The log archive of {{ $labels.job }} has a gap, in which no moment can be restored"
           action: "backup list shows the gap. Check that all nodes share backup-to, and that it is fast and large enough."
+          runbook: "docs/backups.md#the-log-archive"
 
       - alert: RedisRaftRestoreUnfinished
         expr: max by (job) (raft_restore_unfinished) > 0
@@ -165,6 +182,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} refuses writes: a restore is unfinished"
           action: "status shows whether data still arrives. If not, run restore again, or keep the present data with RAFT.RESTORE ABORT."
+          runbook: "docs/backups.md#if-a-restore-fails"
 
       - alert: RedisRaftSnapshotOld
         expr: raft_snapshot_age_seconds > 7 * 86400 and on (instance) raft_snapshot_overdue > 0
@@ -174,6 +192,7 @@ groups:
         annotations:
           summary: "The newest snapshot of {{ $labels.instance }} is {{ $value | humanizeDuration }} old"
           action: "The log keeps growing until the next one. Take a new one with RAFT.DEBUG COMPACT; the server log reports a failure."
+          runbook: "docs/troubleshooting.md#snapshots-fail"
 
       - alert: RedisRaftClockOff
         expr: abs(process_clock_seconds - timestamp(process_clock_seconds)) > 2
@@ -183,3 +202,4 @@ groups:
         annotations:
           summary: "The clock of {{ $labels.instance }} is {{ $value }} s off"
           action: "Synchronize it with NTP: keys expire by the leader's clock, and certificates by each node's."
+          runbook: "docs/troubleshooting.md#a-clock-is-wrong"
