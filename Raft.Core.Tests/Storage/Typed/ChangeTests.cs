@@ -38,6 +38,20 @@ public sealed class ChangeTests
             Keeps<float, double>("an infinite float", float.PositiveInfinity, "Infinity"),
             Keeps<object, long>("object to number", 5, "5"),
             Keeps<int, DayOfWeek>("number to enum", 5, "5"),
+            Keeps<DayOfWeek[], long[]>("enum to number", [DayOfWeek.Friday, (DayOfWeek)(-9)], "[5,-9]"),
+            Keeps<Old.Rights?, byte>("flags to number", Old.Rights.All, "3"),
+            Refuses<(Old.Rights, Access), (int, int)>(
+                "a name with two numbers", (Old.Rights.Read, Access.Read), "[JsonConverter]"),
+            Refuses<Old.Rights, DayOfWeek>("a renamed enum member", Old.Rights.Read, "[JsonStringEnumMemberName]"),
+            Keeps<Dictionary<int, int>, Dictionary<string, int>>("keys to strings", new() { [1] = 2 }, "{1:2}"),
+            Keeps<Dictionary<string, int>, Dictionary<long, int>>("keys to numbers", new() { ["1"] = 2 }, "{1:2}"),
+            Refuses<Dictionary<string, int>, Dictionary<int, int>>("a padded key", new() { ["01"] = 2 }, "Item"),
+            Keeps<DateTime, DateTimeOffset>("a time that was never set", default, "0001-01-01T00:00:00+00:00"),
+            Keeps<DateTimeOffset, DateTime>("a time in UTC", DateTimeOffset.UnixEpoch, "1970-01-01T00:00:00Z"),
+            Keeps<DateTime, DateOnly>("midnight to date", new(2020, 1, 2), "2020-01-02"),
+            Refuses<DateTime, DateOnly>("a lost time of day", new(2020, 1, 2, 3, 0, 0), "Item"),
+            Refuses<DateTime, DateTimeOffset>("a time without a zone", new(2020, 1, 2), "Item"),
+            Refuses<DateTimeOffset, DateTime>("a lost offset", new(new(2020, 1, 2), TimeSpan.FromHours(1)), "Item"),
             Keeps<DayOfWeek, string>("enum to string", DayOfWeek.Friday, "Friday"),
             Keeps<string, DayOfWeek>("string to enum", "Friday", "5"),
             Keeps<char, string>("char to string", 'a', "a"),
@@ -115,6 +129,17 @@ public sealed class ChangeTests
             Encoding.UTF8.GetBytes(Encoding.UTF8.GetString(Images.Of(typeof(T)).ToBytes(value)).Replace(name, stored)));
     }
 
+    [Test]
+    public void ARenamedComparer_IsTakenFromTheInitializer_WithAWarning()
+    {
+        using LogLines log = new();
+        ImageFormat format = Images.Of(typeof(Tags), log: log);
+        string image = Encoding.UTF8.GetString(format.ToBytes(new Tags { Names = { "a" } }));
+        Tags read = (Tags)format.Read(Encoding.UTF8.GetBytes(image.Replace(nameof(ByLength), "BySize")))!;
+        Assert.That(read.Names.Remove("b"), Is.True);
+        Assert.That(log.Lines, Has.One.Contains("BySize"));
+    }
+
     private static void AssertReadByAll(Type from, object value, (Type, object)[] targets)
     {
         using IDisposable all = Assert.EnterMultipleScope();
@@ -164,6 +189,18 @@ public sealed class ChangeTests
             check(() => ((Tuple<TNew>)Images.Of(typeof(Tuple<TNew>), ImagePurpose.Value)
                 .Read(Images.Of(typeof(Tuple<TOld>), ImagePurpose.Value).ToBytes(Tuple.Create(value)))!).Item1);
         }).SetArgDisplayNames(name);
+
+    private enum Access { Read = 7 }
+
+    private sealed class Tags
+    {
+        public SortedSet<string> Names { get; } = new(new ByLength());
+    }
+
+    private sealed class ByLength : IComparer<string>
+    {
+        public int Compare(string? x, string? y) => x!.Length - y!.Length;
+    }
 
     private readonly record struct Small(int Count);
 

@@ -85,6 +85,11 @@ public sealed class ContentTests
     }
 
     [Test]
+    public void AConverterThatCannotReadItsOutput_MakesNoSnapshot() => Assert.Throws<SerializationException>(() =>
+        Of(typeof(Game), json: new(JsonSerializerOptions.Default) { Converters = { new Dice("-") } })
+            .WriteRestorable(Stream.Null, new Game(new Rnd(7))));
+
+    [Test]
     public void ACallbackAttribute_RunsOnce() => Assert.That(Restore(new Sales(40)).Total, Is.EqualTo(40));
 
     [Test]
@@ -166,12 +171,12 @@ public sealed class ContentTests
     }
 
     /// <summary>Like many converters, it accepts an object without its member.</summary>
-    private sealed class Dice : JsonConverter<Rnd>
+    private sealed class Dice(string sign = "") : JsonConverter<Rnd>
     {
         public override Rnd Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) =>
             new(JsonElement.ParseValue(ref reader).TryGetProperty("s", out JsonElement seed) ? seed.GetUInt64() : 0, 1);
 
         public override void Write(Utf8JsonWriter writer, Rnd value, JsonSerializerOptions options) =>
-            writer.WriteRawValue($$"""{"s":{{value.Seed}}}""");
+            writer.WriteRawValue($$"""{"s":{{sign}}{{value.Seed}}}""");
     }
 }

@@ -281,7 +281,6 @@ public sealed class ImageTests
         Assert.That(() => Reread<double, float>(Math.PI), Refused("cannot hold"));
         Assert.That(() => Reread<int?, int>(null), Refused("Int32"));
         Assert.That(() => Reread<List<int>, HashSet<int>>([1, 1]), Refused("equal"));
-        Assert.That(() => Reread<DateTimeOffset, DateTime>(DateTimeOffset.UnixEpoch), Refused("DateTime"));
     }
 
     [Test]

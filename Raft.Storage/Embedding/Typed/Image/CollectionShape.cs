@@ -202,6 +202,9 @@ internal abstract class CollectionShape : Shape
     {
         int count = Value is null ? items.Count : items.Count / 2;
         if (ComparesKeys && _count?.GetValue(built) is int actual && actual != count)
-            throw new SerializationException($"Two keys of a {Type.DisplayName()} are equal.");
+        {
+            throw new SerializationException($"Two keys of a {Type.DisplayName()} are equal. Remove one of them before "
+                + "you change a key, its equality, or the type of the collection.");
+        }
     }
 }

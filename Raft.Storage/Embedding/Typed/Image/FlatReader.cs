@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Buffers.Text;
 using System.Text;
+using System.Text.Json;
 using System.Text.Unicode;
 
 namespace Raft.Storage.Typed;
@@ -13,7 +14,6 @@ namespace Raft.Storage.Typed;
 internal sealed class FlatReader(ShapeCatalog catalog, Place root)
 {
     private const int MaxTypes = 64;
-    private const int MaxEndings = 256;
 
     // These end a string that needs no unescaping.
     private static readonly SearchValues<byte> Special =
@@ -21,9 +21,6 @@ internal sealed class FlatReader(ShapeCatalog catalog, Place root)
 
     // A race may lose an element, which is then learned again.
     private volatile Template[] _templates = [];
-
-    // What may follow the last field. Notes matter only to a build that lacks a member.
-    private volatile byte[][] _endings = [[.. "}]"u8]];
 
     private static ReadOnlySpan<byte> Start => "[{"u8;
 
@@ -47,12 +44,6 @@ internal sealed class FlatReader(ShapeCatalog catalog, Place root)
     public void Learn(ReadOnlySpan<byte> image)
     {
         ReadOnlySpan<byte> head = HeadOf(image);
-        if (_endings.Length < MaxEndings && image.EndsWith("}}]"u8) && Find(head) is not { Shape: null }
-            && image.LastIndexOf("},{\"$notes\":"u8) is >= 0 and int end && !IsEnding(image[end..]))
-        {
-            _endings = [.. _endings, image[end..].ToArray()];
-        }
-
         if (head.IsEmpty || root.Shape is ConvertedShape || _templates.Length >= MaxTypes || Find(head) is not null)
             return;
 
@@ -74,7 +65,7 @@ internal sealed class FlatReader(ShapeCatalog catalog, Place root)
             && image[(TypedStart.Length + length)..].StartsWith("\","u8)
                 ? image[..(TypedStart.Length + length + 2)] : [];
 
-    private object? TryRead(ReadOnlySpan<byte> rest, ObjectShape shape, byte[][] labels)
+    private static object? TryRead(ReadOnlySpan<byte> rest, ObjectShape shape, byte[][] labels)
     {
         object target = shape.CreateUninitialized();
         for (int i = 0; i < labels.Length; i++)
@@ -90,18 +81,18 @@ internal sealed class FlatReader(ShapeCatalog catalog, Place root)
             rest = rest[length..];
         }
 
-        return IsEnding(rest) ? target : null;
+        return rest.SequenceEqual("}]"u8) || IsOnlyNotes(rest) ? target : null;
     }
 
-    private bool IsEnding(ReadOnlySpan<byte> rest)
+    // Notes matter only to a build with other members.
+    private static bool IsOnlyNotes(ReadOnlySpan<byte> rest)
     {
-        foreach (byte[] ending in _endings)
-        {
-            if (rest.SequenceEqual(ending))
-                return true;
-        }
+        ReadOnlySpan<byte> label = "},{\"$notes\":"u8;
+        if (!rest.StartsWith(label))
+            return false;
 
-        return false;
+        Utf8JsonReader json = new(rest[label.Length..]);
+        return json.Read() && json.TrySkip() && rest[(label.Length + (int)json.BytesConsumed)..].SequenceEqual("}]"u8);
     }
 
     private static bool TrySet(object target, Slot slot, ReadOnlySpan<byte> token)

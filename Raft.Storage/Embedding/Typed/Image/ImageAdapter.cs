@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Text.Json;
 using static Raft.Storage.Typed.StoredGraph;
@@ -9,7 +10,8 @@ namespace Raft.Storage.Typed;
 /// Values are kept. A collection's class, comparer and layout, and sharing, are dropped where they no longer fit. What
 /// cannot be adapted is copied, so that the reader refuses it with the member's name.
 /// </summary>
-internal sealed class ImageAdapter(ShapeCatalog catalog, JsonElement image, Utf8JsonWriter json)
+internal sealed class ImageAdapter(
+    ShapeCatalog catalog, JsonElement image, Utf8JsonWriter json, Func<string, bool> warn)
 {
     private readonly StoredGraph _graph = new(image);
     private readonly JsonElement? _notes = Member(image[image.GetArrayLength() - 1], ImageFormat.Notes);
@@ -61,13 +63,18 @@ internal sealed class ImageAdapter(ShapeCatalog catalog, JsonElement image, Utf8
         }
         else if (shape is ScalarShape scalar && shape == place.Shape)
         {
-            scalar.Adapt(Bare(_graph.Follow(stored)), json);
+            scalar.Adapt(Bare(_graph.Follow(stored)), json, _notes);
         }
         else
         {
             json.WriteStartObject();
             if (!TryWriteReference(_graph.Follow(stored), shape, place, out bool isShared))
+            {
+                if (place is Slot && shape is CollectionShape items and not FrozenShape)
+                    ReplaceLostComparer(_graph.Unwrap(stored), items);
+
                 WriteContent(_graph.Follow(stored), shape, Member(stored, ImageFormat.Type)?.GetString(), isShared);
+            }
 
             json.WriteEndObject();
         }
@@ -139,6 +146,18 @@ internal sealed class ImageAdapter(ShapeCatalog catalog, JsonElement image, Utf8
 
         json.WriteNumber(ImageFormat.Reference, id);
         return true;
+    }
+
+    /// <summary>The comparer's class may have been renamed, and the default would not find the same keys.</summary>
+    private void ReplaceLostComparer(JsonElement value, CollectionShape shape)
+    {
+        if (shape.Comparer is not null && Member(value, ImageFormat.Comparer) is { } comparer
+            && ShapeOf(comparer, shape.Comparer) is null)
+        {
+            json.WriteStartObject(ImageFormat.Comparer);
+            json.WriteString(ImageFormat.Code, CodeValues.FromConstructor);
+            json.WriteEndObject();
+        }
     }
 
     private bool HasFieldsOf(JsonElement value, ObjectShape shape)
@@ -279,11 +298,18 @@ internal sealed class ImageAdapter(ShapeCatalog catalog, JsonElement image, Utf8
     private void WriteItems(
         JsonElement value, List<JsonElement>? items, CollectionShape shape, Place element, bool isShared)
     {
-        if (shape.Comparer is not null && Member(value, ImageFormat.Comparer) is { } comparer
-            && ShapeOf(comparer, shape.Comparer) is not null)
+        if (shape.Comparer is not null && Member(value, ImageFormat.Comparer) is { } comparer)
         {
-            json.WritePropertyName(ImageFormat.Comparer);
-            Write(comparer, shape.Comparer);
+            if (ShapeOf(comparer, shape.Comparer) is null)
+            {
+                warn($"A {shape.Type.DisplayName()} was stored with the comparer {Member(comparer, ImageFormat.Type)}, "
+                    + "which is gone or does not fit. It gets that of its member's initializer, or else the default.");
+            }
+            else
+            {
+                json.WritePropertyName(ImageFormat.Comparer);
+                Write(comparer, shape.Comparer);
+            }
         }
 
         int[]? layout = Member(value, ImageFormat.Layout)?.EnumerateArray().Select(one => one.GetInt32()).ToArray();
@@ -304,13 +330,13 @@ internal sealed class ImageAdapter(ShapeCatalog catalog, JsonElement image, Utf8
             if (shape.Value is null)
                 Write(item, shape.Key, element);
             else
-                WriteParts(item, [shape.Key, shape.Value]);
+                WriteParts(item, [shape.Key, shape.Value], hasKey: true);
         }
 
         json.WriteEndArray();
     }
 
-    private void WriteParts(JsonElement array, Place[] places)
+    private void WriteParts(JsonElement array, Place[] places, bool hasKey = false)
     {
         if (!IsArrayOf(array, places.Length))
         {
@@ -320,10 +346,17 @@ internal sealed class ImageAdapter(ShapeCatalog catalog, JsonElement image, Utf8
 
         json.WriteStartArray();
         foreach ((JsonElement part, Place place) in array.EnumerateArray().Zip(places))
-            Write(part, place);
+            Write(hasKey && place == places[0] ? RespellKey(part, place) : part, place);
 
         json.WriteEndArray();
     }
+
+    /// <summary>As in System.Text.Json, a dictionary's keys may change between integers and strings.</summary>
+    private static JsonElement RespellKey(JsonElement key, Place place) =>
+        place.Shape is ScalarShape && place.Type != typeof(char) && key.ToString() is var text
+        && long.TryParse(text, CultureInfo.InvariantCulture, out long number)
+        && number.ToString(CultureInfo.InvariantCulture) == text
+            ? JsonElement.Parse(place.Type == typeof(string) ? $"\"{text}\"" : text) : key;
 
     private void Pass(JsonEncodedText name, object value)
     {

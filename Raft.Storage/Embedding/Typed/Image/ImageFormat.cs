@@ -260,7 +260,9 @@ internal sealed class ImageFormat
         }
         catch (Exception exception) when (exception is not (OutOfMemoryException or IOException or StorageException))
         {
-            throw reader.Path.Describe(root.Type, exception);
+            throw reader.Path.Describe(root.Type, exception, !reader.IsAdapted || exception is SerializationException
+                ? "" : " If the member's type has changed, change it back, or give the member a [JsonConverter] that "
+                    + "also reads the earlier form.");
         }
     }
 
@@ -282,7 +284,7 @@ internal sealed class ImageFormat
         {
             using JsonDocument stored = JsonDocument.Parse(image, AnyDepth);
             using Utf8JsonWriter json = new(adapted, ImageWriter.Options with { MaxDepth = 3 * ImageWriter.MaxDepth });
-            adapter = new ImageAdapter(Catalog, stored.RootElement, json);
+            adapter = new ImageAdapter(Catalog, stored.RootElement, json, Warn);
             adapter.WriteAll(root);
         }
         catch (Exception exception) when (exception is not (OutOfMemoryException or IOException or StorageException))

@@ -1,3 +1,5 @@
+using System.Globalization;
+using System.Runtime.InteropServices;
 using System.Text.Json;
 
 namespace Raft.Storage.Typed;
@@ -6,9 +8,13 @@ namespace Raft.Storage.Typed;
 /// Collects what a build that lacks a member or a class cannot see for itself. Such a build takes null, 0 and false
 /// for a member that was never set, anything else for data, and an unknown class for one that has moved. The notes
 /// list the exceptions: true for a name that a reader must know, and false for one that it may ignore.
+/// They also have the number of each enum value, for a build in which its member has become a number.
 /// </summary>
 internal sealed class ImageNotes(ShapeCatalog catalog)
 {
+    private static readonly JsonEncodedText Enums = JsonEncodedText.Encode("$enums");
+
+    private readonly Dictionary<string, decimal?> _numbers = []; // null if two enums disagree
     private readonly List<InitialValue> _members = [];
     private readonly HashSet<string> _classes = [];
     private Seen[] _seen = [];
@@ -31,8 +37,14 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
     public static bool? Find(JsonElement? stored, Type holder, string member, TypeNames names) =>
         stored is not { } notes ? null
         : notes.TryGetProperty(NameOf(holder, member), out JsonElement own) ? own.GetBoolean()
-        : notes.EnumerateObject().Any(note => note.Value.GetBoolean() && note.Name.Split('.', 2) is [var type, var name]
-            && name == member && !names.Classes.Contains(type)) ? true : null;
+        : notes.EnumerateObject().Any(note => note.Value.ValueKind == JsonValueKind.True
+            && note.Name.Split('.', 2) is [var type, var name] && name == member && !names.Classes.Contains(type))
+            ? true : null;
+
+    /// <summary>The number that a stored value had, if it is an enum's name.</summary>
+    public static JsonElement? FindNumber(JsonElement? notes, JsonElement value) =>
+        value.ValueKind == JsonValueKind.String && StoredGraph.Member(notes ?? default, Enums) is { } numbers
+        && numbers.TryGetProperty(value.GetString()!, out JsonElement number) ? number : null;
 
     public void Clear()
     {
@@ -41,9 +53,19 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
 
         _members.Clear();
         _classes.Clear();
+        _numbers.Clear();
     }
 
     public void AddClass(string name) => _classes.Add(name);
+
+    /// <summary>Notes the number of an enum value, and returns its name.</summary>
+    public string AddEnum(string name, object value)
+    {
+        decimal number = Convert.ToDecimal(value, CultureInfo.InvariantCulture);
+        ref decimal? noted = ref CollectionsMarshal.GetValueRefOrAddDefault(_numbers, name, out bool exists);
+        noted = !exists || noted == number ? number : null;
+        return name;
+    }
 
     public void Add(InitialValue member, object? value)
     {
@@ -75,6 +97,15 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
 
         foreach (string name in _classes)
             Begin().WriteBoolean(name, true);
+
+        if (_numbers.Count > 0)
+            Begin().WriteStartObject(Enums);
+
+        foreach ((string name, decimal? number) in _numbers)
+        {
+            if (number is not null)
+                json.WriteNumber(name, number.Value);
+        }
 
         while (json.CurrentDepth > depth)
             json.WriteEndObject();

@@ -153,6 +153,8 @@ internal sealed class ImageWriter(ImageFormat format)
                 _json.WriteNullValue();
             else if (_hasOlderReaders && Described is not null && place.Shape is ScalarShape { EarlierText: { } text })
                 _json.WriteStringValue(text(value)); // that release compares the text with its own
+            else if (_takesNotes && place.Shape is ScalarShape { EnumText: { } name })
+                _json.WriteStringValue(_notes.AddEnum(name(value), value));
             else if (place.Shape is ScalarShape scalar)
                 scalar.Write(_json, value);
             else

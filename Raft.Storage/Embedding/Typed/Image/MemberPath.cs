@@ -23,7 +23,7 @@ internal sealed class MemberPath
 
     public string From(Type root) => (Start ?? root).DisplayName() + _path;
 
-    public SerializationException Describe(Type root, Exception cause) => new(
-        $"{From(root)}: {(cause is TargetInvocationException ? cause.InnerException! : cause).Message}",
+    public SerializationException Describe(Type root, Exception cause, string advice = "") => new(
+        $"{From(root)}: {(cause is TargetInvocationException ? cause.InnerException! : cause).Message}{advice}",
         cause);
 }

@@ -5,6 +5,7 @@ using System.Numerics;
 using System.Reflection;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
+using System.Runtime.Serialization;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
@@ -57,6 +58,9 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
 
     public delegate object Reading(ref JsonCursor cursor);
 
+    /// <summary>For an enum, the text that is written.</summary>
+    public Func<object, string>? EnumText { get; private init; }
+
     /// <summary>For an enum, the text that release 0.5.0 writes, which may name a combination or an alias.</summary>
     public Func<object, string>? EarlierText { get; private init; }
 
@@ -69,9 +73,12 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
 
     public object Read(ref JsonCursor cursor) => read(ref cursor);
 
-    /// <summary>Writes a number of another type as this type spells it, and any other value as it is.</summary>
-    public void Adapt(JsonElement stored, Utf8JsonWriter json)
+    /// <summary>Writes a value of another type as this type spells it, if that loses nothing, else as it is.</summary>
+    public void Adapt(JsonElement stored, Utf8JsonWriter json, JsonElement? notes)
     {
+        if (!Type.IsEnum && Type != typeof(string) && Type != typeof(char))
+            stored = ImageNotes.FindNumber(notes, stored) ?? stored;
+
         bool isBinary = Type == typeof(double) || Type == typeof(float);
         if (stored.ValueKind == JsonValueKind.Number && !isBinary && Type != typeof(decimal) && Type != typeof(Half)
             && double.IsFinite(stored.GetDouble())
@@ -90,11 +97,21 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
             Write(json, Type == typeof(double) ? (double)BitConverter.ToSingle(Convert.FromHexString(bits))
                 : (object)(float)BitConverter.ToDouble(Convert.FromHexString(bits)));
         }
+        else if (stored.ValueKind == JsonValueKind.String && RespellTime(stored.GetString()!) is { } time)
+        {
+            json.WriteStringValue(time);
+        }
         else
         {
             json.WriteRawValue(JsonMarshal.GetRawUtf8Value(stored), skipInputValidation: true);
         }
     }
+
+    // Any other time would need a time zone, which may differ between nodes.
+    private string? RespellTime(string text) =>
+        Type == typeof(DateTime) ? text.Replace("+00:00", "Z", StringComparison.Ordinal)
+        : Type == typeof(DateTimeOffset) && text is "0001-01-01T00:00:00" or "9999-12-31T23:59:59.9999999" ? $"{text}Z"
+        : Type == typeof(DateOnly) && text.Split('T') is [{ } date, "00:00:00" or "00:00:00Z"] ? date : null;
 
     /// <summary>
     /// Members are stored by name, so that a new member may shift the numbers of the others. Flags are named one by
@@ -118,12 +135,20 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
         }
 
         return new ScalarShape(
-            type, (json, value) => json.WriteStringValue(members.GetValueOrDefault(BitsOf(value)) ?? Combine(value)),
-            (ref json) => Enum.Parse(type, json.Token == JsonTokenType.Number
-                ? Encoding.UTF8.GetString(json.GetNumber()) : Rename(json.GetString(), declared)))
+            type, (json, value) => json.WriteStringValue(TextOf(value)),
+            (ref json) => json.Token == JsonTokenType.Number
+                ? Enum.Parse(type, Encoding.UTF8.GetString(json.GetNumber())) : Parse(json.GetString()))
         {
+            EnumText = TextOf,
             EarlierText = value => Rename(value.ToString()!, stored),
         };
+
+        string TextOf(object value) => members.GetValueOrDefault(BitsOf(value)) ?? Combine(value);
+
+        object Parse(string text) => Enum.TryParse(type, Rename(text, declared), out object? value) ? value
+            : throw new SerializationException(
+                $"The data has '{text}', which {type.DisplayName()} lacks. If a newer build wrote it, deploy that "
+                + "build. If a member was renamed, give it the old name in [JsonStringEnumMemberName].");
 
         string Combine(object value)
         {

@@ -86,10 +86,21 @@ internal sealed class ConvertedShape(ShapeCatalog catalog, Type type, JsonTypeIn
 {
     // The start of an object, up to its first colon, that is known to be the converter's.
     private byte[]? _ownStart;
+    private bool _canRead;
 
     public override bool IsMutable => true;
 
-    public void Write(Utf8JsonWriter writer, object value) => JsonSerializer.Serialize(writer, value, json);
+    /// <summary>A large snapshot is not read back, so the first value shows whether the converter can read.</summary>
+    public void Write(Utf8JsonWriter writer, object value)
+    {
+        if (!_canRead)
+        {
+            Read(JsonSerializer.SerializeToUtf8Bytes(value, json));
+            _canRead = true;
+        }
+
+        JsonSerializer.Serialize(writer, value, json);
+    }
 
     /// <summary>A lenient converter would make an empty value of fields that were stored before it was added.</summary>
     public object? Read(ReadOnlySpan<byte> value)
