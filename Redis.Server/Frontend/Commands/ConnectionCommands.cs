@@ -116,12 +116,12 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
     }
 
     /// <summary>
-    /// Whether a database exists, by this node's count or the leader's. A database beyond both exists if it holds keys,
+    /// Whether a database exists, by this node's count or the group's. A database beyond both exists if it holds keys,
     /// which replication from an upstream Redis can cause.
     /// </summary>
     private bool IsDatabase(long number) => number >= 0
-        && (number < options.Data.Databases || context.Databases.HasKeysIn(number)
-            || (group.IsFollower && number < context.Options.Databases));
+        && (number < Math.Max(options.Data.Databases, context.Options.Databases)
+            || context.Databases.HasKeysIn(number));
 
     private void Auth(ClientConnection client, CommandArgs args, RespWriter reply)
     {
