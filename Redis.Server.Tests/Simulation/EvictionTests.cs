@@ -122,6 +122,7 @@ internal sealed class EvictionTests
     public void ValuesThatGrow_GetNoOom(string policy, string requests)
     {
         using SimulatedCluster cluster = StartFull(policy);
+        cluster[3].Compact();
         string value = new('x', 100_000);
         SimulatedClient[] clients = [.. cluster.Nodes.Select(node => node.Connect())];
         List<SimulatedClient> awaited = [];
@@ -153,6 +154,47 @@ internal sealed class EvictionTests
         Assert.That(client.Pipeline($"SET a {value}", $"SET b {value}", $"SET c {value}", "DEL c", "STRLEN b"),
             Is.EqualTo((string[])["OK", "OK", "OK", "1", "100000"]));
         Assert.That(client.Call($"EXISTS {string.Join(' ', Hot)}"), Is.EqualTo($"{Hot.Length}"));
+    }
+
+    [Test]
+    public void PipelinesOfShortWrites_EvictNoRandomKeys([Values(1, 2)] int node)
+    {
+        using SimulatedCluster cluster = StartFull("allkeys-lru --maxmemory-samples 64");
+        using SimulatedClient client = cluster[node].Connect();
+        cluster.RunFor(2000);
+        Write(client, "hot", 500);
+
+        Assert.That(client.Call("EVAL \"return #redis.call('keys', 'hot:*')\" 0"), Is.EqualTo("500"));
+    }
+
+    /// <summary>The leader cannot foresee what SETRANGE adds, so the transaction behind it finds no space.</summary>
+    [TestCase("lock", 0, "[90001]")]
+    [TestCase("other", 900, "nil")]
+    public void AWatchedTransaction_EvictsKeys_AndAbortsOnlyIfItWatchesOne(string key, int moreKeys, string reply)
+    {
+        using SimulatedCluster cluster = StartFull("volatile-lru");
+        using SimulatedClient client = cluster[1].Connect(), other = cluster[1].Connect();
+        client.Call($"DEL {string.Join(' ', Enumerable.Range(-1000, 20))}");
+        cluster.RunFor(2000);
+        client.Pipeline("SET lock 1 EX 10", "WATCH lock", "MULTI", "PERSIST none", "EXEC");
+        client.Pipeline($"WATCH {key} {string.Join(' ', Enumerable.Range(-900, moreKeys))}".Trim(),
+            "MULTI", "SETRANGE b 90000 x");
+
+        other.Send(Request.Parse("SETRANGE a 60000 x"));
+        cluster.RunUntil(() => cluster[1].LastIndex > cluster[1].AppliedIndex);
+
+        Assert.That(client.Call("EXEC"), Is.EqualTo(reply));
+        cluster.Converge();
+        Assert.That(cluster.Nodes.Select(node => node.Digest).Distinct().Count(), Is.EqualTo(1));
+    }
+
+    [Test]
+    public void ALongValueBehindManyShortArguments_GetsNoOom()
+    {
+        using SimulatedCluster cluster = StartFull("allkeys-lru");
+        string fields = string.Join(' ', Enumerable.Range(0, 1601));
+
+        Assert.That(cluster[2].Call($"HSET page {fields} {new string('x', 70_000)}"), Is.EqualTo("801"));
     }
 
     [Test]

@@ -5,15 +5,24 @@ namespace Redis.Server.Engine.Commands;
 /// <summary>The length of a request, and an estimate of the number of its arguments.</summary>
 internal readonly record struct RequestSize(long Length, long Arguments)
 {
-    private const int MaxSampleBytes = 16 * 1024;
+    private const int Samples = 32;
+    private const int SampleBytes = 512;
 
     /// <summary>About the most data that the arguments become.</summary>
     public long DataBytes => Length + (Arguments * CountedSize.OrderedEntry);
 
-    /// <summary>Estimates the size from the first bytes, without parsing them.</summary>
+    /// <summary>Estimates the size from the request or its first part, without parsing it.</summary>
     public static RequestSize Of(ReadOnlySpan<byte> start, long length)
     {
-        start = start[..Math.Min(start.Length, MaxSampleBytes)];
-        return new RequestSize(length, start.Count("\r\n$"u8) * length / Math.Max(start.Length, 1));
+        ReadOnlySpan<byte> marker = "\r\n$"u8;
+        if (start.Length <= Samples * SampleBytes)
+            return new RequestSize(length, start.Count(marker) * length / Math.Max(start.Length, 1));
+
+        // The samples are spread out, because a transaction may have many short arguments beside a long one.
+        int count = 0;
+        for (int i = 0; i < Samples; i++)
+            count += start.Slice(start.Length / Samples * i, SampleBytes).Count(marker);
+
+        return new RequestSize(length, count * length / (Samples * SampleBytes));
     }
 }

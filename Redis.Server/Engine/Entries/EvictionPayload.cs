@@ -19,7 +19,7 @@ internal static class EvictionPayload
     private const int MaxQuickLength = 16 * 1024;
     private const int TargetMarker = -1;
 
-    // Keys of a migrating slot cannot be evicted. A search for others ends after this many.
+    // A random search ends after this many keys that cannot be evicted, such as those of a migrating slot.
     private const int MaxMisses = 64;
 
     public static byte[] Build(IReadOnlyList<Victim> victims, long target = MemoryBudget.Unlimited)
@@ -54,7 +54,7 @@ internal static class EvictionPayload
 
     /// <summary>
     /// The last resort before a write would get OOM, because the leader cannot foresee what a script or SETRANGE adds.
-    /// The use of keys is not replicated, so this takes random keys, or under a volatile policy those that expire next.
+    /// The use of keys is not replicated, so this takes random keys.
     /// </summary>
     public static void EvictDownTo(long target, CommandContext context)
     {
@@ -67,9 +67,25 @@ internal static class EvictionPayload
             for (; position >= keyspaces[0].CountEvictable(scope); keyspaces = keyspaces[1..])
                 position -= keyspaces[0].CountEvictable(scope);
 
-            int index = scope == EvictionScope.Volatile ? keyspaces[0].FirstExpiring : (int)position;
+            int index = scope == EvictionScope.Volatile ? DrawExpiring(context, keyspaces[0]) : (int)position;
             misses = TryEvict(context, keyspaces[0], keyspaces[0].KeyAt(index)) ? 0 : misses + 1;
         }
+    }
+
+    /// <summary>
+    /// Draws from all keys, because the order of the expiring ones differs between nodes. The key that expires first is
+    /// only the fallback: it is often a lock.
+    /// </summary>
+    private static int DrawExpiring(CommandContext context, Keyspace keyspace)
+    {
+        for (int misses = 0; misses < MaxMisses; misses++)
+        {
+            int index = context.Step.Random.Next(keyspace.Count);
+            if (keyspace.ExpiryAt(index) >= 0)
+                return index;
+        }
+
+        return keyspace.FirstExpiring;
     }
 
     /// <summary>Returns false if the key's slot is migrating.</summary>

@@ -166,7 +166,9 @@ internal sealed class CommandRunner
     {
         Enter(request);
         _context.Step.BeginEntry(entry, time, ordinal);
-        EvictFor(request);
+        if (request.Watched.IsEmpty)
+            EvictFor(request);
+
         CompareMaxMemory();
         Run(request, client);
         if (_context.State.Waiting.IsWaiting && _context.Version >= GroupVersion.UsersOfWaiters)
@@ -421,7 +423,11 @@ internal sealed class CommandRunner
     /// </summary>
     private bool AreWatchedKeysUnchanged(in PreparedRequest request)
     {
-        WatchVerdict verdict = _context.State.ReplicatedWatches.Decide(WatchedPayload.Read(request.Watched));
+        WatchClause clause = WatchedPayload.Read(request.Watched);
+        WatchVerdict verdict = _context.State.ReplicatedWatches.Decide(clause);
+        if (verdict == WatchVerdict.Unchanged && EvictFor(request, clause.Keys.Span))
+            verdict = WatchVerdict.Changed;
+
         IsUndecided = verdict == WatchVerdict.Undecided;
         if (verdict == WatchVerdict.Changed)
             _context.Reply.NullArray();
@@ -470,19 +476,26 @@ internal sealed class CommandRunner
         }
     }
 
-    /// <summary>Makes space in a cache, except before a transaction whose watched keys could be evicted.</summary>
-    private void EvictFor(in PreparedRequest request)
+    /// <summary>Makes space in a cache. Returns true if that has removed one of the watched keys.</summary>
+    private bool EvictFor(in PreparedRequest request, ReadOnlySpan<byte> watchedKeys = default)
     {
-        if (!_context.Budget.EvictsForWrites || !request.Watched.IsEmpty)
-            return;
+        if (!_context.Budget.EvictsForWrites)
+            return false;
 
         ReadOnlySpan<byte> payload = request.Payload.Span;
         long maxUsed = _context.Budget.MaxUsedFor(RequestSize.Of(payload, payload.Length));
-        if (_context.Budget.UsedBytes > maxUsed
-            && _commands.Any(payload, static command => command.MayAddData || command is ScriptCommand))
+        if (_context.Budget.UsedBytes <= maxUsed
+            || !_commands.Any(payload, static command => command.MayAddData || command is ScriptCommand))
         {
-            EvictionPayload.EvictDownTo(maxUsed, _context);
+            return false;
         }
+
+        WatchSet watches = new(onChange: static () => { }); // belongs to no client
+        watches.AddEncodedKeys(watchedKeys, _context.Databases);
+        EvictionPayload.EvictDownTo(maxUsed, _context);
+        bool isChanged = watches.IsDirty;
+        _context.Databases.Unwatch(watches);
+        return isChanged;
     }
 
     /// <summary>As in Redis, this happens once: a transaction or script that has begun may pass maxmemory.</summary>
