@@ -77,7 +77,25 @@ internal sealed class SimulatedMemoryTests
 
         cluster.VersionLimit = GroupVersion.Newest;
         AssertUnharmed(cluster);
-        Assert.That(cluster[1].Server.Context.Budget.Members.Smallest, Is.EqualTo(cluster.Settings.Memory));
+        Assert.That(cluster[1].Server.Context.Budget.Members.Effective, Is.EqualTo(cluster.Settings.Memory));
+    }
+
+    [Test]
+    public void ASnapshot_InventsNoMemory_ForMembersThatHaveNotAnnouncedTheirs([Values(1, 2)] int announced)
+    {
+        using LocalExecutor engine = new();
+        GroupMemory running = new(engine.Context), loaded = new(engine.Context);
+        int[] voters = [1, 2, 3];
+        running.SetMembers(voters, voters);
+        for (int node = 1; node <= announced; node++)
+            running.Apply(GroupMemory.Encode(node, node * Small));
+
+        RdbExtras snapshot = new();
+        running.Save(snapshot);
+        loaded.Restore(snapshot);
+        loaded.SetMembers(voters, voters);
+
+        Assert.That(loaded.ByNode, Is.EqualTo(running.ByNode));
     }
 
     [Test]
@@ -93,6 +111,7 @@ internal sealed class SimulatedMemoryTests
         // Learners do not count, and a change that does not lower the limit further is accepted.
         Assert.That(cluster[1].Call("RAFT.NODE ROLE 2 LEARNER"), Is.EqualTo("OK"));
         Assert.That(cluster[1].Call("RAFT.NODE ROLE 3 LEARNER"), Is.EqualTo("OK"));
+        Assert.That(cluster[1].Call("RAFT.NODE REMOVE 1"), Does.StartWith("-").And.Not.Contain("memory"));
         AssertUnharmed(cluster);
     }
 
@@ -137,7 +156,7 @@ internal sealed class SimulatedMemoryTests
         cluster.Form();
         cluster[3].Memory = Small;
         cluster[3].Restart();
-        cluster.RunUntil(() => cluster[3].IsLoaded && cluster[1].Server.Context.Budget.Members.Smallest == Small);
+        cluster.RunUntil(() => cluster[3].IsLoaded && cluster[1].Server.Context.Budget.Members.Effective == Small);
         cluster.RunFor(300);
 
         Assert.That(cluster[1].Call("SETRANGE a 2000000 x"), Does.StartWith("-OOM"));
@@ -161,7 +180,7 @@ internal sealed class SimulatedMemoryTests
             cluster[3].Start();
         }
 
-        cluster.RunUntil(() => cluster[1].Server.Context.Budget.Members.Smallest > Small);
+        cluster.RunUntil(() => cluster[1].Server.Context.Budget.Members.Effective > Small);
         Assert.That(cluster[1].Call("SETRANGE a 2000000 x"), Is.EqualTo("2000001"));
     }
 
@@ -176,7 +195,7 @@ internal sealed class SimulatedMemoryTests
 
         cluster.VersionLimit = GroupVersion.MemoryBudget;
         cluster.RunUntil(() => cluster[2].Server.Context.Version == GroupVersion.MemoryBudget);
-        Assert.That(cluster[2].Server.Context.Budget.Members.Smallest, Is.EqualTo(Small));
+        Assert.That(cluster[2].Server.Context.Budget.Members.Effective, Is.EqualTo(Small));
         cluster[2].Restart();
         cluster.RunUntil(() => cluster[2].IsLoaded);
 

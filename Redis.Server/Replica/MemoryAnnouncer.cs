@@ -46,7 +46,7 @@ internal sealed class MemoryAnnouncer(
             ? "no majority of the voters has more than" : "the smallest member has";
         string lowered = wanted <= limit ? ""
             : $"maxmemory is lowered from {wanted >> 20} MB to {limit >> 20} MB, because {who} "
-                + $"{Members.Smallest >> 20} MB of memory. Give the nodes more memory to store more";
+                + $"{Members.Effective >> 20} MB of memory. Give the nodes more memory to store more";
         if (lowered.Length > 0 && lowered != status.MaxMemoryWarning)
             logger.LogWarning("{Warning}", lowered);
 

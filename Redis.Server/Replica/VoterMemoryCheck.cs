@@ -15,7 +15,7 @@ internal sealed class VoterMemoryCheck(CommandContext context, NodeClient client
     public async Task<string?> RunAsync(IReadOnlyList<Member> voters)
     {
         // Nobody is asked if the present voters alone keep the limit.
-        if (context.Version < GroupVersion.MajorityMemory || context.Databases.Count == 0
+        if (context.Version < GroupVersion.MajorityMemory || context.Databases.Count == 0 || voters.Count == 0
             || Judge([.. voters.Select(voter => voter.IsVoter ? RecordOf(voter) : 0)]) is null)
         {
             return null;
@@ -40,7 +40,7 @@ internal sealed class VoterMemoryCheck(CommandContext context, NodeClient client
                 + $"group holds {InfoText.HumanBytes(used)}. Give the smaller nodes more memory first";
     }
 
-    private long RecordOf(Member member) => Members.ByNode.GetValueOrDefault(member.Id, Members.Smallest);
+    private long RecordOf(Member member) => Members.ByNode.GetValueOrDefault(member.Id, Members.Effective);
 
     /// <summary>A node may get its vote before it has announced its memory, so it is asked.</summary>
     private async Task<long> MemoryOfAsync(Member member)

@@ -1,3 +1,5 @@
+using Redis.Server.Engine.Formats;
+
 namespace Redis.Server.Engine.Commands;
 
 /// <summary>Error replies shared by several commands.</summary>
@@ -53,8 +55,10 @@ internal static class Errors
 
     public static ReadOnlySpan<byte> OutOfMemory => "OOM command not allowed when used memory > 'maxmemory'."u8;
 
-    public static ReadOnlySpan<byte> OverHardLimit =>
-        "OOM command not allowed when it needs more memory than the smallest node has left."u8;
+    /// <summary>A script may store the text, so older groups keep theirs.</summary>
+    public static ReadOnlySpan<byte> OverHardLimit(int version) => version >= GroupVersion.MajorityMemory
+        ? "OOM command not allowed when it needs more memory than the nodes have left."u8
+        : "OOM command not allowed when it needs more memory than the smallest node has left."u8;
 
     public static ReadOnlySpan<byte> NotCommitted => "TIMEOUT not committed yet"u8;
 

@@ -24,7 +24,7 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
     private volatile State _state = new([], [], []);
 
     /// <summary>The memory that sets the group's limits; 0 while it is not known. Thread-safe.</summary>
-    public long Smallest => CountsMajority ? _state.OfMajority : _state.OfAll;
+    public long Effective => CountsMajority ? _state.OfMajority : _state.OfAll;
 
     /// <summary>The memory of each member that has a record. Thread-safe.</summary>
     public IReadOnlyDictionary<int, long> ByNode => _state.Memory;
@@ -36,7 +36,7 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
         voters.OrderDescending().ElementAtOrDefault(voters.Count / 2);
 
     /// <summary>Whether a node has clearly less memory than the group's limits assume. Thread-safe.</summary>
-    public bool Exceeds(long memory) => memory < Smallest - (Smallest / ToleranceShare);
+    public bool Exceeds(long memory) => memory < Effective - (Effective / ToleranceShare);
 
     /// <summary>The part of an entry that gives a member's memory.</summary>
     public static byte[] Encode(int node, long bytes)
@@ -52,7 +52,7 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
 
     /// <summary>Applies a configuration: its members, and its voters, of which a joint one has two sets.</summary>
     public void SetMembers(int[] members, params int[][] quorums) =>
-        Update(members, quorums, node => _state.Memory.GetValueOrDefault(node, Smallest));
+        Update(members, quorums, node => _state.Memory.GetValueOrDefault(node, CountsMajority ? 0 : Effective));
 
     /// <summary>Applies what <see cref="Encode"/> returned.</summary>
     public void Apply(ReadOnlySpan<byte> encoded)
@@ -88,8 +88,16 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
         _state = new State(_state.Members, _state.Quorums, memory);
     }
 
-    private void Update(int[] members, int[][] quorums, Func<int, long> memoryOf) => _state = new State(
-        members, quorums, new(members.Where(node => memoryOf(node) > 0).ToDictionary(static node => node, memoryOf)));
+    private void Update(int[] members, int[][] quorums, Func<int, long> memoryOf)
+    {
+        // Missing records are filled in as soon as the majority's memory is known, and only then. A node that loads a
+        // snapshot applies its configuration once more, which must change nothing.
+        State known = Build(memoryOf);
+        _state = CountsMajority ? Build(node => known.Memory.GetValueOrDefault(node, known.OfMajority)) : known;
+
+        State Build(Func<int, long> memory) => new(
+            members, quorums, new(members.Where(node => memory(node) > 0).ToDictionary(static node => node, memory)));
+    }
 
     private sealed record State(int[] Members, int[][] Quorums, SortedList<int, long> Memory)
     {

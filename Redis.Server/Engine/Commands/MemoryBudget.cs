@@ -79,9 +79,9 @@ internal sealed class MemoryBudget(CommandContext context)
     public long UsedBytes => _databases.UsedMemory + ScriptBytes();
 
     /// <summary>The limit that no command passes; <see cref="Unlimited"/> in older groups. Thread-safe.</summary>
-    public long HardLimit => Members.Smallest is > 0 and long memory ? HardLimitFor(memory) : Unlimited;
+    public long HardLimit => Members.Effective is > 0 and long memory ? HardLimitFor(memory) : Unlimited;
 
-    /// <summary>The group's maxmemory, lowered to what the smallest member can hold. Thread-safe.</summary>
+    /// <summary>The group's maxmemory, lowered to what a majority of the voters can hold. Thread-safe.</summary>
     public long MaxMemory => Lower(context.Options.MaxMemory);
 
     /// <summary>Whether requests that may add data are refused.</summary>
@@ -94,8 +94,8 @@ internal sealed class MemoryBudget(CommandContext context)
     /// <summary>The bytes that the running command may still add to the data.</summary>
     public long Available => Math.Min(_heapLeft, _dataLeft);
 
-    // Beyond this, data and buffers would exhaust the smallest member's heap.
-    private long UsableHeap => Members.Smallest / 8 * 7;
+    // Beyond this, data and buffers would exhaust the heap.
+    private long UsableHeap => Members.Effective / 8 * 7;
 
     /// <summary>The most data for a process with this much memory. The rest is for garbage and buffers.</summary>
     public static long MaxMemoryFor(long memory) => Math.Max(memory / 8, (memory - BaselineBytes) / 3 * 2);
@@ -104,13 +104,13 @@ internal sealed class MemoryBudget(CommandContext context)
 
     /// <summary>The limit that is in effect for a value of maxmemory. Thread-safe.</summary>
     public long Lower(long maxMemory) => Math.Min(maxMemory > 0 ? maxMemory : Unlimited,
-        Members.Smallest is > 0 and long memory ? MaxMemoryFor(memory) : Unlimited);
+        Members.Effective is > 0 and long memory ? MaxMemoryFor(memory) : Unlimited);
 
     /// <summary>
     /// The limit that is in effect for a value of script-max-memory. Lua's memory is outside the managed heap, but in
     /// the same container, and its garbage and the growth of a table come on top.
     /// </summary>
-    public long LowerScriptMemory(long limit) => Members.Smallest is > 0 and long memory
+    public long LowerScriptMemory(long limit) => Members.Effective is > 0 and long memory
         ? Math.Min(limit, Math.Max(memory / 8, (memory - UsedBytes) / 3)) : limit;
 
     /// <summary>
@@ -120,7 +120,7 @@ internal sealed class MemoryBudget(CommandContext context)
     public long MeasureBufferLimit()
     {
         Settle();
-        return Members.Smallest == 0 ? Unlimited : MeasureSpace(addsData: false).Heap / BufferCopies;
+        return Members.Effective == 0 ? Unlimited : MeasureSpace(addsData: false).Heap / BufferCopies;
     }
 
     /// <summary>Whether a buffer may grow to a length, which is then announced.</summary>
@@ -170,9 +170,9 @@ internal sealed class MemoryBudget(CommandContext context)
     }
 
     /// <summary>
-    /// Whether all members can receive an entry of this length, which they hold before it is judged. Thread-safe.
+    /// Whether the members can receive an entry of this length, which they hold before it is judged. Thread-safe.
     /// </summary>
-    public bool CanReplicate(int length) => length <= MaxUncheckedEntry || Members.Smallest == 0
+    public bool CanReplicate(int length) => length <= MaxUncheckedEntry || Members.Effective == 0
         || (long)length * ArgumentCopies <= UsableHeap - UsedBytes;
 
     /// <summary>Whether the hard limit leaves space for a few more bytes of data.</summary>
@@ -207,7 +207,7 @@ internal sealed class MemoryBudget(CommandContext context)
     public void Run(Command command, in CommandArgs args, long admittedBytes = 0)
     {
         Settle();
-        if (Members.Smallest == 0)
+        if (Members.Effective == 0)
         {
             context.Run(command, args);
             return;
@@ -221,7 +221,7 @@ internal sealed class MemoryBudget(CommandContext context)
 
         if (requestBytes > heap || data < 0)
         {
-            context.Reply.Error(Errors.OverHardLimit);
+            context.Reply.Error(Errors.OverHardLimit(context.Version));
             return;
         }
 
@@ -235,7 +235,7 @@ internal sealed class MemoryBudget(CommandContext context)
         catch (BudgetExceededException)
         {
             context.Reply.Truncate(replyAt);
-            context.Reply.Error(Errors.OverHardLimit);
+            context.Reply.Error(Errors.OverHardLimit(context.Version));
         }
         finally
         {
@@ -392,7 +392,7 @@ internal sealed class MemoryBudget(CommandContext context)
     }
 
     /// <summary>The heap beside the collector's reserve and the data, which may take more than it counts.</summary>
-    private long FreeHeap(long usedBytes) => (Members.Smallest / 16 * 15) - PermanentBytes - (usedBytes / 4 * 5);
+    private long FreeHeap(long usedBytes) => (Members.Effective / 16 * 15) - PermanentBytes - (usedBytes / 4 * 5);
 
     /// <summary>What a command may allocate now, and how much of that may remain as data.</summary>
     private (long Heap, long Data) MeasureSpace(bool addsData)

@@ -31,7 +31,8 @@ internal sealed class TransactionRunner(
         if (!context.Budget.TryAdmit(payload, _commands, out long admittedBytes))
         {
             // A token does not keep a plain OOM, so a retry can succeed.
-            context.Reply.Error([.. context.State.Once.IsRecording ? [] : AbortPrefix, .. Errors.OverHardLimit]);
+            ReadOnlySpan<byte> prefix = context.State.Once.IsRecording ? [] : AbortPrefix;
+            context.Reply.Error([.. prefix, .. Errors.OverHardLimit(context.Version)]);
             return;
         }
 

@@ -127,17 +127,24 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     /// <param name="isQueued">Whether the write is in a queue of proposals, which retries it.</param>
     public bool Defers(RaftServer server, ReadOnlySpan<byte> payload, int length, bool isQueued)
     {
+        if (!context.Budget.EvictsForWrites)
+            return false;
+
         int offset = 0;
-        if (!context.Budget.EvictsForWrites || !MayAddData(payload[PipelinePayload.Next(payload, ref offset)]))
+        ReadOnlySpan<byte> first = payload[PipelinePayload.Next(payload, ref offset)];
+        if (!MayAddData(first))
             return false;
 
         RequestSize size = RequestSize.Of(payload, length);
         long maxUsed = Math.Min(context.Budget.MaxUsedFor(size), Heap.DataLimit);
+        if (first.Length < length && length <= PipelinePayload.MaxLength)
+            maxUsed -= size.DataBytes; // the last write of a run must fit too, or it would evict random keys
+
         return !Eviction.TryAdmit(size, maxUsed, server.Cursors.Last + 1, isQueued ? payload : []);
     }
 
     /// <inheritdoc cref="HeapPressure.Measure" path="/summary"/>
-    public void MeasureHeap() => Heap.Measure(UsedMemory, context.Budget.Members.Smallest);
+    public void MeasureHeap() => Heap.Measure(UsedMemory, context.Budget.Members.Effective);
 
     private static bool NeedsMemory(Command command) =>
         command.Has(CommandFlags.DenyOom) && command is not ScriptCommand;
