@@ -51,7 +51,7 @@ public sealed class ChangeTests
             Keeps<DateTime, DateOnly>("midnight to date", new(2020, 1, 2), "2020-01-02"),
             Refuses<DateTime, DateOnly>("a lost time of day", new(2020, 1, 2, 3, 0, 0), "Item"),
             Refuses<DateTime, DateTimeOffset>("a time without a zone", new(2020, 1, 2), "Item"),
-            Refuses<DateTimeOffset, DateTime>("a lost offset", new(new(2020, 1, 2), TimeSpan.FromHours(1)), "Item"),
+            Refuses<DateTimeOffset, DateTime>("a lost offset", new(2020, 1, 2, 0, 0, 0, new(1, 0, 0)), "Item"),
             Keeps<DayOfWeek, string>("enum to string", DayOfWeek.Friday, "Friday"),
             Keeps<string, DayOfWeek>("string to enum", "Friday", "5"),
             Keeps<char, string>("char to string", 'a', "a"),
