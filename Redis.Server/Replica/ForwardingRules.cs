@@ -14,7 +14,7 @@ internal sealed class ForwardingRules(NodeCapacity capacity, WriteBackpressure b
         RaftServer server, RaftLog log, IProposalCondition? condition, ReadOnlySpan<byte> payload)
     {
         backpressure.OnProposed(payload.Length);
-        return capacity.Defers(server, payload, payload.Length, isQueued: true)
+        return capacity.Defers(server.Cursors.Last, payload, payload.Length, isQueued: true)
             ? ProposalRefusal.Deferred : capacity.Check(payload);
     }
 }

@@ -209,7 +209,7 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
         forwards |= replica.IsForwarding;
 
         WriteRun run = WriteRun.From(queue, write, group.AppliedVersion);
-        forwards = forwards || capacity.Defers(server, write.Payload.Span, run.Length, isQueued: false);
+        forwards = forwards || capacity.Defers(server.Cursors.Last, write.Payload.Span, run.Length, isQueued: false);
         if (ReplyInsteadOfEntry(run, forwards) is { } refusal)
         {
             for (int i = 0; i < run.Count; i++)

@@ -1,4 +1,3 @@
-using Raft.Core;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Loading;
 
@@ -121,11 +120,11 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     }
 
     /// <summary>Whether a write must wait for eviction. If not, it counts as the next entry.</summary>
-    /// <param name="server">The leader.</param>
+    /// <param name="lastIndex">The end of the leader's log.</param>
     /// <param name="payload">The entry, or its first request.</param>
     /// <param name="length">The length of the entry.</param>
     /// <param name="isQueued">Whether the write is in a queue of proposals, which retries it.</param>
-    public bool Defers(RaftServer server, ReadOnlySpan<byte> payload, int length, bool isQueued)
+    public bool Defers(long lastIndex, ReadOnlySpan<byte> payload, int length, bool isQueued)
     {
         if (!context.Budget.EvictsForWrites)
             return false;
@@ -140,7 +139,7 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
         if (first.Length < length && length <= PipelinePayload.MaxLength)
             maxUsed -= size.DataBytes; // the last write of a run must fit too, or it would evict random keys
 
-        return !Eviction.TryAdmit(size, maxUsed, server.Cursors.Last + 1, isQueued ? payload : []);
+        return !Eviction.TryAdmit(size, maxUsed, lastIndex + 1, isQueued ? payload : []);
     }
 
     /// <inheritdoc cref="HeapPressure.Measure" path="/summary"/>
