@@ -1,5 +1,6 @@
 # Three nodes on one machine, to try: docker compose -f docs/deploy/compose.yml up
 # This builds the image from source if it is missing. Add --build after the source has changed.
+# The other commands below need the same -f, unless you run them in this folder.
 #
 # The nodes form a cluster by themselves. "docker compose exec node1 redis-cli INFO raft" shows its state. There is no
 # password, so only this machine can reach them.

@@ -5,7 +5,7 @@ namespace Clients;
 /// <summary>A client that finds the leader and retries requests idempotently, so that each takes effect once.</summary>
 public sealed class RetryingClient(IConnectionMultiplexer redis)
 {
-    private static readonly string[] Again = ["MOVED", "CLUSTERDOWN", "LOADING", "NOCLUSTER", "NOTLEADER", "TIMEOUT", "TRYAGAIN", "UNBLOCKED"];
+    private static readonly string[] Again = ["MOVED", "CLUSTERDOWN", "HELD", "LOADING", "NOCLUSTER", "NOTLEADER", "TIMEOUT", "TRYAGAIN", "UNBLOCKED"];
 
     /// <summary>Calls a command. Keys should be of the type RedisKey: in cluster mode the library looks for them.</summary>
     public Task<RedisResult> CallAsync(string command, params object[] arguments) =>

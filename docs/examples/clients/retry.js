@@ -1,7 +1,7 @@
 const { randomUUID } = require('crypto');
 const Redis = require('ioredis');
 
-const again = /^(MOVED|CLUSTERDOWN|LOADING|NOCLUSTER|NOTLEADER|TIMEOUT|TRYAGAIN|UNBLOCKED)/;
+const again = /^(MOVED|CLUSTERDOWN|HELD|LOADING|NOCLUSTER|NOTLEADER|TIMEOUT|TRYAGAIN|UNBLOCKED)/;
 const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
 // Finds the leader. Whatever is sent takes effect once, however often that takes.

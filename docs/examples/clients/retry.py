@@ -6,7 +6,7 @@ from redis.backoff import NoBackoff
 from redis.exceptions import BusyLoadingError, ClusterDownError, ConnectionError, MovedError, ResponseError, TimeoutError, TryAgainError
 from redis.retry import Retry
 
-AGAIN = ("CLUSTERDOWN", "LOADING", "NOCLUSTER", "NOTLEADER", "TIMEOUT", "TRYAGAIN", "UNBLOCKED")
+AGAIN = ("CLUSTERDOWN", "HELD", "LOADING", "NOCLUSTER", "NOTLEADER", "TIMEOUT", "TRYAGAIN", "UNBLOCKED")
 
 
 class Cluster:
