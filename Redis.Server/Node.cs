@@ -51,7 +51,7 @@ internal sealed class Node : INode
             new ClientRegistry(_host.Membership.Instance), _host.Meter, _host.Hooks, loggers);
         _frontend = new NodeFrontend(parts, ModuleList.All, engine.UserEntries, RequestShutdown);
         _host.Ticked += _frontend.OnTick;
-        _cleanStop = new CleanStop(_host, _frontend.Listener, _frontend.Drain, Scripts.Of(Context).Monitor,
+        _cleanStop = new CleanStop(_host, _frontend.Listener, _frontend.Events, Scripts.Of(Context).Monitor,
             options.Raft, loggers.CreateLogger<Node>());
     }
 

@@ -6,8 +6,8 @@ namespace Redis.Server.Replica;
 /// The steps of a planned stop: answer the requests in flight, hand over leadership, and only then close. Together they
 /// take at most the given time.
 /// </summary>
-internal sealed class CleanStop(
-    RaftHost host, Listener listener, ClientDrain drain, ScriptMonitor scripts, RaftSection options, ILogger logger)
+internal sealed class CleanStop(RaftHost host, Listener listener, ClientEvents clients, ScriptMonitor scripts,
+    RaftSection options, ILogger logger)
 {
     // The time that the last replies get to leave this machine, and for which the log must have been idle.
     private static readonly TimeSpan QuietTime = TimeSpan.FromMilliseconds(50);
@@ -36,7 +36,7 @@ internal sealed class CleanStop(
 
         // Requests finish fastest under the present leader, but a slow client must not hold up the transfer. A removed
         // node commits nothing, and uses this time for the requests that it has relayed to other groups.
-        bool isDrained = await drain.StopAsync(() => Elapsed() < limit / 2 && Elapsed() < options.ElectionTimeout
+        bool isDrained = await clients.StopAsync(() => Elapsed() < limit / 2 && Elapsed() < options.ElectionTimeout
             && (CanCommit || (host.Ended.IsCompleted && host.Hooks.Topology is not null))).ConfigureAwait(false);
 
         // The port stays open so long, because a load balancer may cut all connections when its check fails.
@@ -47,13 +47,13 @@ internal sealed class CleanStop(
         if (limit == TimeSpan.Zero)
             return;
 
-        isDrained = await drain.StopAsync(() =>
+        isDrained = await clients.StopAsync(() =>
         {
             if (Elapsed() > options.ElectionTimeout)
-                drain.CloseIdle(onlyHeldBack: true); // they need not wait for the slow ones
+                clients.CloseIdle(onlyHeldBack: true); // they need not wait for the slow ones
 
             // On a busy machine, links are down for a moment while the others go on and commit this node's pops.
-            return Elapsed() < limit && (CanCommit || (drain.MayLoseElements && !IsStuck));
+            return Elapsed() < limit && (CanCommit || (clients.MayLoseElements && !IsStuck));
         }).ConfigureAwait(false);
         if (!isDrained && Elapsed() >= limit)
             logger.LogWarning("Some clients have not received all their replies within shutdown-timeout");
@@ -62,7 +62,7 @@ internal sealed class CleanStop(
         long last = LastIndex;
         await Platform.Delay(QuietTime).ConfigureAwait(false);
         listener.Dispose();
-        drain.CloseIdle(onlyHeldBack: false);
+        clients.CloseIdle(onlyHeldBack: false);
 
         // Nodes that are being stopped at the same time need this one for their last entries.
         TimeSpan until = Elapsed() + MaxLinger;

@@ -403,7 +403,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     private static void DismissIfExpired(in RaftWaiter waiter)
     {
         if (waiter is { Request.IsExpired: true, Queue: { Client.IsProxied: false } queue })
-            queue.Lifecycle.Enter(EndReason.Outage);
+            queue.Lifecycle.GiveUp();
     }
 
     /// <summary>Fails a batch's reads. A transaction, which ends its batch, requests another read index.</summary>

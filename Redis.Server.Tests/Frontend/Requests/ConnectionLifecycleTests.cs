@@ -7,44 +7,32 @@ namespace Redis.Server.Tests.Frontend.Requests;
 internal sealed class ConnectionLifecycleTests
 {
     [Test]
-    public void WhateverTheOrderOfTwoReasons_TheStrongerOneHolds()
+    public void OfTwoStates_TheLaterOneHolds([Values] ConnectionState first)
     {
-        foreach (EndReason first in Enum.GetValues<EndReason>())
+        foreach (ConnectionState second in Enum.GetValues<ConnectionState>())
         {
-            foreach (EndReason second in Enum.GetValues<EndReason>())
-            {
-                ConnectionLifecycle connection = After(first, second);
-                EndReason stronger = StateAfter(second) > StateAfter(first) ? second : first;
-                Assert.That((connection.State, connection.Reason), Is.EqualTo((StateAfter(stronger), stronger)));
-            }
+            ConnectionLifecycle connection = In(first);
+            Assert.That((connection.TryBecome(second), connection.State),
+                Is.EqualTo(second > first ? (true, second) : (false, first)));
         }
     }
 
-    [TestCase(EndReason.None, true, true)]
-    [TestCase(EndReason.RoleChanged, true, true)]
-    [TestCase(EndReason.NodeStopping, true, true)]
-    [TestCase(EndReason.Quit, false, true)]
-    [TestCase(EndReason.UserDeleted, false, true)]
-    [TestCase(EndReason.ScriptOverdue, false, false)]
-    [TestCase(EndReason.OutputLimit, false, false)]
-    public void TheReason_DecidesWhetherRequestsBegin_AndRepliesAreSent(EndReason reason, bool begins, bool replies) =>
-        Assert.That((After(reason).MayBeginRequest, After(reason).SendsReplies), Is.EqualTo((begins, replies)));
-
-    [Test]
-    public void OnlyARetiringConnection_Quiesces_AndOnlyThenLingers()
-    {
-        Assert.That(After().TryBecome(ConnectionState.Quiescing, EndReason.RoleChanged), Is.False);
-        ConnectionLifecycle connection = After(EndReason.RoleChanged);
-        Assert.That(connection.TryBecome(ConnectionState.Lingering, connection.Reason), Is.False);
-        Assert.That(connection.TryBecome(ConnectionState.Quiescing, connection.Reason));
-        Assert.That((connection.MayBeginRequest, connection.SendsReplies), Is.EqualTo((false, true)));
-        Assert.That(connection.TryBecome(ConnectionState.Lingering, connection.Reason) && connection.ReadsAfterEnd);
-    }
+    [TestCase(ConnectionState.Open, true, true)]
+    [TestCase(ConnectionState.Retiring, true, true)]
+    [TestCase(ConnectionState.Stopping, true, true)]
+    [TestCase(ConnectionState.Quiescing, false, true)]
+    [TestCase(ConnectionState.Dismissed, false, true)]
+    [TestCase(ConnectionState.Lingering, false, true)]
+    [TestCase(ConnectionState.Closing, false, true)]
+    [TestCase(ConnectionState.Muted, false, false)]
+    [TestCase(ConnectionState.Killed, false, false)]
+    public void TheState_DecidesOnRequestsAndReplies(ConnectionState state, bool begins, bool replies) =>
+        Assert.That((In(state).MayBeginRequest, In(state).SendsReplies), Is.EqualTo((begins, replies)));
 
     [Test]
     public void AHalfClosedClient_IsServed_ButBeginsNoBlockingCommandAfterALongWait()
     {
-        ConnectionLifecycle connection = new();
+        ConnectionLifecycle connection = In(ConnectionState.Open);
         connection.OnLongWaitEnded();
         connection.CloseIfGone();
         connection.OnInputEnded();
@@ -55,14 +43,10 @@ internal sealed class ConnectionLifecycleTests
         Assert.That(connection is { MayBeginRequest: false, SendsReplies: true });
     }
 
-    private static ConnectionState StateAfter(EndReason reason) => ConnectionLifecycle.StateAfter(reason);
-
-    private static ConnectionLifecycle After(params EndReason[] reasons)
+    private static ConnectionLifecycle In(ConnectionState state)
     {
-        ConnectionLifecycle connection = new();
-        foreach (EndReason reason in reasons)
-            connection.TryBecome(StateAfter(reason), reason);
-
+        ConnectionLifecycle connection = new(null!);
+        connection.TryBecome(state);
         return connection;
     }
 }

@@ -46,7 +46,7 @@ internal sealed class ClientEviction(ClientRegistry registry, ServerOptions opti
                 "Client {Id} at {Address} closed: its buffers take {Bytes} bytes, and those of all clients {Reason}",
                 client.Session.Id, client.Session.Address, bytes, reason);
             registry.CountEvicted();
-            client.End(EndReason.Killed);
+            client.End(ConnectionState.Killed);
             total -= bytes;
         }
     }

@@ -47,7 +47,7 @@ internal sealed class ClientMaintenance(
         foreach (ClientConnection client in clients.InAnyOrder)
         {
             if (idle > 0 && client.SampleIdleTime(now) > idle)
-                client.End(EndReason.Killed);
+                client.End(ConnectionState.Killed);
             else
                 client.ApplySide.KillIfTooSlow();
 

@@ -44,7 +44,7 @@ internal sealed class ClientRegistry(string seed)
     /// <summary>The tick count until which the node expects to be removed.</summary>
     public long DrainsUntil { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
-    /// <summary>Whether the node accepts no new writes (<see cref="ClientDrain"/>).</summary>
+    /// <summary>Whether the node accepts no new writes (<see cref="ClientEvents"/>).</summary>
     public bool IsDraining => IsStopping || Platform.TickCount < DrainsUntil;
 
     public IEnumerable<RequestQueue> Relayed =>
@@ -111,12 +111,11 @@ internal sealed class ClientRegistry(string seed)
     /// <summary>Clients disconnected because of client-query-buffer-limit.</summary>
     public long InputLimitDisconnects => Volatile.Read(ref _inputLimitDisconnects);
 
-    public void CountInputLimitDisconnect() => Interlocked.Increment(ref _inputLimitDisconnects);
-
     /// <summary>Clients disconnected because of client-output-buffer-limit.</summary>
     public long OutputLimitDisconnects => Volatile.Read(ref _outputLimitDisconnects);
 
-    public void CountOutputLimitDisconnect() => Interlocked.Increment(ref _outputLimitDisconnects);
+    public void CountLimitDisconnect(bool isOutput) =>
+        Interlocked.Increment(ref isOutput ? ref _outputLimitDisconnects : ref _inputLimitDisconnects);
 
     public void CountRejected() => Interlocked.Increment(ref _rejected);
 

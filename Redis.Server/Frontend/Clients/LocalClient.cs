@@ -9,8 +9,7 @@ namespace Redis.Server.Frontend.Clients;
 /// The apply thread's view of a client connection: it executes node-local commands, and delivers replies and push
 /// messages. Apply thread only, except for members that are documented as thread-safe.
 /// </summary>
-internal sealed class LocalClient(ConnectionContext node, IGroupView group, ClientConnection connection)
-    : IRequester, ISubscriber
+internal sealed class LocalClient(ConnectionContext node, ClientConnection connection) : IRequester, ISubscriber
 {
     private static readonly Refusal[] Outages =
         [Refusal.NoLeader, Refusal.InDoubt, Refusal.NotRelayed, Refusal.Overloaded, Refusal.Transferring, Refusal.Held];
@@ -132,18 +131,6 @@ internal sealed class LocalClient(ConnectionContext node, IGroupView group, Clie
     }
 
     /// <summary>
-    /// Called when this client's request was sent to a leader that can no longer be reached. The connection is closed
-    /// once the earlier replies are sent, so the client sees the same as when a standalone Redis crashes. A subscriber
-    /// stays connected and gets an error instead.
-    /// </summary>
-    public void OnGroupUnreachable()
-    {
-        Affinity.Require(ThreadRole.Apply);
-        if (Subscriptions.Total == 0)
-            connection.End(EndReason.GroupUnreachable);
-    }
-
-    /// <summary>
     /// Sends the client away if it subscribes, caches or waits. Called repeatedly in <see cref="OutageStage.Expired"/>.
     /// Proposals and relayed requests have their own deadlines, and end in <see cref="Respond"/>.
     /// </summary>
@@ -152,7 +139,10 @@ internal sealed class LocalClient(ConnectionContext node, IGroupView group, Clie
         bool waits = Requests.Head is { State: RequestState.Blocked or RequestState.Deferred } head
             && head.Policy != OutagePolicy.Plain && !OutageRules.AnyWaits(OutageEvent.Expiry, Requests);
         if (waits || (ObservesLog && connection.Session.ModulePort is null))
-            connection.End(EndReason.Outage);
+        {
+            Requests.Lifecycle.GiveUp();
+            CloseAfterPending();
+        }
     }
 
     /// <summary>
@@ -181,7 +171,7 @@ internal sealed class LocalClient(ConnectionContext node, IGroupView group, Clie
             connection.Output.Append([(byte)'-', .. Errors.NotCommitted, .. "\r\n"u8]);
 
         connection.Output.Flush();
-        connection.End(EndReason.ScriptOverdue);
+        Requests.Lifecycle.Abandon();
     }
 
     public void Respond(RespWriter reply)
@@ -193,7 +183,7 @@ internal sealed class LocalClient(ConnectionContext node, IGroupView group, Clie
         Refusal? refusal = reply.Head is [(byte)'-', ..] ? Refusal.Parse(reply.Head) : null;
         if (refusal is not null && Requests.Head is { } request && ClosesInsteadOf(refusal, request))
         {
-            connection.End(EndReason.GroupUnreachable);
+            Requests.Lifecycle.Abandon();
             return;
         }
 
@@ -206,7 +196,7 @@ internal sealed class LocalClient(ConnectionContext node, IGroupView group, Clie
         if (refusal?.Is(Refusal.Moved) == true)
             node.Hooks.Moved?.Invoke(connection);
         else if (refusal is not null && ClosesAfter(refusal))
-            Requests.Lifecycle.Enter(EndReason.Outage);
+            Requests.Lifecycle.GiveUp();
     }
 
     public void OnAnswered()
@@ -224,7 +214,7 @@ internal sealed class LocalClient(ConnectionContext node, IGroupView group, Clie
     }
 
     /// <inheritdoc cref="ISubscriber.CloseAfterPending"/>
-    public void CloseAfterPending() => connection.End(EndReason.Dismissed);
+    public void CloseAfterPending() => connection.End(ConnectionState.Dismissed);
 
     /// <summary>Ends the client's subscriptions, monitoring and tracking.</summary>
     public void EndPushes()
@@ -263,9 +253,14 @@ internal sealed class LocalClient(ConnectionContext node, IGroupView group, Clie
     public void CutOff(bool lacksMemory)
     {
         if (lacksMemory)
+        {
             connection.LogOutOfMemory("reply");
-
-        connection.End(lacksMemory ? EndReason.Killed : EndReason.OutputLimit);
+            connection.End(ConnectionState.Killed);
+        }
+        else
+        {
+            connection.KillAtLimit(isOutput: true, "its output exceeds client-output-buffer-limit");
+        }
     }
 
     private static bool ClosesOnFailure(ClientRequest request) =>
@@ -278,7 +273,7 @@ internal sealed class LocalClient(ConnectionContext node, IGroupView group, Clie
     /// </summary>
     private bool ClosesInsteadOf(Refusal refusal, ClientRequest request) => Array.Exists(Outages, refusal.Is)
         && (request.MayBlock || (ClosesOnFailure(request) && request.State == RequestState.Resolved
-            && (!Requests.Lifecycle.MayPropose || ((request.WasRelayed || group.Outage != OutageStage.None)
+            && (!Requests.Lifecycle.MayPropose || ((request.WasRelayed || node.Group.Outage != OutageStage.None)
                 && !OutageRules.AnyWaits(OutageEvent.Dismissal, Requests)))));
 
     /// <summary>
@@ -287,6 +282,6 @@ internal sealed class LocalClient(ConnectionContext node, IGroupView group, Clie
     /// </summary>
     private bool ClosesAfter(Refusal refusal) => Requests.Head?.Command is LocalCommand local
         ? local.Subscription is (_, true) && (refusal.Has(RefusalTraits.NodeUnavailable)
-            || (refusal.Is(Refusal.Busy) && group.Outage != OutageStage.None))
-        : group.Outage == OutageStage.Expired && (Array.Exists(Outages, refusal.Is) || refusal.Is(Refusal.Busy));
+            || (refusal.Is(Refusal.Busy) && node.Group.Outage != OutageStage.None))
+        : node.Group.Outage == OutageStage.Expired && (Array.Exists(Outages, refusal.Is) || refusal.Is(Refusal.Busy));
 }

@@ -110,7 +110,7 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
                 continue;
             }
 
-            client.End(EndReason.RoleChanged);
+            client.End(ConnectionState.Retiring);
             notifies |= client.Session.IsStackExchange && client.ApplySide.ReceivesPushes;
         }
 

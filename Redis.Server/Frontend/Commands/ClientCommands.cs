@@ -366,11 +366,11 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
     {
         if (target == caller)
         {
-            caller.End(EndReason.Quit);
+            caller.End(ConnectionState.Closing);
         }
         else
         {
-            target.End(EndReason.Killed);
+            target.End(ConnectionState.Killed);
             target.ApplySide.EndPushes(); // ends its subscriptions, MONITOR and key tracking
         }
     }

@@ -72,7 +72,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
     private static void Quit(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         reply.Ok();
-        client.End(EndReason.Quit);
+        client.End(ConnectionState.Closing);
     }
 
     private void Select(ClientConnection client, CommandArgs args, RespWriter reply)

@@ -77,15 +77,13 @@ internal sealed class NodeFrontend : IDisposable
         _usage = new UsageExchange(context, groupClients, applyLoop, nodeClient, options);
         _aboveLimit = new TimeAboveLimit(context.Budget);
         _slotIndexer = new SlotIndexer(databases, applyLoop, hooks);
-        Drain = new ClientDrain(applyLoop, clients, hooks);
         ClientEviction eviction = new(clients, options, _logger);
         capacity.Heap.Add(() => eviction.HasLargeBuffers, eviction.FreeMemory);
-        ClientEvents events =
-            new(options, databases, channels, invalidations, group, applyLoop, users, clients, role);
+        Events = new(options, databases, channels, invalidations, group, applyLoop, users, clients, role, hooks);
         _maintenance = new ClientMaintenance(clients, barrier, role,
             () => meter.Sampler.Sample(clients.Traffic, meter.Statistics.Processed, capacity.UsedMemory), eviction,
-            events, options);
-        events.Subscribe();
+            Events, options);
+        Events.Subscribe();
 
         _modules = [.. modules.Select(module => module.Attach(node)).OfType<IModuleService>()];
         applyLoop.Router = hooks.Router;
@@ -128,7 +126,7 @@ internal sealed class NodeFrontend : IDisposable
             new BootstrapCommand(membership),
             new CompareCommand(group, control),
             new HeldCommand(group, nodeStatus, control.Holds, applyLoop),
-            new MemberCommands(options, group, membership, nodeClient, hooks, Drain, clientCommands),
+            new MemberCommands(options, group, membership, nodeClient, hooks, Events, clientCommands),
             new NodeShutdownCommand(group, membership, control),
             new AccessCommand(_access),
             new RaftConfigCommand(options, users),
@@ -139,8 +137,8 @@ internal sealed class NodeFrontend : IDisposable
         scripts.NodeLocalHandlers = command => handlers.Find(command)?.InScript is { } answer ? answer.Invoke : null;
 
         PipelineContext connections = new(
-            new(options, commands, handlers, context, applyLoop, users, clients, meter, hooks, _logger),
-            group, readBarrier, submitter, control, nodeStatus, capacity, userEntries, logins, peers);
+            new(options, commands, handlers, context, applyLoop, users, clients, meter, hooks, group, _logger),
+            readBarrier, submitter, control, nodeStatus, capacity, userEntries, logins, peers);
         Listener = new Listener(options, control, hooks, _logger, new ClientAcceptor(connections, tls, health.Reply));
     }
 
@@ -159,7 +157,7 @@ internal sealed class NodeFrontend : IDisposable
 
     public Listener Listener { get; }
 
-    public ClientDrain Drain { get; }
+    public ClientEvents Events { get; }
 
     /// <summary>Caps maxclients by the limit of open files.</summary>
     public void LimitClients() => _ = new MaxClientsLimit(_options, OpenFiles.RaiseLimit(), OpenFiles.Count, _logger);

@@ -53,13 +53,13 @@ internal sealed class ClientConnection
     private long _timedSince;
     private long _timedRequest;
 
-    public ClientConnection(PipelineContext node, Transport transport, ClientSession session)
+    public ClientConnection(ConnectionContext node, Transport transport, ClientSession session)
     {
         _node = node;
         Socket = new ClientSocket(transport, session, node.Options, () => Lifecycle.ReadsAfterEnd,
             () => LogOutOfMemory("reply"));
         Session = session;
-        ApplySide = new LocalClient(node, node.Group, this);
+        ApplySide = new LocalClient(node, this);
         Requests = new RequestQueue(ApplySide, Output);
         Place = new ArrivalOrder.Place(Requests);
         Transaction = new TransactionQueue(node.Clients.CountQueued);
@@ -256,16 +256,10 @@ internal sealed class ClientConnection
         }
     }
 
-    /// <summary>
-    /// Moves the connection to the <see cref="ConnectionLifecycle.StateAfter"/> the reason, and does what that takes.
-    /// Thread-safe, but the states before Lingering and the loss of the user belong to the apply thread.
-    /// </summary>
-    public void End(EndReason reason)
+    /// <summary>Enters a state. Thread-safe, but the states before Lingering belong to the apply thread.</summary>
+    public void End(ConnectionState next)
     {
-        ConnectionState next = ConnectionLifecycle.StateAfter(reason);
-        if (Lifecycle.Enter(reason))
-            ReportLimit(reason);
-
+        Lifecycle.TryBecome(next);
         if (next == ConnectionState.Dismissed)
             _node.ApplyLoop.Blocked.Withdraw(Requests);
 
@@ -278,17 +272,27 @@ internal sealed class ClientConnection
             _node.Clients.Remove(this);
             Socket.Abort();
         }
-        else if (reason == EndReason.UserDeleted)
+    }
+
+    /// <summary>Kills a client that has exceeded a buffer limit, which is logged and counted. Thread-safe.</summary>
+    public void KillAtLimit(bool isOutput, string cause = "its request exceeds client-query-buffer-limit")
+    {
+        if (Lifecycle.TryBecome(ConnectionState.Killed))
         {
-            Affinity.Require(ThreadRole.Apply);
-            (Session.Login, Session.IsAuthenticated) = (_node.Users.Anonymous, false);
-            _ = KillAfterGraceAsync(Task.CompletedTask);
-            Output.ShutdownWhenSent();
+            _node.Logger.LogWarning("Client {Id} at {Address} closed: {Cause}", Session.Id, Session.Address, cause);
+            _node.Clients.CountLimitDisconnect(isOutput);
         }
-        else if (reason is EndReason.GroupUnreachable or EndReason.ScriptOverdue)
-        {
-            Output.ShutdownWhenSent();
-        }
+
+        End(ConnectionState.Killed);
+    }
+
+    public void OnUserDeleted()
+    {
+        Affinity.Require(ThreadRole.Apply);
+        Lifecycle.TryBecome(ConnectionState.Closing); // first, or a request could begin as the default user
+        (Session.Login, Session.IsAuthenticated) = (_node.Users.Anonymous, false);
+        _ = KillAfterGraceAsync(Task.CompletedTask);
+        Lifecycle.EndStream(ConnectionState.Closing);
     }
 
     /// <summary>
@@ -307,18 +311,15 @@ internal sealed class ClientConnection
         if (state != ConnectionState.Stopping)
         {
             // The network thread either sees the state, or is seen as submitting and then asks for another attempt.
-            Lifecycle.TryBecome(ConnectionState.Quiescing, Lifecycle.Reason);
+            Lifecycle.TryBecome(ConnectionState.Quiescing);
             Interlocked.MemoryBarrierProcessWide();
-            if (Requests.IsSubmitting || OwesReply()
-                || !Lifecycle.TryBecome(ConnectionState.Lingering, Lifecycle.Reason))
-            {
+            if (Requests.IsSubmitting || OwesReply() || !Lifecycle.TryBecome(ConnectionState.Lingering))
                 return;
-            }
 
             _ = KillAfterGraceAsync(Output.WaitUntilEmptyAsync());
         }
 
-        Output.ShutdownWhenSent();
+        Lifecycle.EndStream(state);
 
         // A dismissed client must not be kept by a request that can wait forever, such as WAIT. In an outage, Raft
         // must first give up on its proposals, or it could resend them after the connection has ended.
@@ -326,14 +327,6 @@ internal sealed class ClientConnection
             : OutageRules.AnyWaits(OutageEvent.Dismissal, Requests) || (!Lifecycle.MayPropose
                 && (Requests.HasLaterWrite()
                     || Requests.Head?.State is RequestState.Proposed or RequestState.Resolved));
-    }
-
-    /// <summary>Ends the stream of an idle client without the apply thread, which may be stuck. Thread-safe.</summary>
-    public void EndBeforeStop()
-    {
-        Lifecycle.TryBecome(ConnectionState.Dismissed, EndReason.NodeStopping);
-        Lifecycle.TryBecome(ConnectionState.Lingering, EndReason.NodeStopping);
-        Output.ShutdownWhenSent();
     }
 
     /// <summary>Logs that the connection is closed for lack of memory. Thread-safe.</summary>
@@ -369,26 +362,6 @@ internal sealed class ClientConnection
         await repliesSent.ConfigureAwait(false);
         _node.Clients.Remove(this);
         await Platform.Delay(GraceForReplies).ConfigureAwait(false);
-        End(EndReason.Killed);
-    }
-
-    private void ReportLimit(EndReason reason)
-    {
-        string? cause = reason switch
-        {
-            EndReason.InputLimit => "its request exceeds client-query-buffer-limit",
-            EndReason.OutputLimit => "its output exceeds client-output-buffer-limit",
-            EndReason.UnreadReplies => "it reads no replies, and its waiting requests have reached "
-                + "client-query-buffer-limit. Send shorter pipelines",
-            _ => null,
-        };
-        if (cause is null)
-            return;
-
-        _node.Logger.LogWarning("Client {Id} at {Address} closed: {Cause}", Session.Id, Session.Address, cause);
-        if (reason == EndReason.OutputLimit)
-            _node.Clients.CountOutputLimitDisconnect();
-        else
-            _node.Clients.CountInputLimitDisconnect();
+        End(ConnectionState.Killed);
     }
 }

@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Security;
 using Redis.Server.Frontend.Statistics;
@@ -10,4 +11,4 @@ namespace Redis.Server.Frontend.Requests;
 internal record ConnectionContext(
     ServerOptions Options, CommandTable Commands, LocalHandlers Handlers, CommandContext Engine,
     ServerApplyLoop ApplyLoop, UserDirectory Users, ClientRegistry Clients, CommandMeter Meter, ModuleHooks Hooks,
-    ILogger Logger);
+    IGroupView Group, ILogger Logger);

@@ -30,57 +30,22 @@ internal enum ConnectionState : byte
     Killed,
 }
 
-/// <summary>Why a connection ends. <see cref="ConnectionLifecycle.StateAfter"/> says what follows from each.</summary>
-internal enum EndReason : byte
-{
-    None,
-    RoleChanged,
-
-    /// <summary>The client must connect again.</summary>
-    Dismissed,
-
-    /// <summary>The same, because this node has long been unable to commit.</summary>
-    Outage,
-    NodeStopping,
-
-    /// <summary>QUIT, or a CLIENT KILL of the caller itself.</summary>
-    Quit,
-    ProtocolError,
-    InputEnded,
-    TooManyClients,
-    UserDeleted,
-
-    /// <summary>The socket has failed, or has been served as a link to another node or a replica.</summary>
-    Disconnected,
-    GroupUnreachable,
-    ScriptOverdue,
-
-    /// <summary>CLIENT KILL, or another decision of this node that needs no warning.</summary>
-    Killed,
-    InputLimit,
-    OutputLimit,
-    UnreadReplies,
-}
-
 /// <summary>
 /// The state machine of a connection's end, which alone decides when that end stops requests, and when replies.
-/// Any thread may report a reason, so reasons race: one that does not lead to a later state changes nothing.
+/// It also ends the stream, so that no socket closes without a transition. Threads may race, and the later state wins.
 /// </summary>
 /// <remarks>
 /// The end of the input is no state, because it can come in any of them, and a client that has closed its sending side
 /// may still expect replies to the requests that are buffered here.
 /// </remarks>
-internal sealed class ConnectionLifecycle
+internal sealed class ConnectionLifecycle(SendQueue output)
 {
-    // The state in the low byte, and the reason above it, so that they change together.
-    private volatile int _current;
+    private volatile ConnectionState _state;
     private volatile bool _hasInputEnded;
     private volatile bool _isGivenUp;
     private bool _isPresumedGone;
 
-    public ConnectionState State => (ConnectionState)(byte)_current;
-
-    public EndReason Reason => (EndReason)(_current >> 8);
+    public ConnectionState State => _state;
 
     /// <summary>Whether the client has closed its sending side. Its blocking commands then stop waiting.</summary>
     public bool HasInputEnded => _hasInputEnded;
@@ -104,44 +69,37 @@ internal sealed class ConnectionLifecycle
     /// </summary>
     public bool ReadsAfterEnd => State is ConnectionState.Stopping or ConnectionState.Lingering;
 
-    public static ConnectionState StateAfter(EndReason reason) => reason switch
+    /// <summary>Enters a state unless it has been reached or passed, and returns whether it did.</summary>
+    public bool TryBecome(ConnectionState next)
     {
-        EndReason.None => ConnectionState.Open,
-        EndReason.RoleChanged => ConnectionState.Retiring,
-        EndReason.Dismissed or EndReason.Outage => ConnectionState.Dismissed,
-        EndReason.NodeStopping => ConnectionState.Stopping,
-        EndReason.Quit or EndReason.ProtocolError or EndReason.InputEnded or EndReason.TooManyClients
-            or EndReason.UserDeleted => ConnectionState.Closing,
-        EndReason.Disconnected or EndReason.GroupUnreachable or EndReason.ScriptOverdue => ConnectionState.Muted,
-        _ => ConnectionState.Killed,
-    };
-
-    public static bool MayBecome(ConnectionState from, ConnectionState to) => to switch
-    {
-        ConnectionState.Quiescing => from is ConnectionState.Retiring,
-        ConnectionState.Lingering => from is ConnectionState.Quiescing or ConnectionState.Dismissed,
-        _ => from < to,
-    };
-
-    /// <summary>Enters a state if <see cref="MayBecome"/> allows it, and returns whether it did.</summary>
-    public bool TryBecome(ConnectionState next, EndReason reason)
-    {
-        for (int seen = _current; MayBecome((ConnectionState)(byte)seen, next); seen = _current)
+        for (ConnectionState seen = _state; seen < next; seen = _state)
         {
-            if (Interlocked.CompareExchange(ref _current, (int)next | ((int)reason << 8), seen) == seen)
+            if (Interlocked.CompareExchange(ref _state, next, seen) == seen)
                 return true;
         }
 
         return false;
     }
 
-    /// <summary>Enters the state that follows from a reason, and returns whether it did.</summary>
-    public bool Enter(EndReason reason)
+    /// <summary>Enters a state, and ends the stream after the replies that are already queued.</summary>
+    public void EndStream(ConnectionState next)
     {
-        if (reason is EndReason.Outage or EndReason.GroupUnreachable or EndReason.ScriptOverdue)
-            _isGivenUp = true;
+        TryBecome(next);
+        output.ShutdownWhenSent();
+    }
 
-        return TryBecome(StateAfter(reason), reason);
+    /// <summary>Dismisses the client because of an outage. None of its writes goes to a leader any more.</summary>
+    public void GiveUp()
+    {
+        _isGivenUp = true;
+        TryBecome(ConnectionState.Dismissed);
+    }
+
+    /// <summary>Like <see cref="GiveUp"/>, but the client gets no further reply, as when Redis crashes.</summary>
+    public void Abandon()
+    {
+        _isGivenUp = true;
+        EndStream(ConnectionState.Muted);
     }
 
     public void OnInputEnded() => _hasInputEnded = true;
@@ -153,6 +111,6 @@ internal sealed class ConnectionLifecycle
     public void CloseIfGone()
     {
         if (IsGone)
-            TryBecome(ConnectionState.Closing, EndReason.InputEnded);
+            TryBecome(ConnectionState.Closing);
     }
 }

@@ -60,7 +60,7 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
         finally
         {
             if (!isOrderly)
-                client.End(EndReason.Disconnected);
+                client.End(ConnectionState.Muted);
 
             node.Clients.Order.Leave(client.Place);
             client.OnInputEnded();
@@ -89,7 +89,7 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
                 node.ApplyLoop.Post(client.EndIfIdle);
 
             if (needsInput && isOverLimit)
-                client.End(EndReason.TooManyClients); // its first input was no handshake
+                client.End(ConnectionState.Closing); // its first input was no handshake
 
             if (_pipeline.MustWait && Lifecycle.State < ConnectionState.Closing && _pipeline.Peer is null)
             {
@@ -141,7 +141,7 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
                         await _socket.ReceiveAsync(_pipeline.NeededBytes).ConfigureAwait(false))))
             {
                 client.OnInputEnded();
-                client.End(EndReason.InputEnded);
+                client.End(ConnectionState.Closing);
             }
         }
     }
@@ -215,7 +215,10 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
                 limit = Math.Min(node.Options.ClientQueryBufferLimit, MaxReadAheadWhileBackedUp);
 
             if (_socket.Length >= limit && _socket.OutputStalledFor >= DeadlockMilliseconds)
-                client.End(EndReason.UnreadReplies);
+            {
+                client.KillAtLimit(isOutput: false, "it reads no replies, and its waiting requests have reached "
+                    + "client-query-buffer-limit. Send shorter pipelines");
+            }
 
             await _socket.YieldIfBusyAsync().ConfigureAwait(false);
         }

@@ -214,7 +214,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         if (args.Is(0, "post"u8) || args.Is(0, "host:"u8))
         {
             node.Logins.Refusals.LogHttpRequest(client.Session.Address);
-            client.End(EndReason.Killed);
+            client.End(ConnectionState.Killed);
             return;
         }
 
@@ -466,7 +466,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
             }
 
             AnswerPeer($"-ERR {refusal}\r\n");
-            client.End(EndReason.ProtocolError);
+            client.End(ConnectionState.Closing);
         }
     }
 

@@ -66,11 +66,6 @@ internal interface IRequester : IDenialObserver
     /// </summary>
     void Respond(RespWriter reply);
 
-    /// <summary>
-    /// Called when the connection to the shard group that was serving this client's requests is lost.
-    /// </summary>
-    void OnGroupUnreachable();
-
     /// <summary>Called after each request has been answered and removed from the queue.</summary>
     void OnAnswered();
 }

@@ -162,7 +162,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
 
         if (frame.Length + queue.Bytes > node.Options.ClientQueryBufferLimit)
         {
-            client.End(EndReason.InputLimit);
+            client.KillAtLimit(isOutput: false);
             return;
         }
 

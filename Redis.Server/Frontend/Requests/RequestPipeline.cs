@@ -7,7 +7,7 @@ namespace Redis.Server.Frontend.Requests;
 
 /// <summary>Adds the parts that check and submit requests. Commands and modules cannot reach them.</summary>
 internal sealed record PipelineContext(
-    ConnectionContext Connections, IGroupView Group, IReadBarrier ReadBarrier, IRequestSubmitter Submitter,
+    ConnectionContext Connections, IReadBarrier ReadBarrier, IRequestSubmitter Submitter,
     INodeControl Control, NodeStatus Status, NodeCapacity Capacity, UserEntries UserEntries, Authenticator Logins,
     PeerAcceptor Peers) : ConnectionContext(Connections);
 
@@ -146,7 +146,7 @@ internal sealed class RequestPipeline
         if (!_client.Lifecycle.MayBeginBlocking)
         {
             Stage(RequestKind.Reply, null, default);
-            _client.End(EndReason.InputEnded);
+            _client.End(ConnectionState.Closing);
             return;
         }
 
@@ -268,7 +268,7 @@ internal sealed class RequestPipeline
         {
             // The remaining requests would otherwise run with the deleted user's rights, or as the default user.
             if (_client.Session.User.IsDeleted)
-                _client.Lifecycle.TryBecome(ConnectionState.Closing, EndReason.UserDeleted);
+                _client.Lifecycle.TryBecome(ConnectionState.Closing);
 
             if (!_client.Lifecycle.MayBeginRequest)
             {
@@ -284,11 +284,11 @@ internal sealed class RequestPipeline
                 if (status == ParseStatus.Error)
                 {
                     Stage(RequestKind.Reply, null, Encoding.Latin1.GetBytes($"-{_parser.Error}\r\n"));
-                    _client.End(EndReason.ProtocolError);
+                    _client.End(ConnectionState.Closing);
                 }
                 else if (input.Length > _node.Options.ClientQueryBufferLimit)
                 {
-                    _client.End(EndReason.InputLimit);
+                    _client.KillAtLimit(isOutput: false);
                 }
 
                 return true;

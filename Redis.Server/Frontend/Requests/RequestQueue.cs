@@ -32,7 +32,7 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
     // The most slots in use at once since the last TrimExcess.
     private long _peak;
 
-    public ConnectionLifecycle Lifecycle { get; } = new();
+    public ConnectionLifecycle Lifecycle { get; } = new(output);
 
     public BlockingState Blocking { get; } = new();
 

@@ -50,7 +50,7 @@ internal sealed class SentinelService : IModuleService
     private void OnMoved(ClientConnection client)
     {
         if (!_node.Options.Raft.FollowerProxy && _node.Hooks.Topology is null)
-            client.End(EndReason.RoleChanged);
+            client.End(ConnectionState.Retiring);
     }
 
     /// <summary>

@@ -13,7 +13,7 @@ namespace Redis.Server.Frontend.Commands;
 /// also send this command, to join and to announce a new address.
 /// </summary>
 internal sealed class MemberCommands(ServerOptions options, IGroupView group, ClusterMembership membership,
-    NodeClient nodeClient, ModuleHooks hooks, ClientDrain drain, ClientCommands clientCommands)
+    NodeClient nodeClient, ModuleHooks hooks, ClientEvents clients, ClientCommands clientCommands)
 {
     private static readonly string[] DrainRequest = ["RAFT.NODE", "DRAIN"];
 
@@ -180,7 +180,7 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
         try
         {
             if (id == group.Self.NodeId)
-                await drain.PauseAsync(timeout).ConfigureAwait(false);
+                await clients.PauseAsync(timeout).ConfigureAwait(false);
             else if (address is not null)
                 await nodeClient.CallAsync(address, DrainRequest, limit.Token).ConfigureAwait(false);
         }
@@ -193,7 +193,7 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
     /// <summary>DRAIN, which the leader sends before it removes this node. Replies 1 if no write is left.</summary>
     private async Task DrainAsync(ClientConnection client)
     {
-        bool isDrained = await drain.PauseAsync(options.Raft.ElectionTimeout).ConfigureAwait(false);
+        bool isDrained = await clients.PauseAsync(options.Raft.ElectionTimeout).ConfigureAwait(false);
         client.Complete(reply => reply.Integer(isDrained));
     }
 

@@ -173,7 +173,7 @@ internal sealed class Replicas : IDisposable
                 && Platform.TickCount - replica.LastReceivedAt > _options.Replication.Timeout.TotalMilliseconds)
             {
                 _logger.LogWarning("Replica {Address} timed out (repl-timeout)", replica.Client.Session.Address);
-                replica.Client.End(EndReason.Killed);
+                replica.Client.End(ConnectionState.Killed);
             }
         }
     }

@@ -126,11 +126,6 @@ internal sealed class ProxiedClient : IRequester
         Requests.ProtocolVersion = protocolVersion;
     }
 
-    /// <summary>Never called, because this node is the leader.</summary>
-    public void OnGroupUnreachable()
-    {
-    }
-
     public void OnAnswered()
     {
     }

@@ -246,7 +246,7 @@ internal sealed class ProxyLink : IPeerReceiver
             foreach (ProxySession session in _byId.Values)
             {
                 if (isInDoubt && session.Calls.Count > 0)
-                    _applyLoop.Add(Work.Run(session.Queue.Client.OnGroupUnreachable));
+                    _applyLoop.Add(Work.Run(session.OnLinkBroken));
 
                 FailAll(session, reply);
             }

@@ -89,6 +89,14 @@ internal sealed class ProxySession(long id, RequestQueue queue)
     public void AddCall(long streamNumber, bool mayWait) =>
         Calls.Enqueue(new ProxiedCall(++_sent, streamNumber, Platform.TickCount, mayWait, Queue[streamNumber].Policy));
 
+    /// <summary>Closes a client whose calls are in doubt. A subscriber stays, and gets an error instead.</summary>
+    public void OnLinkBroken()
+    {
+        Affinity.Require(ThreadRole.Apply);
+        if (queue.Subscriber is { Subscriptions.Total: 0 })
+            queue.Lifecycle.Abandon();
+    }
+
     /// <summary>Whether a call outlasts its timeout. The other group ends a blocking one itself.</summary>
     public bool Waits(TimeSpan timeout) => !Queue.Lifecycle.IsGone && Calls.Any(call => !call.MayWait
         && OutageRules.Waits(OutageRules.EventAfter(Platform.TickCount - call.SentAt, timeout), call.Policy));
