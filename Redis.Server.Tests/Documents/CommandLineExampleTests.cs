@@ -135,10 +135,8 @@ internal sealed partial class CommandLineExampleTests
         frame.ArrayHeader(words.Length - at);
         foreach (string word in words[at..])
             frame.BulkString(Encoding.UTF8.GetBytes(word));
-        RequestParser parser = new() { MaxBulkLength = int.MaxValue };
-        parser.Parse(frame.Written, out _);
         RespWriter refusal = new();
-        return commands.Resolve(parser.Args(frame.Written), refusal) is null
+        return commands.Resolve(RequestParser.ArgsOf(frame.Written), refusal) is null
             ? Encoding.UTF8.GetString(refusal.Written) : null;
     }
 

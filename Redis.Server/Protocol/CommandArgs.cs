@@ -65,6 +65,16 @@ internal readonly ref struct CommandArgs
     /// </summary>
     public CommandArgs From(int first) => new(_frame, _ranges[first..], CoversFrame && first == 0);
 
+    /// <summary>Copies the arguments.</summary>
+    public List<byte[]> ToList()
+    {
+        List<byte[]> words = new(Count);
+        for (int i = 0; i < Count; i++)
+            words.Add(this[i].ToArray());
+
+        return words;
+    }
+
     /// <summary>Returns the frame's bytes from the given argument to the end.</summary>
     public ReadOnlySpan<byte> Tail(int first) => _frame[_ranges[first].Offset..];
 

@@ -65,6 +65,14 @@ internal sealed class RequestParser
     /// <summary>The arguments of the complete request, as views of its frame.</summary>
     public CommandArgs Args(ReadOnlySpan<byte> frame) => new(frame, _ranges.AsSpan(0, _count));
 
+    /// <summary>Parses a frame that is known to be complete. It allocates, so hot paths keep a parser.</summary>
+    public static CommandArgs ArgsOf(ReadOnlySpan<byte> frame)
+    {
+        RequestParser parser = new() { MaxBulkLength = int.MaxValue };
+        parser.Parse(frame, out _);
+        return parser.Args(frame);
+    }
+
     /// <summary>
     /// Takes over the argument positions that another parser found, so that a request need not be parsed again. The
     /// request must have at most 8 arguments.

@@ -10,8 +10,6 @@ internal sealed class OutageRulesTests
     [TestCase(OutageEvent.Timeout, true, "Error Wait Wait Wait")]
     [TestCase(OutageEvent.Expiry, false, "Error Close Close Close")]
     [TestCase(OutageEvent.Expiry, true, "Error Close Close Wait")]
-    [TestCase(OutageEvent.Failure, false, "Error Close Close Close")]
-    [TestCase(OutageEvent.Failure, true, "Error Close Close Close")]
     [TestCase(OutageEvent.Snapshot, false, "Error Error Error Error")]
     [TestCase(OutageEvent.Snapshot, true, "Error Error Wait Wait")]
     [TestCase(OutageEvent.Dismissal, false, "Close Close Close Close")]

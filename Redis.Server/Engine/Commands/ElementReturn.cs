@@ -30,9 +30,7 @@ internal static class ElementReturn
     private static void Run(CommandContext context, byte[][] words)
     {
         byte[] frame = FrameRewriting.Build(words, default, 0);
-        RequestParser parser = new() { MaxBulkLength = int.MaxValue };
-        parser.Parse(frame, out _);
-        CommandArgs args = parser.Args(frame);
+        CommandArgs args = RequestParser.ArgsOf(frame);
         context.Run(context.Table.Lookup(args)!, args);
     }
 

@@ -27,9 +27,8 @@ internal static class ResumedPayload
         ReadOnlyMemory<byte> payload = waiter.Frame;
         if (waiter.Once is { } once)
         {
-            RequestParser parser = new() { MaxBulkLength = int.MaxValue };
-            parser.Parse(waiter.Frame, out _);
-            payload = FrameRewriting.Build([OnceCommand.Row.TopLevelName, once.Token], parser.Args(waiter.Frame), 0);
+            payload = FrameRewriting.Build(
+                [OnceCommand.Row.TopLevelName, once.Token], RequestParser.ArgsOf(waiter.Frame), 0);
             // RESP2 is the default, and needs no header.
             payload = once.Version == 2 ? payload : OncePayload.Wrap(once.Version, [], payload.Span);
         }

@@ -252,17 +252,9 @@ internal sealed class CommandRunner
     /// <summary>The arguments of the running command; empty inside a transaction.</summary>
     public IReadOnlyList<byte[]> GetRunningArguments()
     {
-        List<byte[]> words = [];
         RequestParser parser = new() { MaxBulkLength = int.MaxValue };
-        if (_running.Span[0] == EntryPayload.Command && parser.Parse(_running.Span, out _) == ParseStatus.Complete)
-        {
-            CommandArgs args = parser.Args(_running.Span);
-            args = _runningHasToken ? args.From(OnceCommand.PrefixArgumentCount) : args;
-            for (int i = 0; i < args.Count; i++)
-                words.Add(args[i].ToArray());
-        }
-
-        return words;
+        return _running.Span[0] == EntryPayload.Command && parser.Parse(_running.Span, out _) == ParseStatus.Complete
+            ? parser.Args(_running.Span).From(_runningHasToken ? OnceCommand.PrefixArgumentCount : 0).ToList() : [];
     }
 
     /// <summary>Runs one data command of the current request.</summary>

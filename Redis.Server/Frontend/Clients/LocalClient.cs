@@ -209,7 +209,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     public void Push(ReadOnlySpan<byte> message, bool beforeReply = false)
     {
         Affinity.Require(ThreadRole.Apply);
-        node.ApplyLoop.Push(Requests, message, beforeReply);
+        node.ApplyLoop.Responder.Push(Requests, message, beforeReply);
         KillIfTooSlow();
     }
 
@@ -264,7 +264,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     }
 
     private static bool ClosesOnFailure(ClientRequest request) =>
-        OutageRules.Decide(OutageEvent.Failure, request.Policy, mayCommit: false) == OutageAction.Close;
+        OutageRules.Decide(OutageEvent.Expiry, request.Policy, mayCommit: false) == OutageAction.Close;
 
     /// <summary>
     /// A blocking command never gets the error of an outage. Others do before the timeout, for example at a node that

@@ -209,7 +209,7 @@ internal sealed class SubscriptionBarrier
         Reporter.RemoveIntents(change.Client.ApplySide, change.Intents);
         change.IsAbandoned = isAbandoned;
         _passing = change;
-        _applyLoop.CompleteNow(change.Client.Requests, change.Run);
+        _applyLoop.Responder.Complete(change.Client.Requests, change.Run);
         _passing = null;
     }
 }

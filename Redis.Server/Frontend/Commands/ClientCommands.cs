@@ -348,7 +348,7 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
         // The target may be waiting in WAIT, in a blocking command here, or in a command sent to another shard group.
         bool wasWaiting = found is not null
             && (WaitCommands.End(found.Requests, reason)
-                || applyLoop.Unblock(found.Requests, reason)
+                || applyLoop.Blocked.Unblock(found.Requests, reason)
                 || hooks.Router?.Unblock(found.Requests, reason) == true);
 
         // The caller's next write must not overtake the entry that ends the wait, so reply after a later entry.

@@ -161,9 +161,7 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
             return null;
 
         ClientRequest request = client.Requests.Head!;
-        RequestParser parser = new() { MaxBulkLength = int.MaxValue };
-        parser.Parse(request.Payload.Span, out _);
-        CommandArgs args = parser.Args(request.Payload.Span);
+        CommandArgs args = RequestParser.ArgsOf(request.Payload.Span);
         if (rights.Check(request.Command!, args) is not { IsDenied: true } denial)
             return null;
 

@@ -158,14 +158,14 @@ internal sealed class ServerInfo
         (long input, long output) = _clients.LargestBuffers;
         // The table of blocked clients is replicated, so it includes the clients of all nodes. Report its figures only
         // if one of this node's own clients is blocked.
-        BlockedClients? waiting = _applyLoop.BlockedClients > 0 ? _databases.Blocked : null;
+        BlockedClients? waiting = _applyLoop.Blocked.Count > 0 ? _databases.Blocked : null;
         InfoText.Section(text, "Clients",
             ("connected_clients", _clients.Count),
             ("cluster_connections", 0),
             ("maxclients", _options.MaxClients),
             ("client_recent_max_input_buffer", input),
             ("client_recent_max_output_buffer", output),
-            ("blocked_clients", _applyLoop.BlockedClients + _clients.Pause.PausedClients
+            ("blocked_clients", _applyLoop.Blocked.Count + _clients.Pause.PausedClients
                 + _clients.InAnyOrder.Count(client => client.Requests.Blocking.Wait is not null)),
             ("tracking_clients", _invalidations.ClientCount),
             ("pubsub_clients", _clients.InAnyOrder.Count(client => client.ApplySide.Subscriptions.Total > 0)),

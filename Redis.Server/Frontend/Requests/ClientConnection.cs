@@ -229,7 +229,7 @@ internal sealed class ClientConnection
 
         // A count of -1 means that no EXEC was in flight.
         if (Transaction.InFlight.Count >= 0)
-            Transaction.OnExecAnswered(); // nothing is staged after an EXEC in flight
+            Transaction.InFlight = (-1, 0); // nothing is staged after an EXEC in flight
 
         if (drained is null)
             return;
@@ -346,7 +346,7 @@ internal sealed class ClientConnection
             _node.ApplyLoop.Post(() =>
             {
                 ApplySide.EndPushes();
-                _node.ApplyLoop.Unblock(Requests, UnblockReason.Disconnected);
+                _node.ApplyLoop.Blocked.Unblock(Requests, UnblockReason.Disconnected);
             });
         }
 

@@ -275,7 +275,7 @@ internal sealed class ClientRequest
         RequestState.Relayed => from is RequestState.Staged or RequestState.Proposed or RequestState.Ready
             or RequestState.Blocked or RequestState.Resolved,
         RequestState.Resolved => from is RequestState.Staged or RequestState.Proposed or RequestState.Confirming
-            or RequestState.Ready or RequestState.Repeating or RequestState.Relayed,
+            or RequestState.Ready or RequestState.Repeating or RequestState.Relayed or RequestState.Deferred,
         // The remaining target is Free.
         _ => from is RequestState.Proposed or RequestState.Ready or RequestState.Blocked or RequestState.Deferred
             or RequestState.Resolved,

@@ -51,8 +51,8 @@ internal abstract class ClientSettings(IRequester client) : EngineClient, IClien
     /// </summary>
     public Refusal? LoginRefusal { get; set; }
 
-    /// <summary>The commands in the current EXEC that run only on this node; null if it has none.</summary>
-    public TransactionLocalCommands? LocalCommands { get; set; }
+    /// <summary>The commands of the current EXEC with their passwords; null unless one of them is local.</summary>
+    public (Command Command, byte[] Frame)[]? OriginalCommands { get; set; }
 
     /// <summary>
     /// Whether the client is another node, which retries a request after a temporary refusal. After such a refusal all
@@ -102,7 +102,8 @@ internal abstract class ClientSettings(IRequester client) : EngineClient, IClien
     /// The original command at a position in the running transaction, if the log has only a placeholder for that
     /// command. A placeholder is logged for a command that may contain a password.
     /// </summary>
-    public override byte[]? UnloggedRequestAt(int position) => LocalCommands?.At(position);
+    public override byte[]? UnloggedRequestAt(int position) =>
+        OriginalCommands?.ElementAtOrDefault(position) is (LocalCommand, var frame) ? frame : null;
 
     public override void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply) =>
         client.ExecuteInTransaction(command, args, reply);

@@ -66,18 +66,12 @@ internal sealed class ElectionPause(RaftSection options)
     private void End() => Interlocked.Exchange(ref _period, null)?.End();
 
     /// <summary>One pause. It lasts until <see cref="End"/> is called or its time is up.</summary>
-    private sealed class Period
+    private sealed class Period(TimeSpan length)
     {
         private readonly Completion _ended = new();
-        private readonly Task _timedOut;
+        private readonly Task _timedOut = Platform.Delay(length);
 
-        public Period(TimeSpan length)
-        {
-            Until = Platform.TickCount + (long)length.TotalMilliseconds;
-            _timedOut = Platform.Delay(length);
-        }
-
-        public long Until { get; }
+        public long Until { get; } = Platform.TickCount + (long)length.TotalMilliseconds;
 
         // Each caller gets its own task. If several awaited the same task, all but the first would continue on the
         // thread pool.

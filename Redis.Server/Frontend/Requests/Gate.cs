@@ -443,9 +443,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
     private void StageFrame(byte[] frame, StagedToken token)
     {
-        RequestParser parser = new() { MaxBulkLength = int.MaxValue };
-        parser.Parse(frame, out _);
-        CommandArgs args = parser.Args(frame);
+        CommandArgs args = RequestParser.ArgsOf(frame);
         Stage(client.Commands.Lookup(args), args, frame, token);
     }
 

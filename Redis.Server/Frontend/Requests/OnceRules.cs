@@ -80,13 +80,9 @@ internal static class OnceRules
     /// Builds the log payload of a command that was rewritten for the log. Rewriting drops the prefix "RAFT.ONCE
     /// token", so this method adds it back.
     /// </summary>
-    public static ReadOnlyMemory<byte> WithToken(ClientConnection client, byte[] token, ReadOnlyMemory<byte> frame)
-    {
-        RequestParser parser = new() { MaxBulkLength = int.MaxValue };
-        parser.Parse(frame.Span, out _);
-        return WithProtocol(
-            client, FrameRewriting.Build([OnceCommand.Row.TopLevelName, token], parser.Args(frame.Span), 0));
-    }
+    public static ReadOnlyMemory<byte> WithToken(ClientConnection client, byte[] token, ReadOnlyMemory<byte> frame) =>
+        WithProtocol(
+            client, FrameRewriting.Build([OnceCommand.Row.TopLevelName, token], RequestParser.ArgsOf(frame.Span), 0));
 
     /// <summary>Adds a header with the RESP version in which the reply must be stored. RESP2 needs no header.</summary>
     private static ReadOnlyMemory<byte> WithProtocol(ClientConnection client, ReadOnlyMemory<byte> frame)

@@ -23,11 +23,8 @@ internal enum OutageEvent : byte
     /// <summary><see cref="OutageStage.Overdue"/> is reached, also behind a stalled script or at a relay.</summary>
     Timeout,
 
-    /// <summary>The same for <see cref="OutageStage.Expired"/>.</summary>
+    /// <summary>The same for <see cref="OutageStage.Expired"/>, or the request cannot wait so long.</summary>
     Expiry,
-
-    /// <summary>The request cannot wait, because an outage has already made it fail.</summary>
-    Failure,
 
     /// <summary>Its entry is discarded for a snapshot, which may bring its reply (<see cref="PopReplies"/>).</summary>
     Snapshot,
@@ -56,7 +53,7 @@ internal static class OutageRules
             (OutageEvent.Timeout, >= OutagePolicy.NoError, _) => OutageAction.Wait,
             (OutageEvent.Expiry, OutagePolicy.Pop, true) => OutageAction.Wait,
             (OutageEvent.Snapshot or OutageEvent.Dismissal, >= OutagePolicy.Script, true) => OutageAction.Wait,
-            (OutageEvent.Expiry or OutageEvent.Failure, >= OutagePolicy.NoError, _) => OutageAction.Close,
+            (OutageEvent.Expiry, >= OutagePolicy.NoError, _) => OutageAction.Close,
             (OutageEvent.Dismissal, _, _) => OutageAction.Close,
             _ => OutageAction.Error,
         };

@@ -61,7 +61,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
 
         // Command is null for a transaction. Node-local commands such as CLIENT KILL have side effects, so a
         // transaction that contains one must not run twice.
-        bool runsOnce = read.Command is null && queue.LocalCommands is not null;
+        bool runsOnce = read.Command is null && queue.OriginalCommands is not null;
         if (!read.UsesClusterTime && NeedsTickFirst(read, runsOnce) && TryWaitForEntry(queue, read, entry: null))
             return false;
 

@@ -156,14 +156,16 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
     }
 
     /// <summary>
-    /// Stores a reply that was produced elsewhere: the error for a refused write, or another shard group's reply to a
-    /// relayed request. Apply thread only.
+    /// Stores a reply that was produced elsewhere: the error for a refused write, another shard group's reply to a
+    /// relayed request, or a deferred reply. Apply thread only.
     /// </summary>
     public void Resolve(long number, ReadOnlyMemory<byte> reply)
     {
         // A relayed request may have been abandoned before its reply came (Responder.AdvanceTo).
         if (Find(number) is { State: RequestState.Proposed or RequestState.Relayed } request)
             request.Resolve(reply);
+        else if (Find(number) is { State: RequestState.Deferred } deferred)
+            deferred.Abandon(reply); // its call has been counted already
     }
 
     /// <summary>

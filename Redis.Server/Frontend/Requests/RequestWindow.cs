@@ -5,7 +5,7 @@ namespace Redis.Server.Frontend.Requests;
 /// the limit adapts to their cost: a thousand GETs are quick, a thousand KEYS are not. The limit also bounds the memory
 /// of their replies.
 /// </summary>
-internal struct RequestWindow
+internal struct RequestWindow()
 {
     /// <summary>The size for a new connection.</summary>
     public const int InitialSize = 128;
@@ -26,10 +26,6 @@ internal struct RequestWindow
     private long _requests;
     private long _nanoseconds;
     private long _bytes;
-
-    public RequestWindow()
-    {
-    }
 
     /// <summary>The limit on requests in flight. Above it, no more are parsed until the replies are written.</summary>
     public int Size { get; private set; } = InitialSize;

@@ -114,7 +114,7 @@ internal sealed class Responder
         return write;
     }
 
-    /// <summary>Writes the reply to a request that has already run and deferred its reply.</summary>
+    /// <summary>Writes the reply that a request has deferred. It must not be called within a command.</summary>
     public void Complete(RequestQueue queue, Action<RespWriter> write)
     {
         Affinity.Require(ThreadRole.Apply);
@@ -210,7 +210,10 @@ internal sealed class Responder
         return true;
     }
 
-    /// <inheritdoc cref="ServerApplyLoop.Push"/>
+    /// <summary>
+    /// Sends a push message to a client. If a request of that client is running, the message follows its reply, or
+    /// precedes it if <paramref name="isAhead"/> is set.
+    /// </summary>
     public void Push(RequestQueue queue, ReadOnlySpan<byte> message, bool isAhead)
     {
         Affinity.Require(ThreadRole.Apply);
@@ -297,7 +300,7 @@ internal sealed class Responder
     /// </summary>
     private static bool IsSlowToWrite(RequestQueue queue, ClientRequest request) =>
         request.Reply.Length > MaxInlineReply
-            || (request is { WasRelayed: true, Command: null } && queue.LocalCommands is not null);
+            || (request is { WasRelayed: true, Command: null } && queue.OriginalCommands is not null);
 
     /// <summary>Runs a local command. Returns false if the command has deferred its reply.</summary>
     private bool TryRunLocal(RequestQueue queue, ClientRequest request)

@@ -1,5 +1,3 @@
-using System.Collections.Concurrent;
-using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 using Raft.Storage;
 using Redis.Server.Frontend.Cluster;
@@ -24,13 +22,10 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     private readonly CommandRunner _runner;
     private readonly CommandContext _context;
     private readonly CommandMeter _meter;
-    private readonly Responder _responder;
     private readonly PopReplies _pops;
-    private readonly ConcurrentQueue<(RequestQueue Queue, byte[] Reply)> _urgentReplies = new();
 
     // The pops of this node's clients whose entries were discarded. The snapshot brings their replies.
     private readonly List<MissedWrite> _discardedPops = [];
-    private volatile bool _isRunningRequestSkipped;
     private long _nextDue = long.MaxValue;
     private int _isDefragmentQueued;
     private int _requestsInBatch;
@@ -49,17 +44,19 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         _context = runner.Context;
         _meter = meter;
         Faults = options.Raft.Failures.FailKeys is { Length: > 0 } prefix ? new InjectedFaults(prefix) : null;
-        _responder = new Responder(this, runner, meter, group, proposer, submitter);
-        Blocked = new BlockedRequests(this, _context, _responder, users, group, proposer, readBarrier, submitter,
+        Responder = new Responder(this, runner, meter, group, proposer, submitter);
+        Blocked = new BlockedRequests(this, _context, Responder, users, group, proposer, readBarrier, submitter,
             options.Raft);
         _pops = PopReplies.Of(_context);
         ScriptAnswers = new ScriptAnswers(Scripts.Of(_context).Monitor, group, proposer, liftUnappliedLimit,
             options.Raft);
         ScriptAnswers.Waiting += _pops.OnScriptWaits;
         Scripts.Of(_context).Monitor.Host =
-            new ScriptHost(this, runner, _responder, ScriptAnswers, meter, group, options.Data);
+            new ScriptHost(this, runner, Responder, ScriptAnswers, meter, group, options.Data);
         Observers.CallMeter = meter;
     }
+
+    public Responder Responder { get; }
 
     public LocalObservers Observers => _runner.Observers;
 
@@ -88,9 +85,6 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// <summary>raft.log-delay-apply: a sleep before each entry. Thread-safe.</summary>
     public TimeSpan ApplyDelay { get; set; }
 
-    /// <summary>The number of this node's clients that are in a blocking command.</summary>
-    public int BlockedClients => Blocked.Count;
-
     /// <summary>The claims and reports of subscribers since a snapshot last began. Apply thread only.</summary>
     public long BookkeepingEntries => _runner.BookkeepingEntries;
 
@@ -104,11 +98,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     public bool IsStateIncomplete => IsInstallingSnapshot || IsDiverged || DiscardsEntries || ScriptAnswers.IsStale;
 
     /// <summary>Whether an operator has skipped the request that is being applied. Thread-safe.</summary>
-    public bool IsRunningRequestSkipped
-    {
-        get => _isRunningRequestSkipped;
-        set => _isRunningRequestSkipped = value;
-    }
+    public bool IsRunningRequestSkipped { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
     /// <summary>
     /// The cluster time (the clock of log entry timestamps) at which the next key expires or blocked command times out;
@@ -136,28 +126,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// <summary>
     /// Finishes a request whose handler deferred its reply: runs <paramref name="write"/> on the apply thread.
     /// </summary>
-    public void Complete(RequestQueue queue, Action<RespWriter> write) => Post(() => _responder.Complete(queue, write));
-
-    /// <summary>Like <see cref="Complete"/>, but at once. Apply thread only, and never within a command.</summary>
-    public void CompleteNow(RequestQueue queue, Action<RespWriter> write) => _responder.Complete(queue, write);
-
-    /// <summary>Like <see cref="Complete"/>, but a long script does not delay the reply.</summary>
-    public void CompleteEvenIfBusy(RequestQueue queue, byte[] reply)
-    {
-        _urgentReplies.Enqueue((queue, reply));
-        Post(() =>
-        {
-            while (TryTakeUrgentReply(out RequestQueue? waiting, out byte[]? bytes))
-                _responder.Complete(waiting, writer => writer.Raw(bytes));
-        });
-    }
-
-    public bool TryTakeUrgentReply([NotNullWhen(true)] out RequestQueue? queue, [NotNullWhen(true)] out byte[]? reply)
-    {
-        bool isTaken = _urgentReplies.TryDequeue(out (RequestQueue, byte[]) next);
-        (queue, reply) = next;
-        return isTaken;
-    }
+    public void Complete(RequestQueue queue, Action<RespWriter> write) => Post(() => Responder.Complete(queue, write));
 
     /// <summary>
     /// Runs an action once the replies of the current work item have been sent. The action is posted twice, so that it
@@ -165,7 +134,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// </summary>
     public void AfterReplies(Action action) => Post(() => Post(() =>
     {
-        _responder.Flush();
+        Responder.Flush();
         action();
     }));
 
@@ -196,16 +165,6 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         Affinity.Require(ThreadRole.Apply);
         _context.Databases.Unwatch(watches);
     }
-
-    /// <summary>
-    /// Sends a push message to a client. If a request of that client is running, the message follows its reply, or
-    /// precedes it if <paramref name="isAhead"/> is set. Apply thread only.
-    /// </summary>
-    public void Push(RequestQueue queue, ReadOnlySpan<byte> message, bool isAhead) =>
-        _responder.Push(queue, message, isAhead);
-
-    /// <summary>Ends a client's blocking command; false if it has none. Apply thread only.</summary>
-    public bool Unblock(RequestQueue queue, UnblockReason reason) => Blocked.Unblock(queue, reason);
 
     /// <summary>Called on the apply thread when a snapshot of the present state begins.</summary>
     public void OnSnapshotCaptured()
@@ -258,10 +217,10 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
 
         // If the previous batch stopped because a client's next request was too slow to run inline, continue with that
         // client first.
-        if (_responder.Unfinished is { } unfinished)
+        if (Responder.Unfinished is { } unfinished)
         {
-            _responder.Unfinished = null;
-            _responder.Advance(unfinished, isInline);
+            Responder.Unfinished = null;
+            Responder.Advance(unfinished, isInline);
         }
     }
 
@@ -309,7 +268,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         }
 
         if (work.Queue is { } queue)
-            _responder.Advance(queue, isInline);
+            Responder.Advance(queue, isInline);
 
         if (work.Action is { } action)
         {
@@ -317,12 +276,12 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             _meter.Pause();
         }
 
-        return _responder.Unfinished is null ? WorkResult.Done : WorkResult.EndBatch;
+        return Responder.Unfinished is null ? WorkResult.Done : WorkResult.EndBatch;
     }
 
     protected override void OnBatchCompleted(bool hasApplied)
     {
-        _responder.EndBatch();
+        Responder.EndBatch();
         if (hasApplied)
         {
             Volatile.Write(ref _nextDue, _runner.NextDueTime);
@@ -360,7 +319,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         if (work.Entry.Type == EntryType.Application)
             return TryApplyRequests(work, isInline);
 
-        _responder.BeginReply(null);
+        Responder.BeginReply(null);
         ApplyRaftEntry(work.Entry);
         SetApplied(work.Entry.Id, work.Entry.Time);
         PayloadBlock.Release(work.Entry.Payload);
@@ -381,8 +340,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             // The queue is set if a client of this node sent the write. AdvanceTo answers that client's earlier
             // requests.
             ClientRequest? request =
-                queue is null ? null : _responder.AdvanceTo(queue, work.Number + ordinal, entry.Time);
-            _responder.BeginReply(queue);
+                queue is null ? null : Responder.AdvanceTo(queue, work.Number + ordinal, entry.Time);
+            Responder.BeginReply(queue);
             bool runs = BeginCommand(entry.Index, ordinal);
             PreparedRequest prepared;
             if (runs)
@@ -500,7 +459,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             Blocked.Add(entry.Id.Position, queue, write, entry.Payload);
             return;
         }
-        else if (_context.State.Slots is not null && (_responder.TryRedirect(queue, entry.Payload)
+        else if (_context.State.Slots is not null && (Responder.TryRedirect(queue, entry.Payload)
             || Router?.TryHoldReply(queue, _context.Reply) == true))
         {
             // With sharding: the request belongs to another group, or the reply waits until all groups have the change.
@@ -509,8 +468,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
 
         // A write that gives the default user a password is answered after a short delay, so that all nodes require the
         // password from connections that are opened after the reply.
-        if (!_responder.TryDelayNewPassword(queue, write, entry.Time))
-            _responder.EndReply(queue, write);
+        if (!Responder.TryDelayNewPassword(queue, write, entry.Time))
+            Responder.EndReply(queue, write);
     }
 
     /// <summary>Drops an entry, because a snapshot that includes the entry is about to replace the state.</summary>

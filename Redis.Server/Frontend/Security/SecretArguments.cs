@@ -46,9 +46,7 @@ internal sealed class SecretArguments(OptionTable options)
     /// <summary>Returns a copy of the request with all passwords redacted.</summary>
     public byte[] Redact(Command command, byte[] frame)
     {
-        RequestParser parser = new() { MaxBulkLength = int.MaxValue };
-        parser.Parse(frame, out _);
-        CommandArgs args = parser.Args(frame);
+        CommandArgs args = RequestParser.ArgsOf(frame);
         List<byte[]> words = [];
         for (int i = 0; i < args.Count; i++)
             words.Add(IsSecret(command, args, i) ? Placeholder : args[i].ToArray());

@@ -31,9 +31,7 @@ internal static class FieldBlock
                 frame.BulkString(args[i]);
         }
 
-        RequestParser parser = new() { MaxBulkLength = int.MaxValue };
-        parser.Parse(frame.Written, out _);
-        handler(context, parser.Args(frame.Written));
+        handler(context, RequestParser.ArgsOf(frame.Written));
     };
 
     /// <summary>

@@ -81,9 +81,13 @@ internal sealed class HeldCommand(IGroupView group, NodeStatus nodeStatus, Entry
 
     private async Task SkipAsync(RequestQueue queue, long index, bool isForced)
     {
+        long number = queue.Head!.Number;
         (SkipOutcome outcome, int member) = await holds.SkipAsync(index, isForced).ConfigureAwait(false);
         string line = outcome == SkipOutcome.Skipped ? "+OK" : $"-{ErrorOf(outcome, index, member)}";
-        applyLoop.CompleteEvenIfBusy(queue, Encoding.ASCII.GetBytes($"{line}\r\n"));
+
+        // Unlike a posted action, a finished reply is also sent during a long script.
+        applyLoop.Add(Work.Resolve(queue, number, Encoding.ASCII.GetBytes($"{line}\r\n")));
+        applyLoop.Signal();
     }
 
     private static string ErrorOf(SkipOutcome outcome, long index, int member) => string.Format(

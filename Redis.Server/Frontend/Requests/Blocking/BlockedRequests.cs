@@ -38,6 +38,7 @@ internal sealed class BlockedRequests : IWaiterReplies
         (_readBarrier, _submitter) = (readBarrier, submitter);
         Reconciler = new WaiterReconciler(loop, group, proposer, context, options);
         _rights = new WaiterRights(context, users, this, proposer);
+        users.Changed += _rights.OnUserChanged;
         _reply = responder.CreateWriter(canBeDropped: true);
         _reply.MayGrowTo = length => _served?.Client.MayReceive(length) != false;
         context.State.Waiting.Replies = this;

@@ -25,7 +25,7 @@ internal static class UnblockEntry
     public static Command CreateRow(Command clientUnblock) => new("raft.unblock", -FirstClientArgument - 1,
         CommandFlags.Write | CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.Fast, AclCategories.None, Run)
     {
-        Form = new EntryForm(clientUnblock, ClientArguments),
+        Form = new EntryForm(clientUnblock, static args => args.From(FirstClientArgument).ToList()),
     };
 
     public static Command RowIn(CommandTable table) => table.Find(Name)!;
@@ -51,13 +51,11 @@ internal static class UnblockEntry
     public static void RewriteQueued(ClientRegistry clients, IGroupView group, CommandTable table,
         TransactionQueue queue)
     {
-        RequestParser parser = new() { MaxBulkLength = int.MaxValue };
         for (int i = 0; i < queue.Frames.Count; i++)
         {
             (Command command, byte[] frame) = queue.Frames[i];
             if (command is LocalCommand { Role: LocalRole.Unblock }
-                && parser.Parse(frame, out _) == ParseStatus.Complete
-                && parser.Args(frame) is var args && args.Is(0, "client"u8)
+                && RequestParser.ArgsOf(frame) is var args && args.Is(0, "client"u8)
                 && Rewrite(clients, group, args) is { } entry)
             {
                 queue.Replace(i, RowIn(table), entry);
@@ -69,16 +67,6 @@ internal static class UnblockEntry
     public static UnblockReason? ReasonOf(CommandArgs args, int at) =>
         args.Count == at || args.Is(at, "timeout"u8) ? UnblockReason.TimedOut : args.Is(at, "error"u8)
             ? UnblockReason.Error : null;
-
-    /// <summary>The arguments that the client passed to CLIENT UNBLOCK, for the slow log.</summary>
-    private static List<byte[]> ClientArguments(CommandArgs args)
-    {
-        List<byte[]> given = [];
-        for (int i = FirstClientArgument; i < args.Count; i++)
-            given.Add(args[i].ToArray());
-
-        return given;
-    }
 
     private static byte[] Digits(long number) => Encoding.ASCII.GetBytes(number.ToString(CultureInfo.InvariantCulture));
 

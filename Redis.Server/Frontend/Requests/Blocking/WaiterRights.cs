@@ -10,30 +10,16 @@ namespace Redis.Server.Frontend.Requests;
 /// served, so the node that it is connected to proposes the result of the check as a log entry. From
 /// <see cref="GroupVersion.UsersOfWaiters"/> on, the engine checks replicated users itself. Apply thread only.
 /// </summary>
-internal sealed class WaiterRights
+internal sealed class WaiterRights(
+    CommandContext context, UserDirectory users, BlockedRequests blocked, IProposer proposer)
 {
-    private readonly CommandContext _context;
-    private readonly UserDirectory _users;
-    private readonly BlockedRequests _blocked;
-    private readonly IProposer _proposer;
-    private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
-
-    public WaiterRights(CommandContext context, UserDirectory users, BlockedRequests blocked, IProposer proposer)
-    {
-        _context = context;
-        _users = users;
-        _blocked = blocked;
-        _proposer = proposer;
-        users.Changed += OnUserChanged;
-    }
-
     /// <summary>
     /// Checks a command that has just blocked, because its user may have changed since the command arrived.
     /// </summary>
     public void OnBlocked(EntryPosition waiter, RequestQueue queue)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (_users.Find(queue.Client.UserName) is { Rights: { IsUnrestricted: false } rights } user
+        if (users.Find(queue.Client.UserName) is { Rights: { IsUnrestricted: false } rights } user
             && RefusalOf(waiter, user, rights) is { } refusal)
         {
             ProposeVerdict(waiter, refusal);
@@ -44,16 +30,16 @@ internal sealed class WaiterRights
     public void LogDenial(RequestQueue queue, BlockedClient waiter)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (_users.Find(queue.Client.UserName) is { } user
+        if (users.Find(queue.Client.UserName) is { } user
             && Check(waiter, user.Rights, out Command command, out CommandArgs args) is { IsDenied: true } denial)
         {
             queue.Client.OnDenied(denial.Reason, AclContext.TopLevel, denial.Object(command, args));
         }
     }
 
-    private void OnUserChanged(AclUser user, AclRights before)
+    public void OnUserChanged(AclUser user, AclRights before)
     {
-        foreach ((EntryPosition waiter, RequestQueue queue) in _blocked.Clients)
+        foreach ((EntryPosition waiter, RequestQueue queue) in blocked.Clients)
         {
             if (queue.Client.UserName != user.Name)
                 continue;
@@ -66,23 +52,18 @@ internal sealed class WaiterRights
 
     /// <summary>The error that these permissions give the blocked command; null if they allow it.</summary>
     private string? RefusalOf(EntryPosition waiter, AclUser user, AclRights rights) =>
-        _context.Databases.Blocked.Find(waiter) is { } client
+        context.Databases.Blocked.Find(waiter) is { } client
             && Check(client, rights, out Command command, out _) is { IsDenied: true } denial
             ? denial.Reply(user.Name, command) : null;
 
     private AclDenial Check(BlockedClient waiter, AclRights rights, out Command command, out CommandArgs args)
     {
-        _parser.Parse(waiter.Frame, out _);
-        args = _parser.Args(waiter.Frame);
-        command = _context.Table.Find(args[0])!;
+        args = RequestParser.ArgsOf(waiter.Frame);
+        command = context.Table.Find(args[0])!;
         return rights.Check(command, args);
     }
 
     /// <summary>Proposes the error that the waiter will get. An empty error allows the command again.</summary>
-    private void ProposeVerdict(EntryPosition waiter, string refusal)
-    {
-        // Older releases do not know this entry, so propose it only once all members support it.
-        if (_context.Version >= GroupVersion.RefusedWaiters)
-            _proposer.ProposeViaLeader(UnblockPayload.BuildRefusal(waiter, refusal), _ => { });
-    }
+    private void ProposeVerdict(EntryPosition waiter, string refusal) =>
+        proposer.ProposeViaLeader(UnblockPayload.BuildRefusal(waiter, refusal), _ => { });
 }

@@ -69,26 +69,16 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
     }
 
     /// <summary>
-    /// Waits for the committed verdict on whether the script may continue. If this node leads, it proposes the verdict.
-    /// Apply thread only.
-    /// </summary>
-    public ScriptVerdict Await(long entry, int number) => Await(entry, number, []).Verdict;
-
-    /// <summary>
-    /// Waits for the leader's reply to a node-local command; null if the script is abandoned. Apply thread only.
-    /// </summary>
-    /// <param name="entry">The index of the script's entry.</param>
-    /// <param name="number">The number of the question within the script.</param>
-    /// <param name="own">This node's reply, which it proposes if it leads.</param>
-    public byte[]? AwaitReply(long entry, int number, byte[] own) => Await(entry, number, own).Reply;
-
-    /// <summary>
     /// Keeps the later scripts of a shared entry from taking the answers that a skipped request has left in the log.
     /// Apply thread only.
     /// </summary>
     public void OnSkipped(long entry, int ordinal) => _skipped = (entry, (ordinal + 1) * NumbersPerRequest);
 
-    private Answer Await(long entry, int number, byte[] reply)
+    /// <summary>
+    /// Waits for the committed answer to a question of a script. If this node leads, it proposes its own verdict and
+    /// <paramref name="reply"/>. An abandoned script gets no reply. Apply thread only.
+    /// </summary>
+    public Answer Await(long entry, int number, byte[] reply)
     {
         Waiting?.Invoke();
         number += entry == _skipped.Entry ? _skipped.Offset : 0;
@@ -208,5 +198,5 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
         }
     }
 
-    private readonly record struct Answer(ScriptVerdict Verdict, byte[]? Reply);
+    internal readonly record struct Answer(ScriptVerdict Verdict, byte[]? Reply);
 }

@@ -12,7 +12,6 @@ namespace Redis.Server.Frontend.Requests;
 internal sealed class ScriptHost(ServerApplyLoop loop, CommandRunner runner, Responder responder, ScriptAnswers answers,
     CommandMeter meter, IGroupView group, DataSection options) : IScriptHost
 {
-    private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     // The request queues (one per connection) of the clients that have work waiting for the apply thread.
     private readonly HashSet<RequestQueue> _queues = [];
 
@@ -27,10 +26,10 @@ internal sealed class ScriptHost(ServerApplyLoop loop, CommandRunner runner, Res
 
     public bool IsLeader => group.State.Role == Raft.Core.RaftRole.Leader;
 
-    public ScriptVerdict WaitForVerdict(long entry, int number) => answers.Await(entry, number);
+    public ScriptVerdict WaitForVerdict(long entry, int number) => answers.Await(entry, number, []).Verdict;
 
     public byte[]? WaitForLeaderReply(long entry, int number, byte[] localReply) =>
-        answers.AwaitReply(entry, number, localReply);
+        answers.Await(entry, number, localReply).Reply;
 
     public IReadOnlyList<byte[]> GetCommandArguments() => runner.GetRunningArguments();
 
@@ -46,16 +45,6 @@ internal sealed class ScriptHost(ServerApplyLoop loop, CommandRunner runner, Res
         }
 
         loop.VisitQueued(ref _visitedCount, Visit);
-        while (loop.TryTakeUrgentReply(out RequestQueue? waiting, out byte[]? reply))
-        {
-            if (waiting.Head is { State: RequestState.Deferred } deferred)
-            {
-                BeginReply(waiting).Raw(reply);
-                responder.Finish(waiting, deferred, _reply);
-                _queues.Add(waiting);
-            }
-        }
-
         foreach (RequestQueue queue in _queues)
         {
             while (queue.Head is { } request && TryWriteReply(queue, request))
@@ -77,8 +66,13 @@ internal sealed class ScriptHost(ServerApplyLoop loop, CommandRunner runner, Res
     /// <summary>Notes the client of a waiting work item, unless it is the client that runs the script.</summary>
     private void Visit(in Work work)
     {
-        if (work.Queue is { } queue && queue != responder.Running)
-            _queues.Add(queue);
+        if (work.Queue is not { } queue || queue == responder.Running)
+            return;
+
+        // The item runs again after the script, which is harmless unless the request is redirected in between.
+        _queues.Add(queue);
+        if (work.Kind == WorkKind.Resolve && queue.Find(work.Number) is { State: not RequestState.Relayed })
+            queue.Resolve(work.Number, work.Entry.Payload);
     }
 
     private RespWriter BeginReply(RequestQueue queue)
@@ -135,8 +129,6 @@ internal sealed class ScriptHost(ServerApplyLoop loop, CommandRunner runner, Res
     private void RunRead(ClientRequest request, WatchSet? watches)
     {
         Envelope envelope = new(request.Payload.Span);
-        ReadOnlySpan<byte> frame = envelope.Request;
-        _parser.Parse(frame, out _);
         CommandContext context = runner.Context;
         Databases databases = context.Databases;
         int database = context.Keyspace.Number;
@@ -147,7 +139,7 @@ internal sealed class ScriptHost(ServerApplyLoop loop, CommandRunner runner, Res
             (_reply, new CurrentRequest { Watches = watches }, 0, false);
         try
         {
-            request.Command!.Handler!(context, _parser.Args(frame));
+            request.Command!.Handler!(context, RequestParser.ArgsOf(envelope.Request));
         }
         finally
         {

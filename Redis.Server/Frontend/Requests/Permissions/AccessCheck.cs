@@ -6,8 +6,6 @@ namespace Redis.Server.Frontend.Requests;
 /// <summary>Checks a client's ACL permissions when a request arrives. Network thread only.</summary>
 internal sealed class AccessCheck(AclLog log, ClientConnection client)
 {
-    private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
-
     /// <summary>
     /// Adds a restricted user's ACL rules to a log entry's payload. Every node needs them to check the commands that a
     /// script, for example, calls while it runs.
@@ -51,13 +49,12 @@ internal sealed class AccessCheck(AclLog log, ClientConnection client)
         for (int i = 0; i < queue.Frames.Count; i++)
         {
             (Command command, byte[] frame) = (queue.Frames[i].Command.Called, queue.Frames[i].Frame);
-            _parser.Parse(frame, out _);
-            CommandArgs args = _parser.Args(frame);
+            CommandArgs args = RequestParser.ArgsOf(frame);
             AclDenial denial = rights.Check(command, args);
             if (denial.IsDenied)
             {
                 Log(denial, command, args, AclContext.Multi);
-                queue.Replace(i, RefusalCommand.Frame(denial.ReplyInExec()));
+                queue.Replace(i, queue.Frames[i].Command, RefusalCommand.Frame(denial.ReplyInExec()));
             }
         }
     }

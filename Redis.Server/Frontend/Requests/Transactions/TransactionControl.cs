@@ -50,9 +50,13 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
     public void Stage(Command command, CommandArgs args, ReadOnlyMemory<byte> frame)
     {
         TransactionQueue queue = client.Transaction;
-        if (command == Multi)
+        if (MisplacementOf(command, queue.IsOpen) is { } error)
         {
-            Reply(command, queue.IsOpen ? Nested : Ok, hasFailed: queue.IsOpen);
+            pipeline.Stage(RequestKind.Reply, command, error).IsFailedCall = true;
+        }
+        else if (command == Multi)
+        {
+            pipeline.Stage(RequestKind.Reply, Multi, Ok);
             queue.Open();
         }
         else if (command == Exec)
@@ -61,7 +65,8 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         }
         else if (command == Discard)
         {
-            StageDiscard(queue);
+            pipeline.StageEndOfWatch(RequestKind.Reply, Discard, Ok);
+            End();
         }
         else if (command == Unwatch)
         {
@@ -69,7 +74,9 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         }
         else
         {
-            StageWatch(queue, command, frame);
+            (client.Requests.Watches ??= new WatchSet()).OnWatchSent();
+            pipeline.Stage(RequestKind.Read, command, frame);
+            pipeline.DrainAfterThis(); // later requests wait, because a pipelined EXEC depends on the WATCH
         }
     }
 
@@ -104,36 +111,16 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         End();
     }
 
-    private void StageWatch(TransactionQueue queue, Command command, ReadOnlyMemory<byte> frame)
+    /// <summary>The error of a command that is out of place, and so changes nothing; otherwise null.</summary>
+    private byte[]? MisplacementOf(Command command, bool isInMulti) => (command.Name, isInMulti) switch
     {
-        if (queue.IsOpen)
-        {
-            Reply(command, WatchInside, hasFailed: true);
-            return;
-        }
-
-        if (pipeline.IsCrossShard)
-        {
-            Reply(command, CrossSlotError, hasFailed: true);
-            return;
-        }
-
-        (client.Requests.Watches ??= new WatchSet()).OnWatchSent();
-        pipeline.Stage(RequestKind.Read, command, frame);
-        pipeline.DrainAfterThis(); // later requests wait, because a pipelined EXEC depends on the WATCH
-    }
-
-    private void StageDiscard(TransactionQueue queue)
-    {
-        if (!queue.IsOpen)
-        {
-            Reply(Discard, DiscardWithoutMulti, hasFailed: true);
-            return;
-        }
-
-        pipeline.StageEndOfWatch(RequestKind.Reply, Discard, Ok);
-        End();
-    }
+        ("multi", true) => Nested,
+        ("exec", false) => ExecWithoutMulti,
+        ("discard", false) => DiscardWithoutMulti,
+        ("watch", true) => WatchInside,
+        ("watch", false) when pipeline.IsCrossShard => CrossSlotError,
+        _ => null,
+    };
 
     /// <summary>
     /// Closes the transaction. This also clears a preceding ASKING, whether or not the transaction ran.
@@ -150,12 +137,6 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
     /// <param name="conditions">The frame of an EXEC with conditions such as IFEQ; otherwise empty.</param>
     private void StageExec(TransactionQueue queue, CommandArgs args, ReadOnlyMemory<byte> conditions)
     {
-        if (!queue.IsOpen)
-        {
-            Reply(Exec, ExecWithoutMulti, hasFailed: true);
-            return;
-        }
-
         if (queue.HasQueueError)
         {
             pipeline.StageEndOfWatch(RequestKind.Reply, Exec, Aborted).IsFailedCall = true;
@@ -179,14 +160,11 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         }
         else if (queue.Frames.Count == 0 && client.Requests.Watches is null && conditions.IsEmpty)
         {
-            Reply(Exec, Empty);
+            pipeline.Stage(RequestKind.Reply, Exec, Empty);
         }
         else
         {
-            // Local commands, such as AUTH or CLIENT UNBLOCK, are those that only the client's own node runs.
-            if (queue.HasLocal)
-                UnblockEntry.RewriteQueued(node.Clients, node.Group, node.Engine.Table, queue);
-
+            UnblockEntry.RewriteQueued(node.Clients, node.Group, node.Engine.Table, queue);
             ReadOnlyMemory<byte> payload = TransactionPayload.Build(
                 [.. queue.Frames.Select(queued => RedactForLog(queued.Command, queued.Frame))],
                 conditions.Span);
@@ -198,8 +176,8 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
                 ? AccessCheck.WithCallerRights(client, node.Group.Version, payload) : payload;
             payload = queue.HasScript || (queue.HasIdempotencyToken && queue.MayAddData)
                 ? LimitsPayload.Wrap(node.Capacity.ScriptLimits, payload) : payload;
-            client.Requests.LocalCommands = LocalCommandsOf(queue);
-            queue.OnExecStaged();
+            client.Requests.OriginalCommands = queue.HasLocal ? [.. queue.Frames] : null;
+            queue.InFlight = (queue.Frames.Count, queue.Bytes);
             ClientRequest exec =
                 pipeline.StageEndOfWatch(queue.HasWrite ? RequestKind.Write : RequestKind.Read, null, payload);
             exec.Policy = queue.HasIdempotencyToken ? OutagePolicy.Plain
@@ -212,16 +190,8 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
 
     /// <summary>
     /// Returns a queued command as it is written to the log. Passwords in local commands are redacted; the unredacted
-    /// commands stay on this node in <see cref="TransactionLocalCommands"/>.
+    /// commands stay on this node in <see cref="ClientSettings.OriginalCommands"/>.
     /// </summary>
     private byte[] RedactForLog(Command command, byte[] frame) =>
         command is LocalCommand ? new SecretArguments(client.Options.Table).Redact(command, frame) : frame;
-
-    private static TransactionLocalCommands? LocalCommandsOf(TransactionQueue queue) => !queue.HasLocal ? null
-        : new TransactionLocalCommands([.. queue.Frames
-            .Select((queued, position) => new QueuedLocalCommand(position, queued.Command, queued.Frame))
-            .Where(part => part.Command is LocalCommand)]);
-
-    private void Reply(Command command, byte[] reply, bool hasFailed = false) =>
-        pipeline.Stage(RequestKind.Reply, command, reply).IsFailedCall = hasFailed;
 }

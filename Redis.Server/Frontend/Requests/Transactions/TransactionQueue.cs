@@ -22,22 +22,22 @@ internal sealed class TransactionQueue(Action<long> onBytesChanged)
     public OutagePolicy Policy { get; set; }
 
     /// <summary>Whether a queued command changes which writes the client observes.</summary>
-    public bool ChangesObserver { get; private set; }
+    public bool ChangesObserver => _frames.Exists(static one => one.Command is LocalCommand { ChangesObserver: true });
 
     /// <summary>Whether a queued command changes keys, so that a read-only cluster must refuse it.</summary>
-    public bool ChangesKeys { get; private set; }
+    public bool ChangesKeys => _frames.Exists(static one => one.Command.ChangesKeys);
 
     /// <summary>Whether CLIENT PAUSE WRITE holds EXEC back.</summary>
-    public bool IsHeldByWritePause { get; private set; }
+    public bool IsHeldByWritePause => _frames.Exists(static one => one.Command.MayWrite);
 
     /// <summary>Whether a queued command reads or changes data.</summary>
-    public bool AccessesData { get; private set; }
+    public bool AccessesData => _frames.Exists(static one => one.Command.AccessesData);
 
     /// <summary>Whether a queued command may add data.</summary>
-    public bool MayAddData { get; private set; }
+    public bool MayAddData => _frames.Exists(static one => one.Command.Has(CommandFlags.DenyOom));
 
     /// <summary>Whether a queued command runs only on the client's own node, and not on every replica.</summary>
-    public bool HasLocal { get; private set; }
+    public bool HasLocal => _frames.Exists(static one => one.Command is LocalCommand);
 
     /// <summary>Whether the transaction has an idempotency token (RAFT.ONCE).</summary>
     public bool HasIdempotencyToken => Token is not null;
@@ -45,10 +45,10 @@ internal sealed class TransactionQueue(Action<long> onBytesChanged)
     public byte[]? Token { get; set; }
 
     /// <summary>Whether a script is queued.</summary>
-    public bool HasScript { get; private set; }
+    public bool HasScript => _frames.Exists(static one => one.Command is ScriptCommand);
 
     /// <summary>Whether a queued command checks its caller's permissions while it runs, as a script does.</summary>
-    public bool NeedsCallerRights { get; private set; }
+    public bool NeedsCallerRights => _frames.Exists(static one => one.Command.NeedsCallerRights);
 
     /// <summary>The user's permissions when the first command was queued.</summary>
     public AclRights? Rights { get; private set; }
@@ -70,34 +70,18 @@ internal sealed class TransactionQueue(Action<long> onBytesChanged)
     /// The number of commands in the EXEC that awaits its reply, and their memory. The count is -1 if there is no such
     /// EXEC. Thread-safe.
     /// </summary>
-    public (int Count, long Bytes) InFlight { get; private set; } = (-1, 0);
+    public (int Count, long Bytes) InFlight { get; set; } = (-1, 0);
 
     public void Open() => IsOpen = true;
-
-    /// <summary>Called when EXEC is added to the client's next batch of requests.</summary>
-    public void OnExecStaged() => InFlight = (_frames.Count, Bytes);
-
-    /// <summary>Called on the apply thread when EXEC is answered.</summary>
-    public void OnExecAnswered() => InFlight = (-1, 0);
 
     public void Add(Command command, ReadOnlySpan<byte> frame, AclRights rights)
     {
         Affinity.Require(ThreadRole.Network);
         Rights ??= rights;
-        NeedsCallerRights |= command.NeedsCallerRights;
         HasWrite |= command.EntersLog;
-        AccessesData |= command.AccessesData;
-        ChangesKeys |= command.ChangesKeys;
-        IsHeldByWritePause |= command.MayWrite;
-        ChangesObserver |= command is LocalCommand { ChangesObserver: true };
-        HasLocal |= command is LocalCommand;
-        HasScript |= command is ScriptCommand;
-        MayAddData |= command.Has(CommandFlags.DenyOom);
         _frames.Add((command, frame.ToArray()));
         Bytes += frame.Length + Overhead;
     }
-
-    public void Replace(int index, byte[] frame) => Replace(index, _frames[index].Command, frame);
 
     /// <summary>Replaces a queued command by another one.</summary>
     public void Replace(int index, Command command, byte[] frame)
@@ -114,14 +98,6 @@ internal sealed class TransactionQueue(Action<long> onBytesChanged)
         Token = null;
         HasWrite = false;
         Policy = OutagePolicy.Plain;
-        ChangesObserver = false;
-        ChangesKeys = false;
-        IsHeldByWritePause = false;
-        AccessesData = false;
-        HasLocal = false;
-        HasScript = false;
-        MayAddData = false;
-        NeedsCallerRights = false;
         Rights = null;
         _frames.Clear();
         Bytes = 0;

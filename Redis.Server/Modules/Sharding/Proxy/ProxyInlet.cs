@@ -156,7 +156,7 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
                 break;
             case ProxyNote.TimeOut or ProxyNote.Unblock:
                 UnblockReason reason = note == ProxyNote.TimeOut ? UnblockReason.TimedOut : UnblockReason.Error;
-                node.ApplyLoop.Post(() => node.ApplyLoop.Unblock(client.Requests, reason));
+                node.ApplyLoop.Post(() => node.ApplyLoop.Blocked.Unblock(client.Requests, reason));
                 break;
             default:
                 throw new FormatException($"A note of kind {(byte)note} on a proxy connection.");
@@ -168,7 +168,7 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
         queue.Lifecycle.OnInputEnded();
         node.Clients.RemoveRelayed(queue);
         Unwatch(queue);
-        node.ApplyLoop.Post(() => node.ApplyLoop.Unblock(queue, UnblockReason.Disconnected));
+        node.ApplyLoop.Post(() => node.ApplyLoop.Blocked.Unblock(queue, UnblockReason.Disconnected));
     }
 
     private void Unwatch(RequestQueue queue)

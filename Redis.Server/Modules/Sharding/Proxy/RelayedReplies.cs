@@ -7,7 +7,6 @@ namespace Redis.Server.Modules.Sharding;
 internal sealed class RelayedReplies(CommandContext context, Invalidations invalidations)
 {
     private readonly PayloadCommands _commands = new(context.Table);
-    private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
 
     public void Write(RequestQueue queue, ClientRequest request, RespWriter reply)
     {
@@ -20,8 +19,8 @@ internal sealed class RelayedReplies(CommandContext context, Invalidations inval
         if (request.MayBlock && remote.SequenceEqual(queue.NullReply))
             queue.Lifecycle.CloseIfGone();
 
-        if (request.Command is null && queue.LocalCommands is { } local)
-            WriteTransaction(queue, local.Commands, remote, reply);
+        if (request.Command is null && queue.OriginalCommands is { } commands)
+            WriteTransaction(queue, commands, remote, reply);
         else
             reply.Raw(remote);
 
@@ -35,7 +34,7 @@ internal sealed class RelayedReplies(CommandContext context, Invalidations inval
     /// already run in the other group, and is repeated here only if it succeeded there.
     /// </summary>
     private void WriteTransaction(
-        RequestQueue queue, IReadOnlyList<QueuedLocalCommand> locals, ReadOnlySpan<byte> remote, RespWriter reply)
+        RequestQueue queue, (Command, byte[])[] commands, ReadOnlySpan<byte> remote, RespWriter reply)
     {
         if (ReplyLength.ParseArrayHeader(remote) is not (int headerLength, int items))
         {
@@ -45,21 +44,14 @@ internal sealed class RelayedReplies(CommandContext context, Invalidations inval
 
         reply.ArrayHeader(items);
         remote = remote[headerLength..];
-        int next = 0;
         for (int position = 0; position < items; position++)
         {
             int length = ReplyLength.Measure(remote);
-            bool isLocal = next < locals.Count && locals[next].Position == position;
-            QueuedLocalCommand queued = isLocal ? locals[next++] : default;
-            if (isLocal && (queued.Command.Handler is null || remote[0] == '+'))
-            {
-                _parser.Parse(queued.Frame, out _);
-                queue.Client.ExecuteInTransaction(queued.Command, _parser.Args(queued.Frame), reply);
-            }
+            (Command command, byte[] frame) = commands.ElementAtOrDefault(position);
+            if (command is LocalCommand && (command.Handler is null || remote[0] == '+'))
+                queue.Client.ExecuteInTransaction(command, RequestParser.ArgsOf(frame), reply);
             else
-            {
                 reply.Raw(remote[..length]);
-            }
 
             remote = remote[length..];
         }
