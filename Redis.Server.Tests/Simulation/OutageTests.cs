@@ -15,7 +15,7 @@ internal sealed class OutageTests
     private static readonly string[] Waiting =
     [
         Script, $"{Script}; PING", "MULTI; INCR n; EXEC", "MULTI; GET n; EXEC", "SUBSCRIBE news", "PSUBSCRIBE *",
-        "SSUBSCRIBE news", "XREAD BLOCK 1 STREAMS s $", $"HELLO 3; MULTI; {Script}; EXEC", "SET lock 1 PX 500 NX",
+        "SSUBSCRIBE news", "XREAD BLOCK 1 STREAMS s $", "SET lock 1 PX 500 NX", $"HELLO 3; MULTI; {Script}; EXEC",
     ];
 
     private SimulatedCluster _cluster = null!;
@@ -173,9 +173,7 @@ internal sealed class OutageTests
     [Test]
     public void ARequestForAGroupWithoutMajority_IsClosedWithoutAnError([Values(0, 3000)] int arrival)
     {
-        SimulatedShards shards = new(new ClusterSettings { Options = ShortTimeout }, "0:16000", "16001:16383");
-        _cluster = shards.Cluster;
-        shards.LinkAll();
+        StartShards();
         SimulatedClient[] blocked = SendEach(5, "BRPOP jobs 0");
         _cluster.RunFor(100);
         _cluster[2].Crash();
@@ -204,6 +202,66 @@ internal sealed class OutageTests
         Assert.That(clients.SelectMany(Received), Has.None.StartsWith("-"));
     }
 
+    [Test]
+    public void WhatMustGetNoError_IsClosedAndNeverRuns_AtANodeThatIs(
+        [Values("busy", "loading", "restarted")] string state, [Values(1200, 2800)] int arrival)
+    {
+        Start("--busy-reply-threshold 100");
+        SimulatedNode node = _cluster[1];
+        if (state == "loading")
+        {
+            (node = _cluster[3]).Crash();
+            _cluster[1].Call("SET missed 1");
+            _cluster[1].Compact();
+            node.Start();
+            node.StallSnapshotLoading();
+            _cluster.RunUntil(() => node.IsInstallingSnapshot);
+        }
+
+        if (state == "busy")
+            Stall(node, node.Connect(), Isolate);
+        else
+            Isolate();
+
+        _cluster.RunUntil(() => !node.KnowsLeader);
+        if (state == "restarted")
+            node.Restart();
+
+        _cluster.RunFor(state == "loading" ? arrival + 500 : arrival);
+        string[] requests = [.. Waiting.SkipLast(1), "LPOP l", "BRPOP l 0"];
+        SimulatedClient[] clients = SendEach(node.Id, requests);
+        _cluster.RunFor(3000);
+        Assert.That(requests.Where((_, i) => !clients[i].IsClosed), Is.Empty);
+        Assert.That(clients.SelectMany(Received), Has.None.StartsWith("-"));
+
+        node.StallSnapshotLoading(false);
+        _cluster.Network.Heal();
+        _cluster.Converge();
+        Assert.That(_cluster.Leader.Call("GET n"), Is.EqualTo("nil"));
+    }
+
+    [Test]
+    public void ANodeThatRecoversAfterATimeout_KeepsItsIdleClients([Values("GET k", "SET k v")] string request)
+    {
+        Start(LongTimeout);
+        SimulatedClient cache = _cluster[2].Connect();
+        cache.Pipeline("HELLO 3", "CLIENT TRACKING ON");
+        _cluster.Network.Cut(2, 1);
+        Assert.That(_cluster[2].Call(request), Does.StartWith("-TIMEOUT"));
+        _cluster.Network.Heal();
+        _cluster.RunFor(15_000);
+
+        Assert.That(cache.IsClosed, Is.False);
+    }
+
+    [Test]
+    public void ARelayedScript_DeliversItsOwnError()
+    {
+        StartShards();
+        foreach (string error in (string[])["TIMEOUT of a lock", "TRYAGAIN later", "BUSY queue"])
+            Assert.That(_cluster[5].Call($"EVAL \"return {{err='{error}'}}\" 1 n"), Is.EqualTo($"-{error}"));
+    }
+
     /// <summary>Redisson's replicated mode polls this at all nodes.</summary>
     [Test]
     public void WithFollowersAsReplicas_OnlyTheNewLeaderSaysMaster()
@@ -218,14 +276,14 @@ internal sealed class OutageTests
     }
 
     [Test]
-    public void ASilentFollower_IsListedAsDown_UntilItAnswersAgain()
+    public void ASilentFollower_IsListedAsDown_UntilItAnswersAgain([Values(1, 2)] int node)
     {
         Start();
         foreach (bool isSilent in (bool[])[true, false])
         {
             _cluster[3].Pause(isSilent);
-            _cluster.RunFor(2500);
-            string[] lists = _cluster[1].Connect().Pipeline(
+            _cluster.RunFor(isSilent && node == 2 ? 14_000 : 2500);
+            string[] lists = _cluster[node].Connect().Pipeline(
                 "SENTINEL REPLICAS mymaster", "SENTINEL SENTINELS mymaster", "CLUSTER NODES", "CLUSTER SHARDS");
             Assert.That(lists.Select(list => list.Split(["s_down", "fail"], StringSplitOptions.None).Length - 1),
                 Has.All.EqualTo(isSilent ? 1 : 0));
@@ -252,10 +310,7 @@ internal sealed class OutageTests
     [Test]
     public void ARelayedChangeOfUsers_EntersTheSlowLog()
     {
-        SimulatedShards shards = new(
-            new ClusterSettings { Options = "--slowlog-log-slower-than 0" }, "0:16000", "16001:16383");
-        _cluster = shards.Cluster;
-        shards.LinkAll();
+        StartShards("--slowlog-log-slower-than 0");
 
         foreach (int node in (int[])[2, 5])
         {
@@ -315,9 +370,7 @@ internal sealed class OutageTests
     [Test]
     public void ARelayedPop_WaitsForItsNodesStalledScript()
     {
-        SimulatedShards shards = new(new ClusterSettings { Options = ShortTimeout }, "0:16000", "16001:16383");
-        _cluster = shards.Cluster;
-        shards.LinkAll();
+        StartShards();
         SimulatedClient worker = _cluster[4].Connect();
         worker.Call("RPUSH jobs a");
         Stall(_cluster[4], _cluster[4].Connect(), () => PauseFollowers(true));
@@ -347,9 +400,7 @@ internal sealed class OutageTests
     public void ARelayedPop_GetsItsOutcome(
         [Values("RPUSH jobs a; RPOP jobs", "SET jobs a; SET jobs b GET")] string lines)
     {
-        SimulatedShards shards = new(new ClusterSettings { Options = ShortTimeout }, "0:16000", "16001:16383");
-        _cluster = shards.Cluster;
-        shards.LinkAll();
+        StartShards();
         SimulatedClient worker = _cluster[5].Connect();
         worker.Call(lines.Split("; ")[0]);
         _cluster[2].Pause();
@@ -428,6 +479,13 @@ internal sealed class OutageTests
 
     private void Start(string options = "") =>
         _cluster = SimulatedCluster.Start(new ClusterSettings { Options = $"{ShortTimeout} {options}".Trim() });
+
+    private void StartShards(string options = ShortTimeout)
+    {
+        SimulatedShards shards = new(new ClusterSettings { Options = options }, "0:16000", "16001:16383");
+        _cluster = shards.Cluster;
+        shards.LinkAll();
+    }
 
     /// <summary>The fault begins while a script waits for its leader's answer to be committed.</summary>
     private void Stall(SimulatedNode leader, SimulatedClient caller, Action fault)

@@ -26,6 +26,8 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     // 1 while an entry proposed by TickIfDue is in flight.
     private int _ticking;
 
+    private volatile bool _isProbing;
+
     // Whether the catch-up at startup failed. If so, it is repeated once a leader is known.
     private volatile bool _hasNeverCaughtUp;
 
@@ -225,12 +227,24 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
             Clock.OnFollowerTick();
 
         TickIfDue();
+        ProbeInOutage();
         ApplyLoop.GiveBackMemory();
         if (_capacity.Heap.DataLimit != MemoryBudget.Unlimited)
             ApplyLoop.Post(_capacity.MeasureHeap); // refused writes bring no entries
 
         _context.Budget.NextString.OnTick();
         ApplyLoop.Blocked.Reconciler.OnTick();
+    }
+
+    /// <summary>After a timeout, only a success ends the outage, and the clients may all be idle or blocked.</summary>
+    private void ProbeInOutage()
+    {
+        if (_isProbing || Group.Outage == OutageStage.None)
+            return;
+
+        _isProbing = true;
+        if (!TryBegin(_ => _isProbing = false))
+            _isProbing = false;
     }
 
     /// <summary>

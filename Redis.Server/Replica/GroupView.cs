@@ -86,8 +86,9 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
 
     public PeerLink? LinkTo(int nodeId) => consensus.Mesh.LinkTo(nodeId);
 
-    public bool IsSilent(int nodeId) =>
-        Status?.Peers.Any(peer => peer.Id == nodeId && peer.Silence > 2 * options.ElectionTimeout) == true;
+    public bool IsSilent(int nodeId) => State.Role == RaftRole.Leader
+        ? Status?.Peers.Any(peer => peer.Id == nodeId && peer.Silence > 2 * options.ElectionTimeout) == true
+        : nodeId != State.Leader && nodeStatus.SilentMembers.Contains(nodeId);
 
     // A snapshot discards the configurations before it, so the index is read under the lock that guards them.
     public bool WasRemoved(int nodeId) => Replica.Read(

@@ -66,9 +66,6 @@ internal static class GroupVersion
     /// <summary>The length of the results that a script builds is limited.</summary>
     public const int ScriptResultLimit = 2;
 
-    /// <summary>An entry can refuse a blocked command whose user has lost permission.</summary>
-    public const int RefusedWaiters = 2;
-
     /// <summary>Commands, options and results added in Redis 8.2 to 8.8.</summary>
     public const int Redis88 = 3;
 

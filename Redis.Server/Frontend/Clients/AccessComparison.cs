@@ -11,7 +11,7 @@ namespace Redis.Server.Frontend.Clients;
 /// Detects nodes whose configured users and passwords differ. A password on one node alone protects nothing, because
 /// the others have the same data. Each node polls the others, and reports differences in the log and in INFO. If the
 /// leader has a password and a follower has none, the follower requires the leader's password from its own clients
-/// (<see cref="RefusalOf"/>).
+/// (<see cref="RefusalOf"/>). Followers exchange no other messages, so the polls also show them who is silent.
 /// </summary>
 internal sealed class AccessComparison(
     IGroupView group, NodeStatus nodeStatus, NodeClient client, UserDirectory users,
@@ -27,6 +27,7 @@ internal sealed class AccessComparison(
     private readonly CancellationTokenSource _stop = new();
     private Dictionary<int, string> _lastDifferences = [];
     private Dictionary<int, string> _reportedDifferences = [];
+    private int[] _missedLastPoll = [];
 
     // The peers that require a password, by node id, each with a digest (hash) of its users and passwords. Null if this
     // node requires a password too, or if no peer does.
@@ -74,8 +75,9 @@ internal sealed class AccessComparison(
             while (true)
             {
                 // Poll faster while a new difference has yet to be confirmed by a second poll, or while a peer requires
-                // a password and this node does not.
-                bool isSettled = _lastDifferences.Count == _reportedDifferences.Count && _stricterPeers is null;
+                // a password and this node does not, or is silent.
+                bool isSettled = _lastDifferences.Count == _reportedDifferences.Count && _stricterPeers is null
+                    && _missedLastPoll.Length == 0;
                 await Platform.Delay(isSettled ? Interval : ShortInterval, _stop.Token).ConfigureAwait(false);
                 GroupMembers members = group.Members;
                 if (nodeStatus.State == NodeState.Up && members.Leader is not null)
@@ -93,7 +95,12 @@ internal sealed class AccessComparison(
 
     private async Task CompareAsync(IReadOnlyList<Raft.Core.Member> members)
     {
-        AuthConfigSummary?[] summaries = await Task.WhenAll(members.Select(QueryAsync)).ConfigureAwait(false);
+        RespReply?[] replies = await Task.WhenAll(members.Select(QueryAsync)).ConfigureAwait(false);
+        int[] missed = [.. members.Select(one => one.Id).Where((id, i) => replies[i] is null && group.IsConnected(id))];
+        (nodeStatus.SilentMembers, _missedLastPoll) = ([.. missed.Intersect(_missedLastPoll)], missed);
+
+        AuthConfigSummary?[] summaries = Array.ConvertAll(replies,
+            reply => reply is null ? null : AuthConfigSummary.Parse([.. reply.Items.Select(item => item.Text)]));
         AuthConfigSummary own = LocalSummary;
         Dictionary<int, AuthConfigSummary> stricter = [];
         Dictionary<int, string> found = [];
@@ -136,15 +143,13 @@ internal sealed class AccessComparison(
         : $"Node {member.Id} at {member.Address} has other users or passwords for clients than this node";
 
     /// <summary>What another node requires of clients; null if it does not answer.</summary>
-    private async Task<AuthConfigSummary?> QueryAsync(Raft.Core.Member member)
+    private async Task<RespReply?> QueryAsync(Raft.Core.Member member)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(_stop.Token);
         Platform.CancelAfter(limit, options.Raft.ResponseTimeout);
         try
         {
-            RespReply reply = await client.CallAsync(member.Address, ["RAFT.ACCESS"], limit.Token)
-                .ConfigureAwait(false);
-            return AuthConfigSummary.Parse([.. reply.Items.Select(item => item.Text)]);
+            return await client.CallAsync(member.Address, ["RAFT.ACCESS"], limit.Token).ConfigureAwait(false);
         }
         catch (IOException)
         {

@@ -12,7 +12,7 @@ namespace Redis.Server.Frontend.Clients;
 internal sealed class LocalClient(ConnectionContext node, ClientConnection connection) : IRequester, ISubscriber
 {
     private static readonly Refusal[] Outages =
-        [Refusal.NoLeader, Refusal.InDoubt, Refusal.NotRelayed, Refusal.Overloaded, Refusal.Transferring, Refusal.Held];
+        [Refusal.NoLeader, Refusal.NotRelayed, Refusal.Transferring, Refusal.Held];
 
     private readonly OutputLimitTracker _outputLimitTracker = new();
 
@@ -181,7 +181,8 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
             return; // the script's own reply was begun before, so it is not muted
 
         Refusal? refusal = reply.Head is [(byte)'-', ..] ? Refusal.Parse(reply.Head) : null;
-        if (refusal is not null && Requests.Head is { } request && ClosesInsteadOf(refusal, request))
+        bool isOutage = refusal is not null && IsOutage(refusal, reply.Head);
+        if (isOutage && Requests.Head is { } request && ClosesInsteadOf(refusal!, request))
         {
             Requests.Lifecycle.Abandon();
             return;
@@ -195,7 +196,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
 
         if (refusal?.Is(Refusal.Moved) == true)
             node.Hooks.Moved?.Invoke(connection);
-        else if (refusal is not null && ClosesAfter(refusal))
+        else if (refusal is not null && ClosesAfter(refusal, isOutage))
             Requests.Lifecycle.GiveUp();
     }
 
@@ -267,21 +268,36 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         OutageRules.Decide(OutageEvent.Expiry, request.Policy, mayCommit: false) == OutageAction.Close;
 
     /// <summary>
-    /// A blocking command never gets the error of an outage. Others do before the timeout, for example at a node that
-    /// does not forward. A request that has run here is not Resolved, so a script's own error is always sent. So is an
-    /// error that precedes the reply to a pop.
+    /// A node that can commit answers LOADING and BUSY as Redis does. Scripts use codes such as TIMEOUT for their own
+    /// errors, so those are compared in full.
     /// </summary>
-    private bool ClosesInsteadOf(Refusal refusal, ClientRequest request) => Array.Exists(Outages, refusal.Is)
-        && (request.MayBlock || (ClosesOnFailure(request) && request.State == RequestState.Resolved
-            && (!Requests.Lifecycle.MayPropose || ((request.WasRelayed || node.Group.Outage != OutageStage.None)
-                && !OutageRules.AnyWaits(OutageEvent.Dismissal, Requests)))));
+    private bool IsOutage(Refusal refusal, ReadOnlySpan<byte> reply) => Array.Exists(Outages, refusal.Is)
+        || (refusal.Is(Refusal.Busy) && node.Group.CannotCommit)
+        || (refusal.Is(Refusal.Loading) && (node.Group.Outage != OutageStage.None || Requests.Head!.WasRelayed))
+        || reply.StartsWith(Refusal.Overloaded.Reply) || reply[1..].StartsWith(Errors.NotCommitted)
+        || reply[1..].StartsWith(Errors.NoQuorum) || reply[1..].StartsWith(Errors.NoReplyFromLeader);
+
+    /// <summary>Whether the connection ends in place of the error of an outage.</summary>
+    private bool ClosesInsteadOf(Refusal refusal, ClientRequest request)
+    {
+        // A request that has run here is not Resolved, so a script's own error is always sent.
+        bool isRefused = request.State == RequestState.Resolved
+            || (request.State == RequestState.Ready && refusal.Is(Refusal.Busy));
+
+        // A node that does not forward refuses at once, so that its clients look for the leader.
+        bool hasWaited = request.WasRelayed
+            || (node.Group.CannotCommit && (node.Options.Raft.FollowerProxy || node.Group.Outage != OutageStage.None));
+
+        // An error that precedes the reply to a pop is sent, because closing would lose that reply.
+        return request.MayBlock || (isRefused && ClosesOnFailure(request) && (!Requests.Lifecycle.MayPropose
+            || (hasWaited && !OutageRules.AnyWaits(OutageEvent.Dismissal, Requests))));
+    }
 
     /// <summary>
     /// Libraries ignore the error of a subscription, and repeat it only on a new connection. The errors of other local
     /// commands are for operators, who stay.
     /// </summary>
-    private bool ClosesAfter(Refusal refusal) => Requests.Head?.Command is LocalCommand local
-        ? local.Subscription is (_, true) && (refusal.Has(RefusalTraits.NodeUnavailable)
-            || (refusal.Is(Refusal.Busy) && node.Group.Outage != OutageStage.None))
-        : node.Group.Outage == OutageStage.Expired && (Array.Exists(Outages, refusal.Is) || refusal.Is(Refusal.Busy));
+    private bool ClosesAfter(Refusal refusal, bool isOutage) => Requests.Head?.Command is LocalCommand local
+        ? local.Subscription is (_, true) && (isOutage || refusal.Has(RefusalTraits.NodeUnavailable))
+        : isOutage && node.Group.Outage == OutageStage.Expired;
 }

@@ -63,6 +63,9 @@ internal interface IGroupView
 
     OutageStage Outage { get; }
 
+    /// <summary>Like <see cref="Outage"/>, but also true as soon as no leader is known.</summary>
+    bool CannotCommit => State.Leader == 0 || Outage != OutageStage.None;
+
     /// <summary>Whether this node forwards writes to the leader while it is a follower.</summary>
     bool ForwardsRequests { get; }
 
@@ -89,7 +92,7 @@ internal interface IGroupView
 
     bool IsConnected(int nodeId) => LinkTo(nodeId) is { IsConnected: true };
 
-    /// <summary>Whether a member has stopped answering, even if it is connected. Only the leader can tell.</summary>
+    /// <summary>Whether a member has stopped answering, even if it is connected. Followers notice it later.</summary>
     bool IsSilent(int nodeId);
 
     /// <summary>Whether an applied configuration has removed the node with this id.</summary>

@@ -77,6 +77,9 @@ internal sealed class NodeStatus
     /// <summary>How other nodes' users or passwords differ from this node's; empty if they do not.</summary>
     public string AccessWarning { get; set; } = "";
 
+    /// <summary>The connected members that have missed this node's last two polls.</summary>
+    public IReadOnlyList<int> SilentMembers { get; set; } = [];
+
     /// <summary>How this node's configuration differs from the group's options; empty if it does not.</summary>
     public string OptionsWarning { get; set; } = "";
 

@@ -52,13 +52,7 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
                 self.End(client, NamesIn(args), reply, kind, mayWait: false),
         };
 
-    private static byte[][] NamesIn(CommandArgs args)
-    {
-        byte[][] names = new byte[args.Count - 1][];
-        for (int i = 0; i < names.Length; i++)
-            names[i] = args[i + 1].ToArray();
-        return names;
-    }
+    private static byte[][] NamesIn(CommandArgs args) => [.. args.From(1).ToList()];
 
     /// <summary>Handles a subscribe command.</summary>
     private LocalResult Begin(ClientConnection client, byte[][] names, RespWriter reply, SubscriptionKind kind)

@@ -248,7 +248,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         byte[]? refusal = needsAuth ? NoAuth
             : denial.IsDenied ? _access.Deny(denial, command, args)
             : command == OnceCommand.Row ? null // the command inside it is checked next
-            : RefusalOf(command, token.IsInFrame || client.Transaction.HasIdempotencyToken)
+            : RefusalOf(command, args, token.IsInFrame || client.Transaction.HasIdempotencyToken)
                 ?? node.Hooks.CheckRequest?.Invoke(client, command, args);
         if (refusal is not null)
             pipeline.Transactions.Refuse(command, refusal);
@@ -343,11 +343,12 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
     /// <summary>Why the command cannot run here or now, whatever the client's rights; null if it can.</summary>
     /// <param name="command">The command.</param>
+    /// <param name="args">The request.</param>
     /// <param name="hasIdempotencyToken">
     /// Whether the request has an idempotency token. Such a request may have run before and must then get its stored
     /// reply, so OOM and READONLY are decided only when its entry is applied.
     /// </param>
-    private byte[]? RefusalOf(Command command, bool hasIdempotencyToken)
+    private byte[]? RefusalOf(Command command, CommandArgs args, bool hasIdempotencyToken)
     {
         if (command is not LocalCommand && !IsRestricted)
             return null;
@@ -379,6 +380,13 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
         if (client.ApplySide.IsMonitor && AccessesData(command))
             return NotForMonitors;
+
+        // An outage stalls a script that needs its leader. That must not fail the requests that get no error in one.
+        if (node.Group.CannotCommit && (client.Transaction.IsOpen || command is LocalCommand { Subscription: not null }
+            || command.MayWait(args) || OutageRules.PolicyOf(command, args) != OutagePolicy.Plain))
+        {
+            return null;
+        }
 
         return command.Has(CommandFlags.AllowBusy) ? null : Scripts.Of(node.Engine).Monitor.BusyError;
     }
