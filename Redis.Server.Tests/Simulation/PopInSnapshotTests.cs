@@ -177,8 +177,9 @@ internal sealed class PopInSnapshotTests
 
         answers.Abandon(isStopping);
 
-        Assert.That(answers.Await(100, 1), Is.EqualTo(isStopping ? ScriptVerdict.Abandoned : ScriptVerdict.Continue));
-        Assert.That(answers.Await(100, 2), Is.EqualTo(ScriptVerdict.Abandoned));
+        Assert.That(answers.Await(100, 1, []).Verdict,
+            Is.EqualTo(isStopping ? ScriptVerdict.Abandoned : ScriptVerdict.Continue));
+        Assert.That(answers.Await(100, 2, []).Verdict, Is.EqualTo(ScriptVerdict.Abandoned));
     }
 
     [Test]

@@ -103,7 +103,8 @@ internal abstract class ClientSettings(IRequester client) : EngineClient, IClien
     /// command. A placeholder is logged for a command that may contain a password.
     /// </summary>
     public override byte[]? UnloggedRequestAt(int position) =>
-        OriginalCommands?.ElementAtOrDefault(position) is (LocalCommand, var frame) ? frame : null;
+        OriginalCommands?.ElementAtOrDefault(position) is ({ } command, var frame) && command.Has(CommandFlags.Local)
+            ? frame : null;
 
     public override void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply) =>
         client.ExecuteInTransaction(command, args, reply);

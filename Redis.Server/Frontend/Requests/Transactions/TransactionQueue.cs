@@ -37,7 +37,7 @@ internal sealed class TransactionQueue(Action<long> onBytesChanged)
     public bool MayAddData => _frames.Exists(static one => one.Command.Has(CommandFlags.DenyOom));
 
     /// <summary>Whether a queued command runs only on the client's own node, and not on every replica.</summary>
-    public bool HasLocal => _frames.Exists(static one => one.Command is LocalCommand);
+    public bool HasLocal => _frames.Exists(static one => one.Command.Has(CommandFlags.Local));
 
     /// <summary>Whether the transaction has an idempotency token (RAFT.ONCE).</summary>
     public bool HasIdempotencyToken => Token is not null;
