@@ -85,7 +85,10 @@ internal sealed class PlainConnectionStringTests() : SharedCluster(3)
             (await early.AskAsync("INFO", "replication")).Contains("role:slave", StringComparison.Ordinal));
         using TestClient late = await follower.ConnectAsync();
         Assert.That(await late.AskAsync("INFO", "replication"), Does.Contain("role:slave"));
-        await using ConnectionMultiplexer redis = await ConnectAsync(follower.Address);
+
+        // The node closes the library's connections in a long outage, like a Redis that is down.
+        await using ConnectionMultiplexer redis =
+            await ConnectionMultiplexer.ConnectAsync($"{follower.Address},abortConnect=false,connectTimeout=2000");
         leader.Start();
         Assert.That(await late.IsClosedAsync());
         await WritesAsync(redis);

@@ -255,6 +255,19 @@ internal sealed class OutageTests
     }
 
     [Test]
+    public void ADeposedLeaderThatDoesNotForward_ClosesTheClientOfAnOverwrittenTransaction()
+    {
+        Start($"{LongTimeout} --raft.follower-proxy no");
+        _cluster.Network.Partition(1);
+        SimulatedClient client = SendEach(1, "MULTI; INCR n; EXEC")[0];
+        _cluster.RunFor(4000);
+        _cluster.Network.Heal();
+        _cluster.RunUntil(() => client.IsClosed);
+
+        Assert.That(Received(client).Append(_cluster.Leader.Call("GET n")), Is.EqualTo(["OK", "QUEUED", "nil"]));
+    }
+
+    [Test]
     public void ARelayedScript_DeliversItsOwnError()
     {
         StartShards();

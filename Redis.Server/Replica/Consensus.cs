@@ -319,9 +319,18 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     /// command would otherwise pop an element that was pushed after the disconnection, and the element would be lost.
     /// Also true for any write that has outlasted an outage, or whose client this node has closed.
     /// </summary>
-    bool IReplicaHost<RaftWaiter>.IsWithdrawn(in RaftWaiter waiter) =>
-        waiter is { Queue.Lifecycle.IsGone: true, Request.MayBlock: true }
+    bool IReplicaHost<RaftWaiter>.IsWithdrawn(in RaftWaiter waiter)
+    {
+        // A deposed leader that does not forward has only waited for the outcome. Its client must find the new leader.
+        if (!_options.FollowerProxy && State.Role != RaftRole.Leader
+            && waiter.Request is { Policy: OutagePolicy.NoError, MayBlock: false } overwritten)
+        {
+            overwritten.IsExpired = true;
+        }
+
+        return waiter is { Queue.Lifecycle.IsGone: true, Request.MayBlock: true }
             or { Queue.Lifecycle.MayPropose: false } or { Request.IsExpired: true };
+    }
 
     bool IReplicaHost<RaftWaiter>.AwaitsOutcome(in RaftWaiter waiter, ReadOnlySpan<byte> payload, bool mayCommit)
     {
