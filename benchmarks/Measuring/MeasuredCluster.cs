@@ -1,6 +1,4 @@
-using System.Diagnostics;
 using Redis.Server;
-using Redis.Server.Protocol;
 using Redis.Server.Tests.Harness;
 using Redis.Server.Tools;
 
@@ -9,9 +7,6 @@ namespace Benchmarks.Measuring;
 /// <summary>Runs a cluster of one build for the duration of a measurement.</summary>
 internal sealed class MeasuredCluster : IDisposable
 {
-    private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(30);
-
-    private readonly List<LocalNode> _restarted = [];
     private readonly LocalClusterPlan _plan;
     private readonly NodeGroup _group;
 
@@ -47,39 +42,8 @@ internal sealed class MeasuredCluster : IDisposable
     /// <exception cref="IOException">The node does not answer.</exception>
     public NodeMetricsPage MetricsOf(LocalNode node) => NodeMetricsPage.Read(_plan.MetricsPortOf(node.Number));
 
-    /// <summary>Has a follower take a snapshot, restarts it, and waits until it knows the leader.</summary>
-    /// <exception cref="IOException">The node refused, or did not come back.</exception>
-    public void RestartFromSnapshot(LocalNode follower)
-    {
-        using (RespClient client = follower.Connect(MaxWait))
-        {
-            if (client.Call("SAVE") is { IsError: true } refusal)
-                throw new IOException($"SAVE was answered '{refusal.Text}'");
-        }
-
-        follower.AskToStop();
-        follower.WaitForExit(MaxWait);
-        LocalNode node = LocalNode.Start(_plan, follower.Number);
-        _restarted.Add(node);
-        long start = Stopwatch.GetTimestamp();
-        while (node.QueryInfo() is not { IsSettled: true })
-        {
-            if (node.HasExited || Stopwatch.GetElapsedTime(start) > MaxWait)
-                throw new IOException($"node {node.Number} did not come back");
-
-            Thread.Sleep(20);
-        }
-    }
-
     public void Dispose()
     {
-        foreach (LocalNode node in _restarted)
-        {
-            node.AskToStop();
-            node.WaitForExit(MaxWait);
-            node.Dispose();
-        }
-
         _group.Stop();
         _group.Dispose();
     }

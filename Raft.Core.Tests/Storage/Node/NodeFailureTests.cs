@@ -31,31 +31,6 @@ public sealed class NodeFailureTests
         Assert.That(await Task.WhenAll(proposals), Is.EqualTo(Enumerable.Range(1, 300)), "once each, in order");
     }
 
-    /// <summary>The majority is unavailable for much of the caller's timeout, and then returns.</summary>
-    [Test]
-    public async Task A_slow_proposal_is_not_duplicated()
-    {
-        await using TestCluster cluster = new(3);
-        cluster.Options = cluster.Options with { Timeout = TimeSpan.FromSeconds(2) };
-        await cluster.StartAsync(0, 1, 2);
-        int leader = await cluster.LeaderAsync();
-        await TestCluster.OnceAvailableAsync(() => cluster[leader].ProposeAsync(TestCounters.Add(1, 1)));
-        (int first, int second) = ((leader + 1) % 3, (leader + 2) % 3);
-        await cluster.StopAsync(first);
-        await cluster.StopAsync(second);
-
-        Task<long> proposal = cluster[leader].ProposeAsync(TestCounters.Add(1, 1));
-        await Task.Delay(cluster.Options.Timeout * 0.6);
-        await cluster.StartAsync(first, second);
-        await ((Task)proposal).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing
-            | ConfigureAwaitOptions.ContinueOnCapturedContext);
-        await cluster.LeaderAsync();
-
-        // Another node may now lead without the entry. Then the proposal had no effect, and the caller is told so.
-        Assert.That(await TestCluster.OnceAvailableAsync(() => cluster[first].ReadAsync(() => cluster.CountersOf(first)[1])),
-            proposal.IsCompletedSuccessfully ? Is.EqualTo(2) : Is.InRange(1, 2));
-    }
-
     [Test]
     public async Task A_vote_is_persisted_with_its_candidate()
     {

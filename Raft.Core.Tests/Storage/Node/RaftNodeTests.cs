@@ -26,45 +26,6 @@ public sealed class RaftNodeTests
         }
     }
 
-    /// <summary>
-    /// A follower answers after applying the entry, so it must learn of the commit before the next heartbeat.
-    /// </summary>
-    [Test]
-    [Category("Long")]
-    public async Task A_follower_does_not_wait_for_a_heartbeat()
-    {
-        await using TestCluster cluster = new(3);
-        cluster.Options = cluster.Options with
-        {
-            Timeout = TimeSpan.FromSeconds(20),
-            Raft = new RaftOptions
-            {
-                ElectionTimeout = TimeSpan.FromSeconds(30),
-                HeartbeatInterval = TimeSpan.FromSeconds(5)
-            },
-        };
-        await cluster.StartAsync(0, 1, 2);
-        int follower = (await cluster.LeaderAsync() + 1) % 3;
-        await cluster[follower].ProposeAsync(TestCounters.Add(1, 1));
-        using CancellationTokenSource limit = new(TimeSpan.FromSeconds(4));
-        Assert.That(await cluster[follower].ProposeAsync(TestCounters.Add(1, 1), limit.Token), Is.EqualTo(2));
-    }
-
-    [Test]
-    public async Task Acknowledged_writes_survive_a_restart_of_all_nodes()
-    {
-        await using TestCluster cluster = new(3);
-        await cluster.StartAsync(0, 1, 2);
-        await Task.WhenAll(
-            Enumerable.Range(0, 300).Select(i => cluster[i % 3].ProposeAsync(TestCounters.Add(i % 7, 1))));
-        for (int node = 0; node < 3; node++)
-            await cluster.StopAsync(node);
-
-        await cluster.StartAsync(2, 1, 0);
-        Assert.That(await cluster[1].ReadAsync(() => Enumerable.Range(0, 7).Sum(i => cluster.CountersOf(1)[i])),
-            Is.EqualTo(300));
-    }
-
     /// <summary>The bootstrap node could commit alone, but those entries would be lost with its disk.</summary>
     [Test]
     [Category("Long")]

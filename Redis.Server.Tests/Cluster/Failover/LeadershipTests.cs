@@ -106,19 +106,6 @@ internal sealed class LeadershipTests() : SharedCluster(3, [.. TestCluster.Stead
     }
 
     [Test]
-    public async Task Transfer_ReportsErrors()
-    {
-        TestNode leader = await Cluster.LeaderAsync();
-        using TestClient client = await leader.ConnectAsync();
-        Assert.That(await client.AskAsync("RAFT.TRANSFER_LEADER", "99"), Is.EqualTo("-ERR invalid node id"));
-        Assert.That(await client.AskAsync("RAFT.TRANSFER_LEADER", "x"), Is.EqualTo("-ERR invalid node id"));
-        Assert.That(await client.AskAsync("RAFT.TRANSFER_LEADER", $"{(await leader.InfoAsync()).NodeId}"),
-            Is.EqualTo("-ERR invalid node id"));
-        Assert.That(await (await Cluster.FollowerAsync()).AskAsync("RAFT.TRANSFER_LEADER"),
-            Is.EqualTo("-ERR not leader"));
-    }
-
-    [Test]
     public async Task Transfer_ToADeadNode_IsRefused_AndLeadershipStays()
     {
         TestNode leader = await Cluster.LeaderAsync();

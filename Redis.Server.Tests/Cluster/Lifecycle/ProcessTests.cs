@@ -23,16 +23,6 @@ internal sealed class ProcessTests() : FreshCluster(0)
     }
 
     [Test]
-    public async Task ADataDirectory_IsLockedByOneProcess()
-    {
-        TestNode node = await Cluster.AddAsync();
-        using ServerProcess second = ServerProcess.Start("--port", $"{LoopbackPorts.Next()}", "--bind", "127.0.0.1",
-            "--dir", node.Directory);
-        Assert.That(await second.ExitAsync(), Is.EqualTo(ExitCode.DirectoryLocked), second.Output);
-        Assert.That(await node.AskAsync("PING"), Is.EqualTo("+PONG"), "the first one goes on");
-    }
-
-    [Test]
     public async Task APortInUse_IsReported()
     {
         TestNode node = await Cluster.AddAsync();

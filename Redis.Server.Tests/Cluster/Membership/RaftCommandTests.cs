@@ -25,6 +25,7 @@ internal sealed class RaftCommandTests() : SharedCluster(3, TestCluster.Steady)
     [TestCase("RAFT.NODE REMOVE 99", "ERR node id does not exist")]
     [TestCase("RAFT.TRANSFER_LEADER 2 3", "ERR wrong number of arguments for 'raft.transfer_leader' command")]
     [TestCase("RAFT.TRANSFER_LEADER x", "ERR invalid node id")]
+    [TestCase("RAFT.TRANSFER_LEADER 1", "ERR invalid node id")]
     [TestCase("RAFT.TRANSFER_LEADER 99", "ERR invalid node id")]
     [TestCase("RAFT.TIMEOUT_NOW 1", "ERR wrong number of arguments for 'raft.timeout_now' command")]
     [TestCase("RAFT.NODESHUTDOWN", "ERR wrong number of arguments for 'raft.nodeshutdown' command")]

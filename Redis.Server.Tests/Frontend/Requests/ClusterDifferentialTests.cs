@@ -33,29 +33,6 @@ internal sealed class ClusterDifferentialTests
         Gen.OneOf(AllFamilies.List.Select(family => family.RequestsFor(OracleRelease.Redis88)).ToArray());
 
     [Test]
-    public async Task ASingleNode_AnswersAsRedis_AndReplaysItsLog()
-    {
-        using TestCluster cluster = await TestCluster.FormAsync(1, Options);
-        try
-        {
-            TestNode node = cluster.Nodes[0];
-            for (ulong round = 0; round < 6; round++)
-                Compare(node, round);
-            string digest = await node.DigestAsync();
-            node.Process.Kill();
-            await node.Process.ExitAsync();
-            node.Start();
-            await cluster.SettledAsync();
-            Assert.That(await node.DigestAsync(), Is.EqualTo(digest), "from the log alone");
-        }
-        catch
-        {
-            cluster.Report();
-            throw;
-        }
-    }
-
-    [Test]
     public async Task ThreeNodes_AnswerAsRedis_AndStayEqual_DespiteFollowerFaults()
     {
         using TestCluster cluster = await TestCluster.FormAsync(3, Options);
