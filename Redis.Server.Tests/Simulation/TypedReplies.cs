@@ -6,7 +6,10 @@ namespace Redis.Server.Tests.Simulation;
 internal static class TypedReplies
 {
     public static string Ask(this SimulatedClient client, params string[] words) =>
-        ReplyText.Of(client.Exchange([new Request(words)])[0]);
+        ReplyText.Of(client.Query(words));
+
+    public static Reply Query(this SimulatedClient client, params string[] words) =>
+        client.Exchange([new Request(words)])[0];
 
     public static string Ask(this SimulatedNode node, params string[] words)
     {

@@ -1,11 +1,11 @@
 using NUnit.Framework;
+using Redis.Server.Tests.Simulation;
 using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Cluster.Membership;
 
 /// <summary>RedisRaft's commands as its users and their scripts know them: arity, error texts, replies.</summary>
-[TestFixture]
-internal sealed class RaftCommandTests() : SharedCluster(3, TestCluster.Steady)
+internal sealed class RaftCommandTests : FreshSimulation
 {
     [TestCase("RAFT.CLUSTER", "ERR wrong number of arguments for 'raft.cluster' command")]
     [TestCase("RAFT.CLUSTER INIT", "ERR Already cluster member")]
@@ -58,120 +58,118 @@ internal sealed class RaftCommandTests() : SharedCluster(3, TestCluster.Steady)
     [TestCase("DEBUG SLEEP 0", "ERR not supported by RedisRaft: ")]
     [TestCase("CONFIG SET raft.id 5",
         "ERR CONFIG SET failed (possibly related to argument 'raft.id') - Configuration change is not allowed after init/join for this parameter")]
-    public async Task Errors_UseRedisRaftsTexts(string line, string error)
+    public void Errors_UseRedisRaftsTexts(string line, string error)
     {
-        TestNode leader = await Cluster.LeaderAsync();
-        Assert.That(await leader.AskAsync(line.Split(' ')), Does.StartWith($"-{error}"));
+        SimulatedNode leader = Cluster.Leader;
+        Assert.That(leader.Ask(line.Split(' ')), Does.StartWith($"-{error}"));
     }
 
     [Test]
-    public async Task Follower_RefusesLeaderOnlyCommands()
+    public void Follower_RefusesLeaderOnlyCommands()
     {
-        TestNode leader = await Cluster.LeaderAsync();
-        TestNode follower = await Cluster.FollowerAsync();
-        using TestClient client = await follower.ConnectAsync();
+        SimulatedNode leader = Cluster.Leader;
+        SimulatedNode follower = Cluster.Followers[0];
+        using SimulatedClient client = follower.Connect();
         string moved = $"-MOVED 0 {leader.Address}";
         foreach (string line in new[] { "RAFT.NODE ADD 9 127.0.0.1:1",
-            "RAFT.NODE REMOVE 1", $"RAFT.DEBUG NODECFG {(await leader.InfoAsync()).NodeId} -voting" })
+            "RAFT.NODE REMOVE 1", $"RAFT.DEBUG NODECFG {leader.Id} -voting" })
         {
-            Assert.That(await client.AskAsync(line.Split(' ')), Is.EqualTo(moved), line);
+            Assert.That(client.Ask(line.Split(' ')), Is.EqualTo(moved), line);
         }
 
-        Assert.That(await client.AskAsync("RAFT.TRANSFER_LEADER"), Is.EqualTo("-ERR not leader"));
+        Assert.That(client.Ask("RAFT.TRANSFER_LEADER"), Is.EqualTo("-ERR not leader"));
     }
 
     [Test]
-    public async Task Debug_WorksOnEveryNode()
+    public void Debug_WorksOnEveryNode()
     {
-        foreach (TestNode node in Cluster.Nodes)
+        foreach (SimulatedNode node in Cluster.Nodes)
         {
-            using TestClient client = await node.ConnectAsync();
-            Assert.That(await client.AskAsync("RAFT.DEBUG", "USED_NODE_IDS"), Is.EqualTo("[:1, :2, :3]"));
-            Assert.That(await client.AskAsync("raft.debug", "exec", "exists", "nothing"), Is.EqualTo(":0"));
-            Assert.That(await client.AskAsync("RAFT.DEBUG", "COMMANDSPEC", "get"), Is.EqualTo(":2"));
-            Assert.That(await client.AskAsync("RAFT.DEBUG", "COMMANDSPEC", "SET"), Is.EqualTo(":4"));
-            Assert.That(await client.AskAsync("RAFT.DEBUG", "DELAY_APPLY", "1000"), Is.EqualTo("+OK"));
-            Assert.That(await client.AskAsync("CONFIG", "GET", "raft.log-delay-apply"),
+            using SimulatedClient client = node.Connect();
+            Assert.That(client.Ask("RAFT.DEBUG", "USED_NODE_IDS"), Is.EqualTo("[:1, :2, :3]"));
+            Assert.That(client.Ask("raft.debug", "exec", "exists", "nothing"), Is.EqualTo(":0"));
+            Assert.That(client.Ask("RAFT.DEBUG", "COMMANDSPEC", "get"), Is.EqualTo(":2"));
+            Assert.That(client.Ask("RAFT.DEBUG", "COMMANDSPEC", "SET"), Is.EqualTo(":4"));
+            Assert.That(client.Ask("RAFT.DEBUG", "DELAY_APPLY", "1000"), Is.EqualTo("+OK"));
+            Assert.That(client.Ask("CONFIG", "GET", "raft.log-delay-apply"),
                 Is.EqualTo("[$raft.log-delay-apply, $1000]"));
-            Assert.That(await client.AskAsync("RAFT.DEBUG", "DELAY_APPLY", "0"), Is.EqualTo("+OK"));
-            Assert.That(await client.AskAsync("RAFT.DEBUG", "DISABLE_APPLY", "0"), Is.EqualTo("+OK"));
-            Assert.That(await client.AskAsync("RAFT.CONFIG", "GET", "request-timeout"),
+            Assert.That(client.Ask("RAFT.DEBUG", "DELAY_APPLY", "0"), Is.EqualTo("+OK"));
+            Assert.That(client.Ask("RAFT.DEBUG", "DISABLE_APPLY", "0"), Is.EqualTo("+OK"));
+            Assert.That(client.Ask("RAFT.CONFIG", "GET", "request-timeout"),
                 Is.EqualTo("[$request-timeout, $200]"));
-            Assert.That(await client.AskAsync("RAFT.CONFIG", "SET", "raft.request-timeout", "201"), Is.EqualTo("+OK"));
-            Assert.That(await client.AskAsync("CONFIG", "GET", "raft.request-timeout"),
+            Assert.That(client.Ask("RAFT.CONFIG", "SET", "raft.request-timeout", "201"), Is.EqualTo("+OK"));
+            Assert.That(client.Ask("CONFIG", "GET", "raft.request-timeout"),
                 Is.EqualTo("[$raft.request-timeout, $201]"));
-            Assert.That(await client.AskAsync("RAFT.CONFIG", "SET", "request-timeout", "200"), Is.EqualTo("+OK"));
+            Assert.That(client.Ask("RAFT.CONFIG", "SET", "request-timeout", "200"), Is.EqualTo("+OK"));
         }
     }
 
     [Test]
-    public async Task AVoter_CanBeDemotedAndPromoted()
+    public void AVoter_CanBeDemotedAndPromoted()
     {
-        TestNode leader = await Cluster.LeaderAsync();
-        TestNode follower = await Cluster.FollowerAsync();
-        string id = $"{(await follower.InfoAsync()).NodeId}";
-        Assert.That(await leader.AskAsync("RAFT.DEBUG", "NODECFG", id, "-voting"), Is.EqualTo("+OK"));
-        Assert.That((await leader.InfoAsync()).Number("raft_num_voting_nodes"), Is.EqualTo(2));
-        Assert.That(await leader.AskAsync("RAFT.DEBUG", "NODECFG", id), Does.StartWith($"$id={id} voting=0 "));
-        Assert.That((await leader.InfoAsync()).Members.Single(member => member.Id == id).IsVoting, Is.False);
-        Assert.That(await leader.AskAsync("SET", "without", "vote"), Is.EqualTo("+OK"));
-        await Eventually.TrueAsync("the follower to know, and to follow on", async () =>
-            await follower.InfoAsync() is { } info && info.Field("raft_is_voting") == "no"
-                && await follower.AskAsync("RAFT.DEBUG", "EXEC", "GET", "without") == "$vote");
-        Assert.That(await leader.AskAsync("RAFT.DEBUG", "NODECFG", id, "+voting"), Is.EqualTo("+OK"));
-        await Cluster.SettledAsync();
-        Assert.That((await leader.InfoAsync()).Number("raft_num_voting_nodes"), Is.EqualTo(3));
+        SimulatedNode leader = Cluster.Leader;
+        SimulatedNode follower = Cluster.Followers[0];
+        string id = $"{follower.Id}";
+        Assert.That(leader.Ask("RAFT.DEBUG", "NODECFG", id, "-voting"), Is.EqualTo("+OK"));
+        Assert.That(leader.Info().Number("raft_num_voting_nodes"), Is.EqualTo(2));
+        Assert.That(leader.Ask("RAFT.DEBUG", "NODECFG", id), Does.StartWith($"$id={id} voting=0 "));
+        Assert.That(leader.Info().Members.Single(member => member.Id == id).IsVoting, Is.False);
+        Assert.That(leader.Ask("SET", "without", "vote"), Is.EqualTo("+OK"));
+        Poll("the follower to know, and to follow on", () =>
+            follower.Info() is { } info && info.Field("raft_is_voting") == "no"
+                && follower.Ask("RAFT.DEBUG", "EXEC", "GET", "without") == "$vote");
+        Assert.That(leader.Ask("RAFT.DEBUG", "NODECFG", id, "+voting"), Is.EqualTo("+OK"));
+        Poll("its vote to count", () => leader.Info().Number("raft_num_voting_nodes") == 3);
     }
 
     [Test]
-    public async Task ALearner_HasAllDataAndNoVote_WhoeverLeads()
+    public void ALearner_HasAllDataAndNoVote_WhoeverLeads()
     {
-        TestNode leader = await Cluster.LeaderAsync();
-        TestNode learner = await Cluster.FollowerAsync();
-        string id = $"{(await learner.InfoAsync()).NodeId}";
-        Assert.That(await leader.AskAsync("RAFT.NODE", "ROLE", id, "king"), Is.EqualTo("-ERR syntax error"));
-        Assert.That(await leader.AskAsync("RAFT.NODE", "ROLE", "99", "LEARNER"), Is.EqualTo("-ERR node id does not exist"));
-        Assert.That(await leader.AskAsync("RAFT.NODE", "ROLE", id, "LEARNER"), Is.EqualTo("+OK"));
-        Assert.That(await leader.AskAsync("RAFT.DEBUG", "NODECFG", id, "+voting"), Does.StartWith("-ERR the node is a learner"));
-        string other = $"{(await leader.InfoAsync()).Members.Single(member => member.IsVoting).Id}";
-        Assert.That(await leader.AskAsync("RAFT.TRANSFER_LEADER", other), Is.EqualTo("+OK"));
-        leader = await Cluster.LeaderAsync();
-        Assert.That(await leader.AskAsync("SET", "for", "learners"), Is.EqualTo("+OK"));
-        await Eventually.TrueAsync("the learner to know, and to follow on", async () =>
-            await learner.InfoAsync() is { IsLearner: true, IsVoting: false }
-                && await learner.AskAsync("RAFT.DEBUG", "EXEC", "GET", "for") == "$learners");
-        Assert.That(await leader.AskAsync("RAFT.NODE", "ROLE", id, "VOTER"), Is.EqualTo("+OK"));
-        await Cluster.SettledAsync();
-        Assert.That((await leader.InfoAsync()).Number("raft_num_voting_nodes"), Is.EqualTo(3));
+        SimulatedNode leader = Cluster.Leader;
+        SimulatedNode learner = Cluster.Followers[0];
+        string id = $"{learner.Id}";
+        Assert.That(leader.Ask("RAFT.NODE", "ROLE", id, "king"), Is.EqualTo("-ERR syntax error"));
+        Assert.That(leader.Ask("RAFT.NODE", "ROLE", "99", "LEARNER"), Is.EqualTo("-ERR node id does not exist"));
+        Assert.That(leader.Ask("RAFT.NODE", "ROLE", id, "LEARNER"), Is.EqualTo("+OK"));
+        Assert.That(leader.Ask("RAFT.DEBUG", "NODECFG", id, "+voting"), Does.StartWith("-ERR the node is a learner"));
+        string other = $"{leader.Info().Members.Single(member => member.IsVoting).Id}";
+        Assert.That(leader.Ask("RAFT.TRANSFER_LEADER", other), Is.EqualTo("+OK"));
+        leader = Cluster.Leader;
+        Assert.That(leader.Ask("SET", "for", "learners"), Is.EqualTo("+OK"));
+        Poll("the learner to know, and to follow on", () =>
+            learner.Info() is { IsLearner: true, IsVoting: false }
+                && learner.Ask("RAFT.DEBUG", "EXEC", "GET", "for") == "$learners");
+        Assert.That(leader.Ask("RAFT.NODE", "ROLE", id, "VOTER"), Is.EqualTo("+OK"));
+        Poll("its vote to count", () => leader.Info().Number("raft_num_voting_nodes") == 3);
     }
 
     [Test]
-    public async Task ASnapshot_IsSentOnDemand()
+    public void ASnapshot_IsSentOnDemand()
     {
-        TestNode leader = await Cluster.LeaderAsync();
-        TestNode follower = await Cluster.FollowerAsync();
-        string id = $"{(await follower.InfoAsync()).NodeId}";
-        Assert.That(await leader.AskAsync("RAFT.DEBUG", "SENDSNAPSHOT", $"{(await leader.InfoAsync()).NodeId}"),
+        SimulatedNode leader = Cluster.Leader;
+        SimulatedNode follower = Cluster.Followers[0];
+        string id = $"{follower.Id}";
+        Assert.That(leader.Ask("RAFT.DEBUG", "SENDSNAPSHOT", $"{leader.Id}"),
             Is.EqualTo("-ERR cannot send snapshot itself"));
-        Assert.That(await leader.AskAsync("SET", "kept", "1"), Is.EqualTo("+OK"));
-        Assert.That(await leader.AskAsync("RAFT.DEBUG", "COMPACT"), Is.EqualTo("+OK"));
-        Assert.That((await leader.InfoAsync()).Number("raft_log_entries"), Is.Zero);
-        long received = (await follower.InfoAsync()).Number("raft_snapshotreq_received");
-        Assert.That(await leader.AskAsync("RAFT.DEBUG", "SENDSNAPSHOT", id), Is.EqualTo("+OK"));
-        await Eventually.TrueAsync("the follower to be offered it",
-            async () => (await follower.InfoAsync()).Number("raft_snapshotreq_received") > received);
-        Assert.That(await leader.AskAsync("SET", "kept", "2"), Is.EqualTo("+OK"));
-        await Eventually.TrueAsync("the follower to go on with the log",
-            async () => await follower.AskAsync("RAFT.DEBUG", "EXEC", "GET", "kept") == "$2");
-        Assert.That(await leader.AskAsync("RAFT.DEBUG", "COMPACT", "1"), Is.EqualTo("+OK"), "does not wait");
+        Assert.That(leader.Ask("SET", "kept", "1"), Is.EqualTo("+OK"));
+        Assert.That(leader.Ask("RAFT.DEBUG", "COMPACT"), Is.EqualTo("+OK"));
+        Assert.That(leader.Info().Number("raft_log_entries"), Is.Zero);
+        long received = follower.Info().Number("raft_snapshotreq_received");
+        Assert.That(leader.Ask("RAFT.DEBUG", "SENDSNAPSHOT", id), Is.EqualTo("+OK"));
+        Poll("the follower to be offered it",
+            () => follower.Info().Number("raft_snapshotreq_received") > received);
+        Assert.That(leader.Ask("SET", "kept", "2"), Is.EqualTo("+OK"));
+        Poll("the follower to go on with the log",
+            () => follower.Ask("RAFT.DEBUG", "EXEC", "GET", "kept") == "$2");
+        Assert.That(leader.Ask("RAFT.DEBUG", "COMPACT", "1"), Is.EqualTo("+OK"), "does not wait");
     }
 
     [Test]
-    public async Task Info_HasRedisRaftsSectionsAndFields()
+    public void Info_HasRedisRaftsSectionsAndFields()
     {
-        TestNode leader = await Cluster.LeaderAsync();
-        using TestClient client = await leader.ConnectAsync();
-        string text = (await client.CallAsync("INFO", "raft")).AsString;
+        SimulatedNode leader = Cluster.Leader;
+        using SimulatedClient client = leader.Connect();
+        string text = client.Query("INFO", "raft").AsString;
         string[] sections = ["version", "general", "log", "snapshot", "clients", "stats"];
         Assert.That(text.Split("\r\n").Where(line => line.StartsWith('#')),
             Is.EqualTo(sections.Select(name => $"# raft_{name}")));
@@ -197,32 +195,32 @@ internal sealed class RaftCommandTests() : SharedCluster(3, TestCluster.Steady)
     }
 
     [Test]
-    public async Task WatchingClients_CountAsSessions()
+    public void WatchingClients_CountAsSessions()
     {
-        TestNode leader = await Cluster.LeaderAsync();
-        using TestClient first = await leader.ConnectAsync();
-        using TestClient second = await leader.ConnectAsync();
-        Assert.That(await first.AskAsync("WATCH", "a", "b"), Is.EqualTo("+OK"));
-        Assert.That(await second.AskAsync("WATCH", "a"), Is.EqualTo("+OK"));
-        Assert.That(await second.AskAsync("WATCH", "c"), Is.EqualTo("+OK"));
-        Assert.That((await leader.InfoAsync()).Number("raft_num_sessions"), Is.EqualTo(2));
-        Assert.That(await first.AskAsync("UNWATCH"), Is.EqualTo("+OK"));
-        Assert.That((await leader.InfoAsync()).Number("raft_num_sessions"), Is.EqualTo(1));
+        SimulatedNode leader = Cluster.Leader;
+        using SimulatedClient first = leader.Connect();
+        using SimulatedClient second = leader.Connect();
+        Assert.That(first.Ask("WATCH", "a", "b"), Is.EqualTo("+OK"));
+        Assert.That(second.Ask("WATCH", "a"), Is.EqualTo("+OK"));
+        Assert.That(second.Ask("WATCH", "c"), Is.EqualTo("+OK"));
+        Assert.That(leader.Info().Number("raft_num_sessions"), Is.EqualTo(2));
+        Assert.That(first.Ask("UNWATCH"), Is.EqualTo("+OK"));
+        Assert.That(leader.Info().Number("raft_num_sessions"), Is.EqualTo(1));
         second.Dispose();
-        await Eventually.TrueAsync("its session to end with the client",
-            async () => (await leader.InfoAsync()).Number("raft_num_sessions") == 0);
+        Poll("its session to end with the client",
+            () => leader.Info().Number("raft_num_sessions") == 0);
     }
 
     [Test]
-    public async Task Raft_RunsACommandThroughTheLog()
+    public void Raft_RunsACommandThroughTheLog()
     {
-        TestNode leader = await Cluster.LeaderAsync();
-        using TestClient client = await leader.ConnectAsync();
-        long before = await Cluster.IndexAsync();
-        Assert.That(await client.AskAsync("RAFT", "SET", "through", "log"), Is.EqualTo("+OK"));
-        Assert.That(await client.AskAsync("RAFT", "GET", "through"), Is.EqualTo("$log"));
-        Assert.That(await Cluster.IndexAsync(), Is.EqualTo(before + 1));
-        Reply[] replies = await client.PipelineAsync(
+        SimulatedNode leader = Cluster.Leader;
+        using SimulatedClient client = leader.Connect();
+        long before = SettledIndex();
+        Assert.That(client.Ask("RAFT", "SET", "through", "log"), Is.EqualTo("+OK"));
+        Assert.That(client.Ask("RAFT", "GET", "through"), Is.EqualTo("$log"));
+        Assert.That(SettledIndex(), Is.EqualTo(before + 1));
+        Reply[] replies = client.Exchange(
             [new("MULTI"), new("RAFT.NODE", "REMOVE", "2"), new("SET", "through", "2"), new("EXEC")]);
         Assert.That(replies.Select(ReplyText.Of),
             Is.EqualTo(new[] { "+OK", "-ERR Command not allowed inside a transaction", "+QUEUED",

@@ -63,16 +63,19 @@ internal sealed class DatabasesTests
         for (int number = 0; number < 5000; number++)
             many[number].SetString("key"u8, "value"u8);
 
-        Assert.That(Enumerable.Range(0, 5).Min(_ => TimeOfWrites(many)),
-            Is.LessThan(5 * Enumerable.Range(0, 5).Min(_ => TimeOfWrites(few))));
+        // A round is far shorter than a time slice, so the fastest ones are undisturbed however busy the machine is.
+        // The two alternate, so that both run the same tier of compiled code.
+        (double Few, double Many)[] rounds =
+            [.. Enumerable.Range(0, 500).Select(_ => (TimeOfWrites(few), TimeOfWrites(many)))];
+        Assert.That(rounds.Min(round => round.Many), Is.LessThan(5 * rounds.Min(round => round.Few)));
     }
 
     private static double TimeOfWrites(Databases databases)
     {
         long start = Stopwatch.GetTimestamp();
-        for (int i = 0; i < 2000; i++)
+        for (int i = 0; i < 100; i++)
         {
-            databases.Now = i;
+            databases.Now++;
             databases[0].SetString("key"u8, "value"u8);
             databases.RemoveExpired(64);
             databases.EndEntry();

@@ -267,6 +267,44 @@ internal sealed class WatchInLogOrderTests
         Assert.That(Exec(client), Is.EqualTo("nil"));
     }
 
+    [TestCase("k", "nil")]
+    [TestCase("other", "[1]")]
+    public void AnExecAppendedByADeposedLeader_SeesWritesOfItsSuccessor(string written, string reply)
+    {
+        SimulatedClient client = Watch(1, "k");
+        client.Pipeline("MULTI", "INCR runs");
+        _cluster.Network.Partition(1);
+        client.Send("EXEC");
+        _cluster.RunUntil(() => _cluster.CurrentLeader is { Id: not 1 });
+        Assert.That(_cluster.Leader.Call($"SET {written} theirs"), Is.EqualTo("OK"));
+        _cluster.Network.Heal();
+
+        Assert.That(client.Read(), Is.EqualTo(reply));
+        AssertRuns(reply == "nil" ? 0 : 1);
+    }
+
+    /// <summary>
+    /// The snapshot is from before the EXEC, and hides which keys have changed. The leader has committed the
+    /// transaction's first attempt, so the null reply is true only if that attempt did nothing.
+    /// </summary>
+    [Test]
+    public void AnExecThatAFollowerAbortsAfterLoadingASnapshot_HasNotRun()
+    {
+        SimulatedClient client = Watch(2, "k");
+        client.Pipeline("MULTI", "INCR runs");
+        _cluster.Network.Cut(1, 2);
+        _cluster[1].Call("SWAPDB 3 4"); // after which the recent changes prove nothing
+        _cluster[1].Compact();
+        client.Send("EXEC");
+        _cluster.RunUntil(() => _cluster[1].Server.Context.State.ReplicatedWatches.Count == 1);
+        _cluster.Network.Reset(1, 2);
+        _cluster.Network.Heal();
+
+        Assert.That(client.Read(), Is.EqualTo("nil"));
+        AssertRuns(0);
+        Assert.That(_cluster[2].Call("INFO raft"), Does.Contain("raft_snapshots_received:1"));
+    }
+
     private static string Exec(SimulatedClient client, params string[] before) =>
         client.Pipeline([.. before, "MULTI", "INCR runs", "EXEC"])[^1];
 
