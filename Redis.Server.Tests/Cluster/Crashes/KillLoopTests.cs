@@ -9,7 +9,7 @@ namespace Redis.Server.Tests.Cluster.Crashes;
 /// </summary>
 [Category("Long")]
 [TestFixture]
-internal sealed class KillLoopTests
+internal sealed class KillLoopTests() : FreshCluster(0)
 {
     private const int WritesARound = 200;
     private const int BurstKeys = 250;
@@ -20,25 +20,17 @@ internal sealed class KillLoopTests
     private static readonly int Rounds = int.Parse(Environment.GetEnvironmentVariable("KILL_ROUNDS") ?? "10", null);
     private static readonly string BurstValue = new('b', 8000);
 
-    private TestCluster _cluster = null!;
     private TestNode _witness = null!;
 
     [SetUp]
     public async Task SetUp()
     {
-        _cluster = new TestCluster(
+        Cluster = new TestCluster(
             "--raft.log-max-file-size", $"{LogMaxFileSize}", "--raft.log-max-cache-size", "100000",
             "--raft.snapshot-req-max-size", "16384");
-        await _cluster.AddAsync(3);
-        _witness = (await _cluster.AddAsync(1, "--raft.snapshot-disable", "yes"))[0];
-        await _cluster.FormAsync();
-    }
-
-    [TearDown]
-    public void TearDown()
-    {
-        _cluster.ReportIfFailed();
-        _cluster.Dispose();
+        await Cluster.AddAsync(3);
+        _witness = (await Cluster.AddAsync(1, "--raft.snapshot-disable", "yes"))[0];
+        await Cluster.FormAsync();
     }
 
     [Test]
@@ -46,14 +38,14 @@ internal sealed class KillLoopTests
     {
         Random random = new(20_26);
         long received = 0;
-        await using (WriteLoad load = new(_cluster, writers: 2))
+        await using (WriteLoad load = new(Cluster, writers: 2))
         {
             WriteLoad.Acknowledgements? before = null;
             for (int round = 1; round <= Rounds; round++)
             {
-                TestNode victim = _cluster.Nodes[random.Next(3)];
+                TestNode victim = Cluster.Nodes[random.Next(3)];
                 await load.ProgressAsync(WritesARound);
-                await Task.WhenAll(_cluster.Nodes.Select(node => node.AskAsync("BGSAVE")));
+                await Task.WhenAll(Cluster.Nodes.Select(node => node.AskAsync("BGSAVE")));
                 await Task.Delay(random.Next(60)); // anywhere between the snapshot's beginning and its end
                 victim.Process.Kill();
                 bool falls = round % 3 == 0;
@@ -63,8 +55,8 @@ internal sealed class KillLoopTests
                 await victim.ReadyAsync();
                 await load.ProgressAsync(WritesARound);
                 WriteLoad.Acknowledgements acknowledged = load.Snapshot();
-                await _cluster.SettledAsync();
-                foreach (TestNode node in _cluster.Nodes)
+                await Cluster.SettledAsync();
+                foreach (TestNode node in Cluster.Nodes)
                     await acknowledged.AssertHeldByAsync(node, before);
                 before = acknowledged;
                 received += (await victim.InfoAsync()).Number("raft_snapshots_received");
@@ -72,7 +64,7 @@ internal sealed class KillLoopTests
         }
 
         Assert.That(received, Is.Positive, "nodes that came back through a snapshot");
-        string digest = await _cluster.AssertAlikeAsync();
+        string digest = await Cluster.AssertAlikeAsync();
         Assert.That((await _witness.InfoAsync()).Number("raft_snapshots_received"), Is.Zero,
             "the witness has all from the log");
 
@@ -80,7 +72,7 @@ internal sealed class KillLoopTests
         Assert.That(Directory.GetFiles(_witness.Directory, "*.rdb*"), Is.Empty);
         _witness.Start();
         await _witness.ReadyAsync();
-        Assert.That(await _cluster.AssertAlikeAsync(), Is.EqualTo(digest), "a replay from the first entry on");
+        Assert.That(await Cluster.AssertAlikeAsync(), Is.EqualTo(digest), "a replay from the first entry on");
     }
 
     /// <summary>The cluster now writes more than its log retains after the next snapshot.</summary>
@@ -93,9 +85,9 @@ internal sealed class KillLoopTests
         Assert.That(replies.Select(reply => reply.AsString), Is.All.EqualTo("OK"));
         long index = (await leader.InfoAsync()).Number("raft_current_index");
         await Eventually.TrueAsync("the others to apply the burst", async () =>
-            (await Task.WhenAll(_cluster.Running.Select(node => node.InfoAsync()))).All(
+            (await Task.WhenAll(Cluster.Running.Select(node => node.InfoAsync()))).All(
                 info => info.Number("raft_last_applied_index") >= index));
-        foreach (TestNode node in _cluster.Running.Where(node => node != _witness))
+        foreach (TestNode node in Cluster.Running.Where(node => node != _witness))
         {
             await Eventually.TrueAsync("a snapshot that has the burst", async () =>
             {
@@ -110,10 +102,10 @@ internal sealed class KillLoopTests
     /// <summary>The witness must not lead: it keeps the whole log, so it would never send a snapshot.</summary>
     private Task<TestNode> CompactingLeaderAsync() => Eventually.GetAsync("a leader that compacts its log", async () =>
     {
-        TestNode leader = await _cluster.LeaderAsync();
+        TestNode leader = await Cluster.LeaderAsync();
         if (leader != _witness)
             return leader;
-        TestNode other = _cluster.Running.First(node => node != _witness);
+        TestNode other = Cluster.Running.First(node => node != _witness);
         await leader.AskAsync("RAFT.TRANSFER_LEADER", $"{(await other.InfoAsync()).NodeId}");
         return null;
     });

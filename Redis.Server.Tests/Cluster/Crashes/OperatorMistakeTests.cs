@@ -7,30 +7,18 @@ namespace Redis.Server.Tests.Cluster.Crashes;
 /// Operator mistakes that silently endanger data. Each is detected and reported, and no data is lost.
 /// </summary>
 [Category("Long")]
-internal sealed class OperatorMistakeTests
+internal sealed class OperatorMistakeTests() : FreshCluster(3, TestCluster.Steady)
 {
-    private TestCluster _cluster = null!;
-
-    [SetUp]
-    public async Task Form() => _cluster = await TestCluster.FormAsync(3);
-
-    [TearDown]
-    public void End()
-    {
-        _cluster.ReportIfFailed();
-        _cluster.Dispose();
-    }
-
     [Test]
     public async Task A_leader_whose_clock_is_an_hour_ahead_deletes_no_lock_and_steps_down()
     {
-        TestNode wrong = await _cluster.LeaderAsync();
+        TestNode wrong = await Cluster.LeaderAsync();
         Assert.That(await wrong.AskAsync("SET", "lock", "mine", "PX", "1800000"), Is.EqualTo("+OK"));
         await wrong.AskAsync("CONFIG", "SET", "raft.clock-offset", "3600000");
         Assert.That(await wrong.AskAsync("SET", "another", "1"), Is.EqualTo("+OK").Or.StartsWith("-MOVED"));
 
         TestNode right = await Eventually.GetAsync("another node to lead",
-            async () => await _cluster.LeaderAsync() is { } leader && leader != wrong ? leader : null);
+            async () => await Cluster.LeaderAsync() is { } leader && leader != wrong ? leader : null);
         long left = long.Parse((await right.AskAsync("PTTL", "lock"))[1..], CultureInfo.InvariantCulture);
         Assert.That(left, Is.InRange(1_700_000, 1_800_000));
         // The measured difference includes the delay of a message.
@@ -43,23 +31,23 @@ internal sealed class OperatorMistakeTests
     [Test]
     public async Task A_rolled_back_data_directory_is_detected_and_repaired()
     {
-        TestNode leader = await _cluster.LeaderAsync();
-        TestNode follower = await _cluster.FollowerAsync();
-        string backup = Path.Combine(_cluster.Root, "backup");
+        TestNode leader = await Cluster.LeaderAsync();
+        TestNode follower = await Cluster.FollowerAsync();
+        string backup = Path.Combine(Cluster.Root, "backup");
         await follower.TerminateAsync();
         Copy(follower.Directory, backup);
         follower.Start();
         await follower.ReadyAsync();
         for (int i = 0; i < 20; i++)
             Assert.That(await leader.AskAsync("RPUSH", "acknowledged", $"{i}"), Is.EqualTo($":{i + 1}"));
-        await _cluster.SettledAsync();
+        await Cluster.SettledAsync();
 
         await follower.TerminateAsync();
         Directory.Delete(follower.Directory, recursive: true);
         Copy(backup, follower.Directory);
         follower.Start();
         await follower.ReadyAsync();
-        await _cluster.SettledAsync();
+        await Cluster.SettledAsync();
         await follower.PrintedAsync("an older copy was restored");
         Assert.That((await follower.InfoAsync()).Number("raft_forgotten_index"), Is.GreaterThan(20));
         Assert.That(await follower.AskAsync("RAFT.DEBUG", "EXEC", "LLEN", "acknowledged"), Is.EqualTo(":20"));
@@ -68,9 +56,9 @@ internal sealed class OperatorMistakeTests
     [Test]
     public async Task A_copy_of_a_data_directory_does_not_start_beside_its_original()
     {
-        TestNode original = await _cluster.FollowerAsync();
-        Copy(original.Directory, Path.Combine(_cluster.Root, "copy"));
-        TestNode copy = _cluster.Open("copy", LoopbackPorts.Next());
+        TestNode original = await Cluster.FollowerAsync();
+        Copy(original.Directory, Path.Combine(Cluster.Root, "copy"));
+        TestNode copy = Cluster.Open("copy", LoopbackPorts.Next());
         Assert.That(await copy.Process.ExitAsync(), Is.Not.Zero);
         Assert.That(copy.Output,
             Does.Contain($"runs at {original.Address} already").And.Contain("is a copy of its data directory"));

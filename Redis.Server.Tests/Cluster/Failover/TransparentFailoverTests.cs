@@ -9,20 +9,9 @@ namespace Redis.Server.Tests.Cluster.Failover;
 /// </summary>
 [Category("Long")]
 [NonParallelizable]
-internal sealed class TransparentFailoverTests
+internal sealed class TransparentFailoverTests() : FreshCluster(3)
 {
-    private TestCluster _cluster = null!;
     private volatile TestNode? _dying;
-
-    [SetUp]
-    public async Task FormAsync() => _cluster = await TestCluster.FormAsync(3);
-
-    [TearDown]
-    public void TearDown()
-    {
-        _cluster.ReportIfFailed();
-        _cluster.Dispose();
-    }
 
     [Test]
     public async Task ClientsOfSurvivingNodes_SeeOnlyAPause()
@@ -35,13 +24,13 @@ internal sealed class TransparentFailoverTests
         Task<int> producer = Task.Run(() => ProduceAsync(stop.Token));
         for (int fault = 0; fault < faults; fault++)
         {
-            TestNode leader = await _cluster.LeaderAsync();
+            TestNode leader = await Cluster.LeaderAsync();
             switch (fault % 3)
             {
                 case 0:
                     _dying = leader;
                     leader.Process.Kill();
-                    await _cluster.LeaderAsync();
+                    await Cluster.LeaderAsync();
                     await Task.Delay(500); // some work without it
                     leader.Start();
                     await leader.ReadyAsync();
@@ -56,7 +45,7 @@ internal sealed class TransparentFailoverTests
                     break;
             }
 
-            await _cluster.SettledAsync();
+            await Cluster.SettledAsync();
             _dying = null;
             await Task.WhenAny([.. clients, .. workers, producer, Task.Delay(300)]);
             Assert.That(clients.Concat<Task>(workers).Append(producer).Where(task => task.IsCompleted).Select(task =>
@@ -67,7 +56,7 @@ internal sealed class TransparentFailoverTests
         int[] counted = await Task.WhenAll(clients);
         List<string> taken = [.. (await Task.WhenAll(workers)).SelectMany(jobs => jobs)];
         int made = await producer;
-        List<string> left = [.. (await (await _cluster.LeaderAsync()).AskAsync("LRANGE", "jobs", "0", "-1"))
+        List<string> left = [.. (await (await Cluster.LeaderAsync()).AskAsync("LRANGE", "jobs", "0", "-1"))
             .Trim('[', ']').Split(", ", StringSplitOptions.RemoveEmptyEntries).Select(job => job.TrimStart('$'))];
         TestContext.Out.WriteLine($"{counted.Sum()} steps, {made} jobs, {taken.Count} taken, {left.Count} left");
         Assert.That(counted, Is.All.GreaterThan(0));
@@ -174,10 +163,10 @@ internal sealed class TransparentFailoverTests
 
     private async Task<TestNode> LivingAsync(int turn)
     {
-        while (_dying == _cluster.Nodes[turn % 3])
+        while (_dying == Cluster.Nodes[turn % 3])
             await Task.Delay(5);
 
-        return _cluster.Nodes[turn % 3];
+        return Cluster.Nodes[turn % 3];
     }
 
     private static async Task<string> ExpectAsync(TestClient client, params string[] words)

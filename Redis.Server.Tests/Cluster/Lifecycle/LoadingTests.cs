@@ -8,26 +8,14 @@ namespace Redis.Server.Tests.Cluster.Lifecycle;
 /// <summary>A node's replies while it loads its snapshot, slowed down by key-load-delay.</summary>
 [TestFixture]
 [Category("Long")]
-internal sealed class LoadingTests
+internal sealed class LoadingTests() : FreshCluster(1)
 {
     private const int Keys = 4000;
-
-    private TestCluster _cluster = null!;
-
-    [SetUp]
-    public async Task FormAsync() => _cluster = await TestCluster.FormAsync(1);
-
-    [TearDown]
-    public void TearDown()
-    {
-        _cluster.ReportIfFailed();
-        _cluster.Dispose();
-    }
 
     [Test]
     public async Task ALoadingNode_ReportsItsProgress()
     {
-        TestNode node = _cluster.Nodes[0];
+        TestNode node = Cluster.Nodes[0];
         Assert.That(await node.AskAsync("RAFT.DEBUG", "EXEC", "DEBUG", "POPULATE", $"{Keys}"), Is.EqualTo("+OK"));
         Assert.That(await node.AskAsync("RAFT.DEBUG", "COMPACT"), Is.EqualTo("+OK"));
         Assert.That(await PersistenceAsync(node), Does.Contain("loading:0").And.Not.Contain("loading_"));
@@ -63,7 +51,7 @@ internal sealed class LoadingTests
                     && line.Contains(" keys, ", StringComparison.Ordinal))));
 
         Assert.That(await client.AskAsync("CONFIG", "SET", "key-load-delay", "0"), Is.EqualTo("+OK"));
-        await _cluster.LeaderAsync();
+        await Cluster.LeaderAsync();
         Assert.That(await client.AskAsync("DBSIZE"), Is.EqualTo($":{Keys}"));
         Assert.That(await client.AskAsync("PING"), Is.EqualTo("+PONG"));
         Assert.That(await PersistenceAsync(node),
@@ -74,18 +62,18 @@ internal sealed class LoadingTests
     [Test]
     public async Task ANodeThatGetsASnapshotWhileItStarts_IsNotUpBeforeThatIsLoaded()
     {
-        TestNode leader = _cluster.Nodes[0];
-        foreach (TestNode node in await _cluster.AddAsync(2))
+        TestNode leader = Cluster.Nodes[0];
+        foreach (TestNode node in await Cluster.AddAsync(2))
             Assert.That(await node.AskAsync("RAFT.CLUSTER", "JOIN", leader.Address), Is.EqualTo("+OK"));
-        await _cluster.SettledAsync();
-        TestNode gone = _cluster.Nodes[2];
+        await Cluster.SettledAsync();
+        TestNode gone = Cluster.Nodes[2];
         Assert.That(await gone.TerminateAsync(), Is.Zero);
         await leader.AskAsync("EVAL", $"for i = 1, {Keys} do redis.call('SET', i, i) end", "0");
         Assert.That(await leader.AskAsync("RAFT.DEBUG", "COMPACT"), Is.EqualTo("+OK"));
 
         using TcpListener silent = new(IPAddress.Loopback, gone.Port);
         silent.Start();
-        TestNode moved = _cluster.Place(Path.GetFileName(gone.Directory), gone.SecondPort);
+        TestNode moved = Cluster.Place(Path.GetFileName(gone.Directory), gone.SecondPort);
         moved.Start("--key-load-delay", "100000", "--raft.connection-timeout", "4000", "--raft.response-timeout", "4000");
         await moved.ReadyAsync();
         await Eventually.TrueAsync("its start to end, and the snapshot to be read", () => Task.FromResult(

@@ -10,29 +10,23 @@ namespace Redis.Server.Tests.Cluster.Lifecycle;
 /// twice: the total that the node stored equals the file's length.
 /// </summary>
 [Category("Long")]
-internal sealed class SnapshotDeliveryTests
+internal sealed class SnapshotDeliveryTests() : FreshCluster(0)
 {
     private const int Values = 200;
     private const int ValueLength = 10_000;
     private const int Halfway = Values * ValueLength / 2;
 
-    private TestCluster _cluster = null!;
     private Relay _relay = null!;
 
     [SetUp]
     public void SetUp()
     {
-        _cluster = new TestCluster("--raft.snapshot-req-max-size", "4096");
+        Cluster = new TestCluster("--raft.snapshot-req-max-size", "4096");
         _relay = new Relay(Halfway);
     }
 
     [TearDown]
-    public void TearDown()
-    {
-        _cluster.ReportIfFailed();
-        _cluster.Dispose();
-        _relay.Dispose();
-    }
+    public void CleanUp() => _relay.Dispose();
 
     [Test]
     public async Task AfterABrokenLink_TheTransferResumesAtItsOffset()
@@ -51,8 +45,8 @@ internal sealed class SnapshotDeliveryTests
     {
         await FormWithSnapshotsAsync(3);
         TestNode newcomer = await JoinOverRelayAsync();
-        _cluster.Nodes[0].Process.Kill();
-        Assert.That(await _cluster.LeaderAsync(), Is.Not.EqualTo(_cluster.Nodes[0]));
+        Cluster.Nodes[0].Process.Kill();
+        Assert.That(await Cluster.LeaderAsync(), Is.Not.EqualTo(Cluster.Nodes[0]));
         _relay.Open();
         await AssertDeliveredOnceAsync(newcomer);
     }
@@ -60,11 +54,11 @@ internal sealed class SnapshotDeliveryTests
     [Test]
     public async Task ASnapshotSavedAgainWithDifferentBytes_IsDelivered()
     {
-        await _cluster.AddAsync(3);
-        await _cluster.FormAsync();
-        TestNode follower = await _cluster.FollowerAsync();
+        await Cluster.AddAsync(3);
+        await Cluster.FormAsync();
+        TestNode follower = await Cluster.FollowerAsync();
         await follower.AskAsync("SET", "key", "value");
-        await _cluster.SettledAsync();
+        await Cluster.SettledAsync();
         Assert.That(await follower.AskAsync("RAFT.DEBUG", "COMPACT"), Is.EqualTo("+OK"));
         byte[] first = Snapshot(follower);
 
@@ -75,25 +69,25 @@ internal sealed class SnapshotDeliveryTests
         await File.WriteAllBytesAsync(Path.Combine(follower.Directory, "dump.rdb"), first);
         follower.Start();
         await follower.ReadyAsync();
-        await _cluster.SettledAsync();
+        await Cluster.SettledAsync();
         Assert.That(await follower.AskAsync("RAFT.DEBUG", "COMPACT"), Is.EqualTo("+OK"));
         Assert.That(Snapshot(follower), Is.Not.EqualTo(first));
 
         await follower.AskAsync("RAFT.TIMEOUT_NOW");
         await Eventually.TrueAsync("the follower to lead", async () => (await follower.InfoAsync()).IsLeader);
-        TestNode newcomer = await _cluster.AddAsync();
+        TestNode newcomer = await Cluster.AddAsync();
         Assert.That(await newcomer.AskAsync("RAFT.CLUSTER", "JOIN", follower.Address), Is.EqualTo("+OK"));
-        await _cluster.AssertAlikeAsync();
+        await Cluster.AssertAlikeAsync();
         Assert.That((await newcomer.InfoAsync()).Number("raft_snapshots_received"), Is.EqualTo(1));
     }
 
     /// <summary>Gives all nodes the same snapshot, and a log that starts after it.</summary>
     private async Task FormWithSnapshotsAsync(int nodes)
     {
-        await _cluster.AddAsync(nodes);
-        await _cluster.FormAsync();
+        await Cluster.AddAsync(nodes);
+        await Cluster.FormAsync();
         Random random = new(4);
-        using (TestClient client = await _cluster.Nodes[0].ConnectAsync())
+        using (TestClient client = await Cluster.Nodes[0].ConnectAsync())
         {
             Reply[] replies = await client.PipelineAsync([.. Enumerable.Range(0, Values).Select(
                 i => new Request("SET", $"key:{i}",
@@ -101,20 +95,20 @@ internal sealed class SnapshotDeliveryTests
             Assert.That(replies.Select(reply => reply.AsString), Is.All.EqualTo("OK"));
         }
 
-        await _cluster.SettledAsync();
-        foreach (TestNode node in _cluster.Nodes)
+        await Cluster.SettledAsync();
+        foreach (TestNode node in Cluster.Nodes)
             Assert.That(await node.AskAsync("RAFT.DEBUG", "COMPACT"), Is.EqualTo("+OK"));
-        Assert.That(_cluster.Nodes.Select(Snapshot), Is.All.EqualTo(Snapshot(_cluster.Nodes[0])),
+        Assert.That(Cluster.Nodes.Select(Snapshot), Is.All.EqualTo(Snapshot(Cluster.Nodes[0])),
             "the same state is the same file");
     }
 
     /// <summary>A new node that has about half of the snapshot.</summary>
     private async Task<TestNode> JoinOverRelayAsync()
     {
-        TestNode newcomer = await _cluster.AddAsync("--raft.addr", $"127.0.0.1:{_relay.Port}");
+        TestNode newcomer = await Cluster.AddAsync("--raft.addr", $"127.0.0.1:{_relay.Port}");
         _relay.Target = newcomer.Port;
         _relay.Begin();
-        Assert.That(await newcomer.AskAsync("RAFT.CLUSTER", "JOIN", _cluster.Nodes[0].Address), Is.EqualTo("+OK"));
+        Assert.That(await newcomer.AskAsync("RAFT.CLUSTER", "JOIN", Cluster.Nodes[0].Address), Is.EqualTo("+OK"));
         await Eventually.TrueAsync("half of the snapshot to arrive", async () =>
             _relay.IsHolding && (await newcomer.InfoAsync()).Number("raft_snapshotreq_received_bytes") > Halfway / 2);
         Assert.That((await newcomer.InfoAsync()).Number("raft_snapshots_received"), Is.Zero);
@@ -123,14 +117,14 @@ internal sealed class SnapshotDeliveryTests
 
     private async Task AssertDeliveredOnceAsync(TestNode newcomer)
     {
-        await _cluster.SettledAsync();
+        await Cluster.SettledAsync();
         RaftInfo info = await newcomer.InfoAsync();
         Assert.That(
             (info.Number("raft_snapshots_received"), info.Number("raft_snapshotreq_received_bytes")),
             Is.EqualTo((1L, info.Number("raft_snapshot_size"))));
-        Assert.That(Snapshot(newcomer), Is.EqualTo(Snapshot(_cluster.Nodes[^2])));
+        Assert.That(Snapshot(newcomer), Is.EqualTo(Snapshot(Cluster.Nodes[^2])));
         string[] digests = await Task.WhenAll(
-            _cluster.Running.Select(node => node.DigestAsync()));
+            Cluster.Running.Select(node => node.DigestAsync()));
         Assert.That(digests, Is.All.EqualTo(digests[0]));
     }
 

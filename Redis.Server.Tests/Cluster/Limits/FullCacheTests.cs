@@ -6,7 +6,7 @@ namespace Redis.Server.Tests.Cluster.Limits;
 /// <summary>A full cache takes every write. TEST_SCALE=75 makes this run for ten minutes.</summary>
 [Category("Long")]
 [NonParallelizable]
-internal sealed class FullCacheTests
+internal sealed class FullCacheTests() : FreshCluster(0)
 {
     private const int Shapes = 8;
     private const int ClientsPerNode = 3;
@@ -14,42 +14,34 @@ internal sealed class FullCacheTests
     [Test]
     public async Task ThreeNodesOf512MB_ServeShiftingTypesAndSizes_ThroughAFailover()
     {
-        using TestCluster cluster = new([.. TestCluster.Steady, "--maxmemory", "224mb", "--maxmemory-policy",
+        Cluster = new TestCluster([.. TestCluster.Steady, "--maxmemory", "224mb", "--maxmemory-policy",
             "allkeys-lru", "--raft.proxy-response-timeout", "60000", "--busy-reply-threshold", "60000",
             "--raft.digest-interval", "0"]);
-        cluster.Variables["DOTNET_GCHeapHardLimit"] = "18000000"; // 384 MB, as in a container of 512 MB
-        await cluster.AddAsync(3);
-        await cluster.FormAsync();
-        try
-        {
-            const string fill = "for i = 1, 4800 do redis.call('set', ARGV[1] .. i, ARGV[2]) end return 1";
-            TestNode leader = await cluster.LeaderAsync();
-            for (int part = 0; part < 25; part++)
-                Assert.That(await leader.AskAsync("EVAL", fill, "0", $"{part}:", new('x', 2000)), Is.EqualTo(":1"));
+        Cluster.Variables["DOTNET_GCHeapHardLimit"] = "18000000"; // 384 MB, as in a container of 512 MB
+        await Cluster.AddAsync(3);
+        await Cluster.FormAsync();
+        const string fill = "for i = 1, 4800 do redis.call('set', ARGV[1] .. i, ARGV[2]) end return 1";
+        TestNode leader = await Cluster.LeaderAsync();
+        for (int part = 0; part < 25; part++)
+            Assert.That(await leader.AskAsync("EVAL", fill, "0", $"{part}:", new('x', 2000)), Is.EqualTo(":1"));
 
-            await LoadAsync(cluster.Nodes, seconds: 4);
-            leader = await cluster.LeaderAsync();
-            Task load = LoadAsync([.. cluster.Nodes.Where(node => node != leader)], seconds: 2);
-            Assert.That(leader.IsRunning);
-            leader.Process.Kill();
-            await load;
-            leader.Start(cluster.Variables);
-            await leader.ReadyAsync();
-            await cluster.SettledAsync();
-            await LoadAsync(cluster.Nodes, seconds: 2);
+        await LoadAsync(Cluster.Nodes, seconds: 4);
+        leader = await Cluster.LeaderAsync();
+        Task load = LoadAsync([.. Cluster.Nodes.Where(node => node != leader)], seconds: 2);
+        Assert.That(leader.IsRunning);
+        leader.Process.Kill();
+        await load;
+        leader.Start(Cluster.Variables);
+        await leader.ReadyAsync();
+        await Cluster.SettledAsync();
+        await LoadAsync(Cluster.Nodes, seconds: 2);
 
-            await cluster.SettledAsync();
-            leader = await cluster.LeaderAsync();
-            await Eventually.TrueAsync("equal digests",
-                async () => (await leader.AskAsync("RAFT.COMPARE")).Contains("equal", StringComparison.Ordinal));
-            Assert.That(cluster.Running.Count(), Is.EqualTo(3));
-            Assert.That(await leader.AskAsync("INFO", "stats"), Does.Match("evicted_keys:[1-9]"));
-        }
-        catch
-        {
-            cluster.Report();
-            throw;
-        }
+        await Cluster.SettledAsync();
+        leader = await Cluster.LeaderAsync();
+        await Eventually.TrueAsync("equal digests",
+            async () => (await leader.AskAsync("RAFT.COMPARE")).Contains("equal", StringComparison.Ordinal));
+        Assert.That(Cluster.Running.Count(), Is.EqualTo(3));
+        Assert.That(await leader.AskAsync("INFO", "stats"), Does.Match("evicted_keys:[1-9]"));
     }
 
     /// <summary>Writes each shape in turn, so that in a long run it displaces the one before.</summary>

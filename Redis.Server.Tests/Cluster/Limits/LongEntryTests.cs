@@ -6,42 +6,36 @@ namespace Redis.Server.Tests.Cluster.Limits;
 /// <summary>An entry whose transfer to a follower takes longer than the election timeout.</summary>
 [Category("Long")]
 [TestFixture]
-internal sealed class LongEntryTests
+internal sealed class LongEntryTests() : FreshCluster(0)
 {
     private const int Length = 12_000_000;
     private const int Some = 2_000_000;
 
-    private TestCluster _cluster = null!;
     private Relay _relay = null!;
 
     [SetUp]
-    public async Task FormAsync()
+    public async Task StartAsync()
     {
-        _cluster = new TestCluster("--raft.election-timeout", "2500");
+        Cluster = new TestCluster("--raft.election-timeout", "2500");
         _relay = new Relay(Some) { LimitsEach = true };
-        await _cluster.AddAsync();
-        await _cluster.FormAsync();
-        TestNode follower = await _cluster.AddAsync("--raft.addr", $"127.0.0.1:{_relay.Port}");
+        await Cluster.AddAsync();
+        await Cluster.FormAsync();
+        TestNode follower = await Cluster.AddAsync("--raft.addr", $"127.0.0.1:{_relay.Port}");
         _relay.Target = follower.Port;
         _relay.Begin();
-        Assert.That(await follower.AskAsync("RAFT.CLUSTER", "JOIN", _cluster.Nodes[0].Address), Is.EqualTo("+OK"));
-        await _cluster.SettledAsync();
+        Assert.That(await follower.AskAsync("RAFT.CLUSTER", "JOIN", Cluster.Nodes[0].Address), Is.EqualTo("+OK"));
+        await Cluster.SettledAsync();
     }
 
     [TearDown]
-    public void TearDown()
-    {
-        _cluster.ReportIfFailed();
-        _cluster.Dispose();
-        _relay.Dispose();
-    }
+    public void CleanUp() => _relay.Dispose();
 
     [TestCase(false, TestName = "A long entry holds up no heartbeat, and no read")]
     [TestCase(true, TestName = "A long entry is sent again when its connection ends")]
     public async Task ALongEntry_DoesNotDeposeTheLeader(bool isCut)
     {
         const int Heartbeats = 30; // 6 seconds of them
-        TestNode leader = _cluster.Nodes[0], follower = _cluster.Nodes[1];
+        TestNode leader = Cluster.Nodes[0], follower = Cluster.Nodes[1];
         RaftInfo before = await leader.InfoAsync();
         using TestClient writer = await leader.ConnectAsync();
         Task<Reply> writing = writer.CallAsync("SET", "long", new string('x', Length));
@@ -56,7 +50,7 @@ internal sealed class LongEntryTests
             _relay.Cut();
         _relay.Open();
         Assert.That(ReplyText.Of(await writing), Is.EqualTo("+OK"));
-        await _cluster.SettledAsync();
+        await Cluster.SettledAsync();
         Assert.That((await leader.InfoAsync()).Term, Is.EqualTo(before.Term));
         Assert.That(await follower.AskAsync("RAFT.DEBUG", "EXEC", "STRLEN", "long"), Is.EqualTo($":{Length}"));
     }

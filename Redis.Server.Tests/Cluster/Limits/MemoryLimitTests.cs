@@ -10,48 +10,40 @@ namespace Redis.Server.Tests.Cluster.Limits;
 /// </summary>
 [TestFixture]
 [Category("Long")]
-internal sealed class MemoryLimitTests
+internal sealed class MemoryLimitTests() : FreshCluster(0)
 {
     private const int Limit = 1_000_000;
 
     [Test]
     public async Task NodesWithDifferentLimits_HoldTheSameData_NearTheLimits()
     {
-        using TestCluster cluster = new("--enable-debug-command", "yes");
+        Cluster = new TestCluster("--enable-debug-command", "yes");
         foreach (int limit in new[] { Limit, 0, Limit / 2 })
-            await cluster.AddAsync("--maxmemory", limit.ToString(CultureInfo.InvariantCulture));
-        try
+            await Cluster.AddAsync("--maxmemory", limit.ToString(CultureInfo.InvariantCulture));
+        await Cluster.FormAsync();
+        Random random = new(5);
+        int refused = await WriteAsync(await Cluster.LeaderAsync(), random);
+        await Cluster.AssertAlikeAsync();
+        foreach (TestNode node in Cluster.Nodes.Reverse())
         {
-            await cluster.FormAsync();
-            Random random = new(5);
-            int refused = await WriteAsync(await cluster.LeaderAsync(), random);
-            await cluster.AssertAlikeAsync();
-            foreach (TestNode node in cluster.Nodes.Reverse())
-            {
-                await (await cluster.LeaderAsync()).AskAsync(
-                    "RAFT.TRANSFER_LEADER", $"{(await node.InfoAsync()).NodeId}");
-                await cluster.SettledAsync();
-                refused += await WriteAsync(await cluster.LeaderAsync(), random);
-                await cluster.AssertAlikeAsync();
-            }
+            await (await Cluster.LeaderAsync()).AskAsync(
+                "RAFT.TRANSFER_LEADER", $"{(await node.InfoAsync()).NodeId}");
+            await Cluster.SettledAsync();
+            refused += await WriteAsync(await Cluster.LeaderAsync(), random);
+            await Cluster.AssertAlikeAsync();
+        }
 
-            Assert.That(refused, Is.GreaterThan(0), "the limit was never met");
-            using TestClient client = await (await cluster.LeaderAsync()).ConnectAsync();
-            Assert.That(await client.AskAsync("CONFIG", "SET", "maxmemory", "1000"), Is.EqualTo("+OK"));
-            Assert.That(await client.AskAsync("SET", "one", "more"),
-                Is.EqualTo("-OOM command not allowed when used memory > 'maxmemory'."));
-            Assert.That(await client.AskAsync("RAFT.IMPORT", "1", "0", "one", "dump"), Does.StartWith("-OOM "),
-                "keys of another group stay there");
-            Assert.That(await client.AskAsync("DEL", "0"), Does.StartWith(":"), "what frees memory is always taken");
-            Assert.That(await client.AskAsync("EVAL", "return redis.call('set', KEYS[1], 'x')", "1", "one"),
-                Does.StartWith("-OOM "));
-            await cluster.AssertAlikeAsync();
-        }
-        catch
-        {
-            cluster.Report();
-            throw;
-        }
+        Assert.That(refused, Is.GreaterThan(0), "the limit was never met");
+        using TestClient client = await (await Cluster.LeaderAsync()).ConnectAsync();
+        Assert.That(await client.AskAsync("CONFIG", "SET", "maxmemory", "1000"), Is.EqualTo("+OK"));
+        Assert.That(await client.AskAsync("SET", "one", "more"),
+            Is.EqualTo("-OOM command not allowed when used memory > 'maxmemory'."));
+        Assert.That(await client.AskAsync("RAFT.IMPORT", "1", "0", "one", "dump"), Does.StartWith("-OOM "),
+            "keys of another group stay there");
+        Assert.That(await client.AskAsync("DEL", "0"), Does.StartWith(":"), "what frees memory is always taken");
+        Assert.That(await client.AskAsync("EVAL", "return redis.call('set', KEYS[1], 'x')", "1", "one"),
+            Does.StartWith("-OOM "));
+        await Cluster.AssertAlikeAsync();
     }
 
     [Test]

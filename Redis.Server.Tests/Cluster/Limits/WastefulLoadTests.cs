@@ -7,7 +7,7 @@ namespace Redis.Server.Tests.Cluster.Limits;
 [Category("Long")]
 [Category("Nightly")]
 [NonParallelizable]
-internal sealed class WastefulLoadTests
+internal sealed class WastefulLoadTests() : FreshCluster(0)
 {
     private const int Limit = 224 << 20;
 
@@ -15,37 +15,29 @@ internal sealed class WastefulLoadTests
     public async Task ThreeNodesOf512MB_SurviveWastefulRequests_AndStartAgain()
     {
         // Small logs and frequent digests keep old values alive beside the data.
-        using TestCluster cluster = new("--raft.election-timeout", "10000", "--raft.proxy-response-timeout", "60000",
+        Cluster = new TestCluster("--raft.election-timeout", "10000", "--raft.proxy-response-timeout", "60000",
             "--busy-reply-threshold", "60000", "--raft.log-max-file-size", "100kb", "--raft.digest-interval", "2000",
             "--once-retention", "5");
-        cluster.Variables["DOTNET_GCHeapHardLimit"] = "18000000"; // 384 MB, as in a container of 512 MB
-        await cluster.AddAsync(3);
-        await cluster.FormAsync();
-        try
-        {
-            TimeSpan duration = TimeSpan.FromSeconds(TestScale.Of(8));
-            int[] refused = await Task.WhenAll(cluster.Nodes.Select((node, seed) => LoadAsync(node, seed, duration)));
-            Assert.That(cluster.Nodes.Where(node => !node.IsRunning).Select(node => node.Output), Is.Empty);
-            Assert.That(refused.Sum(), Is.Positive, "the limit was never met");
+        Cluster.Variables["DOTNET_GCHeapHardLimit"] = "18000000"; // 384 MB, as in a container of 512 MB
+        await Cluster.AddAsync(3);
+        await Cluster.FormAsync();
+        TimeSpan duration = TimeSpan.FromSeconds(TestScale.Of(8));
+        int[] refused = await Task.WhenAll(Cluster.Nodes.Select((node, seed) => LoadAsync(node, seed, duration)));
+        Assert.That(Cluster.Nodes.Where(node => !node.IsRunning).Select(node => node.Output), Is.Empty);
+        Assert.That(refused.Sum(), Is.Positive, "the limit was never met");
 
-            TestNode follower = await cluster.FollowerAsync(), leader = await cluster.LeaderAsync();
+        TestNode follower = await Cluster.FollowerAsync(), leader = await Cluster.LeaderAsync();
 
-            // A comparison that begins while a member is down would wait five election timeouts for it.
-            Assert.That(await leader.AskAsync("CONFIG", "SET", "raft.digest-interval", "0"), Is.EqualTo("+OK"));
-            await AssertEqualDigestsAsync(leader);
-            Assert.That(await follower.TerminateAsync(), Is.Zero, follower.Output);
-            follower.Start(cluster.Variables);
-            await follower.ReadyAsync();
-            await cluster.SettledAsync();
-            await AssertEqualDigestsAsync(leader);
-            Assert.That(cluster.Nodes.Select(node => node.Output), Has.None.Contains("diverged"));
-            Assert.That(await follower.AskAsync("FLUSHALL"), Is.EqualTo("+OK"));
-        }
-        catch
-        {
-            cluster.Report();
-            throw;
-        }
+        // A comparison that begins while a member is down would wait five election timeouts for it.
+        Assert.That(await leader.AskAsync("CONFIG", "SET", "raft.digest-interval", "0"), Is.EqualTo("+OK"));
+        await AssertEqualDigestsAsync(leader);
+        Assert.That(await follower.TerminateAsync(), Is.Zero, follower.Output);
+        follower.Start(Cluster.Variables);
+        await follower.ReadyAsync();
+        await Cluster.SettledAsync();
+        await AssertEqualDigestsAsync(leader);
+        Assert.That(Cluster.Nodes.Select(node => node.Output), Has.None.Contains("diverged"));
+        Assert.That(await follower.AskAsync("FLUSHALL"), Is.EqualTo("+OK"));
     }
 
     private static Task AssertEqualDigestsAsync(TestNode leader) => Eventually.TrueAsync("equal digests",

@@ -9,7 +9,7 @@ namespace Redis.Server.Tests.Engine.Scripting;
 /// </summary>
 [Category("Long")]
 [TestFixture]
-internal sealed class ScriptClusterTests
+internal sealed class ScriptClusterTests() : FreshCluster(0)
 {
     // Long enough that load on the machine does not cause an election.
     private static readonly string[] Steady = ["--raft.election-timeout", "5000", "--raft.request-timeout", "200"];
@@ -62,40 +62,32 @@ internal sealed class ScriptClusterTests
     [Test]
     public async Task Replicas_agree_after_generated_scripts_whatever_happens_to_them()
     {
-        using TestCluster cluster = await TestCluster.FormAsync(3,
+        Cluster = await TestCluster.FormAsync(3,
             [.. Steady, "--script-max-instructions", $"{ScriptWorkload.Instructions}"]);
-        try
-        {
-            TestNode leader = await cluster.LeaderAsync(), victim = await cluster.FollowerAsync();
-            await GeneratedAsync(leader, 0);
-            await cluster.AssertAlikeAsync();
+        TestNode leader = await Cluster.LeaderAsync(), victim = await Cluster.FollowerAsync();
+        await GeneratedAsync(leader, 0);
+        await Cluster.AssertAlikeAsync();
 
-            victim.Process.Kill();
-            await GeneratedAsync(leader, 1);
-            victim.Start(); // it catches up while writes continue
-            await GeneratedAsync(leader, 2);
-            await cluster.AssertAlikeAsync();
+        victim.Process.Kill();
+        await GeneratedAsync(leader, 1);
+        victim.Start(); // it catches up while writes continue
+        await GeneratedAsync(leader, 2);
+        await Cluster.AssertAlikeAsync();
 
-            victim.Process.Kill();
-            await GeneratedAsync(leader, 3);
-            Assert.That(await leader.AskAsync("RAFT.DEBUG", "COMPACT"), Is.EqualTo("+OK"));
-            victim.Start(); // from the leader's snapshot
-            await GeneratedAsync(leader, 4);
-            string digest = await cluster.AssertAlikeAsync();
+        victim.Process.Kill();
+        await GeneratedAsync(leader, 3);
+        Assert.That(await leader.AskAsync("RAFT.DEBUG", "COMPACT"), Is.EqualTo("+OK"));
+        victim.Start(); // from the leader's snapshot
+        await GeneratedAsync(leader, 4);
+        string digest = await Cluster.AssertAlikeAsync();
 
-            foreach (TestNode node in cluster.Nodes)
-                node.Process.Kill();
-            foreach (TestNode node in cluster.Nodes)
-                node.Start();
-            Assert.That(await cluster.AssertAlikeAsync(), Is.EqualTo(digest), "from the logs and snapshots alone");
-            await GeneratedAsync(await cluster.LeaderAsync(), 5);
-            await cluster.AssertAlikeAsync();
-        }
-        catch
-        {
-            cluster.Report();
-            throw;
-        }
+        foreach (TestNode node in Cluster.Nodes)
+            node.Process.Kill();
+        foreach (TestNode node in Cluster.Nodes)
+            node.Start();
+        Assert.That(await Cluster.AssertAlikeAsync(), Is.EqualTo(digest), "from the logs and snapshots alone");
+        await GeneratedAsync(await Cluster.LeaderAsync(), 5);
+        await Cluster.AssertAlikeAsync();
     }
 
     /// <summary>The leader has also run reads, so its memory use differs from the followers' near the limit.</summary>

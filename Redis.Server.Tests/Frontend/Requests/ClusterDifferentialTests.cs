@@ -13,7 +13,7 @@ namespace Redis.Server.Tests.Frontend.Requests;
 /// </summary>
 [Category("Long")]
 [TestFixture]
-internal sealed class ClusterDifferentialTests
+internal sealed class ClusterDifferentialTests() : FreshCluster(0)
 {
     private const int Length = 400;
 
@@ -35,40 +35,32 @@ internal sealed class ClusterDifferentialTests
     [Test]
     public async Task ThreeNodes_AnswerAsRedis_AndStayEqual_DespiteFollowerFaults()
     {
-        using TestCluster cluster = await TestCluster.FormAsync(3, Options);
-        try
-        {
-            TestNode leader = await cluster.LeaderAsync();
-            TestNode victim = await cluster.FollowerAsync();
-            Compare(leader, 10);
-            await cluster.AssertAlikeAsync();
+        Cluster = await TestCluster.FormAsync(3, Options);
+        TestNode leader = await Cluster.LeaderAsync();
+        TestNode victim = await Cluster.FollowerAsync();
+        Compare(leader, 10);
+        await Cluster.AssertAlikeAsync();
 
-            victim.Process.Kill();
-            Compare(leader, 11);
-            victim.Start();
-            Compare(leader, 12);
-            await cluster.AssertAlikeAsync();
+        victim.Process.Kill();
+        Compare(leader, 11);
+        victim.Start();
+        Compare(leader, 12);
+        await Cluster.AssertAlikeAsync();
 
-            victim.Process.Kill();
-            Compare(leader, 13);
-            Assert.That(await leader.AskAsync("RAFT.DEBUG", "COMPACT"), Is.EqualTo("+OK"));
-            victim.Start(); // it can catch up only from the leader's snapshot
-            Compare(leader, 14);
-            await cluster.AssertAlikeAsync();
+        victim.Process.Kill();
+        Compare(leader, 13);
+        Assert.That(await leader.AskAsync("RAFT.DEBUG", "COMPACT"), Is.EqualTo("+OK"));
+        victim.Start(); // it can catch up only from the leader's snapshot
+        Compare(leader, 14);
+        await Cluster.AssertAlikeAsync();
 
-            long id = (await victim.InfoAsync()).NodeId;
-            Assert.That(await leader.AskAsync("RAFT.NODE", "REMOVE", $"{id}"), Is.EqualTo("+OK"));
-            victim.Process.Kill();
-            TestNode added = await cluster.AddAsync();
-            Assert.That(await added.AskAsync("RAFT.CLUSTER", "JOIN", leader.Address), Is.EqualTo("+OK"));
-            Compare(leader, 15);
-            await cluster.AssertAlikeAsync();
-        }
-        catch
-        {
-            cluster.Report();
-            throw;
-        }
+        long id = (await victim.InfoAsync()).NodeId;
+        Assert.That(await leader.AskAsync("RAFT.NODE", "REMOVE", $"{id}"), Is.EqualTo("+OK"));
+        victim.Process.Kill();
+        TestNode added = await Cluster.AddAsync();
+        Assert.That(await added.AskAsync("RAFT.CLUSTER", "JOIN", leader.Address), Is.EqualTo("+OK"));
+        Compare(leader, 15);
+        await Cluster.AssertAlikeAsync();
     }
 
     /// <summary>

@@ -8,27 +8,14 @@ namespace Redis.Server.Tests.Frontend.Security;
 /// difference is reported to operators.
 /// </summary>
 [Category("Long")]
-internal sealed class AccessTests
+internal sealed class AccessTests() : FreshCluster(3, [.. TestCluster.Steady, "--raft.cluster-password", "secret"])
 {
-    private TestCluster _cluster = null!;
-
-    [SetUp]
-    public async Task StartAsync() =>
-        _cluster = await TestCluster.FormAsync(3, "--raft.follower-proxy", "yes", "--raft.cluster-password", "secret");
-
-    [TearDown]
-    public void Stop()
-    {
-        _cluster.ReportIfFailed();
-        _cluster.Dispose();
-    }
-
     [Test]
     [Category("Nightly")]
     public async Task APasswordOnTheLeaderAlone_IsRequiredOfFollowersClients_AndIsReported()
     {
-        TestNode leader = await _cluster.LeaderAsync();
-        TestNode follower = await _cluster.FollowerAsync();
+        TestNode leader = await Cluster.LeaderAsync();
+        TestNode follower = await Cluster.FollowerAsync();
         using TestClient before = await follower.ConnectAsync();
         Assert.That(await before.AskAsync("SET", "a", "1"), Is.EqualTo("+OK"));
         Assert.That(await leader.AskAsync("CONFIG", "SET", "requirepass", "secret"), Is.EqualTo("+OK"));
@@ -58,7 +45,7 @@ internal sealed class AccessTests
         Assert.That(output.ToString(),
             Does.Contain("WARNING of node ").And.Contain("This node asks clients for no password"));
 
-        foreach (TestNode node in _cluster.Nodes.Where(node => node != leader))
+        foreach (TestNode node in Cluster.Nodes.Where(node => node != leader))
             Assert.That(await node.AskAsync("CONFIG", "SET", "requirepass", "secret"), Is.EqualTo("+OK"));
         await leader.PrintedAsync("All nodes have the same users and passwords for clients again");
     }
@@ -66,11 +53,11 @@ internal sealed class AccessTests
     [Test]
     public async Task AUsersRightsOnTheLeader_Apply_AndClusterUsersAreTheSameEverywhere()
     {
-        TestNode leader = await _cluster.LeaderAsync();
-        TestNode follower = await _cluster.FollowerAsync();
+        TestNode leader = await Cluster.LeaderAsync();
+        TestNode follower = await Cluster.FollowerAsync();
         Assert.That(await leader.AskAsync("ACL", "SETUSER", "app", "on", ">one", "~app:*", "+@string"),
             Is.EqualTo("+OK"));
-        await _cluster.SettledAsync();
+        await Cluster.SettledAsync();
         ClientProfile app = new(null, null, "app", "one");
         using TestClient client = await follower.ConnectAsync(app);
         Assert.That(await client.AskAsync("SET", "app:1", "1"), Is.EqualTo("+OK"));
@@ -78,10 +65,10 @@ internal sealed class AccessTests
 
         // A client that authenticated with the old password stays authenticated, also under the next leader.
         Assert.That(await leader.AskAsync("ACL", "SETUSER", "app", "resetpass", ">two"), Is.EqualTo("+OK"));
-        await _cluster.SettledAsync();
+        await Cluster.SettledAsync();
         Assert.That(await client.AskAsync("GET", "app:1"), Is.EqualTo("$1"));
         leader.Process.Kill();
-        TestNode next = await _cluster.LeaderAsync();
+        TestNode next = await Cluster.LeaderAsync();
         if (next != follower)
             Assert.That(await client.AskAsync("GET", "app:1"), Is.EqualTo("$1"));
     }

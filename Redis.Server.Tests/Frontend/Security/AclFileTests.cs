@@ -5,44 +5,38 @@ namespace Redis.Server.Tests.Frontend.Security;
 /// <summary>A node whose users are in an ACL file. They are local to the node, as in Redis.</summary>
 [TestFixture]
 [Category("Long")]
-internal sealed class AclFileTests
+internal sealed class AclFileTests() : FreshCluster(0)
 {
     private const string Start =
         "user default on nopass ~* &* +@all\nuser alice on >pass ~a* +@all -@admin\n\nuser bob off (~x +get)\n";
 
     private string _file = null!;
-    private TestCluster _cluster = null!;
 
     [SetUp]
     public async Task StartAsync()
     {
         _file = Path.GetTempFileName();
         await File.WriteAllTextAsync(_file, Start);
-        _cluster = await TestCluster.FormAsync(1, "--aclfile", _file);
+        Cluster = await TestCluster.FormAsync(1, "--aclfile", _file);
     }
 
     [TearDown]
-    public void Stop()
-    {
-        _cluster.ReportIfFailed();
-        _cluster.Dispose();
-        File.Delete(_file);
-    }
+    public void CleanUp() => File.Delete(_file);
 
     [Test]
     public async Task Users_AreReadChangedSavedAndLoaded()
     {
-        using TestClient admin = await _cluster.Nodes[0].ConnectAsync();
-        long index = await _cluster.IndexAsync();
+        using TestClient admin = await Cluster.Nodes[0].ConnectAsync();
+        long index = await Cluster.IndexAsync();
         Assert.That(await admin.AskAsync("ACL", "USERS"), Is.EqualTo("[$alice, $bob, $default]"));
         Assert.That(await admin.AskAsync("ACL", "SETUSER", "carol", "on", ">c", "+ping"), Is.EqualTo("+OK"));
         Assert.That(await admin.AskAsync("ACL", "DELUSER", "bob"), Is.EqualTo(":1"));
         Assert.That(await admin.AskAsync("ACL", "SAVE"), Is.EqualTo("+OK"));
         Assert.That(await File.ReadAllTextAsync(_file),
             Does.Contain("user carol on sanitize-payload #").And.Not.Contain("user bob").And.EndsWith("+@all\n"));
-        Assert.That(await _cluster.IndexAsync(), Is.EqualTo(index), "nothing of it is in the log");
+        Assert.That(await Cluster.IndexAsync(), Is.EqualTo(index), "nothing of it is in the log");
 
-        using TestClient alice = await _cluster.Nodes[0].ConnectAsync(
+        using TestClient alice = await Cluster.Nodes[0].ConnectAsync(
             ClientProfile.Plain with { Login = ["alice", "pass"] });
         await File.WriteAllTextAsync(_file, "user dave on >d +@all\n");
         Assert.That(await admin.AskAsync("ACL", "LOAD"), Is.EqualTo("+OK"));
@@ -53,9 +47,9 @@ internal sealed class AclFileTests
     [Test]
     public async Task Load_DisconnectsOnlyClientsThatLoseTheirUserOrChannels()
     {
-        using TestClient admin = await _cluster.Nodes[0].ConnectAsync();
+        using TestClient admin = await Cluster.Nodes[0].ConnectAsync();
         Task<TestClient> EnterAsync(string name) =>
-            _cluster.Nodes[0].ConnectAsync(ClientProfile.Plain with { Login = [name, "pass"] });
+            Cluster.Nodes[0].ConnectAsync(ClientProfile.Plain with { Login = [name, "pass"] });
         const string same = "user same on >pass +@all &*\n", other = "user other on >pass +@all ";
         await File.WriteAllTextAsync(_file, $"{same}{other}&*\nuser gone on >pass +@all\n");
         Assert.That(await admin.AskAsync("ACL", "LOAD"), Is.EqualTo("+OK"));
@@ -75,7 +69,7 @@ internal sealed class AclFileTests
     [Test]
     public async Task ABadFile_ChangesNothing()
     {
-        using TestClient admin = await _cluster.Nodes[0].ConnectAsync();
+        using TestClient admin = await Cluster.Nodes[0].ConnectAsync();
         await File.WriteAllTextAsync(_file,
             "user eve +@nope bad +nope worse\nusr x\nuser a on\nuser a off\nuser \"x\nuser b (+get\n");
         Assert.That(await admin.AskAsync("ACL", "LOAD"), Is.EqualTo(
@@ -89,11 +83,11 @@ internal sealed class AclFileTests
     [Test]
     public async Task AfterARestart_UsersAreThoseOfTheFile()
     {
-        await _cluster.Nodes[0].AskAsync("ACL", "SETUSER", "alice", "off");
-        Assert.That(await _cluster.Nodes[0].TerminateAsync(), Is.Zero);
-        _cluster.Nodes[0].Start();
-        await _cluster.Nodes[0].ReadyAsync();
-        Assert.That(await _cluster.Nodes[0].AskAsync("ACL", "GETUSER", "alice"),
+        await Cluster.Nodes[0].AskAsync("ACL", "SETUSER", "alice", "off");
+        Assert.That(await Cluster.Nodes[0].TerminateAsync(), Is.Zero);
+        Cluster.Nodes[0].Start();
+        await Cluster.Nodes[0].ReadyAsync();
+        Assert.That(await Cluster.Nodes[0].AskAsync("ACL", "GETUSER", "alice"),
             Does.Contain("[$on, $sanitize-payload]"));
     }
 }

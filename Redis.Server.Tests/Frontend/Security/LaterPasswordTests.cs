@@ -4,35 +4,28 @@ namespace Redis.Server.Tests.Frontend.Security;
 
 /// <summary>A cluster that was formed without a password gets one while it runs, as a Redis does.</summary>
 [Category("Long")]
-internal sealed class LaterPasswordTests
+internal sealed class LaterPasswordTests() : FreshCluster(0)
 {
     [Test]
     public async Task RestartedNodes_ReconnectToTheOthers()
     {
-        using TestCluster cluster = await TestCluster.FormAsync(2);
-        try
+        Cluster = await TestCluster.FormAsync(2);
+        foreach (TestNode node in Cluster.Nodes)
         {
-            foreach (TestNode node in cluster.Nodes)
-            {
-                Assert.That(await node.AskAsync("CONFIG", "SET", "requirepass", "secret"), Is.EqualTo("+OK"));
-                node.Profile = new ClientProfile(null, null, "secret");
-            }
-
-            foreach (TestNode node in cluster.Nodes)
-            {
-                await node.TerminateAsync();
-                node.Start("--requirepass", "secret");
-                await cluster.SettledAsync();
-            }
-
-            Assert.That(await (await cluster.LeaderAsync()).AskAsync("SET", "a", "1"), Is.EqualTo("+OK"));
-            Assert.That(await (await cluster.LeaderAsync()).AskAsync("ACL", "SETUSER", "default", "resetpass", ">new"),
-                Does.StartWith("-ERR the nodes of this cluster log in as 'default' and would be locked out"));
+            Assert.That(await node.AskAsync("CONFIG", "SET", "requirepass", "secret"), Is.EqualTo("+OK"));
+            node.Profile = new ClientProfile(null, null, "secret");
         }
-        finally
+
+        foreach (TestNode node in Cluster.Nodes)
         {
-            cluster.ReportIfFailed();
+            await node.TerminateAsync();
+            node.Start("--requirepass", "secret");
+            await Cluster.SettledAsync();
         }
+
+        Assert.That(await (await Cluster.LeaderAsync()).AskAsync("SET", "a", "1"), Is.EqualTo("+OK"));
+        Assert.That(await (await Cluster.LeaderAsync()).AskAsync("ACL", "SETUSER", "default", "resetpass", ">new"),
+            Does.StartWith("-ERR the nodes of this cluster log in as 'default' and would be locked out"));
     }
 
     [Test]

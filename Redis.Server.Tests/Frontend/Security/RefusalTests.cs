@@ -13,27 +13,19 @@ namespace Redis.Server.Tests.Frontend.Security;
 /// Every rejected connection is logged with its peer and the reason, and does not affect other clients.
 /// </summary>
 [Category("Long")]
-internal sealed class RefusalTests
+internal sealed class RefusalTests() : FreshCluster(0)
 {
     private readonly TestAuthority _authority = new("ours");
     private readonly TestAuthority _foreign = new("theirs");
-    private TestCluster _cluster = null!;
     private ClientProfile _admin = null!;
 
     [SetUp]
     public async Task StartAsync()
     {
         _admin = new ClientProfile(_authority, _authority.Issue("admin"), "secret");
-        _cluster = await TestCluster.FormAsync(1, _admin, [
+        Cluster = await TestCluster.FormAsync(1, _admin, [
             .. _authority.ServerOptions("node"), "--tls-cluster", "yes", "--requirepass", "secret",
             "--raft.cluster-password", "secret"]);
-    }
-
-    [TearDown]
-    public void Stop()
-    {
-        _cluster.ReportIfFailed();
-        _cluster.Dispose();
     }
 
     [OneTimeTearDown]
@@ -51,7 +43,7 @@ internal sealed class RefusalTests
             await RefusedAsync(foreign);
         await SaidAsync("Refused a TLS connection from 127.0.0.1:",
             "its certificate 'CN=stranger' was issued by 'CN=theirs', which is no authority of tls-ca-cert-file");
-        Assert.That(_cluster.Nodes[0].Output.Split("Refused a TLS connection"), Has.Length.EqualTo(2), "once a minute");
+        Assert.That(Cluster.Nodes[0].Output.Split("Refused a TLS connection"), Has.Length.EqualTo(2), "once a minute");
     }
 
     [Test]
@@ -76,7 +68,7 @@ internal sealed class RefusalTests
         using TcpListener issuer = new(IPAddress.Loopback, 0);
         issuer.Start();
         using X509Certificate2 certificate = _authority.IssueWithGap("incomplete", $"http://{issuer.LocalEndpoint}");
-        using TestClient other = await _cluster.Nodes[0].ConnectAsync();
+        using TestClient other = await Cluster.Nodes[0].ConnectAsync();
         Task refused = RefusedAsync(certificate);
         Assert.That(await other.AskAsync("SET", "a", "1"), Is.EqualTo("+OK"));
         await refused;
@@ -88,8 +80,8 @@ internal sealed class RefusalTests
     [Test]
     public async Task ANodeWithAWrongPassword_OrNone_IsNamed()
     {
-        TestNode wrong = await _cluster.AddAsync("--raft.cluster-password", "wrong");
-        Assert.That(await wrong.AskAsync("RAFT.CLUSTER", "JOIN", _cluster.Nodes[0].Address),
+        TestNode wrong = await Cluster.AddAsync("--raft.cluster-password", "wrong");
+        Assert.That(await wrong.AskAsync("RAFT.CLUSTER", "JOIN", Cluster.Nodes[0].Address),
             Does.Contain("WRONGPASS").And.Contain("set raft.cluster-password"), "at once");
         await wrong.PrintedAsync("Could not join through ", " set raft.cluster-password");
         await SaidAsync("Refused a login as 'default' from 127.0.0.1:",
@@ -121,7 +113,7 @@ internal sealed class RefusalTests
     {
         try
         {
-            using TestClient client = await _cluster.Nodes[0].ConnectAsync(_admin with { Certificate = certificate });
+            using TestClient client = await Cluster.Nodes[0].ConnectAsync(_admin with { Certificate = certificate });
             Assert.Fail("the server let it in");
         }
         catch (Exception exception) when (exception is IOException or AuthenticationException or SocketException)
@@ -130,7 +122,7 @@ internal sealed class RefusalTests
         }
     }
 
-    private Task SaidAsync(params string[] parts) => _cluster.Nodes[0].PrintedAsync(parts);
+    private Task SaidAsync(params string[] parts) => Cluster.Nodes[0].PrintedAsync(parts);
 
     private sealed class Lines(List<string> lines) : ILogger
     {

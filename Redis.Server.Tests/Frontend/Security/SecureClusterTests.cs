@@ -9,14 +9,13 @@ namespace Redis.Server.Tests.Frontend.Security;
 /// user for the nodes.
 /// </summary>
 [Category("Long")]
-internal sealed class SecureClusterTests
+internal sealed class SecureClusterTests() : FreshCluster(0)
 {
     private const string ClusterUser = "nodes";
     private const string ClusterPassword = "between us";
 
     private readonly TestAuthority _authority = new("ours");
     private readonly TestAuthority _foreign = new("theirs");
-    private TestCluster _cluster = null!;
     private ClientProfile _admin = null!;
 
     private string[] Options =>
@@ -32,16 +31,9 @@ internal sealed class SecureClusterTests
     public async Task StartAsync()
     {
         _admin = new ClientProfile(_authority, _authority.Issue("admin"), "admin's secret");
-        _cluster = new TestCluster(Options) { Profile = _admin };
-        await _cluster.AddAsync(3);
-        await _cluster.FormAsync();
-    }
-
-    [TearDown]
-    public void Stop()
-    {
-        _cluster.ReportIfFailed();
-        _cluster.Dispose();
+        Cluster = new TestCluster(Options) { Profile = _admin };
+        await Cluster.AddAsync(3);
+        await Cluster.FormAsync();
     }
 
     [OneTimeTearDown]
@@ -54,7 +46,7 @@ internal sealed class SecureClusterTests
     [Test]
     public async Task Users_AreTheSameEverywhere_AlsoAfterTheLeadersDeathAndFromASnapshot()
     {
-        TestNode leader = await _cluster.LeaderAsync();
+        TestNode leader = await Cluster.LeaderAsync();
         Assert.That(await leader.AskAsync("ACL", "SETUSER", "app", "on", ">app", "~app:*", "+@string",
             "(~log:* +rpush)"), Is.EqualTo("+OK"));
         Assert.That(await leader.AskAsync("ACL", "SETUSER", "gone", "on"), Is.EqualTo("+OK"));
@@ -66,9 +58,9 @@ internal sealed class SecureClusterTests
             Assert.That(await client.AskAsync("SET", "b", "before"), Does.StartWith("-NOPERM"));
         }
 
-        await _cluster.SettledAsync();
+        await Cluster.SettledAsync();
         leader.Process.Kill();
-        TestNode next = await _cluster.LeaderAsync();
+        TestNode next = await Cluster.LeaderAsync();
         using (TestClient client = await next.ConnectAsync(app))
         {
             Assert.That(await client.AskAsync("GET", "app:1"), Is.EqualTo("$before"));
@@ -80,10 +72,10 @@ internal sealed class SecureClusterTests
         Assert.That(await next.AskAsync("RAFT.DEBUG", "COMPACT"), Does.StartWith("+OK"));
         leader.Start();
         await leader.ReadyAsync();
-        TestNode fourth = await _cluster.AddAsync();
+        TestNode fourth = await Cluster.AddAsync();
         Assert.That(await fourth.AskAsync("RAFT.CLUSTER", "JOIN", next.Address), Is.EqualTo("+OK"));
-        await _cluster.SettledAsync();
-        string[] lists = await Task.WhenAll(_cluster.Nodes.Select(node => node.AskAsync("ACL", "LIST")));
+        await Cluster.SettledAsync();
+        string[] lists = await Task.WhenAll(Cluster.Nodes.Select(node => node.AskAsync("ACL", "LIST")));
         Assert.That(lists, Is.All.EqualTo(lists[0]));
         Assert.That(lists[0], Does.Contain("user app on sanitize-payload #").And.Not.Contain("user gone"));
     }
@@ -91,7 +83,7 @@ internal sealed class SecureClusterTests
     [Test]
     public async Task APeer_MustAuthenticate()
     {
-        TestNode node = await _cluster.LeaderAsync();
+        TestNode node = await Cluster.LeaderAsync();
         RaftInfo info = await node.InfoAsync();
         string[] introduction = ["RAFT.PEER", "3", info.Field("raft_dbid"), "2", $"{info.NodeId}", "127.0.0.1:1"];
 
@@ -123,7 +115,7 @@ internal sealed class SecureClusterTests
     [Test]
     public async Task Status_ShowsASecureCluster_ToWhoeverHasCredentials()
     {
-        string leader = (await _cluster.LeaderAsync()).Address;
+        string leader = (await Cluster.LeaderAsync()).Address;
         (string cert, string key) = _authority.IssueFiles("operator");
         string[] certificate = ["--tls", "--cacert", _authority.CaFile, "--cert", cert, "--key", key];
         (int code, string text) = Status([leader, .. certificate, "--password", "admin's secret"]);
@@ -163,11 +155,11 @@ internal sealed class SecureClusterTests
     [Test]
     public async Task ADeletedUser_IsDisconnected_OnEveryNode()
     {
-        TestNode leader = await _cluster.LeaderAsync();
-        TestNode follower = await _cluster.FollowerAsync();
+        TestNode leader = await Cluster.LeaderAsync();
+        TestNode follower = await Cluster.FollowerAsync();
         Assert.That(await leader.AskAsync("ACL", "SETUSER", "app", "on", ">app", "~*", "&*", "+@all"),
             Is.EqualTo("+OK"));
-        await _cluster.SettledAsync();
+        await Cluster.SettledAsync();
         ClientProfile app = _admin with { Login = ["app", "app"] };
         using TestClient onLeader = await leader.ConnectAsync(app);
         using TestClient onFollower = await follower.ConnectAsync(app);
@@ -182,13 +174,13 @@ internal sealed class SecureClusterTests
     [Test]
     public async Task ANodeWithoutCredentials_OrOfAnotherAuthority_DoesNotJoin()
     {
-        string leader = (await _cluster.LeaderAsync()).Address;
-        TestNode unknown = await _cluster.AddAsync("--raft.cluster-password", "wrong");
+        string leader = (await Cluster.LeaderAsync()).Address;
+        TestNode unknown = await Cluster.AddAsync("--raft.cluster-password", "wrong");
         Assert.That(await unknown.AskAsync("RAFT.CLUSTER", "JOIN", leader),
             Does.StartWith("-ERR failed to connect to cluster for join").And.Contain("WRONGPASS"));
         ClientProfile itsProfile = new(_foreign, _foreign.Issue("client"), "admin's secret");
         TestNode foreign =
-            (await _cluster.AddAsync(1, itsProfile, ["--raft.join-timeout", "5000",
+            (await Cluster.AddAsync(1, itsProfile, ["--raft.join-timeout", "5000",
                 .. _foreign.ServerOptions("node")]))[0];
         Assert.That(await foreign.AskAsync("RAFT.CLUSTER", "JOIN", leader),
             Does.StartWith("-ERR failed to connect to cluster for join").And.Contain("TLS handshake"));

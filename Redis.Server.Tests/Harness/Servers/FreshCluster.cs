@@ -9,7 +9,16 @@ internal abstract class FreshCluster(int nodes, params string[] options)
 {
     private TestCluster? _cluster;
 
-    protected TestCluster Cluster => _cluster!;
+    /// <summary>A test that needs other settings assigns its own cluster.</summary>
+    protected TestCluster Cluster
+    {
+        get => _cluster!;
+        set
+        {
+            _cluster?.Dispose();
+            _cluster = value;
+        }
+    }
 
     [SetUp]
     public async Task FormAsync() =>
@@ -20,5 +29,6 @@ internal abstract class FreshCluster(int nodes, params string[] options)
     {
         _cluster?.ReportIfFailed();
         _cluster?.Dispose();
+        _cluster = null;
     }
 }

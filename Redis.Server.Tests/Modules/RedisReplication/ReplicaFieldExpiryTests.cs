@@ -136,19 +136,13 @@ internal sealed class ReplicaFieldExpiryTests() : FreshCluster(0)
     {
         await Eventually.TrueAsync("the replica to have everything", async () =>
             await replica.InfoAsync("master_link_status") == "up"
-            && await replica.InfoAsync("slave_repl_offset") == await OffsetAsync(node));
+            && await replica.InfoAsync("slave_repl_offset") == await InfoField.ReadAsync(node, "master_repl_offset"));
         Datasets.AssertEqual(node.Port, replica.Port);
         if (hasFieldTimes)
         {
             Assert.That(await TimesAsync(replica.ConnectAsync),
                 Is.EqualTo(await TimesAsync(() => node.ConnectAsync())));
         }
-    }
-
-    private static async Task<string> OffsetAsync(TestNode node)
-    {
-        using TestClient client = await node.ConnectAsync();
-        return await InfoField.ReadAsync(client, "master_repl_offset");
     }
 
     private static async Task<string[]> TimesAsync(Func<Task<TestClient>> connect)

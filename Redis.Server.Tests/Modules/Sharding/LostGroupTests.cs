@@ -242,11 +242,6 @@ internal sealed class LostGroupTests
         return restored;
     }
 
-    private static async Task<string> RunAsync(string command, params string[] arguments)
-    {
-        using StringWriter output = new();
-        int code = await Task.Run(() => Tool.Run(command, arguments, output));
-        Assert.That(code, Is.EqualTo(ExitCode.Success), $"{output}");
-        return $"{output}";
-    }
+    private static Task<string> RunAsync(string command, params string[] arguments) =>
+        Tool.RunAsync(ExitCode.Success, command, arguments);
 }

@@ -97,11 +97,6 @@ internal sealed class ReshardTests
 
     private static Task<string> RunAsync(params string[] arguments) => RunAsync("reshard", arguments);
 
-    private static async Task<string> RunAsync(string command, string[] arguments)
-    {
-        using StringWriter output = new();
-        int code = await Task.Run(() => Tool.Run(command, arguments, output));
-        Assert.That(code, Is.EqualTo(ExitCode.Success), $"{output}");
-        return $"{output}";
-    }
+    private static Task<string> RunAsync(string command, string[] arguments) =>
+        Tool.RunAsync(ExitCode.Success, command, arguments);
 }
