@@ -105,7 +105,8 @@ public sealed class GeneratedScheduleTests
     [Test]
     public void AScheduleReplaysFromItsText()
     {
-        ServerSchedule generated = ServerScheduleGenerator.Generate(3);
+        // Large values would only make the trace expensive.
+        ServerSchedule generated = ServerScheduleGenerator.Generate(3, Features.Password | Features.Subscribers);
         ServerSchedule schedule = generated with { Steps = [.. generated.Steps.Take(300)] };
         (List<string> first, List<string> second) = ([], []);
 

@@ -82,35 +82,40 @@ internal sealed class MemoryBudgetTests
     }
 
     [Test]
-    public void ASmallRequestWithALargeResult_GetsOomBeforeItAllocates(
-        [Values(
+    public void ASmallRequestWithALargeResult_GetsOomBeforeItAllocates([Values] Wrapping wrapping)
+    {
+        string[] lines =
+        [
             "SETBIT new 4000000000 1", "SETBIT text 4000000000 1", "SETRANGE new 500000000 x", "APPEND text x",
             "SETRANGE text 500000000 x", "BITFIELD new SET u8 #500000000 1", "BITOP ONE new text text",
             "BITOP NOT new text", "COPY text new", "COPY set new", "SUNIONSTORE new set", "SINTERSTORE new set set",
             "SDIFFSTORE new set none", "ZUNIONSTORE new 1 set", "ZINTERSTORE new 1 set", "ZDIFFSTORE new 1 set",
             "ZRANGESTORE new places 0 -1", "GEOSEARCHSTORE new places FROMLONLAT 1 1 BYRADIUS 9 km",
             "SORT names BY nosort GET * STORE new", "SORT names ALPHA BY *", "SORT set ALPHA", "LCS short short",
-            "SUNION set", "ZUNION 1 set", "DUMP text")] string line,
-        [Values] Wrapping wrapping)
-    {
+            "SUNION set", "ZUNION 1 set", "DUMP text",
+        ];
         using Replica node = new();
         node.Run("SETRANGE text 300000 x");
         node.Run("SETRANGE short 9000 x");
         node.Loop(9000, "'SADD', 'set', 'm' .. i");
         node.Loop(4000, "'GEOADD', 'places', 1, 1, i");
         node.Loop(1000, "'RPUSH', 'names', 'text'");
-        node.Run($"SETRANGE filler {node.Budget.MaxMemory - node.Budget.UsedBytes - 2000} x");
-        node.Run(new Request("EVAL", Call, "0", "PING"));
-        Assert.That(node.Budget.MaxMemory - node.Budget.UsedBytes, Is.InRange(0, 2000));
-        Digest before = Digest.Of(node.Context.Databases);
+        foreach (string line in lines)
+        {
+            node.Run("DEL filler"); // the stored reply of a token takes some of its room
+            node.Run($"SETRANGE filler {node.Budget.MaxMemory - node.Budget.UsedBytes - 2000} x");
+            node.Run(new Request("EVAL", Call, "0", "PING"));
+            Assert.That(node.Budget.MaxMemory - node.Budget.UsedBytes, Is.InRange(0, 2000));
+            Digest before = Digest.Of(node.Context.Databases);
 
-        long allocated = GC.GetAllocatedBytesForCurrentThread();
-        string reply = node.Run(Wrap(wrapping, line.Split(' ')));
+            long allocated = GC.GetAllocatedBytesForCurrentThread();
+            string reply = node.Run(Wrap(wrapping, line.Split(' ')));
 
-        Assert.That(GC.GetAllocatedBytesForCurrentThread() - allocated, Is.LessThan(Memory / 8));
-        Assert.That(reply, Does.Contain("-OOM command not allowed when it needs more memory"));
-        if (wrapping != Wrapping.Token)
-            Assert.That(Digest.Of(node.Context.Databases), Is.EqualTo(before));
+            Assert.That(GC.GetAllocatedBytesForCurrentThread() - allocated, Is.LessThan(Memory / 8), line);
+            Assert.That(reply, Does.Contain("-OOM command not allowed when it needs more memory"), line);
+            if (wrapping != Wrapping.Token)
+                Assert.That(Digest.Of(node.Context.Databases), Is.EqualTo(before), line);
+        }
     }
 
     [TestCase("SETRANGE source 2000000 x")]
