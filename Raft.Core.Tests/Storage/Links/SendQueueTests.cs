@@ -26,7 +26,7 @@ internal sealed class SendQueueTests
         }
 
         await TakeAllAsync(queue);
-        Assert.That(_transport.Sent, Is.EqualTo(expected));
+        Assert.That(_transport.Sent.SequenceEqual(expected)); // NUnit takes seconds to compare so many bytes
     }
 
     [Test]

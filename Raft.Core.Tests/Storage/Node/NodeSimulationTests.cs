@@ -130,7 +130,8 @@ public sealed class NodeSimulationTests
     [Test]
     public void DamageOnAllDisks_IsRepairedBeforeAPowerFailure([Range(1, 4)] int seed)
     {
-        using NodeWorld world = new(new NodeWorldSettings(seed) { FaultInterval = 0, SnapshotInterval = 1_000_000 });
+        using NodeWorld world = new(
+            new NodeWorldSettings(seed) { FaultInterval = 0, CallInterval = 60, SnapshotInterval = 1_000_000 });
         world.Run(2000);
         foreach (int offset in (int[])[20, 4096 + 20])
         {
@@ -165,7 +166,7 @@ public sealed class NodeSimulationTests
     [Category("Long")]
     public void ResetsOfConnections_DoNotStopTheCluster([Range(1, 5)] int seed)
     {
-        using NodeWorld world = new(new NodeWorldSettings(seed) { FaultInterval = 0 });
+        using NodeWorld world = new(new NodeWorldSettings(seed) { FaultInterval = 0, CallInterval = 60 });
         world.Run(2000);
         long acknowledged = 0, since = world.Now, longest = 0;
         for (long reset = world.Now; world.Now < 22_000; world.Run(1))
