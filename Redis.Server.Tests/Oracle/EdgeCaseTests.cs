@@ -7,7 +7,7 @@ namespace Redis.Server.Tests.Oracle;
 /// <summary>
 /// Cases that generators seldom find, listed by command in Cases/*.txt: error texts, the order of checks, limits. Each
 /// block of redis-cli lines runs from an empty dataset, in RESP2 and RESP3, and the expected replies come from a real
-/// redis-server. Cases/Newer covers what 7.0 lacks.
+/// redis-server. Cases/Newer is compared only with 8.8.
 /// </summary>
 [TestFixture]
 internal sealed class EdgeCaseTests
@@ -45,7 +45,10 @@ internal sealed class EdgeCaseTests
             for (int i = 0; i < block.Length; i++)
             {
                 Reply ours = local.Run(block[i]);
-                if (!rules.AreAlike(block[i], ours, theirs[i]))
+
+                // The rules for order, chance and time would accept any error. XREAD has one text of Redis 7.4.
+                bool isExact = ours.Kind == '-' && redis.Release == OracleRelease.Redis88 && block[i].Name != "xread";
+                if (isExact ? !ours.Raw.SequenceEqual(theirs[i].Raw) : !rules.AreAlike(block[i], ours, theirs[i]))
                     differences.Append($"{block[i]}\n   ours: {ours}\n  redis: {theirs[i]}\n");
             }
         }

@@ -3,9 +3,9 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Frontend.Commands;
 
 /// <summary>
-/// Recorded replies of redis-server 7.4 to 8.0, which is not available for live comparison: Conversations/**/*.txt. In
-/// files whose names end in resp3 all clients use RESP3. "# Redis: " marks a reply that differs on purpose
-/// (docs/commands.md).
+/// Conversations/**/*.txt, with the replies of redis-server 7.4 to 8.0 written down. They hold what Oracle/Cases cannot
+/// check: several clients, options, an exact order, or a reply other than that of 8.8. In files whose names end in
+/// resp3 all clients use RESP3. "# Redis: " marks a reply that differs on purpose (docs/commands.md).
 /// </summary>
 [TestFixture]
 internal sealed class ConversationTests : SingleNode

@@ -187,8 +187,9 @@ internal static class StreamFamily
         if (reply.Elements.Length == 0)
             return reply.Kind == ':' && reply.AsString.Length > 12 ? "time" : reply.ToString();
         string[] left = ["radix-tree-nodes", "idle", "inactive", "seen-time", "active-time"];
-        IEnumerable<string> parts = reply.Elements.Where((_, i) => i % 2 == 0 || !left.Contains(reply.Elements[i - 1].AsString))
+        IEnumerable<string> parts = reply.Elements
+            .Where((value, i) => i % 2 == 0 || value.AsString == "-1" || !left.Contains(reply.Elements[i - 1].AsString))
             .Select(Informed);
-        return $"[{string.Join(' ', parts)}]";
+        return $"{reply.Kind}[{string.Join(' ', parts)}]";
     }
 }
