@@ -15,6 +15,9 @@ internal sealed class HeapPressure
     private const long MaxHeadroom = 128 << 20;
     private const long LargeBytes = 4 << 20;
 
+    // The young generation and the collector's own tables take more than an eighth of a small heap.
+    private const long CollectorBytes = 20 << 20;
+
     // Compacting a larger heap could take an election timeout, so there only a large allocation is worth it.
     private const long MaxSmallHeap = 1 << 30;
 
@@ -75,7 +78,8 @@ internal sealed class HeapPressure
     /// <param name="groupMemory">The memory that the group relies on. A smaller node must not limit the others.</param>
     public void Measure(long data, long groupMemory)
     {
-        long memory = Math.Max(HeapBudget.Memory, groupMemory), full = memory / 8 * 7, nearlyFull = full - memory / 32;
+        long memory = Math.Max(HeapBudget.Memory, groupMemory);
+        long full = memory - Math.Clamp(CollectorBytes, memory / 8, memory / 4), nearlyFull = full - memory / 32;
         long start = Platform.TickCount;
         _measuredData = Math.Min(_measuredData, data);
         if (data - _measuredData < memory / 128 && start < _nextMeasurement)
