@@ -100,22 +100,24 @@ internal sealed class MemoryBudgetTests
         node.Loop(9000, "'SADD', 'set', 'm' .. i");
         node.Loop(4000, "'GEOADD', 'places', 1, 1, i");
         node.Loop(1000, "'RPUSH', 'names', 'text'");
+        Digest before = Digest.Of(node.Context.Databases);
         foreach (string line in lines)
         {
-            node.Run("DEL filler"); // the stored reply of a token takes some of its room
             node.Run($"SETRANGE filler {node.Budget.MaxMemory - node.Budget.UsedBytes - 2000} x");
             node.Run(new Request("EVAL", Call, "0", "PING"));
             Assert.That(node.Budget.MaxMemory - node.Budget.UsedBytes, Is.InRange(0, 2000));
-            Digest before = Digest.Of(node.Context.Databases);
 
             long allocated = GC.GetAllocatedBytesForCurrentThread();
             string reply = node.Run(Wrap(wrapping, line.Split(' ')));
 
             Assert.That(GC.GetAllocatedBytesForCurrentThread() - allocated, Is.LessThan(Memory / 8), line);
             Assert.That(reply, Does.Contain("-OOM command not allowed when it needs more memory"), line);
-            if (wrapping != Wrapping.Token)
-                Assert.That(Digest.Of(node.Context.Databases), Is.EqualTo(before), line);
+            Assert.That(node.Run("EXISTS new"), Is.EqualTo(":0"), line);
+            node.Run("DEL filler"); // the stored reply of a token takes some of its room
         }
+
+        if (wrapping != Wrapping.Token)
+            Assert.That(Digest.Of(node.Context.Databases), Is.EqualTo(before));
     }
 
     [TestCase("SETRANGE source 2000000 x")]
