@@ -57,7 +57,7 @@ internal sealed class Election
 
     public void Periodic()
     {
-        if (_state.Role == RaftRole.Leader || _state.Now < _state.ElectionDeadline)
+        if (_state.Now < _state.ElectionDeadline)
             return;
 
         string reason = _state.Leader == 0 ? "no leader was heard" : "the leader fell silent";

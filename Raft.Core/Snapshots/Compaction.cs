@@ -23,6 +23,7 @@ internal sealed class Compaction(RaftState state)
         state.Configurations.CompactThrough(index);
 
         long through = LastIndexToDiscard(index);
+        Check.That(through <= index, "only entries that the snapshot covers are discarded");
         if (through > state.Log.Base.Index)
             state.Log.CompactThrough(new EntryId(state.Log.TermAt(through), through));
     }

@@ -6,7 +6,7 @@ using Raft.Storage.Node;
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// Node 1 of a cluster of three, without threads and not yet started. What it sends is dropped, and the test acts as
+/// Node 1 of a cluster of three, without threads and not yet started. What it sends is recorded, and the test acts as
 /// the other nodes. The digest of its state is the index of the last applied entry.
 /// </summary>
 internal sealed class LoneMember : INodeNetwork, IPeerLink, IDigestSource
@@ -38,6 +38,10 @@ internal sealed class LoneMember : INodeNetwork, IPeerLink, IDigestSource
 
     public NodeMember Member { get; }
 
+    public FaultyDisk Disk { get; } = new();
+
+    public List<byte[]> Sent => _sent.Frames;
+
     public long Applied => _loop.AppliedIndex;
 
     bool IDigestSource.IsSupportedByAll => true;
@@ -55,7 +59,7 @@ internal sealed class LoneMember : INodeNetwork, IPeerLink, IDigestSource
     /// <summary>Starts the node, makes it the leader with the votes of node 2, and applies its whole log.</summary>
     public void Lead()
     {
-        ReplicaFiles files = new("/data", "log", "snapshot", new FaultyDisk());
+        ReplicaFiles files = new("/data", "log", "snapshot", Disk);
         files.SaveIdentity("cluster", 1, isFounding: false);
         Member.Replica.Open(files);
         _loop.Open(files);
@@ -68,10 +72,16 @@ internal sealed class LoneMember : INodeNetwork, IPeerLink, IDigestSource
 
         Member.Step(static server => server.Receive(2, new VoteReply(server.Term + 1, true, Granted: true, 2)));
         Member.Step(static server => server.Receive(2, new VoteReply(server.Term, false, Granted: true, 2)));
-        files.Log.Syncer.SyncOnce();
+        Commit();
+        RunApplyLoop();
+    }
+
+    /// <summary>Makes the whole log durable on this leader and on node 2.</summary>
+    public void Commit()
+    {
+        Member.Replica.Files!.Log!.Syncer.SyncOnce();
         Member.Step(static server =>
             server.Receive(2, new AppendReply(server.Term, true, server.Cursors.Last, default, 0, 2)));
-        RunApplyLoop();
     }
 
     public void RunApplyLoop() => _loop.RunPending();

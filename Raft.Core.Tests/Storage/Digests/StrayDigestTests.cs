@@ -39,6 +39,24 @@ internal sealed class StrayDigestTests
         Assert.That(digests.Latest!.Agreeing, Is.EqualTo((int[])[1, 2, 3]));
     }
 
+    [TestCase(0, 0, false, ExpectedResult = "digest")]
+    [TestCase(0, 1, false, ExpectedResult = "refusal")]
+    [TestCase(0, 0, true, ExpectedResult = "refusal")]
+    [TestCase(1, 0, false, ExpectedResult = "")]
+    public string OnlyTheRequestedState_IsDigested(int termsAgo, int entriesAgo, bool isInstalling)
+    {
+        LoneMember node = new();
+        node.Lead();
+        long index = node.Applied - entriesAgo;
+        node.Member.Replica.Loop.Enqueue(() => node.Member.Replica.Loop.IsInstallingSnapshot = isInstalling);
+        node.Receive(2, queue => DigestCodec.WriteRequest(queue, node.Member.State.Term - termsAgo, index));
+        node.Receive(2, queue => Write(queue, Stray.Verdict, index)); // before this node has a digest
+        node.RunApplyLoop();
+        Assert.That(node.Member.Replica.Digests.IsDiverged, Is.False);
+        return string.Concat(node.Sent.Where(frame => PeerCodec.Kind(frame) == PeerFrame.DigestReply)
+            .Select(frame => frame[PeerCodec.HeaderSize + sizeof(long)] == 0 ? "refusal" : "digest"));
+    }
+
     private static void Write(IFrameQueue queue, Stray kind, long index)
     {
         ComputedDigest digest = LoneMember.DigestAt(index);

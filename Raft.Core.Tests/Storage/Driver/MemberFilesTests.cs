@@ -1,5 +1,10 @@
 using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
+using Raft.Storage;
+using Raft.Storage.Digests;
+using Raft.Storage.Driver;
+using Raft.Storage.Holds;
+using Raft.Storage.Node;
 
 namespace Raft.Core.Tests.Storage.Driver;
 
@@ -21,5 +26,139 @@ internal sealed class MemberFilesTests
         files.OpenLog(static log => log, NullLogger.Instance);
         RaftRestart restart = files.Restart(snapshot: null);
         Assert.That((restart.Term, restart.VotedFor), Is.EqualTo((7, 3)));
+    }
+
+    [Test]
+    public void An_interrupted_archive_leaves_no_partial_member([Values] CrashKind crash)
+    {
+        for (int step = 1, steps = 1; step <= steps + 1; step++)
+        {
+            ReplicaFiles files = CreateMember(out FaultyDisk disk);
+            string[] whole = [.. disk.List("/data")];
+            disk.CutAt = disk.Steps + step;
+            try
+            {
+                Assert.That(disk.List(files.Archive("old")), Has.Count.EqualTo(whole.Length - 1), "all but the lock");
+            }
+            catch (PowerCutException)
+            {
+                steps = step;
+            }
+
+            disk.Crash(crash, new Random(step));
+            if (disk.List("/data").Count is > 1 and var left && left < whole.Length)
+                Assert.That(() => Open(disk), Throws.TypeOf<StorageException>().With.Message.Contains("raft.meta"));
+        }
+    }
+
+    [Test]
+    public void A_compacted_log_does_not_start_without_its_snapshot([Values] bool hasOlderSnapshot)
+    {
+        using ReplicaFiles files = CreateMember(out _);
+        files.Log!.ResetTo(new EntryId(1, 2));
+        RaftSnapshot older = new(new SnapshotId(new EntryId(1, 1), 1, 1), 0, ClusterConfiguration.Empty);
+        Assert.Throws<SnapshotDamagedException>(() => files.Restart(hasOlderSnapshot ? older : null));
+    }
+
+    [Test]
+    public void A_member_that_lost_its_vote_knows_its_id_but_cannot_vote()
+    {
+        CreateMember(out FaultyDisk disk).Dispose();
+        disk["/data/raft.meta"].Replace([]);
+        using ReplicaFiles files = Open(disk);
+        Assert.That((files.Identity.ClusterId, files.Identity.NodeId), Is.EqualTo(("cluster", 1)));
+        Assert.Throws<LogDamagedException>(() => files.SaveTermAndVote(1, 2));
+    }
+
+    [Test]
+    public void A_late_repair_does_not_overwrite_the_vote_of_the_next_run()
+    {
+        ReplicaFiles before = CreateMember(out FaultyDisk disk);
+        disk["/data/raft.meta"].Corrupt(25);
+        before.MetadataFile.Scrub();
+        before.Dispose();
+        using ReplicaFiles files = Open(disk);
+        files.SaveTermAndVote(7, 3);
+        before.MetadataFile.Rewrite();
+        Assert.That(MetadataFile.Inspect(disk, "/data/raft.meta").Current.Term, Is.EqualTo(7));
+    }
+
+    [Test]
+    public void A_damaged_lease_or_promise_prevents_startup([Values] bool isEmpty)
+    {
+        using ReplicaFiles files = CreateMember(out FaultyDisk disk);
+        foreach (FaultyFile file in (FaultyFile[])[disk["/data/raft.lease"], disk["/data/raft.held"]])
+            file.Replace(isEmpty ? [] : [.. file.Content()[..^1], (byte)~file.Content()[^1]]);
+
+        Assert.Throws<LogDamagedException>(() => files.Restart(null));
+        Assert.Throws<LogDamagedException>(() => _ = new HoldFile(files));
+    }
+
+    [Test]
+    public void A_new_member_inherits_nothing_from_an_earlier_one()
+    {
+        using ReplicaFiles files = CreateMember(out FaultyDisk disk);
+        using Affinity.Scope role = Affinity.Enter(ThreadRole.Apply);
+        new RefusalRecord(files, NullLogger.Instance).OnRefused(1, new FormatException(), mayWrite: true);
+        files.MetadataFile.Save(files.Identity with { StoreId = ~files.Identity.StoreId });
+        files.SaveIdentity("other", 2, isFounding: false);
+        Assert.DoesNotThrow(() => new RefusalRecord(files, NullLogger.Instance).OnAccepted(1));
+        disk.Crash(CrashKind.Lost, new Random(1));
+        Assert.That(disk.List("/data"), Has.No.Member(StateConfirmation.FileName));
+        Assert.That((new LeaseFile(files).Read(), new HoldFile(files).Promise.Index), Is.EqualTo((TimeSpan.Zero, 0L)));
+    }
+
+    [Test]
+    public void A_torn_result_of_a_token_is_not_replayed([Values(14, 15, 16)] int at)
+    {
+        using ReplicaFiles files = CreateMember(out FaultyDisk disk);
+        using Affinity.Scope role = Affinity.Enter(ThreadRole.Apply);
+        using ResultJournal before = new(files.Directory), after = new(files.Directory);
+        before.Add(1, []);
+        before.Add(2, [7]);
+        before.Sync(0);
+        disk["/data/raft.results"].Corrupt(16 + at, mask: 0x80);
+        after.Load();
+        Assert.That((after.TryFind(1, out _), after.TryFind(2, out _)), Is.EqualTo((true, false)));
+    }
+
+    [Test]
+    public void A_snapshot_whose_length_has_changed_is_reported_when_sent([Values(0, 2)] int length)
+    {
+        using ReplicaFiles files = CreateMember(out FaultyDisk disk);
+        disk["/data/snapshot"].Replace(new byte[length]);
+        files.Snapshots.ReadChunk(files.Snapshots.Id, 0, 10);
+        Assert.That(files.Snapshots.Checksum!.Damage, Is.Not.Null);
+    }
+
+    [Test]
+    public void A_full_disk_keeps_the_earlier_copy_of_a_diverged_state()
+    {
+        LoneMember node = new();
+        node.Lead();
+        node.Disk.Open("/data/copy/state", DiskOpen.Create).Dispose();
+        node.Disk.ReportedFreeBytes = 0;
+        Assert.Throws<IOException>(() => new DivergenceFiles(node.Member.Replica).Preserve("/data/copy"));
+        Assert.That(node.Disk.List("/data/copy"), Is.EqualTo(["state"]));
+    }
+
+    [Test]
+    public void A_restored_cluster_has_a_later_term_than_its_backup_whatever_the_clock_says() =>
+        Assert.That(RestoredTerms.After(1L << 60, new ManualTime(), NodeCodec.Version), Is.GreaterThan(1L << 60));
+
+    private static ReplicaFiles Open(FaultyDisk disk) => new("/data", "log", "snapshot", disk);
+
+    private static ReplicaFiles CreateMember(out FaultyDisk disk)
+    {
+        ReplicaFiles files = Open(disk = new FaultyDisk());
+        files.SaveIdentity("cluster", 1, isFounding: false);
+        files.OpenLog(static _ => StorageNode.Options with { ClusterId = "cluster" }, NullLogger.Instance);
+        disk.Open($"/data/{StateConfirmation.FileName}", DiskOpen.Create).Dispose();
+        new LeaseFile(files).Write(TimeSpan.FromSeconds(1));
+        new HoldFile(files) { Promise = new Promise(1, 1, 1) }.Save();
+        using SnapshotStream snapshot = files.Snapshots.Create(new EntryId(1, 1));
+        snapshot.Write([1]);
+        snapshot.Commit(0);
+        return files;
     }
 }

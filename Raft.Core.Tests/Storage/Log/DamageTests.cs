@@ -88,6 +88,56 @@ internal sealed class DamageTests
         Assert.Throws<LogDamagedException>(() => _ = new StorageNode(disk));
     }
 
+    /// <summary>The log holds entries 2 and 3, each in the term of that number. A Start also names the base.</summary>
+    [TestCase(RecordKind.Application, 3, 5)]
+    [TestCase(RecordKind.Application, 2, 4)]
+    [TestCase(RecordKind.Truncate, 3, 4)]
+    [TestCase(RecordKind.Truncate, 1, 2)]
+    [TestCase(RecordKind.Compact, 3, 4)]
+    [TestCase(RecordKind.Compact, 1, 2)]
+    [TestCase(RecordKind.Compact, 0, 0)]
+    [TestCase(RecordKind.Start, 2, 2)]
+    [TestCase(RecordKind.Start, 3, 3, 2)]
+    public void An_intact_record_that_does_not_fit_prevents_startup(RecordKind kind, int term, int index, int @base = 1)
+    {
+        FaultyDisk disk = Run([.. OneByOne, new(Verb.Snapshot, 2), new(Verb.Sync)]);
+        LogPosition end = SegmentContent.RecordsOf(disk, First)[^1].End;
+        byte[] record = new byte[LogRecord.HeadSize + LogRecord.StartPayloadSize];
+        new LogRecord(end, end, new EntryId(term, index), 0, kind, LogRecord.StartPayloadSize).Write(record);
+        LogRecord.WriteBase(record.AsSpan(LogRecord.HeadSize), new EntryId(@base, @base));
+        LogRecord.Seal(record, end, default, salt: 0);
+        disk[First].Write(record, end.Offset);
+        Assert.That(Assert.Throws<LogDamagedException>(() => _ = new StorageNode(disk))!.Offset,
+            Is.EqualTo(end.Offset));
+    }
+
+    [TestCase("log.0000000001", 8, 60, "format 9")]
+    [TestCase("log.0000000001", 12, 60, "segment 9")]
+    [TestCase("raft.meta", 8, 76, "format 9")]
+    public void An_intact_header_that_does_not_fit_prevents_startup(string name, int field, int length, string message)
+    {
+        FaultyDisk disk = Run(OneByOne);
+        FaultyFile file = disk[$"/data/{name}"];
+        file.Write([9], field);
+        file.Write(BitConverter.GetBytes(Crc32C.Of(file.Content().AsSpan(0, length))), length);
+        Assert.That(() => new StorageNode(disk), Throws.InstanceOf<StorageException>().With.Message.Contains(message));
+    }
+
+    [Test]
+    public void An_entry_that_is_damaged_after_startup_is_never_returned([Values(0, 6, 8, 24, 48, 99)] int at)
+    {
+        FaultyDisk disk = Run([new(Verb.Append, 1, 100), new(Verb.Sync)]);
+        using DataDirectory directory = DataDirectory.Open("/data", disk);
+        Queue<Action> reads = new();
+        using RaftLog log =
+            RaftLog.Open(directory, StorageNode.Options with { LargeEntryBytes = 1, Schedule = reads.Enqueue });
+        log.TryPrefetch(1);
+        disk[First].Corrupt(SegmentContent.RecordsOf(disk, First)[^1].Position.Offset + at);
+        reads.Dequeue()();
+        Assert.Throws<LogDamagedException>(() => _ = log.TryPrefetch(1) && log.Slice(1, 1, 1).IsEmpty);
+        Assert.That(log.Segments.Damaged, Has.Length.EqualTo(1));
+    }
+
     [Test]
     public void A_missing_segment_prevents_startup()
     {

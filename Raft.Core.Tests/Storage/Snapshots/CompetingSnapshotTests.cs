@@ -1,5 +1,6 @@
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Node;
 
 namespace Raft.Core.Tests.Storage.Snapshots;
 
@@ -8,6 +9,30 @@ internal sealed class CompetingSnapshotTests
 {
     private const long LeadersIndex = 5;
     private const byte Own = 1, Leaders = 2;
+
+    [Test]
+    public async Task During_an_install_none_is_taken_and_only_the_announced_file_is_installed(
+        [Values("none", "cluster", "id", "length", "magic", "content")] string fault)
+    {
+        LoneMember node = new();
+        node.Lead();
+        SnapshotManager snapshots = node.Member.Replica.Snapshots;
+        ClusterConfiguration members = node.Member.Replica.ConfigurationAt(node.Applied);
+        StateCopy copy = new(new EntryId(9, 9), 0, members,
+            fault == "magic" ? (NodeSnapshotContent)9 : NodeSnapshotContent.State, state => state.Write(new byte[12]));
+        using MemoryStream written = new();
+        ulong checksum = NodeSnapshot.Write(written, fault == "cluster" ? "other" : "cluster", copy);
+        byte[] file = fault == "length" ? written.ToArray()[..20] : written.ToArray();
+        file[^9] ^= (byte)(fault == "content" ? 1 : 0);
+        SnapshotId id = new(copy.Last, file.Length, fault == "id" ? 0 : checksum);
+
+        Task<string?> earlier = snapshots.TakeAsync(keepsTail: true);
+        node.Member.Step(server => server.Receive(2, new SnapshotRequest(9, 2, id, 0, 0, 0, members.Encode(), file)));
+        node.RunApplyLoop();
+        Assert.That(await earlier.WaitAsync(TimeSpan.FromMinutes(1)), Does.Contain("loading"));
+        Assert.That(snapshots.Latest, Is.EqualTo(fault == "none" ? id : default));
+        Assert.That((node.Applied == 9, node.Member.Replica.IsStarted), Is.EqualTo((fault == "none", true)));
+    }
 
     [Test]
     public void The_later_snapshot_stays_unless_its_state_has_diverged(

@@ -69,7 +69,7 @@ internal sealed class LogRecovery
             recovery.OpenSegments(DiskOpen.ReadWrite);
             if (recovery._segments.Count == 0)
             {
-                recovery._segments.Add(SegmentFile.Create(directory, options, 1, preallocate: true));
+                recovery._segments.Add(SegmentFile.Create(directory, options, 1));
                 recovery.Tail = new LogTail(new LogPosition(1, SegmentFile.HeaderSize), []);
                 return recovery;
             }
@@ -349,6 +349,7 @@ internal sealed class LogRecovery
         uint first = (_entries.FirstPosition ?? Tail.Next).Segment;
         _leftovers.AddRange(_segments.Where(segment => segment.Sequence < first));
         _segments.RemoveAll(segment => segment.Sequence < first);
+        Invariant.Check(_segments[0].Sequence == first, "the segment of the first live record is kept");
         foreach (SegmentFile segment in _leftovers)
         {
             segment.Dispose();

@@ -85,15 +85,11 @@ internal sealed class SegmentFile : IDisposable
             && sequence > 0;
     }
 
-    /// <summary>Creates a segment file durably.</summary>
-    /// <param name="directory">The data directory.</param>
-    /// <param name="options">The log's file name, owner and segment size.</param>
-    /// <param name="sequence">The segment's sequence number.</param>
-    /// <param name="preallocate">Whether to preallocate the full size with zeros.</param>
-    public static SegmentFile Create(DataDirectory directory, RaftLogOptions options, uint sequence, bool preallocate)
+    /// <summary>Creates a segment file durably, filled with zeros to its full size.</summary>
+    public static SegmentFile Create(DataDirectory directory, RaftLogOptions options, uint sequence)
     {
         using Unfinished file = new(directory, options, sequence);
-        file.FillTo(preallocate ? options.BytesOf(sequence) : HeaderSize);
+        file.FillTo(options.BytesOf(sequence));
         return file.Finish();
     }
 

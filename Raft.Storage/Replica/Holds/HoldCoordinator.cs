@@ -139,6 +139,11 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
 
         if (outcome == SkipOutcome.Skipped && attempt.Part is { } part && !own.IsSkipped(part))
         {
+            Invariant.Check(attempt.Reports.Values.All(report => report.Round == _round && report.Reached < part.Start),
+                "a command is skipped only on promises of this round, from members that have not applied it");
+            Invariant.Check(attempt.Request.IsForced || MembersWithState(server).All(attempt.Reports.ContainsKey),
+                "only a forced skip passes over a member");
+
             // The proposal fails during a transfer of leadership, and is then repeated.
             if (server.Propose(HoldCodec.SkipEntry(host.SkipEntryKind, part), out EntryId id) == ProposeResult.Accepted)
             {
