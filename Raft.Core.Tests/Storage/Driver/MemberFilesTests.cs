@@ -123,6 +123,48 @@ internal sealed class MemberFilesTests
     }
 
     [Test]
+    public void A_database_that_disagrees_with_the_log_or_the_results_stops_the_replay()
+    {
+        using ReplicaFiles files = CreateMember(out FaultyDisk disk);
+        using Affinity.Scope role = Affinity.Enter(ThreadRole.Apply);
+        using DurableState<long> state = new(
+            new DurableListMachine(1, new EntryLedger(), [($"{files.Identity.StoreId:x}:2:5", [])]),
+            new RaftNodeOptions { Directory = "/data", Address = "n1:1", Disk = disk });
+        state.Open(files);
+        Assert.That(state.Holds(new EntryId(2, 5)), Is.True);
+        Assert.Throws<InvalidOperationException>(() => state.Holds(new EntryId(1, 5)));
+        Assert.Throws<InvalidOperationException>(() => state.Holds(new EntryId(3, 4)));
+        Assert.Throws<InvalidOperationException>(() => state.ResultOf(4));
+    }
+
+    [Test]
+    public void Recorded_refusals_bind_a_replay_unless_damaged_or_after_a_skip(
+        [Values("none", "short", "flipped", "skip")] string change)
+    {
+        using ReplicaFiles files = CreateMember(out FaultyDisk disk);
+        using Affinity.Scope role = Affinity.Enter(ThreadRole.Apply);
+        RefusalRecord record = new(files, NullLogger.Instance);
+        record.OnRefused(3, new FormatException(), mayWrite: true);
+        record.Save(3);
+        FaultyFile file = disk["/data/raft.refusals"];
+        file.Sync();
+        file.Corrupt(0, mask: change == "flipped" ? 1 : 0);
+        file.Replace(change == "short" ? [] : file.Content());
+        record = new(files, NullLogger.Instance);
+        record.OnSkipped(change == "skip" ? 2 : 4);
+        Assert.That(() => record.OnAccepted(3), change == "none" ? Throws.InvalidOperationException : Throws.Nothing);
+    }
+
+    [Test]
+    public void A_late_preallocation_replaces_no_segment()
+    {
+        StorageNode node = new(new FaultyDisk());
+        node.Log.Segments.Fill(1, 1);
+        node.Run([new(Verb.Append, 9, 900), new(Verb.Sync), new(Verb.Restart)]);
+        Assert.That(node.Log.Last.Index, Is.EqualTo(9));
+    }
+
+    [Test]
     public void A_snapshot_whose_length_has_changed_is_reported_when_sent([Values(0, 2)] int length)
     {
         using ReplicaFiles files = CreateMember(out FaultyDisk disk);
