@@ -19,6 +19,7 @@ internal static class NodeSoak
             return false;
         });
         Console.WriteLine($"{runs.Done:N0} seeds of whole nodes from {firstSeed} in {runs.Elapsed.TotalSeconds:F1} s");
+        Console.WriteLine(ExemptionCounts.Report(typeof(Exemptions)));
         return runs.Failing is null ? 0 : 1;
     }
 }

@@ -24,6 +24,7 @@ internal static class Soak
         Console.WriteLine(
             $"{runs.Done:N0} seeds from {firstSeed}, {steps:N0} steps in {seconds:F1} s: " +
             $"{runs.Done / seconds:F1} seeds/s, {steps / seconds:N0} steps/s");
+        Console.WriteLine(ExemptionCounts.Report(typeof(Exemptions)));
         return runs.Failing is { } failing ? Report(failing, runs.Elapsed) : 0;
     }
 

@@ -8,7 +8,6 @@ internal sealed class ClientHistory
 {
     private readonly Func<SimulatedNode, Moment> _now;
     private int _answered;
-    private bool _wasHeldAtEnd;
 
     public ClientHistory(string name, SimulatedNode node, Func<SimulatedNode, Moment> now)
     {
@@ -20,18 +19,7 @@ internal sealed class ClientHistory
         {
             ClosedAt = now(node).Time;
             HasEndedWithNode = node is not { IsUp: true, IsStopping: false } || node.Server != server;
-            SnapshotsAtEnd = now(node).Snapshots;
-            _wasHeldAtEnd = !HasEndedWithNode && node.Held is not null;
-            HasEndedInOutage = !HasEndedWithNode
-                && node.ExpiredAt >= (Pending?.Sent.Time ?? Operations.LastOrDefault()?.Sent.Time);
-
-            // Subscribers are dismissed after a snapshot, and the connections of a deleted user are closed.
-            if (!HasEndedWithNode && name[0] == Workload.General && !MayBeKilled && !HasTimedOutBehindScript
-                && !KnowsRole && DismissedWhile is null && !MayBeResetAfterFailedLogin && !HasEndedInOutage
-                && !IsClosedInsteadOfError)
-            {
-                throw new SimulationException("connection closed", $"n{node.Id} closed {name} without cause");
-            }
+            End = now(node);
         };
     }
 
@@ -55,24 +43,18 @@ internal sealed class ClientHistory
     /// <summary>Whether the connection ended because its node did.</summary>
     public bool HasEndedWithNode { get; private set; }
 
-    /// <summary>As <see cref="Moment.Snapshots"/>, when the node ended the connection.</summary>
-    public long? SnapshotsAtEnd { get; private set; }
+    /// <summary>When it saw that its node had ended the connection.</summary>
+    public Moment? End { get; private set; }
 
-    /// <summary>
-    /// The blocking command that a running node has answered by ending the connection, if any. A held node does so at
-    /// once, and the reset that unread input causes may discard its earlier errors.
-    /// </summary>
-    public Operation? DismissedWhile => SnapshotsAtEnd is null || HasEndedWithNode ? null
-        : Operations.Skip(_answered).Take(_wasHeldAtEnd ? int.MaxValue : 1)
-            .FirstOrDefault(one => one.Command?.Has(CommandFlags.Blocking) == true);
+    /// <summary>When the node's side ended. A client that does not read sees that later.</summary>
+    public TimeSpan EndedAt => Connection.Socket?.Peer.EndSentAt ?? ClosedAt ?? TimeSpan.MaxValue;
 
-    /// <summary>Whether its node closed it after an outage that was long enough to send clients away.</summary>
-    public bool HasEndedInOutage { get; private set; }
+    public Operation? LastAnswered => Operations.ElementAtOrDefault(_answered - 1);
 
-    /// <summary>The first unanswered pop, or EXEC with one. Only that may outlast an outage.</summary>
-    public Operation? PendingPop => Operations.Skip(_answered).FirstOrDefault(one => one.MayPop || (one.Name == "exec"
-        && Operations.TakeWhile(earlier => earlier != one).Reverse().TakeWhile(queued => queued.Name != "exec")
-            .Any(queued => queued.MayPop)));
+    public IEnumerable<Operation> Unanswered => Operations.Skip(_answered);
+
+    /// <summary>The request at which its node stood. It may be a later one if a reset has discarded replies.</summary>
+    public IEnumerable<Operation> Awaited => Unanswered.Take(Connection.WasReset ? int.MaxValue : 1);
 
     /// <summary>Whether an operator has named it in CLIENT KILL.</summary>
     public bool MayBeKilled { get; set; }
@@ -85,8 +67,8 @@ internal sealed class ClientHistory
 
     public bool IsReadingPaused { get; private set; }
 
-    /// <summary>Whether a reply may have arrived long after it was sent.</summary>
-    public bool HasPausedReading { get; private set; }
+    /// <summary>When its last pause in reading ended.</summary>
+    public TimeSpan? ResumedAt { get; private set; }
 
     /// <summary>The last moment at which it received a reply, or could not have received one.</summary>
     public TimeSpan ProgressAt { get; set; }
@@ -100,28 +82,15 @@ internal sealed class ClientHistory
     /// <summary>The GET of each key that it has cached and for which no invalidation has arrived.</summary>
     public Dictionary<string, Operation> Cached { get; } = [];
 
-    /// <summary>A node disconnects such a client when its role changes.</summary>
-    private bool KnowsRole => Operations.Exists(one => one.Name is "role" or "hello" or "info");
-
-    /// <summary>
-    /// A lagging node may refuse the new password. As in Redis, a long request after that is a protocol error, and the
-    /// reset that unread input causes may discard both errors.
-    /// </summary>
-    private bool MayBeResetAfterFailedLogin => _answered == 0 && Operations is [{ Name: "auth" } login, ..]
-        && Ascii.Equals(login.Request.Args[^1], Swarm.NewPassword) && login.Sent.Applied < login.Sent.Committed
-        && Operations.Exists(one => one.Request.Args.Length > 10 || one.Request.Args.Any(arg => arg.Length > 16384));
-
-    /// <summary>After the timeout, a pop, script or transaction that cannot wait ends its connection.</summary>
-    private bool IsClosedInsteadOfError => Operations.Skip(_answered)
-        .Any(one => (one.Name == "exec" || one.Command?.TakesIf is not null) && Node.OverdueAt >= one.Sent.Time);
-
-    private bool HasTimedOutBehindScript => _answered > 0 && Operations[_answered - 1] is var last
-        && Replies.IsUnknown(last.Reply!.Raw) && Node.ScriptOverdueAt >= last.Sent.Time;
+    /// <summary>Whether a request is a pop, or an EXEC with one.</summary>
+    public bool Pops(Operation request) => request.MayPop || (request.Name == "exec" && Operations
+        .TakeWhile(earlier => earlier != request).Reverse().TakeWhile(queued => queued.Name != "exec")
+        .Any(queued => queued.MayPop));
 
     public void PauseReading(bool isPaused)
     {
+        ResumedAt = IsReadingPaused && End is null ? _now(Node).Time : ResumedAt;
         IsReadingPaused = isPaused;
-        HasPausedReading |= isPaused;
         ProgressAt = _now(Node).Time;
         Connection.PauseReading(isPaused);
     }
@@ -132,11 +101,6 @@ internal sealed class ClientHistory
         ClosedAt ??= _now(Node).Time;
         Connection.Dispose();
     }
-
-    /// <summary>A node that lacks the entry with the new password knows it only as that of nodes.</summary>
-    private bool IsTakenForNode(Reply reply) => reply.Raw.AsSpan().IndexOf("NOPERM User default"u8) >= 0
-        && Pending is { } pending && pending.Sent.Applied < pending.Sent.Committed
-        && Operations.Exists(one => one.Name == "auth" && Ascii.Equals(one.Request.Args[^1], Swarm.NewPassword));
 
     private void OnReceived(Reply reply)
     {
@@ -154,7 +118,7 @@ internal sealed class ClientHistory
             if (topic.AsString == "news")
                 Messages.Add(message.AsString);
         }
-        else if (IsTakenForNode(reply))
+        else if (Exemptions.ClientTakenForNode(this, reply))
         {
             Close(); // as after a failed login
         }

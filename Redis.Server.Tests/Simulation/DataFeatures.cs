@@ -110,8 +110,7 @@ internal sealed class DataFeatures(SimulatedCluster cluster, RunHistory history,
             _ => () => _groups!.Execute(step.Words),
         };
         action();
-        if (step is { Verb: "groups", Words: ["crash" or "cut", ..] } && history.FirstFaultAt > cluster.Now)
-            history.FirstFaultAt = cluster.Now;
+        faults.IsOtherGroupFaulty |= step is { Verb: "groups", Words: ["crash" or "cut", ..] };
     }
 
     /// <summary>Once faults have ended, each feature must complete its work. It is then turned off.</summary>

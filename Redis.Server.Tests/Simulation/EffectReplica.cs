@@ -24,10 +24,10 @@ internal sealed class EffectReplica : IDisposable
     private readonly OracleEngine _replica = new([], file: null);
     private readonly List<byte> _received = [];
     private readonly List<Request> _uncompared = [];
-    private bool _needsFullSync = true;
 
-    // A group that began with a wrong ENTRIESREAD may count more than was added. As in Redis, a replica takes no more.
-    private bool _hasClampedEntriesRead;
+    // The consumer groups whose read counts differ.
+    private readonly HashSet<(string Key, string Group)> _clamped = [];
+    private bool _needsFullSync = true;
 
     /// <param name="master">Records effects from now on.</param>
     /// <param name="compareEvery">A number of entries.</param>
@@ -45,8 +45,8 @@ internal sealed class EffectReplica : IDisposable
     {
         byte[] received = [.. _received];
         _received.Clear();
-        if (_master.Context.Version < GroupVersion.Newest)
-            return; // earlier versions send less
+        if (Exemptions.EarlierFormat(_master))
+            return;
 
         // Thresholds decide the bytes of a HyperLogLog, and whether a sorted set keeps the sign of 0.
         _replica.Context.Options = _master.Context.Options with { MaxMemory = 0 };
@@ -72,9 +72,10 @@ internal sealed class EffectReplica : IDisposable
         {
             for (int i = 0; i < keyspace.Count; i++)
             {
-                Digest digest = DigestOf(keyspace.ValueAt(i), _master.Time);
+                string key = Request.Quote([.. keyspace.KeyAt(i)]);
+                Digest digest = DigestOf(key, keyspace.ValueAt(i), _master.Time);
                 digest.Add(keyspace.ExpiryAt(i));
-                keys[$"{Request.Quote([.. keyspace.KeyAt(i)])} in database {keyspace.Number}"] = digest;
+                keys[$"{key} in database {keyspace.Number}"] = digest;
             }
         }
 
@@ -82,7 +83,7 @@ internal sealed class EffectReplica : IDisposable
     }
 
     /// <summary>Leaves out expired fields, and the times and idle consumers of streams, as Redis does.</summary>
-    private Digest DigestOf(RedisValue value, long now)
+    private Digest DigestOf(string key, RedisValue value, long now)
     {
         Digest digest = default;
         if (value.Object is HashValue hash)
@@ -103,7 +104,7 @@ internal sealed class EffectReplica : IDisposable
             StringBuilder text = new($"{entries} {stream.LastId} {stream.EntriesAdded}");
             foreach (StreamGroup group in stream.Groups)
             {
-                long read = _hasClampedEntriesRead ? 0 : group.EntriesRead;
+                long read = _clamped.Contains((key, Request.Quote([.. group.Name]))) ? 0 : group.EntriesRead;
                 text.Append($" {Convert.ToHexString(group.Name)} {group.LastDeliveredId} {read}");
                 for (StreamGroup.PendingCursor at = group.Pending(StreamId.Min, StreamId.Max); at.MoveNext();)
                 {
@@ -161,9 +162,19 @@ internal sealed class EffectReplica : IDisposable
         using RespWriter frame = new();
         command.WriteTo(frame);
         _uncompared.Add(command);
-        _hasClampedEntriesRead |= command is { Name: "xgroup", Args: [_, _, var key, _, _, _, var read] }
+        if (command is { Name: "xgroup", Args: [_, _, var key, var group, _, _, var read] }
             && _replica.Context.Databases[database].Peek(key).Object is StreamValue stream
-            && Numbers.TryParseInteger(read, out long count) && count > stream.EntriesAdded;
+            && Numbers.TryParseInteger(read, out long count)
+            && Exemptions.ClampedEntriesRead(count, stream.EntriesAdded))
+        {
+            _clamped.Add((Request.Quote(key), Request.Quote(group)));
+        }
+        else if (command is { Name: "rename" or "renamenx" or "copy", Args: [_, var source, var target, ..] })
+        {
+            _clamped.UnionWith([.. _clamped.Where(one => one.Key == Request.Quote(source))
+                .Select(one => (Request.Quote(target), one.Group))]);
+        }
+
         _replica.Apply(new LogEntry(new EntryId(0, _replica.Last.Index + 1), EntryType.Application, Time: 1,
             DatabasePayload.Wrap(database, frame.Written.ToArray())));
         if (_replica.LastReply is [(byte)'-', ..] error)

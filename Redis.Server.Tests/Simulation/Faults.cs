@@ -7,6 +7,7 @@ namespace Redis.Server.Tests.Simulation;
 internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Operators operators)
 {
     private readonly HashSet<SimulatedNode> _stalled = [];
+    private readonly Dictionary<SimulatedNode, string> _soundOptions = [];
 
     /// <summary>Whether a fault has been injected since the last <c>heal</c>.</summary>
     public bool IsAnyActive { get => field || IsChangingMembers || IsStuck; private set; }
@@ -30,14 +31,20 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
         {
             field = value;
             OnFault(isFailure: true);
-            history.EverStalled.UnionWith(cluster.Nodes);
         }
     }
+
+    public bool IsOtherGroupFaulty { get; set; }
 
     private bool IsFailing => history.Failures is [.., var last] && last.To == TimeSpan.MaxValue;
 
     /// <summary>Whether the node itself is held up, so that no deadline applies to its clients.</summary>
-    public bool IsStalled(SimulatedNode node) => _stalled.Contains(node) || node.IsStopping || IsStuck;
+    public bool IsStalled(SimulatedNode node) => _stalled.Contains(node) || node.IsStopping || node.HangsInEntry;
+
+    /// <summary>Whether the node itself has a fault. A fatal entry and dead name servers affect all.</summary>
+    public bool Affects(SimulatedNode node) => IsStalled(node) || IsStuck || cluster.NameServers.AreDown
+        || _soundOptions.ContainsKey(node) || node.SyncDelay > TimeSpan.Zero || node.DiskRate > 0
+        || node.Disk.Capacity < long.MaxValue || node.Disk.FailAt > 0 || node.Damage.IsPresent;
 
     /// <summary>A node by its id, or <c>leader</c>, or <c>f1</c>, <c>f2</c> and so on for the others.</summary>
     public SimulatedNode NodeOf(string word)
@@ -78,6 +85,7 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
                 node.Post(() => _ = node.Server.Host.Snapshots.TakeAsync(keepsTail: false));
                 break;
             case "config":
+                history.MaxMemoryLoweredAt ??= step.Words is [_, "maxmemory", "1"] ? cluster.Now : null;
                 node.Configure(step.Words[1], step.Words[2]);
                 break;
             case "config-set":
@@ -98,7 +106,7 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
 
     public void Heal()
     {
-        IsAnyActive = false;
+        IsAnyActive = IsOtherGroupFaulty = false;
         if (IsFailing && !IsChangingMembers && !IsStuck)
             history.Failures[^1] = (history.Failures[^1].From, cluster.Now + cluster.NameServers.Latency);
 
@@ -118,8 +126,17 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
                 node.StallSnapshotWriting(false);
             }
 
+            if (_soundOptions.Remove(node, out string? options))
+                Restart(node, options, node.Memory);
+
             node.Start();
         }
+    }
+
+    private static void Restart(SimulatedNode node, string options, long memory)
+    {
+        (node.Options, node.Memory) = (options, memory);
+        node.Restart();
     }
 
     private static int Number(string word) => int.Parse(word, CultureInfo.InvariantCulture);
@@ -132,7 +149,6 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
 
     private void OnFault(bool isFailure)
     {
-        history.FirstFaultAt = history.FirstFaultAt < cluster.Now ? history.FirstFaultAt : cluster.Now;
         if (isFailure && !IsFailing)
             history.Failures.Add((cluster.Now, TimeSpan.MaxValue));
     }
@@ -141,10 +157,10 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
     {
         int Other() => NodeOf(words[1]).Id;
         if (verb is "pause" or "stall-apply" or "withhold-entries" or "stall-loading" or "stall-saving")
-        {
             _stalled.Add(node);
-            history.EverStalled.Add(node);
-        }
+
+        if (verb == "misconfigure")
+            _soundOptions.TryAdd(node, node.Options);
 
         OnFault(isFailure: verb != "stop" || cluster.Members.Any(member => !member.KnowsLeader || member.IsStopping));
         if (verb == "crash")
@@ -157,6 +173,8 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
         Action inject = verb switch
         {
             "crash" => () => node.Crash(Enum.Parse<CrashKind>(words[1])),
+            "shrink" => () => Restart(node, node.Options, Number(words[1])),
+            "misconfigure" => () => Restart(node, string.Join(' ', words[1..]), node.Memory),
             "stop" => node.Stop,
             "cut-power" => () => node.Disk.CutAt = node.Disk.Steps + Number(words[1]),
             "fail-disk" => () => node.Disk.FailAt = node.Disk.Steps + Number(words[1]),

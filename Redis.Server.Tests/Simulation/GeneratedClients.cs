@@ -1,5 +1,6 @@
 using System.Text;
 using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Scripting;
 using Redis.Server.Frontend.Requests;
 using Redis.Server.Protocol;
 
@@ -63,12 +64,7 @@ internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory hist
 
     private Moment Now(SimulatedNode node) => new(
         cluster.Now, history.Log.Count, node.AppliedIndex,
-        node.IsInstallingSnapshot ? -1 : node.Server.Host.Snapshots.ReceivedCount,
-        IsSentSnapshot(node) ? TimeSpan.MaxValue : cluster.Now - history.DisturbedSince);
-
-    /// <summary>Such a node may lag for longer than any fault lasted.</summary>
-    private bool IsSentSnapshot(SimulatedNode node) => cluster.CurrentLeader?.Server.Host.Consensus.Group.Status?.Peers
-        .Any(peer => peer.Id == node.MemberId && peer.State == Raft.Core.PeerState.Snapshot) == true;
+        node.IsInstallingSnapshot ? -1 : node.Server.Host.Snapshots.ReceivedCount);
 
     private void Send(ClientHistory client, IReadOnlyList<Request> requests)
     {
@@ -195,6 +191,8 @@ internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory hist
         {
             Inner = inner,
             Token = hasToken ? Encoding.Latin1.GetString(request.Args[1]) : null,
+            MayPop = command is not (null or ScriptCommand) && command.Takes(args)
+                && (!hasToken || command.MayWait(args)),
             MayBlockForever = command?.MayWait(args) == true && !inner.Args[^1].AsSpan().StartsWith("0."u8),
         };
     }

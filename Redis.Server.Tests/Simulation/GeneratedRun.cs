@@ -11,7 +11,8 @@ namespace Redis.Server.Tests.Simulation;
 /// <summary>What came of a schedule.</summary>
 /// <param name="Requests">How many the clients sent.</param>
 /// <param name="Failure">Null if every rule held.</param>
-internal sealed record RunResult(long Requests, SimulationException? Failure);
+/// <param name="Unserved">How many got an error or no reply, whether or not a rule allows that.</param>
+internal sealed record RunResult(long Requests, SimulationException? Failure, int Unserved = 0);
 
 /// <summary>Runs a schedule on a simulated cluster, ends all faults, and checks what happened.</summary>
 internal sealed class GeneratedRun : IDisposable
@@ -25,6 +26,9 @@ internal sealed class GeneratedRun : IDisposable
 
     // A request may wait for a leader, for a barrier, for its entry, and for its own timeout.
     private static readonly TimeSpan ReplyDeadline = 5 * ResponseTimeout;
+
+    // In a healthy majority, it may wait for an election, a pause of clients, and its own timeout.
+    private static readonly TimeSpan ServiceDeadline = 1.5 * ResponseTimeout;
 
     // Twice the timeout, and once more for a barrier or a pause that had begun.
     private static readonly TimeSpan LeaveDeadline = 3.2 * ResponseTimeout;
@@ -40,25 +44,29 @@ internal sealed class GeneratedRun : IDisposable
     private readonly DataFeatures _data;
     private readonly Procedures _procedures;
     private readonly FatalEntries _fatalEntries;
+    private readonly HealthyMajority _majority;
     private readonly Dictionary<ClientHistory, TimeSpan> _inContactAt = [];
-    private readonly Dictionary<SimulatedNode, TimeSpan> _knewLeaderAt = [];
     private readonly Dictionary<int, (Node? Server, long Snapshots, long Index)> _sampled = [];
     private readonly HashSet<SnapshotId> _seenSnapshots = [];
+
+    // The current or last period of faults and elections.
+    private TimeSpan _disturbedSince;
     private TimeSpan _disturbedAt;
     private long _term;
 
     private GeneratedRun(int seed, Features features, Action<string>? trace)
     {
         _cluster = new SimulatedCluster(Swarm.Adjust(SettingsOf(seed), features) with { Trace = trace });
-        _history = new RunHistory { Features = features };
+        _history = new RunHistory { Features = features, Nodes = _cluster.Nodes };
         _operators = new Operators(_cluster, _history);
         _clients = new GeneratedClients(_cluster, _history);
         _faults = new Faults(_cluster, _history, _operators);
         _data = new DataFeatures(_cluster, _history, _operators, _faults);
         _procedures = new Procedures(_cluster, _history, _operators, _faults);
         _fatalEntries = new FatalEntries(_cluster, _history, _operators, _faults);
+        _majority = new HealthyMajority(_cluster, _history, _faults);
         _cluster.Stepped += Observe;
-        _cluster.Stepped += ObserveOutage;
+        _cluster.Stepped += ObserveConditions;
         _cluster.Store.Writing = (name, file) => ArchiveSteps.CheckUpload(_cluster, _history, name, file);
     }
 
@@ -99,7 +107,8 @@ internal sealed class GeneratedRun : IDisposable
         {
             run.Execute(schedule.Steps);
             HistoryChecker.Check(run._history);
-            return new RunResult(run._clients.RequestsSent, null);
+            return new RunResult(run._clients.RequestsSent, null,
+                run._history.Operations.Count(one => one.Reply is null or { Kind: '-' }));
         }
         catch (Exception exception)
         {
@@ -234,8 +243,8 @@ internal sealed class GeneratedRun : IDisposable
     private void CheckContact(ClientHistory client)
     {
         SimulatedNode node = client.Node;
-        if (node.KnowsLeader || !node.IsUp || client.IsReadingPaused || _faults.IsStalled(node)
-            || client is { Subscription: null, Pending: null, Cached.Count: 0 } || MayAwaitPop(client))
+        if (node.KnowsLeader || !node.IsUp || client is { Subscription: null, Pending: null, Cached.Count: 0 }
+            || Exemptions.StalledClientOrNode(client, _faults) || Exemptions.PopAwaitsOutcome(client))
         {
             _inContactAt.Remove(client);
         }
@@ -245,35 +254,31 @@ internal sealed class GeneratedRun : IDisposable
         }
     }
 
-    /// <summary>A pop that was sent after its node last knew a leader is in no log of this group.</summary>
-    private bool MayAwaitPop(ClientHistory client) => client.PendingPop is { } pop
-        && (pop.Sent.Time <= _knewLeaderAt.GetValueOrDefault(client.Node) || client.Node.HasBlockedThread
-            || _history.Features.HasFlag(Features.Groups));
-
-    /// <summary>A node sends its clients away only when the cluster has been disturbed for twice the timeout.</summary>
-    private void ObserveOutage(SimulatedNode node)
+    private void ObserveConditions(SimulatedNode node)
     {
-        if (node.KnowsLeader)
-            _knewLeaderAt[node] = _cluster.Now;
-
-        OutageStage stage = node.Server.Host.Consensus.Group.Outage;
-        node.OverdueAt = stage == OutageStage.None ? node.OverdueAt : _cluster.Now;
-        if (stage != OutageStage.Expired)
+        node.Past.Note(
+            node.IsLeader ? Condition.Leading : node.KnowsLeader ? Condition.Following : Condition.Leaderless);
+        node.Past.Note(Condition.Loading, !node.IsLoaded);
+        node.Past.Note(Condition.Stopping, node.IsStopping);
+        node.Past.Note(Condition.Held, node.Held is not null);
+        node.Past.Note(Condition.Busy, node.BusyAt == _cluster.Now);
+        node.Past.Note(Condition.Stalled, _faults.IsStalled(node));
+        node.Past.Note(Condition.TimeoutDue, _cluster.Now - _disturbedSince >= 0.8 * ResponseTimeout);
+        if (node.Server.Host.Consensus.Group.Outage != OutageStage.Expired)
             return;
 
-        node.ExpiredAt = _cluster.Now;
-        if (_history.Clients.Count > 0 && _cluster.Now - _history.DisturbedSince < 1.8 * ResponseTimeout)
+        // A node sends its clients away only when the cluster has been disturbed for twice the timeout.
+        node.Past.Note(Condition.Expired);
+        if (_history.Clients.Count > 0 && _cluster.Now - _disturbedSince < 1.8 * ResponseTimeout)
             throw new SimulationException("outage", $"n{node.Id} sends its clients away too early");
     }
 
     private void CheckNoFalseDamage()
     {
-        bool isAnyDamaged = _cluster.Nodes.Any(node => node.Damage.HasOccurred);
         foreach (SimulatedNode node in _cluster.Nodes.Where(node => !node.Damage.HasOccurred && !node.MayFailOnDisk))
         {
-            // A backup is another node's snapshot file.
             if (node.Warnings.Find(line => line.Contains("is damaged", StringComparison.Ordinal)
-                && !(isAnyDamaged && line.Contains("the stored backup", StringComparison.Ordinal))) is { } warning)
+                && !Exemptions.BackupOfDamagedNode(line, _history)) is { } warning)
             {
                 throw new SimulationException("false damage", $"n{node.Id}: {warning}");
             }
@@ -318,6 +323,7 @@ internal sealed class GeneratedRun : IDisposable
                 break;
             default:
                 _faults.Execute(step);
+                _majority.Sample();
                 break;
         }
     }
@@ -418,12 +424,10 @@ internal sealed class GeneratedRun : IDisposable
             _history.LeaderSkew = (Math.Min(_history.LeaderSkew.Least, skew), Math.Max(_history.LeaderSkew.Most, skew));
         }
 
-        // A script that was abandoned for a snapshot leaves some of its writes, until that snapshot is installed.
         (Node?, long, long) sample = (node.Server, host.Snapshots.ReceivedCount, node.AppliedIndex / DigestInterval);
         if (sample != _sampled.GetValueOrDefault(node.Id) && node.AppliedIndex > 0
-            && host.Status.State == NodeState.Up && !host.ApplyLoop.IsWithinEntry
-            && !host.ApplyLoop.ScriptAnswers.IsStale && !host.Ended.IsCompleted
-            && !node.HasBlockedThread && node.Server.Context.Databases.Now == host.ApplyLoop.ClusterTime)
+            && host.Status.State == NodeState.Up && !host.Ended.IsCompleted && !Exemptions.NoDigestWithinEntry(node)
+            && node.Server.Context.Databases.Now == host.ApplyLoop.ClusterTime)
         {
             _sampled[node.Id] = sample;
             _history.Digests.Add((node.AppliedIndex, node.Id, StateDigest.Of(node.Server.Context)));
@@ -441,6 +445,9 @@ internal sealed class GeneratedRun : IDisposable
                 byte[] payload = entry.Payload.ToArray();
                 log.Add(entry with { Payload = payload });
                 _history.CommitTimes.Add(_cluster.Now);
+                if (entry.Type == EntryType.Configuration)
+                    _history.Configuration = ClusterConfiguration.Decode(payload);
+
                 if (_cluster.Settings.Trace is not null)
                     _cluster.Trace($"commit {entry.Id} at {entry.Time} {entry.Type} {Request.Quote(payload)}");
             }
@@ -453,11 +460,13 @@ internal sealed class GeneratedRun : IDisposable
         TimeSpan now = _cluster.Now;
         SimulatedNode? leader = _cluster.CurrentLeader;
         if (_faults.IsAnyActive || leader?.Term != _term || _cluster.Members.Any(node => node.IsStopping)
-            || _cluster.Network.HasBacklog() || _cluster.Members.Any(node => !node.IsLoaded || !node.KnowsLeader
-                || (node != leader && !node.Server.Host.Consensus.Mesh.IsConnected(leader!.MemberId))))
+            || leader.Server.Host.Consensus.Group.Status?.Peers.Any(peer => peer.State == PeerState.Snapshot) == true
+            || _cluster.Members.Any(node => !node.IsLoaded || !node.KnowsLeader
+                || (node != leader && !node.Server.Host.Consensus.Mesh.IsConnected(leader.MemberId)))
+            || Exemptions.LinkBacklog(_cluster.Network))
         {
             if (now - _disturbedAt > ElectionTimeout)
-                _history.DisturbedSince = now - MonitorInterval;
+                _disturbedSince = now - MonitorInterval;
 
             (_disturbedAt, _term) = (now, leader?.Term ?? 0);
         }
@@ -465,18 +474,25 @@ internal sealed class GeneratedRun : IDisposable
         if (now - _disturbedAt > CleanUpTime)
             _history.Checkpoints.Add((_history.Log.Count, now - CleanUpTime));
 
+        _majority.Sample();
         foreach (ClientHistory client in _clients.Open)
         {
             CheckContact(client);
-            if (client.IsReadingPaused || _faults.IsStalled(client.Node)
-                || client.Pending is not { MayBlockForever: false } || (_disturbedAt == now && MayAwaitPop(client)))
+            if (client.Pending is not { MayBlockForever: false } pending
+                || Exemptions.StalledClientOrNode(client, _faults))
             {
                 client.ProgressAt = now;
+                continue;
             }
-            else if (now - client.ProgressAt > ReplyDeadline && now - client.Pending.Sent.Time > ReplyDeadline)
-            {
-                throw new SimulationException("no reply", $"{client.Pending} at {now.TotalMilliseconds:0} ms");
-            }
+
+            TimeSpan waited = now - (client.ProgressAt > pending.Sent.Time ? client.ProgressAt : pending.Sent.Time);
+            if (waited > ServiceDeadline)
+                ServiceChecker.CheckUnserved(pending, _history);
+
+            if (waited > ServiceDeadline && _disturbedAt == now && Exemptions.PopAwaitsOutcome(client))
+                client.ProgressAt = now;
+            else if (waited > ReplyDeadline)
+                throw new SimulationException("no reply", $"{pending} at {now.TotalMilliseconds:0} ms");
         }
 
         _cluster.Scheduler.After(MonitorInterval, null, Monitor);

@@ -52,6 +52,9 @@ public sealed class GuaranteeProperties
     public void NothingIsRepaired_WithoutCorruption() => Check("digests", "false damage");
 
     [Test]
+    public void AHealthyMajority_Serves() => Check("not served", "needless error", "connection closed");
+
+    [Test]
     public void OnceFaultsEnd_EveryNodeServes() => Check("no service", "no reply", "no rest", "node stops");
 
     [Test]

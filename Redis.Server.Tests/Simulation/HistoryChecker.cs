@@ -36,6 +36,7 @@ internal sealed class HistoryChecker
         SampleSnapshots(history);
         JobChecker jobs = new(history, engine);
         new HistoryChecker(history, engine).Run();
+        ServiceChecker.Check(history);
         jobs.Check();
     }
 
@@ -65,7 +66,7 @@ internal sealed class HistoryChecker
 
     /// <summary>Whether the request's node had not yet reached a group version.</summary>
     private bool Precedes(Operation operation, int version) =>
-        operation.Sent.Applied < _history.IndexOfVersion(version);
+        Exemptions.EarlierVersion(_history, operation.Sent.Applied, version);
 
     private void Run()
     {
@@ -79,7 +80,7 @@ internal sealed class HistoryChecker
         foreach (Operation operation in _history.Operations)
         {
             CheckEffects(operation);
-            CheckError(operation);
+            CheckForbiddenKey(operation);
             CheckDelivery(operation);
         }
 
@@ -97,78 +98,25 @@ internal sealed class HistoryChecker
     /// <summary>A write takes effect at most once, and not at all if its reply says so.</summary>
     private static void CheckEffects(Operation operation)
     {
-        if (operation.SharesEntries || !LogReplay.Writes(operation))
+        if (!LogReplay.Writes(operation) || Exemptions.SharedToken(operation))
             return;
 
         long[] entries = [.. operation.Outcomes.Where(one => TookEffect(operation, one)).Select(one => one.Index)];
         if (entries.Length > 1)
             throw new SimulationException("applied twice", $"{operation}: entries {string.Join(", ", entries)}");
 
+        // An unblocked command has waited, but must not have been served.
         if (entries.Length > 0 && operation.Reply is { } reply
+            && (!operation.Got("UNBLOCKED") || operation.Outcomes.Exists(one => Replies.HasData(one.Reply)))
             && (Replies.IsRefusal(reply.Raw) || (operation.Name == "exec" && reply.IsNull)))
         {
             throw new SimulationException("false refusal", $"{operation} took effect in entry {entries[0]}");
         }
     }
 
-    private void CheckError(Operation operation)
+    private void CheckForbiddenKey(Operation operation)
     {
-        if (operation == operation.Client.DismissedWhile && operation.Client.ClosedAt < _history.FirstFaultAt
-            && !operation.Client.MayBeKilled && operation.Client.Name[0] == Workload.General
-            && !(operation.Client.Node.ScriptOverdueAt >= operation.Sent.Time))
-        {
-            throw new SimulationException("connection closed", $"{operation} before any fault");
-        }
-
-        if (operation.Reply is not { } reply)
-            return;
-
-        if (reply.Raw.AsSpan().StartsWith("-MOVED"u8) && !_history.Features.HasFlag(Features.Groups))
-            throw new SimulationException("redirected", $"{operation} although its node forwards requests");
-
-        // WAIT takes no element, and a node that cannot forward it says so.
-        if (operation is { MayBlockForever: true, Name: not ("wait" or "waitaof") }
-            && (reply.Raw.AsSpan().StartsWith("-TIMEOUT"u8) || reply.Raw.AsSpan().StartsWith("-CLUSTERDOWN No"u8)))
-        {
-            throw new SimulationException("needless error", $"{operation}: a blocked client waits or is disconnected");
-        }
-
-        // A snapshot may hide an outcome, and a node that stops answers all that is left.
-        bool getsNoError = operation.Name is "subscribe" or "psubscribe" or "lpop" or "rpop" or "lmpop" or "blpop";
-        if (getsNoError && operation.Token is null && reply.Raw.AsSpan().StartsWith("-TIMEOUT"u8)
-            && operation.Sent.Snapshots == operation.Answered.Snapshots && operation.Sent.Snapshots >= 0
-            && !operation.Client.HasEndedWithNode)
-        {
-            throw new SimulationException("needless error", $"{operation}: it waits or is disconnected");
-        }
-
-        // A BUSY node does not answer another's question about its clients.
-        bool mayMeetBusyNode = operation.Name == "client" && _history.Features.HasFlag(Features.BusyScripts);
-
-        // With a tiny log, a healthy follower may get its own write in a snapshot, and so without the reply.
-        bool isInSnapshot = Replies.IsUnknown(reply.Raw) && operation.Sent.Snapshots != operation.Answered.Snapshots
-            && _history.Features.HasFlag(Features.TinyLimits);
-        if (Replies.IsUnavailable(reply.Raw) && operation.Answered.Time < _history.FirstFaultAt && !mayMeetBusyNode
-            && !isInSnapshot)
-        {
-            throw new SimulationException("needless error", $"{operation} before any fault");
-        }
-
-        if ((reply.Raw.AsSpan().StartsWith("-READONLY"u8) && !_history.Features.HasFlag(Features.ReplicaOf))
-            || (reply.Raw.AsSpan().StartsWith("-CROSSSLOT"u8) && !_history.Features.HasFlag(Features.Groups)))
-        {
-            throw new SimulationException("needless error", $"{operation} in a run without that feature");
-        }
-
-        // A read can be repeated at the next leader, so it gives up only at its deadline.
-        if (reply.Raw.AsSpan().StartsWith("-TIMEOUT no quorum"u8)
-            && operation.Sent.Snapshots == operation.Answered.Snapshots
-            && !operation.Client.HasPausedReading && operation.Answered.Disturbed < GeneratedRun.ResponseTimeout * 0.8)
-        {
-            throw new SimulationException("needless error", $"{operation} before its deadline");
-        }
-
-        if (operation is { NeedsOracle: true, Session.User: Workload.RestrictedUser } && reply.Kind != '-'
+        if (operation is { NeedsOracle: true, Session.User: Workload.RestrictedUser, Reply.Kind: not '-' }
             && operation.Request.Args[^1].AsSpan().SequenceEqual("forbidden"u8)
             && !Precedes(operation, GroupVersion.ParsedKeys))
         {
@@ -183,7 +131,6 @@ internal sealed class HistoryChecker
     private void CheckDelivery(Operation waiter)
     {
         if (waiter is not { Reply: null, SharesEntries: false, Client.Connection.Socket.Peer.EndReadAt: { } leftAt }
-            || _history.EverStalled.Contains(waiter.Client.Node)
             || waiter.Outcomes.Find(one => one.RepliedAt > one.Index && one.Reply is [not (byte)'-', ..] reply
                 && !Replies.IsNullArray(reply)) is not { } served)
         {
@@ -196,7 +143,8 @@ internal sealed class HistoryChecker
             && push.Sent.Applied >= served.Index);
         bool isLaterTerm = Enumerable.Range((int)served.Index, (int)(served.RepliedAt - served.Index))
             .Any(i => _history.Log[i].Type == EntryType.Noop && _history.CommitTimes[i] > knownAt);
-        if (isLaterPush || (isLaterTerm && !Precedes(waiter, GroupVersion.SuspendedWaits)))
+        if ((isLaterPush || (isLaterTerm && !Precedes(waiter, GroupVersion.SuspendedWaits)))
+            && !Exemptions.DepartureAtStalledNode(waiter, leftAt, _history.CommitTimes[(int)served.RepliedAt - 1]))
         {
             throw new SimulationException("lost element", $"{waiter}, left at {leftAt.TotalMilliseconds:0.000} ms, waits "
                 + $"from entry {served.Index} and is served in {served.RepliedAt} (later push: {isLaterPush})");
@@ -205,25 +153,24 @@ internal sealed class HistoryChecker
 
     /// <summary>
     /// EXEC aborts if a watched key changed, and otherwise runs, unless its node cannot know. WATCH ran somewhere
-    /// between its sending and its answer: a change after the first may abort, one after the second must. A BUSY
-    /// node runs WATCH in the middle of its script, before the entries that wait behind it.
+    /// between its sending and its answer: a change after the first may abort, one after the second must.
     /// </summary>
     private Action PrepareWatchCheck(Operation exec)
     {
         long end = exec.Answered.Committed;
         long firstEntry = exec.Outcomes.Count > 0 && LogReplay.Writes(exec) ? exec.Outcomes[0].Index : long.MaxValue;
         Operation[] watches = [.. exec.Watches.Where(watch => watch is { Reply.Kind: '+', Session: not null })];
-        KeyChanges.Probe[] early =
-            [.. watches.Select(watch => Probe(watch, watch.MetBusyNode ? watch.Sent.Applied : watch.Sent.Committed))];
+        KeyChanges.Probe[] early = [.. watches.Select(
+            watch => Probe(watch, Exemptions.WatchAtBusyNode(watch) ? watch.Sent.Applied : watch.Sent.Committed))];
         KeyChanges.Probe[] late =
             [.. watches.Select(watch => Probe(watch, Math.Min(watch.Answered.Committed, firstEntry - 1)))];
         return () =>
         {
-            bool mayAbort = watches.Length < exec.Watches.Count || exec.IsConditional
+            bool MayAbort() => watches.Length < exec.Watches.Count || exec.IsConditional
+                || early.Any(probe => probe.ChangedAt <= end || probe.ExpiresAt <= _replay.LatestTime(exec.Answered))
                 || (watches.Length > 0 && Precedes(exec, GroupVersion.ReplicatedWatches))
-                || watches.Any(watch => watch.Sent.Snapshots != exec.Answered.Snapshots || watch.Sent.Snapshots < 0)
-                || early.Any(probe => probe.ChangedAt <= end || probe.ExpiresAt <= _replay.LatestTime(exec.Answered));
-            if (exec.Reply!.IsNull && !mayAbort)
+                || Exemptions.AbortAfterSnapshot(exec);
+            if (exec.Reply!.IsNull && !MayAbort())
                 throw new SimulationException("needless abort", $"{exec} after {string.Join("; ", exec.Watches)}");
 
             if (exec.Reply.Kind != '*' || !_replay.Points.TryGetValue(exec, out long point))
@@ -249,9 +196,8 @@ internal sealed class HistoryChecker
         KeyChanges.Probe probe = _changes.Add(0, get.Request.Args[1..], get.Answered.Committed, _history.SettledIndex);
         return () =>
         {
-            // As in Redis, SWAPDB invalidates nothing.
-            if (probe.ChangedAt <= _history.SettledIndex && _replay.Requests[probe.ChangedAt]
-                .SelectMany(change => change?.Queued ?? [change!]).All(one => one?.Name is not ("swapdb" or "exec")))
+            if (probe.ChangedAt <= _history.SettledIndex
+                && !Exemptions.NoInvalidationForSwap(_replay.Requests[probe.ChangedAt]))
             {
                 throw new SimulationException("stale cache", $"{get}: no invalidation for entry {probe.ChangedAt}");
             }
@@ -270,9 +216,9 @@ internal sealed class HistoryChecker
             bool isSameUser = retry.Session!.User == first.Session!.User;
             bool isSameRequest = retry.Frame.AsSpan().SequenceEqual(first.Frame);
             bool isSameReply = SimulatedClient.Format(retry.Reply!) == SimulatedClient.Format(first.Reply!);
-            bool isStrict = !attempts.Append(earliest).Any(one => Precedes(one, GroupVersion.StrictTokens));
+            bool IsStrict() => !attempts.Append(earliest).Any(one => Precedes(one, GroupVersion.StrictTokens));
             if (isSameUser && isSameRequest && retry.Session.Database == first.Session.Database && !isSameReply
-                && isRetained && (isStrict || first.Reply!.Kind != '-'))
+                && isRetained && (first.Reply!.Kind != '-' || IsStrict()))
             {
                 throw new SimulationException("token runs twice", $"{first}, then {retry}");
             }
@@ -283,7 +229,7 @@ internal sealed class HistoryChecker
                 continue;
             }
 
-            if (!(isSameUser && isSameRequest) && isStrict)
+            if (!(isSameUser && isSameRequest) && IsStrict())
                 throw new SimulationException("token of another", $"{first}, then {retry}");
 
             if (_history.TimeAt(retry.Sent) - _history.TimeAt(first.Answered) > retention)
@@ -291,14 +237,10 @@ internal sealed class HistoryChecker
         }
     }
 
-    /// <summary>
-    /// Whether a node owes a subscription the order of arrival before a write. It does not for one that has waited
-    /// beyond the timeout.
-    /// </summary>
+    /// <summary>Whether a node owes a subscription the order of arrival before a write.</summary>
     private bool ArrivedAfter(Operation subscribe, Operation write) =>
         write.Client.Node == subscribe.Client.Node && write.ArrivedAt > subscribe.ArrivedAt && !write.SharesEntries
-        && subscribe.Answered.Time - subscribe.Sent.Time < GeneratedRun.ResponseTimeout * 0.8
-        && !Precedes(subscribe, GroupVersion.SubscriberCounts);
+        && !Exemptions.OverdueSubscription(subscribe) && !Precedes(subscribe, GroupVersion.SubscriberCounts);
 
     /// <summary>
     /// A subscriber receives the published messages in log order, from its subscription on, without a gap.

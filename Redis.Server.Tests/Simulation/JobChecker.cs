@@ -13,13 +13,9 @@ internal sealed class JobChecker : IKeyspaceObserver
 {
     public const string QueuePrefix = "jobs:";
 
-    /// <summary>How long a failure may have effects after it was healed.</summary>
-    public static readonly TimeSpan RecoveryTime = GeneratedRun.ResponseTimeout;
-
     private readonly RunHistory _history;
     private readonly OracleEngine _engine;
     private long _lastFlush;
-    private long _reservesAfter;
 
     public JobChecker(RunHistory history, OracleEngine engine)
     {
@@ -32,8 +28,6 @@ internal sealed class JobChecker : IKeyspaceObserver
         if (_engine.Context.Databases.Blocked.Reservations.Count > 0)
             throw new SimulationException("lost job", "elements are still reserved after all clients have left");
 
-        // A group of an earlier version reserves nothing.
-        _reservesAfter = _history.IndexOfVersion(GroupVersion.Reservations);
         Operation[] pops = [.. _history.Operations.Where(one => one.Name is "blpop" or "blmpop" or "lmpop"
             || (one is { Name: "eval", Request.Args: [_, _, _, var key, ..] } && IsQueue(key)))];
         foreach (Operation push in _history.Operations)
@@ -69,7 +63,7 @@ internal sealed class JobChecker : IKeyspaceObserver
             throw new SimulationException("lost job", $"{push} is queued or taken {copies} times");
 
         if (takers is [var taker] && !Contains(taker.Reply?.Raw, job) && !WasInTransit(taker, push))
-            throw new SimulationException("lost job", $"{push} was taken for {taker}");
+            throw new SimulationException("lost job", $"{push} was taken for {taker} ({taker.Conditions})");
     }
 
     private int CountQueued(byte[] key, byte[] job)
@@ -91,29 +85,16 @@ internal sealed class JobChecker : IKeyspaceObserver
         ClientHistory worker = pop.Client;
         bool wasGone = worker.Connection.Socket!.Peer.EndReadAt < push.Sent.Time || _history.Crashes.Exists(
             crash => crash.Node == worker.Node && crash.At > pop.Sent.Time && crash.At <= push.Sent.Time);
-        if (wasGone && pop.Outcomes[^1].RepliedAt > pop.Outcomes[^1].Index && push.Outcomes[0].Index > _reservesAfter)
-            return false;
-
-        // Snapshots have no replies if the group is too old. They may lack those of a leader that was held.
-        bool isKept = pop.Outcomes[^1].Index > _history.IndexOfVersion(GroupVersion.PopReplies)
-            && !_history.Features.HasFlag(Features.FatalEntries);
-        long? snapshots = pop.Reply is null ? worker.SnapshotsAtEnd : pop.Answered.Snapshots;
-        if (snapshots is not null && (snapshots != pop.Sent.Snapshots || snapshots < 0) && !worker.HasEndedWithNode
-            && (pop.Reply is null || Replies.IsUnknown(pop.Reply.Raw)) && !isKept)
+        Outcome taken = pop.Outcomes[^1];
+        if (wasGone && taken.RepliedAt > taken.Index
+            && !Exemptions.EarlierVersion(_history, push.Outcomes[0].Index, GroupVersion.Reservations))
         {
-            return true;
+            return false;
         }
 
-        // However long an outage lasts, a worker that stays connected to a node that stays up gets its job.
-        if (pop.Reply is null && (worker.HasLeft || worker.MayBeKilled || worker.HasPausedReading))
-            return true;
-
-        // A script is given up after twice the timeout, unlike a pop command.
-        if (pop is { Reply: null, Name: "eval" } && worker.HasEndedInOutage)
-            return true;
-
-        TimeSpan? end = pop.Reply is null ? worker.ClosedAt : pop.Answered.Time;
-        return (worker.HasEndedWithNode || _history.Features.HasFlag(Features.Groups))
-            && _history.Failures.Exists(failure => failure.From <= end && failure.To >= pop.Sent.Time - RecoveryTime);
+        return (pop.Reply is null || Replies.IsUnknown(pop.Reply.Raw)) && (Exemptions.JobOfDepartedWorker(pop)
+            || Exemptions.JobOfFailedNode(pop, _history) || Exemptions.JobOfExpiredScript(pop)
+            || Exemptions.JobInUnreadReply(pop) || Exemptions.JobOfHeldLeader(pop)
+            || (pop.MetSnapshot && Exemptions.EarlierVersion(_history, taken.Index, GroupVersion.PopReplies)));
     }
 }

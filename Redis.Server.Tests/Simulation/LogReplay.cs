@@ -150,9 +150,8 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
 
     private Outcome? FindOutcome(Operation operation, Cursor after)
     {
-        // The leader may remove a waiter, as one of a silent node, before that node's own removal is committed.
-        if (operation is { MayBeCutShort: true, Outcomes: [{ Reply: [] } interrupted] })
-            return interrupted;
+        if (Exemptions.WaiterRemovedByLeader(operation))
+            return operation.Outcomes[0];
 
         Outcome? outcome = operation.Outcomes.Find(one => one.RepliedAt == engine.Last.Index
             && (one.Index > after.Point || (one.Index == after.Point && one.Ordinal > after.Ordinal))
@@ -182,10 +181,16 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
 
     private bool IsExplainedAt(Operation operation, long time)
     {
-        // While there has been no fault, a read never sees a key that had expired before it was sent.
+        // A read never sees a key that had expired before it was sent.
         long earliest = WallClock(operation.Sent) + history.LeaderSkew.Least - ClockSlack;
-        bool isPunctual = operation.Answered.Time < history.FirstFaultAt && earliest > time && operation.Queued is null;
-        long now = isPunctual ? earliest : time;
+        bool isPunctual = earliest > time && operation.Queued is null;
+        return (isPunctual && IsExplainedAt(operation, time, earliest))
+            || (IsExplainedAt(operation, time, time) && (!isPunctual || Exemptions.LateExpiry(operation)));
+    }
+
+    private bool IsExplainedAt(Operation operation, long time, long now)
+    {
+        bool isPunctual = now > time;
         byte[]? expected = engine.Read(operation, time, now, isPunctual);
         if (IsDenialInScript(expected) && !IsDenialInScript(operation.Reply!.Raw) && HasUnorderedRights(operation))
             expected = engine.Read(operation, time, now, isPunctual, hasAllRights: true);
@@ -214,7 +219,7 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
 
     /// <summary>Group version 3 uses the rights that the user had when the node received the request.</summary>
     private bool HasUnorderedRights(Operation operation) =>
-        operation.Sent.Applied < history.IndexOfVersion(GroupVersion.OrderedRights);
+        Exemptions.EarlierVersion(history, operation.Sent.Applied, GroupVersion.OrderedRights);
 
     private bool IsDeniedByEarlierRights(Operation operation) =>
         operation is { Session.User: Workload.RestrictedUser, Outcomes: [] }

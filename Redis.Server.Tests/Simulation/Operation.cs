@@ -1,3 +1,4 @@
+using System.Text;
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Scripting;
 
@@ -8,8 +9,10 @@ namespace Redis.Server.Tests.Simulation;
 /// <param name="Committed">The highest index that any node knew to be committed.</param>
 /// <param name="Applied">The last index that the client's node had applied.</param>
 /// <param name="Snapshots">How many snapshots the client's node had installed; negative while it installed one.</param>
-/// <param name="Disturbed">For how long the cluster had been disturbed by faults or elections.</param>
-internal readonly record struct Moment(TimeSpan Time, long Committed, long Applied, long Snapshots, TimeSpan Disturbed);
+internal readonly record struct Moment(TimeSpan Time, long Committed, long Applied, long Snapshots)
+{
+    public bool HasSnapshotUntil(Moment later) => Snapshots < 0 || Snapshots != later.Snapshots;
+}
 
 /// <summary>What a committed entry did for the request that it carries, according to the oracle.</summary>
 internal sealed class Outcome(long index, int ordinal = 0)
@@ -55,8 +58,24 @@ internal sealed class Operation(ClientHistory client, Request request, Command? 
     /// <summary>When its node had read all of it; null if it never has.</summary>
     public TimeSpan? ArrivedAt => client.Connection.Socket?.Peer.ReadAt(EndOffset);
 
-    /// <summary>Whether it is a command that may remove what it returns. Scripts do not count.</summary>
-    public bool MayPop => command is { TakesIf: not null } and not ScriptCommand;
+    /// <summary>Whether its reply is the only copy of what it removes. Scripts do not count.</summary>
+    public bool MayPop { get; init; }
+
+    public bool Subscribes => Name is "subscribe" or "psubscribe" or "ssubscribe";
+
+    /// <summary>Whether it waits in an outage: it blocks, pops, subscribes or locks, or is a script or EXEC.</summary>
+    public bool GetsNoError => command?.Has(CommandFlags.Blocking) == true || (Token is null
+        && (MayPop || Subscribes || Name == "exec" || (command is ScriptCommand && !command.Has(CommandFlags.ReadOnly))
+            || (Name == "set" && Inner.Args.Length == 6 && Inner.Args.Any(arg => Ascii.EqualsIgnoreCase(arg, "nx")))));
+
+    /// <summary>When it was answered, or else when its connection ended.</summary>
+    public TimeSpan EndedAt => Reply is null ? client.EndedAt : Answered.Time;
+
+    /// <summary>Those of its node while it waited.</summary>
+    public Condition Conditions => client.Node.Past.During(sent.Time, EndedAt);
+
+    /// <summary>Whether its node installed a snapshot while it waited.</summary>
+    public bool MetSnapshot => (Reply is null ? client.End : Answered) is { } end && sent.HasSnapshotUntil(end);
 
     public Moment Answered { get; set; }
 
@@ -94,6 +113,11 @@ internal sealed class Operation(ClientHistory client, Request request, Command? 
 
     /// <summary>Whether other requests have the same token, so that an entry may belong to any of them.</summary>
     public bool SharesEntries { get; set; }
+
+    public bool Met(Condition any) => (Conditions & any) != 0;
+
+    public bool Got(string error) =>
+        Reply is { Kind: '-' } && Reply.AsString.StartsWith(error, StringComparison.Ordinal);
 
     public override string ToString() => FormattableString.Invariant(
         $"{client.Name}@n{client.Node.Id} '{Shorten(Request.ToString())}' sent at {sent.Time.TotalMilliseconds:0.000} ms (committed {sent.Committed}), ")

@@ -48,9 +48,8 @@ internal sealed class Operators(SimulatedCluster cluster, RunHistory history)
     public SimulatedClient Send(SimulatedNode node, string line, TimeSpan? timeout = null)
     {
         SimulatedClient client = node.Connect();
-
-        // Outside the cluster, a node may know the new password only as that of nodes, which gives fewer rights.
-        client.Send((node.IsUninitialized ? Enumerable.Reverse(Logins) : Logins).Append(line));
+        string[] logins = Exemptions.OperatorTakenForNode(node, Logins) ? [Logins[1], Logins[0]] : Logins;
+        client.Send(logins.Append(line));
         cluster.Scheduler.After(timeout ?? MaxWait, null, client.Dispose);
         return client;
     }

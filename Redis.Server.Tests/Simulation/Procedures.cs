@@ -94,12 +94,11 @@ internal sealed class Procedures(SimulatedCluster cluster, RunHistory history, O
         foreach (SimulatedNode node in cluster.Members.ToArray())
         {
             Func<bool> isChanged = Repeat(change, at: node), isLate = Wait(JoinTimeout);
-            bool IsStuck() => isLate() && !faults.IsAnyActive && node.BusyAt > cluster.Now - Operators.MaxWait;
+            bool IsStuck() => isLate() && !faults.IsAnyActive && Exemptions.RestartForNewPassword(node, cluster.Now);
             yield return () => isChanged() || IsStuck();
             if (isChanged())
                 continue;
 
-            // Its script waits for a leader whose new password it does not know, and BUSY refuses CONFIG.
             faults.IsChangingMembers = true;
             history.Crashes.Add((node, cluster.Now));
             node.Restart();
@@ -203,7 +202,7 @@ internal sealed class Procedures(SimulatedCluster cluster, RunHistory history, O
             // A stalled node could run a command long after the operator has gone on. A node's own setting cannot
             // wait for the end of a fatal entry, because the node may need it to catch up.
             if (cluster.Now >= nextAt && (at ?? cluster.CurrentLeader) is { } node
-                && (!faults.IsStalled(node) || (at is not null && faults.IsStuck)))
+                && (faults.IsStuck ? at is not null : !faults.IsStalled(node)))
             {
                 (_lastCommand, nextAt) = (line, cluster.Now + Operators.MaxWait);
                 operators.Send(node, line, () => hasSucceeded = true);

@@ -154,7 +154,7 @@ internal sealed class Races(Random random, ClusterSettings settings, Action<stri
         string node = $"{random.Next(settings.Nodes) + 1}", queue = $"{JobChecker.QueuePrefix}{++_counter}";
         string[] workers = [.. Enumerable.Range(1, 4).Select(number => $"{Client}{number}")];
         Connect($"{random.Next(settings.Nodes) + 1}");
-        add($"run {(int)JobChecker.RecoveryTime.TotalMicroseconds}");
+        add($"run {(int)GeneratedRun.ResponseTimeout.TotalMicroseconds}");
         foreach (string worker in workers)
         {
             add($"connect {worker} {(worker == workers[^1] ? "leader" : node)}");

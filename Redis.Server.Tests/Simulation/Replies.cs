@@ -11,10 +11,10 @@ internal static class Replies
     private static readonly byte[][] Refusals = Prefixes(
         "CLUSTERDOWN", "LOADING", "TRYAGAIN Leader", "TRYAGAIN Too many", "TIMEOUT no quorum", "MISCONF", "OOM command",
         "NOPERM", "NOAUTH", "NOSCRIPT", "BUSY ", "EXECABORT", "NOCLUSTER", "NOTLEADER", "ERR the token belongs",
-        "READONLY", "CROSSSLOT", "TRYAGAIN\r", "HELD");
+        "READONLY", "CROSSSLOT", "TRYAGAIN\r", "HELD", "UNBLOCKED");
 
     private static readonly byte[][] Unknown =
-        Prefixes("TIMEOUT not committed", "TIMEOUT no reply", "UNBLOCKED", "ERR done in this shard group");
+        Prefixes("TIMEOUT not committed", "TIMEOUT no reply", "ERR done in this shard group");
 
     /// <summary>
     /// Whether it says that the request had no effect. The error of a command inside a script does not.
@@ -27,6 +27,10 @@ internal static class Replies
 
     /// <summary>Whether it blames the state of the cluster.</summary>
     public static bool IsUnavailable(ReadOnlySpan<byte> reply) => StartsWithAny(reply, Unavailable);
+
+    /// <summary>Whether it is neither an error nor null.</summary>
+    public static bool HasData(ReadOnlySpan<byte> reply) =>
+        reply is [not ((byte)'-' or (byte)'_'), not (byte)'-', ..];
 
     public static bool IsNullArray(ReadOnlySpan<byte> reply) =>
         reply.SequenceEqual("*-1\r\n"u8) || reply is [(byte)'_', ..];

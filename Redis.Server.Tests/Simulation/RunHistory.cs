@@ -55,8 +55,7 @@ internal sealed class RunHistory
     /// <summary>When each entry of <see cref="Log"/> was first known to be committed.</summary>
     public List<TimeSpan> CommitTimes { get; } = [];
 
-    /// <summary>The nodes whose apply loop was held up at some time.</summary>
-    public HashSet<SimulatedNode> EverStalled { get; } = [];
+    public IReadOnlyList<SimulatedNode> Nodes { get; init; } = [];
 
     public List<ClientHistory> Clients { get; } = [];
 
@@ -77,8 +76,8 @@ internal sealed class RunHistory
     /// <summary>Indexes at which no client may wait any more that had left before the given time.</summary>
     public List<(long Index, TimeSpan LeftBefore)> Checkpoints { get; } = [];
 
-    /// <summary>When the first fault was injected. Before that no request may fail for lack of a leader.</summary>
-    public TimeSpan FirstFaultAt { get; set; } = TimeSpan.MaxValue;
+    /// <summary>When an operator first set a maxmemory that no data fits in.</summary>
+    public TimeSpan? MaxMemoryLoweredAt { get; set; }
 
     /// <summary>When a disk was first filled.</summary>
     public TimeSpan? FirstFullDiskAt { get; set; }
@@ -92,9 +91,6 @@ internal sealed class RunHistory
     /// <summary>When nodes were killed or lost their power.</summary>
     public List<(SimulatedNode Node, TimeSpan At)> Crashes { get; } = [];
 
-    /// <summary>When the current or last period of faults and elections began.</summary>
-    public TimeSpan DisturbedSince { get; set; }
-
     /// <summary>The range of the errors of the clocks that can have set cluster time, in milliseconds.</summary>
     public (long Least, long Most) LeaderSkew { get; set; }
 
@@ -107,8 +103,7 @@ internal sealed class RunHistory
     public IEnumerable<Operation> Operations => Clients.SelectMany(client => client.Operations);
 
     /// <summary>The last committed configuration.</summary>
-    public ClusterConfiguration Configuration =>
-        ClusterConfiguration.Decode(Log.FindLast(entry => entry.Type == EntryType.Configuration).Payload.Span);
+    public ClusterConfiguration Configuration { get; set; } = ClusterConfiguration.Empty;
 
     /// <summary>The group version that came with recovered data, and so has no entry.</summary>
     public int InheritedVersion { get; set; }

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
+using Raft.Core.Tests.Harness;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -32,6 +33,7 @@ internal static class ServerSoak
         double seconds = (Environment.CpuUsage.TotalTime - before).TotalSeconds;
         output.WriteLine(string.Create(CultureInfo.InvariantCulture,
             $"{seed - firstSeed} seeds from {firstSeed}, {failures} failed; {requests} requests in {seconds:0.0} s of processor time, {requests / seconds:0} a second"));
+        output.WriteLine(ExemptionCounts.Report(typeof(Exemptions)));
         return failures;
     }
 

@@ -140,9 +140,7 @@ internal sealed class SessionModel(bool isSharded)
                 bool exists =
                     int.TryParse(Word(operation, 1), NumberStyles.None, CultureInfo.InvariantCulture, out int number)
                     && number < Databases;
-
-                // A restarted node accepts SELECT until it has applied the slot table. It then refuses the commands.
-                exists &= !(isSharded && number > 0 && reply.Kind == '-');
+                exists = exists && (!isSharded || number == 0 || Exemptions.SelectBeforeSlotTable(reply));
                 Expect(operation, reply, exists ? "OK" : "-ERR");
                 _session = exists && _session is not null ? _session with { Database = number } : _session;
                 break;

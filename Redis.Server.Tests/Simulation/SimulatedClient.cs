@@ -31,6 +31,9 @@ internal sealed class SimulatedClient : IDisposable
     /// <summary>Whether the connection was refused or has ended.</summary>
     public bool IsClosed { get; private set; }
 
+    /// <summary>Whether it ended with a reset, which discards unread replies.</summary>
+    public bool WasReset { get; private set; }
+
     /// <summary>Replies and pushes that have arrived and were not read.</summary>
     public int Available => _replies.Count;
 
@@ -149,7 +152,7 @@ internal sealed class SimulatedClient : IDisposable
         }
         catch (IOException)
         {
-            // A reset ends the connection like an orderly close.
+            WasReset = true;
         }
 
         if (!IsClosed)

@@ -22,6 +22,9 @@ internal sealed class SimulatedNetwork
         Upkeep();
     }
 
+    public IEnumerable<(int From, int To)> FaultyLinks => _cuts.Concat(_delays.Keys).Concat(_rates.Keys).Concat(
+        _sockets.Where(one => one.IsHeld || one.HasBacklog).Select(one => (one.NodeId, one.Peer.NodeId)));
+
     /// <summary>Nothing passes in this direction until <see cref="Heal"/>; as in TCP, it waits.</summary>
     public void Cut(int from, int to) => _cuts.Add((from, to));
 

@@ -109,14 +109,9 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     /// <summary>Whether the process has been asked to stop, or has been removed, and still runs.</summary>
     public bool IsStopping { get => field && IsUp; private set; }
 
-    /// <summary>When a script had last waited too long for the leader.</summary>
-    public TimeSpan? ScriptOverdueAt { get; private set; }
+    public Timeline Past { get; } = new(cluster);
 
-    /// <summary>When it last was so far into an outage that it sent clients away.</summary>
-    public TimeSpan? ExpiredAt { get; set; }
-
-    /// <summary>When it last had been unable to commit for one timeout or more.</summary>
-    public TimeSpan? OverdueAt { get; set; }
+    public bool IsPaused => _process is { IsPaused: true };
 
     /// <summary>When a script last made it BUSY.</summary>
     public TimeSpan? BusyAt { get; private set; }
@@ -177,7 +172,10 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
             _server = new Node(_options, new NodeLogger(cluster, process), sink: null);
             _server.Host.Upgrade.Limit = cluster.VersionLimit;
             _server.Host.ApplyLoop.ScriptAnswers.Overdue += what =>
-                (ScriptOverdueAt, ExpiredAt) = (cluster.Now, what == OutageEvent.Expiry ? cluster.Now : ExpiredAt);
+            {
+                Past.Note(Condition.ScriptOverdue);
+                Past.Note(Condition.Expired, what == OutageEvent.Expiry);
+            };
             ScriptMonitor scripts = Scripts.Of(_server.Context).Monitor;
             scripts.Host = new ObservedScriptHost(scripts.Host!, () => BusyAt = cluster.Now);
             _ = RunAsync(_server, process);

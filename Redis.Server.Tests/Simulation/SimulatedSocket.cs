@@ -28,7 +28,6 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
     private TimeSpan _busyUntil; // when a link of limited bandwidth has taken all that was sent
     private int _offset;
     private long _unread;
-    private bool _hasSentEnd;
     private bool _hasReceivedEnd;
     private bool _isBroken;
 
@@ -58,6 +57,8 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
 
     /// <summary>When the owner of this end read the end of the stream, or an error.</summary>
     public TimeSpan? EndReadAt { get; private set; }
+
+    public TimeSpan? EndSentAt { get; private set; }
 
     /// <summary>Bytes sent from this end.</summary>
     public long BytesSent { get; private set; }
@@ -102,7 +103,7 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
     private ValueTask SendSegmentAsync(ReadOnlyMemory<byte> bytes)
     {
         Process?.Sending?.Invoke(bytes);
-        if (_isBroken || _hasSentEnd || Process is { IsAlive: false })
+        if (_isBroken || EndSentAt is not null || Process is { IsAlive: false })
             return ValueTask.FromException(Broken());
 
         if (bytes.IsEmpty)
@@ -134,10 +135,10 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
 
     private void SendEnd()
     {
-        if (!_hasSentEnd && !_isBroken)
+        if (EndSentAt is null && !_isBroken)
             Transmit([]);
 
-        _hasSentEnd = true;
+        EndSentAt ??= _cluster.Now;
     }
 
     public override void Shutdown()
@@ -254,7 +255,8 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
     /// <summary>Completes the pending calls that can be completed.</summary>
     private void Wake()
     {
-        if (_windowOpened is { } opened && (_isBroken || _hasSentEnd || _unread <= _cluster.Settings.WindowBytes))
+        if (_windowOpened is { } opened
+            && (_isBroken || EndSentAt is not null || _unread <= _cluster.Settings.WindowBytes))
         {
             _windowOpened = null;
             if (_isBroken)

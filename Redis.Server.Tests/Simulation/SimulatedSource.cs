@@ -261,10 +261,9 @@ internal sealed class SimulatedSource : IDisposable
     private void Check(OracleEngine oracle)
     {
         ReplicationSource? source = SourceState.Of(oracle.Context).Source;
-        bool lacksSpace = _history.FirstFullDiskAt <= _history.CommitTimes[(int)oracle.Last.Index - 1]
-            && source?.StopReason.Contains("does not fit on the nodes' disks", StringComparison.Ordinal) == true;
-        if (source is { StopReason.Length: > 0 } && !lacksSpace)
-            throw new SimulationException("source", $"entry {oracle.Last} gives up: {source.StopReason}");
+        string reason = source?.StopReason ?? "";
+        if (reason.Length > 0 && !Exemptions.SourceBeyondFullDisk(reason, _history, oracle.Last.Index))
+            throw new SimulationException("source", $"entry {oracle.Last} gives up: {reason}");
 
         long? offset = source is { ReplicationId.Length: > 0 } ? source.Offset : null;
         if ((offset ?? _applied) is { } at

@@ -30,35 +30,8 @@ internal sealed class SnapshotTwin(List<LogEntry> log, OracleEngine original, in
         typeof(Delegate), typeof(Lock),
     ];
 
-    // The fields that a snapshot need not preserve.
-    private static readonly HashSet<string> Unsaved =
-    [
-        .. ((string[])
-        [
-            // Caches, and bounds that only save work.
-            "AclRights._rules SubscriberCounts._saved ReplicatedWatches._nextDeadline ScriptCache._lookupCache",
-            "ScriptCache._digestCache CachedScript.Compiled CachedScript.IsInferredReadOnly FunctionLibrary.Compiled",
-            "FunctionLibrary.Parts FunctionLibrary.PartBytes BlockedClients._lastWakeCheck Reservations._byKey",
-
-            // Counters of which only the order matters, which is compared.
-            "ScriptCache._uses CachedScript.LastUse CachedScript.LruNode Reservations._sequence Reservation.Sequence",
-
-            // Buffers with unused space. StateDigest has their content.
-            "RecentChanges._hashes RecentChanges._indexes",
-
-            // A waiter that has been served needs none. StateDigest has those of the others.
-            "BlockedClient.User",
-
-            // What one node has seen or keeps for its clients.
-            "ScriptCache._evicted ReplicaFeed._offsets ReplicaFeed._effects Backlog._chunks Backlog._readers",
-            "Backlog.First BackupTimes._beganAt BackupTimes._scheduledAt ShardState.Changes ShardState.Refusal",
-            "PublishedMessages._buffer PublishedMessages._bytes PublishedMessages._firstRetained",
-            "PopReplies._sources PopReplies._index PopReplies._commands",
-        ]).SelectMany(names => names.Split(' ')),
-    ];
-
     private static readonly ObjectGraph Graph = new((type, name) =>
-        Unsaved.Contains(name) || Array.Exists(Services, service => service.IsAssignableFrom(type)));
+        Exemptions.UnsavedField(name) || Array.Exists(Services, service => service.IsAssignableFrom(type)));
 
     private readonly Random _random = new(seed);
     private readonly OracleEngine _twin = new(log, file: null);
@@ -68,8 +41,8 @@ internal sealed class SnapshotTwin(List<LogEntry> log, OracleEngine original, in
     /// <exception cref="SimulationException">The twin differs.</exception>
     public void OnApplied()
     {
-        // Earlier versions leave out what their releases cannot read, and no node saves a copy that is under way.
-        if (_running is null && _random.Next(snapshotEvery) == 0 && original.Context.Version == GroupVersion.Newest
+        // No node saves a copy that is under way.
+        if (_running is null && _random.Next(snapshotEvery) == 0 && !Exemptions.EarlierFormat(original)
             && DataReplacement.Of(original.Context).Copy is null)
         {
             SnapshotSink next = new(long.MaxValue);

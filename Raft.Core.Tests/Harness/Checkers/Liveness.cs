@@ -93,16 +93,11 @@ internal sealed class Liveness(SimulatedCluster cluster)
         bool IsLost(Member m) => IsWiped(m) || dead.Contains(cluster.Find(m.Id)!) || SupportsNobody(m, dead);
     }
 
-    /// <summary>
-    /// A witness does not campaign, nor does a member that does not yet know that it is a voter. If such a member has
-    /// or will receive entries of a dead leader that no remaining voter has, it rejects every candidate.
-    /// </summary>
     private bool SupportsNobody(Member member, IReadOnlyCollection<SimulatedNode> dead)
     {
         SimulatedNode node = cluster.Find(member.Id)!;
-        return !MayLead(node)
-            && LastToCome(node) > cluster.Nodes.Where(n => MayLead(n) && !dead.Contains(n))
-                .Select(n => n.Log.Last).DefaultIfEmpty().Max();
+        return !MayLead(node) && Exemptions.AheadOfAllCandidates(LastToCome(node),
+            cluster.Nodes.Where(n => MayLead(n) && !dead.Contains(n)).Select(n => n.Log.Last).DefaultIfEmpty().Max());
     }
 
     private static bool MayLead(SimulatedNode node) => !node.IsWitness
@@ -248,9 +243,8 @@ internal sealed class Liveness(SimulatedCluster cluster)
 
     private void Within(string goal, Func<bool> reached, long lacking = 0)
     {
-        // A slow link is a fault until it drains: a voter still receiving a dead leader's messages elects no other.
-        long end = Math.Max(cluster.Now, cluster.Network.EmptyAt) + (Bound * cluster.Settings.ElectionTimeout) +
-            (BoundPerEntry * Math.Max(lacking, Backlog()));
+        long start = Exemptions.LinkBacklog(cluster) ? cluster.Network.EmptyAt : cluster.Now;
+        long end = start + (Bound * cluster.Settings.ElectionTimeout) + (BoundPerEntry * Math.Max(lacking, Backlog()));
         while (!reached())
         {
             Rule.Holds(cluster.Now <

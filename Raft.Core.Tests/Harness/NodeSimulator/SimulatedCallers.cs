@@ -153,9 +153,8 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
                 world.Ledger.Refuse(call.Value);
                 break;
             case RaftOutcomeUnknownException:
-                // A snapshot holds the result of a call with a token that has taken effect.
-                bool mayLackResult = !call.HasToken || !world.Ledger.Contains(call.Value);
-                Rule.Holds(hasEnded || (node.HasLoadedSnapshot && mayLackResult),
+                bool isStored = call.HasToken && world.Ledger.Contains(call.Value);
+                Rule.Holds(hasEnded || Exemptions.OutcomeInSnapshot(node.HasLoadedSnapshot, isStored),
                     $"n{node.Id} lives, and cannot say what became of {call.Value}");
                 break;
             default:

@@ -65,6 +65,7 @@ internal sealed class ShardedScheduleTests
 
         output.WriteLine($"{runs.Count} of {seed - first} seeds from {first} hold: "
             + string.Join(", ", Sum(runs).Select(pair => $"{pair.Value} {pair.Key}")));
+        output.WriteLine(ExemptionCounts.Report(typeof(Exemptions)));
         return runs.Count == seed - first;
     }
 

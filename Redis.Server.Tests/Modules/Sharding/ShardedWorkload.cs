@@ -20,9 +20,6 @@ internal sealed class ShardedWorkload : IDisposable
     private const string LongTime = "8640000000";
     private const string CallingScript = "return redis.call(unpack(ARGV))";
 
-    // Each move may lengthen a time to live by a round trip.
-    private static readonly TimeSpan ExpirySlack = TimeSpan.FromMilliseconds(500);
-
     // Well within the retention of tokens, and beyond that of a reservation for a client that has left.
     private static readonly TimeSpan Recent = TimeSpan.FromMinutes(1);
 
@@ -147,7 +144,7 @@ internal sealed class ShardedWorkload : IDisposable
         bool isIdempotent = !writes || requests.Any(request => request.Name == "raft.once");
         _client.Call(keys[0].Slot, requests, isIdempotent, result =>
         {
-            bool isKnown = keys.All(key => key.IsKnown) && (result.Reply is not null || !result.HadDoubt);
+            bool isKnown = keys.All(key => key.IsKnown) && !Exemptions.UnknownOutcome(result);
             foreach (Key key in keys)
             {
                 key.Calls--;
@@ -256,7 +253,8 @@ internal sealed class ShardedWorkload : IDisposable
         bool isField = _random.Next(2) == 0;
         Key key = KeyOf(AnySlot, isField ? "expiring field" : "expiring key");
         TimeSpan sent = _cluster.Now;
-        if (key.Expiry is not var (earliest, latest) || (sent > latest && _random.Next(2) == 0))
+        if (key.Expiry is not var (earliest, latest)
+            || (sent > latest + Exemptions.ExpirySlack && _random.Next(2) == 0))
         {
             TimeSpan life = TimeSpan.FromMilliseconds(_random.Next(200, 15_000));
             string time = $"{life.TotalMilliseconds:0}";
@@ -264,7 +262,7 @@ internal sealed class ShardedWorkload : IDisposable
             Request set = isField
                 ? new("HSETEX", key.Name, "PX", time, "FIELDS", "1", "f", "v") : new("SET", key.Name, "v", "PX", time);
             Call([key], [WithToken(set)], writes: true, next,
-                _ => key.Expiry = (sent + life - ExpirySlack, _cluster.Now + life + ExpirySlack));
+                _ => key.Expiry = (sent + life, _cluster.Now + life));
             return;
         }
 
@@ -273,7 +271,9 @@ internal sealed class ShardedWorkload : IDisposable
         {
             long left = long.Parse((isField ? reply.Elements[0] : reply).AsString, CultureInfo.InvariantCulture);
             TimeSpan time = TimeSpan.FromMilliseconds(left);
-            if (_cluster.Now + time < earliest || (left != -2 && (left < 0 || sent + time > latest)))
+            TimeSpan early = earliest - _cluster.Now - time, late = left == -2 ? TimeSpan.Zero : sent + time - latest;
+            TimeSpan error = early > late ? early : late;
+            if (left is < 0 and not -2 || (error > TimeSpan.Zero && !Exemptions.ExpiryAfterMove(error)))
                 Fail("wrong expiry", $"{read} gets {left}, and the key expires between {earliest} and {latest}");
 
             _count("times to live");
@@ -313,7 +313,7 @@ internal sealed class ShardedWorkload : IDisposable
             jobs.DoubtfulUntil = result.HadDoubt ? _cluster.Now + Recent : jobs.DoubtfulUntil;
             if (result.Reply is null)
             {
-                jobs.InTransit += result.HadDoubt ? 1 : 0;
+                jobs.InTransit += Exemptions.UnknownOutcome(result) ? 1 : 0;
             }
             else if (key.IsKnown && result.Reply.Elements is [_, var job])
             {

@@ -1,0 +1,303 @@
+using System.Text;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Frontend.Requests;
+using static Raft.Core.Tests.Harness.ExemptionCounts;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>
+/// All that the checkers accept although a rule forbids it. Each public method is one exemption, and the soak prints
+/// how often it has applied. A "known limit" is a fault of the product that docs/reliability.md lists.
+/// </summary>
+internal static class Exemptions
+{
+    public static readonly TimeSpan ExpirySlack = TimeSpan.FromMilliseconds(500);
+
+    private const Condition Outage = Condition.Unhealthy | Condition.SlowLeader;
+
+    private static readonly TimeSpan Timeout = GeneratedRun.ResponseTimeout;
+
+    // What a read draws at random, counts from the node's clock, or finds in a representation that a snapshot changes.
+    private static readonly HashSet<string> NodeDependent =
+    [
+        "srandmember", "hrandfield", "zrandmember", "randomkey", "ttl", "pttl", "httl", "hpttl", "xinfo", "xpending",
+        "object", "memory", "dump", "publish", "spublish",
+    ];
+
+    // The fields that a snapshot need not preserve.
+    private static readonly HashSet<string> Unsaved =
+    [
+        .. ((string[])
+        [
+            // Caches, and bounds that only save work.
+            "AclRights._rules SubscriberCounts._saved ReplicatedWatches._nextDeadline ScriptCache._lookupCache",
+            "ScriptCache._digestCache CachedScript.Compiled CachedScript.IsInferredReadOnly FunctionLibrary.Compiled",
+            "FunctionLibrary.Parts FunctionLibrary.PartBytes BlockedClients._lastWakeCheck Reservations._byKey",
+
+            // Counters of which only the order matters, which is compared.
+            "ScriptCache._uses CachedScript.LastUse CachedScript.LruNode Reservations._sequence Reservation.Sequence",
+
+            // Buffers with unused space. StateDigest has their content.
+            "RecentChanges._hashes RecentChanges._indexes",
+
+            // A waiter that has been served needs none. StateDigest has those of the others.
+            "BlockedClient.User",
+
+            // What one node has seen or keeps for its clients.
+            "ScriptCache._evicted ReplicaFeed._offsets ReplicaFeed._effects Backlog._chunks Backlog._readers",
+            "Backlog.First BackupTimes._beganAt BackupTimes._scheduledAt ShardState.Changes ShardState.Refusal",
+            "PublishedMessages._buffer PublishedMessages._bytes PublishedMessages._firstRetained",
+            "PopReplies._sources PopReplies._index PopReplies._commands",
+        ]).SelectMany(names => names.Split(' ')),
+    ];
+
+    // Errors and delays.
+
+    public static bool OutsideHealthyMajority(Operation request) =>
+        Use(request.Met(Condition.Unhealthy | Condition.Stopping));
+
+    /// <summary>Known limit: a leader that is impaired, but still sends heartbeats, is not replaced at once.</summary>
+    public static bool SlowLeader(Operation request) => Use(request.Met(Condition.SlowLeader));
+
+    /// <summary>These commands ask every member about its clients.</summary>
+    public static bool QuestionToSilentMember(Operation request, RunHistory history) =>
+        Use(request.Command?.FullName is "client|list" or "client|kill" or "client|unblock"
+            && (request.Met(Condition.SilentPeer)
+                || history.Nodes.Any(node => node.Past.Was(Condition.Busy, request.Sent.Time, request.EndedAt))));
+
+    /// <summary>The keys of generated clients are in the first group, but other commands may concern all.</summary>
+    public static bool NeedsSilentGroup(Operation request) => Use(request.Met(Condition.SilentGroup)
+        && request.Name is "acl" or "function" or "script" or "dbsize" or "keys" or "scan" or "randomkey" or "pubsub");
+
+    /// <summary>Known limit: a healthy follower may get its own write in a snapshot, without the reply.</summary>
+    public static bool WriteInSnapshot(Operation write, RunHistory history) =>
+        Use(write is { MetSnapshot: true, Reply: { } reply } && Replies.IsUnknown(reply.Raw)
+            && (write.Outcomes.Count > 0 || write.SharesEntries) && (history.Features.HasFlag(Features.TinyLimits)
+                || history.ForcedCompactions.Exists(at => at > write.Sent.Time - Timeout && at < write.EndedAt)));
+
+    public static bool MajorityLacksMemory(Operation write, RunHistory history) =>
+        Use(history.Features.HasFlag(Features.LittleMemory) || history.MaxMemoryLoweredAt <= write.EndedAt);
+
+    /// <summary>WAIT takes no element, and a node that cannot forward it says so.</summary>
+    public static bool ErrorOfWait(Operation request) => Use(request.Name is "wait" or "waitaof");
+
+    /// <summary>A snapshot may hide a write's outcome, and the state that the reads before that write need.</summary>
+    public static bool TimeoutAtSnapshot(Operation request) => Use(request.MetSnapshot);
+
+    /// <summary>A node that stops answers all that is left.</summary>
+    public static bool TimeoutAtStop(Operation request) => Use(request.Met(Condition.Stopping));
+
+    /// <summary>No deadline runs while the client does not read, or its own node is held up.</summary>
+    public static bool StalledClientOrNode(ClientHistory client, Faults faults) =>
+        Use(client.IsReadingPaused || faults.IsStalled(client.Node));
+
+    /// <summary>
+    /// A pop that may be in a leader's log outlasts an outage. One that was sent after its node last knew a leader is
+    /// in none, but waits too behind a stalled script (a known limit).
+    /// </summary>
+    public static bool PopAwaitsOutcome(ClientHistory client) => Use(client.Unanswered.Any(pop => client.Pops(pop)
+        && (pop.Met(Condition.Leading | Condition.Following) || client.Node.HasBlockedThread)));
+
+    /// <summary>A narrow link is a fault until it has drained, which a heal does not speed up.</summary>
+    public static bool LinkBacklog(SimulatedNetwork network) => Use(network.HasBacklog());
+
+    /// <summary>A node that has not heard from its leader lately does not know how far cluster time is.</summary>
+    public static bool LateExpiry(Operation read) => Use(read.Met(Outage));
+
+    // Connections that a node has closed.
+
+    public static bool ClosedWithNode(ClientHistory client) => Use(client.HasEndedWithNode);
+
+    public static bool ClosedByOperator(ClientHistory client) => Use(client.MayBeKilled);
+
+    /// <summary>
+    /// From twice the timeout, a node closes the connections that wait, subscribe or cache, and any other after its
+    /// next error. It does not close one whose pop has run.
+    /// </summary>
+    public static bool ClosedAfterTwoTimeouts(ClientHistory client) =>
+        Use(!(client is { Connection.WasReset: false, Pending: { MayPop: true, MetSnapshot: false } pop }
+                && pop.Outcomes.Exists(one => one.RepliedAt == one.Index && Replies.HasData(one.Reply)))
+            && (client.Awaited.Any(one => (one.GetsNoError || client.Connection.WasReset) && HasExpired(one))
+                || LastErrors(client).Any(HasExpired)
+                || (client.Name[0] is Workload.Subscriber or Workload.Tracker
+                    && client.Node.Past.Was(Condition.Expired, client.EndedAt, client.EndedAt)
+                    && client.Node.Past.Was(Outage, client.EndedAt, client.EndedAt))));
+
+    /// <summary>A request that times out behind a stalled script keeps its slot, so its connection ends.</summary>
+    public static bool ClosedBehindScript(ClientHistory client) =>
+        Use(client.LastAnswered is { } last && last.Got("TIMEOUT not committed") && last.Met(Condition.ScriptOverdue));
+
+    /// <summary>A request that gets no error cannot wait if its node is held, or a snapshot hides its reply.</summary>
+    public static bool ClosedInsteadOfError(ClientHistory client) =>
+        Use(client.Awaited.Any(one => one.GetsNoError && (one.MetSnapshot || one.Met(Condition.Held))));
+
+    /// <summary>Libraries repeat a subscription only on a new connection.</summary>
+    public static bool ClosedAfterRefusedSubscription(ClientHistory client) =>
+        Use(LastErrors(client).Any(one => one.Subscribes));
+
+    /// <summary>A snapshot lacks the messages of its entries.</summary>
+    public static bool ClosedForMissedMessages(ClientHistory client) =>
+        Use(client.Name[0] == Workload.Subscriber && client.Operations[0].Sent.HasSnapshotUntil(client.End!.Value));
+
+    public static bool ClosedForOutputLimit(ClientHistory client, RunHistory history) =>
+        Use(client.Name[0] == Workload.Subscriber && history.Features.HasFlag(Features.FullQueues)
+            && client.Node.Warnings.Exists(line => line.Contains("output-buffer-limit", StringComparison.Ordinal)
+                && line.Contains($"{client.Connection.Socket!.Local}", StringComparison.Ordinal)));
+
+    /// <summary>Since the client asked for the role, its node has become leader, or begun or ceased to serve.</summary>
+    public static bool ClosedForNewRole(ClientHistory client) =>
+        Use(client.Operations.Find(one => one.Name == "role") is { } asked
+            && client.Node.Past.During(asked.Sent.Time, client.EndedAt) is var since
+            && (since.HasFlag(Condition.Leaderless | Condition.Leading)
+                || since.HasFlag(Condition.Leaderless | Condition.Unhealthy) || since.HasFlag(Condition.Loading)));
+
+    /// <summary>The node had not applied the deletion of the user when the client logged in.</summary>
+    public static bool ClosedWithUser(ClientHistory client, RunHistory history) =>
+        Use(client.Name[0] == Workload.Restricted && history.Operations.Any(one =>
+            one.Command?.FullName == "acl|deluser" && one.Sent.Time < client.EndedAt
+            && (one.Reply is not { Kind: ':' } || one.Answered.Committed > client.Operations[0].Sent.Applied)));
+
+    // The rotation of passwords.
+
+    /// <summary>
+    /// A lagging node may refuse the new password. As in Redis, a long request after that is a protocol error, and the
+    /// reset that unread input causes may discard both errors.
+    /// </summary>
+    public static bool ResetAfterFailedLogin(ClientHistory client) =>
+        Use(client is { LastAnswered: null, Pending: { } login } && IsEarlyLogin(login) && client.Operations.Exists(
+            one => one.Request.Args.Length > 10 || one.Request.Args.Any(arg => arg.Length > 16384)));
+
+    /// <summary>Known limit: a node that lacks the entry with a new password knows it only as that of nodes.</summary>
+    public static bool ClientTakenForNode(ClientHistory client, Reply reply) =>
+        Use(reply.Raw.AsSpan().IndexOf("NOPERM User default"u8) >= 0
+            && client.Pending is { } pending && pending.Sent.Applied < pending.Sent.Committed
+            && client.Operations.FindLast(one => one is { Name: "auth", Reply.Kind: '+' }) is { } login
+            && IsEarlyLogin(login));
+
+    /// <summary>The same holds outside the cluster, so an operator logs in there with the old password last.</summary>
+    public static bool OperatorTakenForNode(SimulatedNode node, string[] logins) =>
+        Use(node.IsUninitialized && logins.Length > 1);
+
+    /// <summary>Known limit: a script waits for a leader whose password is new, and BUSY refuses CONFIG.</summary>
+    public static bool RestartForNewPassword(SimulatedNode node, TimeSpan now) => Use(!node.KnowsLeader
+        && node.BusyAt > now - Operators.MaxWait && node.Past.Was(Condition.ScriptOverdue, now - Timeout, now));
+
+    // Elements that were popped and not delivered.
+
+    public static bool JobOfDepartedWorker(Operation pop) =>
+        Use(pop.Reply is null && (pop.Client.HasLeft || pop.Client.MayBeKilled));
+
+    /// <summary>The connection ended while the worker did not read, and a reset discarded its unread replies.</summary>
+    public static bool JobInUnreadReply(Operation pop) => Use(pop is { Reply: null, Client.Connection.WasReset: true }
+        && pop.Client.ResumedAt > pop.Client.EndedAt);
+
+    /// <summary>The worker's node has ended, other than by a clean stop in a sound cluster.</summary>
+    public static bool JobOfFailedNode(Operation pop, RunHistory history) => Use(pop.Client.HasEndedWithNode
+        && history.Failures.Exists(one => one.From <= pop.EndedAt && one.To >= pop.Sent.Time - Timeout));
+
+    /// <summary>A script is abandoned after twice the timeout, unlike a pop command.</summary>
+    public static bool JobOfExpiredScript(Operation pop) =>
+        Use(pop is { Reply: null, Name: "eval" } && HasExpired(pop));
+
+    /// <summary>Known limit: no snapshot has the reply to a pop that a held node committed as leader.</summary>
+    public static bool JobOfHeldLeader(Operation pop) =>
+        Use(pop.MetSnapshot && pop.Conditions.HasFlag(Condition.Held | Condition.Leading));
+
+    /// <summary>A node that is held up cannot withdraw the waiter of a client that has left.</summary>
+    public static bool DepartureAtStalledNode(Operation waiter, TimeSpan leftAt, TimeSpan servedAt) =>
+        Use(waiter.Client.Node.Past.Was(Condition.Stalled | Condition.Held, leftAt, servedAt));
+
+    // Replies and messages.
+
+    /// <summary>A rule holds only from the entry that raises the group to the version that brought it.</summary>
+    public static bool EarlierVersion(RunHistory history, long index, int version) =>
+        Use(index < history.IndexOfVersion(version));
+
+    /// <summary>An entry may belong to any request with its token. The rule for tokens covers them.</summary>
+    public static bool SharedToken(Operation write) => Use(write.SharesEntries);
+
+    /// <summary>The leader may remove a silent node's waiter before that node's own removal is committed.</summary>
+    public static bool WaiterRemovedByLeader(Operation waiter) =>
+        Use(waiter is { MayBeCutShort: true, Outcomes: [{ Reply: [] }] });
+
+    /// <summary>A snapshot hides whether a watched key has changed.</summary>
+    public static bool AbortAfterSnapshot(Operation exec) =>
+        Use(exec.Watches.Any(watch => watch.Sent.HasSnapshotUntil(exec.Answered)));
+
+    /// <summary>A BUSY node runs WATCH in the middle of its script, before the entries that wait behind it.</summary>
+    public static bool WatchAtBusyNode(Operation watch) => Use(watch.MetBusyNode);
+
+    /// <summary>Writes do not wait for an earlier subscription beyond the timeout.</summary>
+    public static bool OverdueSubscription(Operation subscribe) =>
+        Use(subscribe.Answered.Time - subscribe.Sent.Time >= Timeout * 0.8);
+
+    /// <summary>As in Redis, SWAPDB invalidates nothing. An EXEC whose commands are unknown may contain it.</summary>
+    public static bool NoInvalidationForSwap(Operation?[] entry) =>
+        Use(entry.SelectMany(change => change?.Queued ?? [change!]).Any(one => one?.Name is "swapdb" or "exec"));
+
+    /// <summary>A restarted node accepts SELECT until it has applied the slot table, and then refuses data.</summary>
+    public static bool SelectBeforeSlotTable(Reply reply) => Use(reply.Kind != '-');
+
+    public static bool NodeDependentReply(Operation request, Reply reply, Reply expected) =>
+        Use(NodeDependent.Contains(request.Name) && reply.Kind == expected.Kind && reply.Kind != '-'
+            && request.Token is null && reply.IsNull == expected.IsNull
+            && (reply.Kind != ':' || (reply.Text[0] == '-') == (expected.Text[0] == '-'))
+            && (reply.Elements.Length == expected.Elements.Length || request.Name == "xpending"));
+
+    /// <summary>A node tracks either frequencies or idle times, by its eviction policy. The oracle has none.</summary>
+    public static bool OtherEvictionPolicy(Operation request, params Reply[] both) => Use(request.Name == "object"
+        && both.Any(one => one.Kind == ':')
+        && both.Any(one => one.Raw.AsSpan().StartsWith("-ERR An LFU maxmemory policy is"u8)));
+
+    /// <summary>The oracle leaves out the replies of commands that only the client's node runs.</summary>
+    public static bool LocalCommandInExec(Operation queued) => Use(queued.Command is LocalCommand { Handler: null });
+
+    /// <summary>A right that was revoked between queueing and EXEC refuses that command alone.</summary>
+    public static bool RevokedCommandInExec(Operation exec, Reply element) =>
+        Use(element.Raw.AsSpan().StartsWith("-NOPERM"u8) && !LogReplay.Writes(exec));
+
+    // State.
+
+    /// <summary>A script that was abandoned for a snapshot leaves some of its writes until that is installed.</summary>
+    public static bool NoDigestWithinEntry(SimulatedNode node) =>
+        Use(node.HasBlockedThread || node.Server.Host.ApplyLoop is { IsWithinEntry: true }
+            or { ScriptAnswers.IsStale: true });
+
+    /// <summary>A backup is another node's snapshot file.</summary>
+    public static bool BackupOfDamagedNode(string warning, RunHistory history) =>
+        Use(warning.Contains("the stored backup", StringComparison.Ordinal)
+            && history.Nodes.Any(node => node.Damage.HasOccurred));
+
+    /// <summary>A group stops following a Redis whose data its disks cannot hold.</summary>
+    public static bool SourceBeyondFullDisk(string reason, RunHistory history, long index) =>
+        Use(history.FirstFullDiskAt <= history.CommitTimes[(int)index - 1]
+            && reason.Contains("does not fit on the nodes' disks", StringComparison.Ordinal));
+
+    public static bool UnsavedField(string name) => Use(Unsaved.Contains(name));
+
+    /// <summary>Earlier group versions leave out of snapshots and effects what their releases cannot read.</summary>
+    public static bool EarlierFormat(OracleEngine engine) => Use(engine.Context.Version < GroupVersion.Newest);
+
+    /// <summary>A group with a wrong ENTRIESREAD counts more than was added. As in Redis, a replica does not.</summary>
+    public static bool ClampedEntriesRead(long read, long added) => Use(read > added);
+
+    // The simulator of several groups.
+
+    /// <summary>Each move may lengthen a time to live by a round trip.</summary>
+    public static bool ExpiryAfterMove(TimeSpan error) => Use(error <= ExpirySlack);
+
+    /// <summary>After an unknown outcome, a key's value is unknown and a pop may have taken a job.</summary>
+    public static bool UnknownOutcome(Modules.Sharding.CallResult result) =>
+        Use(result is { Reply: null, HadDoubt: true });
+
+    private static bool HasExpired(Operation request) => request.Met(Outage)
+        && (request.Met(Condition.Expired) || request.EndedAt - request.Sent.Time >= 2 * Timeout);
+
+    /// <summary>The requests that failed for their node's state, among those in flight with the last one.</summary>
+    private static IEnumerable<Operation> LastErrors(ClientHistory client) => client.Operations.Where(one =>
+        one.Reply is { } reply && one.Answered.Time >= client.LastAnswered!.Sent.Time
+        && (Replies.IsUnavailable(reply.Raw) || one.Got("BUSY ") || one.Got("NOCLUSTER")));
+
+    private static bool IsEarlyLogin(Operation login) => login.Name == "auth"
+        && Ascii.Equals(login.Request.Args[^1], Swarm.NewPassword) && login.Sent.Applied < login.Sent.Committed;
+}

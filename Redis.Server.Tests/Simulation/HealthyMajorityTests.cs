@@ -1,0 +1,43 @@
+using NUnit.Framework;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>Two nodes serve their clients, whatever the third does for longer than every timeout.</summary>
+public sealed class HealthyMajorityTests
+{
+    [Test]
+    public void AMinority_CostsTheOthersNoRequest([Values(1, 3)] int node, [Values("shrink # 400000", "pause #",
+        "stall-apply #", "isolate #", "slow-disk # 5000", "skew # 8000",
+        "misconfigure # --raft.cluster-user nobody --raft.cluster-password wrong")] string fault) =>
+        AssertServed(Run(fault.Replace("#", $"{node}", StringComparison.Ordinal), node));
+
+    [Test]
+    public void InAGroupOfAnEarlierVersion_AMinorityCostsNoRequest([Values(1, 3)] int node) =>
+        AssertServed(Run($"pause {node}", node, Features.Upgrade));
+
+    [Test]
+    public void AFollowerWithAFullDisk_CostsTheOthersNoRequest() => AssertServed(Run("fill-disk 3 200000", 3));
+
+    /// <summary>The checkers do not take these steps for faults, so they see a healthy node that refuses.</summary>
+    [TestCase("config 2 raft.log-disable-apply yes", "config 2 raft.log-disable-apply no")]
+    [TestCase("inspect 2 CONFIG SET maxmemory 1", "heal")]
+    public void ARefusalWithoutAFault_BreaksTheRule(string step, string undo) =>
+        Assert.That(Run(step, minority: 3, undo: undo).Failure?.Rule, Is.EqualTo("not served"));
+
+    private static void AssertServed(RunResult result) =>
+        Assert.That(result, Is.EqualTo(result with { Failure = null, Unserved = 0 }));
+
+    private static RunResult Run(string fault, int minority, Features features = Features.None, string undo = "heal")
+    {
+        List<string> steps =
+            [$"seed 2 {features}", "connect g0 2", $"connect g1 {4 - minority}", "connect s1 2", fault];
+        for (int i = 0; i < 6; i++)
+        {
+            steps.AddRange($"send g{i % 2}\tSETRANGE k{i} 40000 v\tSTRLEN k{i}\tPUBLISH news m{i}\tBLPOP jobs:{i} 0",
+                "run 200000", $"send g{1 - (i % 2)}\tRPUSH jobs:{i} job{i}", "run 200000");
+        }
+
+        Assert.That(GeneratedRun.SettingsOf(2).Nodes, Is.EqualTo(3));
+        return GeneratedRun.Run(ServerSchedule.Parse(string.Join('\n', [.. steps, undo])));
+    }
+}

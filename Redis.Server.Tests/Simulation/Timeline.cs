@@ -1,0 +1,63 @@
+namespace Redis.Server.Tests.Simulation;
+
+[Flags]
+internal enum Condition
+{
+    Leading = 1,
+    Following = 1 << 1,
+    Leaderless = 1 << 2,
+    Loading = 1 << 3,
+    Stopping = 1 << 4,
+    Held = 1 << 5,
+    Busy = 1 << 6,
+
+    /// <summary>A fault holds up its process or its apply loop.</summary>
+    Stalled = 1 << 7,
+
+    /// <summary>Its script has waited for the leader for longer than the timeout.</summary>
+    ScriptOverdue = 1 << 8,
+
+    /// <summary>It has been unable to commit for twice the timeout.</summary>
+    Expired = 1 << 9,
+
+    /// <summary>The latest disturbance of the cluster began so long ago that requests may time out.</summary>
+    TimeoutDue = 1 << 10,
+
+    /// <summary>It does not belong to a <see cref="HealthyMajority"/>.</summary>
+    Unhealthy = 1 << 11,
+
+    /// <summary>The leader does not belong to that majority, but still runs and reaches enough voters.</summary>
+    SlowLeader = 1 << 12,
+
+    /// <summary>Another member is faulty, or the link to it.</summary>
+    SilentPeer = 1 << 13,
+    SilentGroup = 1 << 14,
+}
+
+/// <summary>When a node was in which condition.</summary>
+internal sealed class Timeline(SimulatedCluster cluster)
+{
+    private readonly Dictionary<Condition, List<(TimeSpan From, TimeSpan To)>> _periods = [];
+
+    /// <summary>Records a condition from now on, by default until the node's next tick.</summary>
+    public void Note(Condition condition, bool holds = true, TimeSpan? duration = null)
+    {
+        if (!holds)
+            return;
+
+        TimeSpan end = cluster.Now + (duration ?? (cluster.Settings.ElectionTimeout / 10));
+        if (!_periods.TryGetValue(condition, out List<(TimeSpan From, TimeSpan To)>? periods))
+            _periods[condition] = [(cluster.Now, end)];
+        else if (periods[^1].To < cluster.Now)
+            periods.Add((cluster.Now, end));
+        else if (periods[^1].To < end)
+            periods[^1] = (periods[^1].From, end);
+    }
+
+    /// <summary>The conditions that held at any time of a period.</summary>
+    public Condition During(TimeSpan from, TimeSpan to) => _periods
+        .Where(pair => pair.Value.Exists(period => period.From <= to && period.To >= from))
+        .Aggregate(default(Condition), (all, pair) => all | pair.Key);
+
+    public bool Was(Condition any, TimeSpan from, TimeSpan to) => (During(from, to) & any) != 0;
+}
