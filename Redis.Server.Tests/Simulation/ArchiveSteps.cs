@@ -1,5 +1,7 @@
 using System.Globalization;
 using Raft.Core;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Modules.Backups;
 
 namespace Redis.Server.Tests.Simulation;
@@ -121,12 +123,16 @@ internal static class ArchiveSteps
             StateDigest digest = StateDigest.Of(restored.Context) with { Waiters = 0, RecentChanges = "" };
             history.StateRules.Add(oracle =>
             {
-                // A restored cluster has none of the clients, so it puts back what was reserved for them.
-                if (oracle.Last.Index == index && oracle.Context.Databases.Blocked.Reservations.Count == 0
-                    && digest != StateDigest.Of(oracle.Context) with { Waiters = 0, RecentChanges = "" })
-                {
-                    throw new SimulationException("archive", $"the restore up to entry {index} has other data");
-                }
+                if (oracle.Last.Index != index || Exemptions.RestoreWithReservations(oracle))
+                    return;
+
+                // The file names none of the members, so their memory sets no limit for the cluster that loads it.
+                StateDigest expected = StateDigest.Of(oracle.Context) with { Waiters = 0, RecentChanges = "" };
+                if (oracle.Context.Version >= GroupVersion.MajorityMemory)
+                    expected = expected with { HardLimit = MemoryBudget.Unlimited };
+
+                if (digest != expected)
+                    throw new SimulationException("archive", $"at {index}, {digest.DescribeDifference(expected)}");
             });
         }
         catch (IOException exception)

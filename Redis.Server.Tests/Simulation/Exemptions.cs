@@ -127,9 +127,13 @@ internal static class Exemptions
     public static bool ClosedBehindScript(ClientHistory client) =>
         Use(client.LastAnswered is { } last && last.Got("TIMEOUT not committed") && last.Met(Condition.ScriptOverdue));
 
-    /// <summary>A request that gets no error cannot wait if its node is held, or a snapshot hides its reply.</summary>
+    /// <summary>
+    /// A request that gets no error cannot wait if a snapshot hides its reply or its node is held, nor if its node
+    /// still loads or runs a stalled script after the timeout.
+    /// </summary>
     public static bool ClosedInsteadOfError(ClientHistory client) =>
-        Use(client.Awaited.Any(one => one.GetsNoError && (one.MetSnapshot || one.Met(Condition.Held))));
+        Use(client.Awaited.Any(one => one.GetsNoError && (one.MetSnapshot || one.Met(Condition.Held)
+            || (one.Met(Condition.Loading | Condition.Busy) && one.Met(Outage) && one.Met(Condition.TimeoutDue)))));
 
     /// <summary>Libraries repeat a subscription only on a new connection.</summary>
     public static bool ClosedAfterRefusedSubscription(ClientHistory client) =>
@@ -272,6 +276,10 @@ internal static class Exemptions
     public static bool SourceBeyondFullDisk(string reason, RunHistory history, long index) =>
         Use(history.FirstFullDiskAt <= history.CommitTimes[(int)index - 1]
             && reason.Contains("does not fit on the nodes' disks", StringComparison.Ordinal));
+
+    /// <summary>A restored cluster has none of the clients, so it puts back what was reserved for them.</summary>
+    public static bool RestoreWithReservations(OracleEngine oracle) =>
+        Use(oracle.Context.Databases.Blocked.Reservations.Count > 0);
 
     public static bool UnsavedField(string name) => Use(Unsaved.Contains(name));
 
