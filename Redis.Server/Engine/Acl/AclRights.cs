@@ -81,9 +81,6 @@ internal sealed class AclRights
     /// <summary>Whether the command may read keys that its arguments do not name (BY and GET of SORT).</summary>
     public bool AllowsReadingAnyKey(Command command, CommandArgs args, int version)
     {
-        if (IsUnrestricted)
-            return true;
-
         List<KeyPosition> keys = FindKeys(command, args, version);
         foreach (AclSelector selector in Selectors)
         {

@@ -56,14 +56,11 @@ internal sealed class AclSelector
         return !AllChannels && command.Has(CommandFlags.PubSub) ? CheckChannels(command, args) : default;
     }
 
-    public bool AllowsKey(ReadOnlySpan<byte> key, KeyFlags use)
+    private bool AllowsKey(ReadOnlySpan<byte> key, KeyFlags use)
     {
         KeyPermissions needed = (use & KeyFlags.Access) != 0 ? KeyPermissions.Read : KeyPermissions.None;
         needed |= (use & (KeyFlags.Insert | KeyFlags.Delete | KeyFlags.Update)) != 0
             ? KeyPermissions.Write : KeyPermissions.None;
-        if (AllKeys)
-            return true;
-
         foreach (KeyPattern pattern in Keys)
         {
             if ((pattern.Permissions & needed) == needed && Glob.Matches(pattern.Glob, key))
