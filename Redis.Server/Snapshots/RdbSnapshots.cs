@@ -57,6 +57,9 @@ internal sealed class RdbSnapshots(
 
     public SnapshotCapture Capture(EntryId last, long time, ClusterConfiguration members)
     {
+        if (DataReplacement.Of(context).Copy is not null)
+            throw new RaftInvariantException("A snapshot must not compact the pieces of an unfinished copy.");
+
         SnapshotSink sink = new();
         long keys = context.Databases.Count;
         bool isForOldVersions = context.Version == GroupVersion.Oldest;

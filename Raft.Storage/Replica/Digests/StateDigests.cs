@@ -310,6 +310,8 @@ public sealed class StateDigests
 
     private void SetDiverged(bool isDiverged)
     {
+        Invariant.Check(isDiverged || _replica.Steps.Server is not { NeedsSnapshot: true },
+            "a member serves again only once its state has been replaced");
         _isDiverged = isDiverged;
         _replica.Loop.Enqueue(() => _replica.Loop.IsDiverged = isDiverged);
         DivergedChanged?.Invoke(isDiverged);

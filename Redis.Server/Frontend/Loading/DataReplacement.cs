@@ -1,3 +1,5 @@
+using Raft.Core;
+
 namespace Redis.Server.Frontend.Loading;
 
 /// <summary>
@@ -60,6 +62,9 @@ internal sealed class DataReplacement(CommandContext context) : ISnapshotPart, I
         {
             return $"a function library cannot be loaded: {error}";
         }
+
+        if (copy != Copy || !copy.HasEnded || copy.Refusal is not null || copy.IsTooLarge)
+            throw new RaftInvariantException("Only the current copy, loaded whole, may replace the data.");
 
         copy.Databases.Now = context.Now;
         context.Databases.Flush();

@@ -429,6 +429,9 @@ internal sealed class ShardState : ISnapshotPart
         List<int> entries = [];
         foreach (int slot in Enumerable.Range(0, KeySlot.Count).Where(isOutdated))
         {
+            if (_table?.PlaceOf(slot) is SlotPlace.Here or SlotPlace.Migrating)
+                throw new RaftInvariantException("The keys of a slot that this group serves are never outdated.");
+
             index.Complete();
             entries.AddRange(index.KeysOf(slot));
         }
