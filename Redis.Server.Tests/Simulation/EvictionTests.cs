@@ -226,18 +226,21 @@ internal sealed class EvictionTests
     {
         using SimulatedCluster cluster = Start("volatile-random");
         using SimulatedClient client = cluster[1].Connect();
-        client.Call("SET key value EX 100");
-        byte[] choice = EvictionPayload.Build([new Victim(cluster[1].Server.Context.Databases[0], 0)]);
+        client.Pipeline("SET key value EX 100", "SET next value EX 100");
+        Keyspace keys = cluster[1].Server.Context.Databases[0];
+        byte[] choice = EvictionPayload.Build([new Victim(keys, 0), new Victim(keys, 1)]);
         if (request.StartsWith("CONFIG", StringComparison.Ordinal))
-            client.Pipeline(request, $"SETRANGE filler {Limit} x");
-        else
-            client.Pipeline("MULTI", $"SETRANGE filler {Limit} x", request, "EXEC");
+            client.Call(request);
 
-        long before = cluster[1].AppliedIndex;
+        // The pause keeps the leader from evicting the next key first, after which the entry would look at no key.
+        client.Pipeline("MULTI", $"SETRANGE filler {Limit} x", request, "CLIENT PAUSE 9000 WRITE", "EXEC");
+        cluster.RunFor(50);
+        Assert.That(client.Call("EXISTS key next"), Is.EqualTo("2"));
         cluster[1].Post(() => cluster[1].Server.Host.Consensus.ProposeAsLeader(choice, _ => { }));
-        cluster.RunUntil(() => cluster[1].AppliedIndex > before);
+        cluster.RunFor(50);
 
-        Assert.That(client.Call("GET key"), Is.EqualTo("value"));
+        Assert.That(client.Call("MGET key next"),
+            Is.EqualTo(request == "PERSIST key" ? "[value, nil]" : "[value, value]"));
     }
 
     [Test]

@@ -52,6 +52,40 @@ internal sealed class SimulatedTokenTests
         Assert.That(cluster[1].Call($"RAFT.ONCE t {second}"), Does.StartWith("-ERR the token"));
     }
 
+    [TestCase("RAFT.ONCE \"\" INCR n", "1 to 255 bytes")]
+    [TestCase("RAFT.ONCE t", "needs a command")]
+    [TestCase("RAFT.ONCE t RAFT.ONCE u INCR n", "cannot have a token")]
+    [TestCase("RAFT.ONCE t CLIENT UNBLOCK 1", "cannot have a token")]
+    [TestCase("MULTI;RAFT.ONCE t INCR n;EXEC", "has one token")]
+    [TestCase("MULTI;RAFT.ONCE t;RAFT.ONCE u;INCR n;EXEC", "has one token")]
+    [TestCase("MULTI;RAFT.ONCE t;INCR n;CLIENT ID;EXEC", "cannot have a token")]
+    [TestCase("MULTI;RAFT.ONCE t;INCR n;OBJECT IDLETIME n;EXEC", "cannot have a token")]
+    [TestCase("WATCH n;MULTI;RAFT.ONCE t;INCR n;EXEC", "cannot depend on WATCH")]
+    [TestCase("RAFT.ONCE waiting INCR n", "belongs to another request")]
+    [TestCase("RAFT.ANSWERS damaged", "Bad data format")]
+    public void ATokenThatCannotBeHonoured_IsRefused(string lines, string refusal)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 1 });
+        cluster[1].Connect().Send("RAFT.ONCE waiting BLPOP jobs 0");
+        cluster.RunFor(50);
+
+        Assert.That(cluster[1].Connect().Pipeline(lines.Split(';')), Has.Some.Contain(refusal));
+        Assert.That(cluster[1].Call("GET n"), Is.EqualTo("nil"));
+    }
+
+    [Test]
+    public void ARequestWhoseReplyIsTooLongToStore_RunsOnce()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 1, Memory = 8 << 20 });
+        using SimulatedClient client = cluster[1].Connect();
+        client.Call("SETRANGE k 100000 x");
+        string[] lines = ["MULTI", "RAFT.ONCE t", "INCR n", .. Enumerable.Repeat("GET k", 90), "EXEC"];
+
+        Assert.That(new[] { client.Pipeline(lines)[^1], client.Pipeline(lines)[^1] },
+            Is.All.StartWith("-ERR it was done, but"));
+        Assert.That(client.Call("GET n"), Is.EqualTo("1"));
+    }
+
     [Test]
     public void ARepeatedGrant_DoesNotUndoALaterRevocation()
     {

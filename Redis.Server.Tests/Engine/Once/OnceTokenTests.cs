@@ -4,6 +4,7 @@ using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Execution;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Once;
 using Redis.Server.Engine.Rdb;
 
 namespace Redis.Server.Tests.Engine.Once;
@@ -83,6 +84,22 @@ internal sealed class OnceTokenTests
         Assert.That(Send('b'), Does.StartWith(OfAnother));
         Assert.That(Send('a'), Does.Contain("+OK"));
     }
+
+    [Test]
+    public void ATokenWithTheSameHash_GetsNoReplyOfAnother()
+    {
+        StoredReplies replies = _node.Databases.StoredReplies;
+        OnceRequest request = new("a"u8, fingerprint: 1, slot: 0, version: 2);
+        replies.Add(request, "+OK\r\n"u8, _node.Now + 1000);
+
+        Assert.That(replies.TryFind("a"u8, request.Hash, _node.Now, out _));
+        Assert.That(replies.TryFind("b"u8, request.Hash, _node.Now, out _), Is.False);
+    }
+
+    [Test]
+    public void ASnapshotWithDamagedTokens_IsRefused() => Assert.That(
+        () => new StoredRepliesPart(_node.Databases).Restore(new RdbExtras { { "raft-once", [1, 2, 3] } }),
+        Throws.InstanceOf<FormatException>());
 
     [Test]
     public void AnAnswerFromBeforeTheUpgrade_IsStillFound()

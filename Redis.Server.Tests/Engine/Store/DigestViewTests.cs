@@ -45,6 +45,17 @@ internal sealed class DigestViewTests
     }
 
     [Test]
+    public void AnExpiredKey_CountsAsDeleted([Values(10, 11)] int elapsed)
+    {
+        using LocalExecutor executor = new();
+        Digest empty = Complete(new DigestView(executor.Databases, [], executor.Now));
+        executor.Run("SET", "k", "v", "PX", "10");
+
+        Assert.That(Complete(new DigestView(executor.Databases, [], executor.Now + elapsed)).Equals(empty),
+            Is.EqualTo(elapsed > 10));
+    }
+
+    [Test]
     [Category("Long")]
     public void AMillionKeys_TakeManyShortSteps()
     {

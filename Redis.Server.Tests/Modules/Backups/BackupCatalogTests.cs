@@ -132,6 +132,22 @@ internal sealed class BackupCatalogTests(bool isAtomic)
     }
 
     [Test]
+    public void Only_the_clusters_own_old_markers_are_deleted()
+    {
+        string[] names = [Add("a"), Add("f"), Add("a"), Add("a")];
+        foreach (string upload in names.Except([names[2]]))
+        {
+            _store.Files.Remove(upload);
+            _store.Files[upload + BackupName.Unfinished] = [];
+        }
+
+        Prune(names[2], 1);
+
+        Assert.That(names.Select(name => _store.Files.ContainsKey(name + BackupName.Unfinished)),
+            Is.EqualTo(new[] { isAtomic, true, false, true }));
+    }
+
+    [Test]
     public void The_list_has_cluster_time_and_state()
     {
         Add("ab", isOld: true);

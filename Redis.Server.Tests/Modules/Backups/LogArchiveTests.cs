@@ -143,6 +143,31 @@ internal sealed class LogArchiveTests
             new(group, first, last, Epoch + first, Epoch + last, 1, IsBase: false);
     }
 
+    [TestCase("redis-raft-1.tar.unfinished", 2, ExpectedResult = false)]
+    [TestCase("redis-raft-1.tar.unfinished", 0, ExpectedResult = true)]
+    [TestCase("notes.unfinished", 2, ExpectedResult = true)]
+    public bool AnUpload_KeepsAllButAbandonedUploads(string name, int hours)
+    {
+        string path = Path.Combine(_directory, name);
+        File.WriteAllText(path, "");
+        File.SetLastWriteTimeUtc(path, DateTime.UtcNow.AddHours(-hours));
+        new BackupDirectory(_directory).Put("next", _ => { }, _ => { });
+        return File.Exists(path);
+    }
+
+    /// <summary>Without a backup, the first entries are needed for all later ones.</summary>
+    [TestCase(1000, ExpectedResult = new long[] { 1, 2 })]
+    [TestCase(60_000, ExpectedResult = new long[] { 1, 2, 3 })]
+    public long[] ABackup_EvictsTheLastEntries_AndOnlyIfItThenFits(int size)
+    {
+        Simulation.SimulatedStore store = new() { Capacity = 60_000, ReportsSpace = true };
+        for (int i = 1; i <= 3; i++)
+            store.Files[$"{new ArchiveName("aaaaaaaa", i, i, i, i, 1, IsBase: false)}"] = new byte[20_000];
+
+        ArchiveEviction.MakeSpace(store, new(default, [new(new string('a', 32), [], size)]), _ => { }, default);
+        return [.. store.Archive.Select(file => file.Last).Order()];
+    }
+
     [Test]
     public void TheCheckpoint_SurvivesASnapshot_ButNotTheBootstrapOfAnotherCluster()
     {
