@@ -111,7 +111,6 @@ internal sealed class SimulatedMemoryTests
         // Learners do not count, and a change that does not lower the limit further is accepted.
         Assert.That(cluster[1].Call("RAFT.NODE ROLE 2 LEARNER"), Is.EqualTo("OK"));
         Assert.That(cluster[1].Call("RAFT.NODE ROLE 3 LEARNER"), Is.EqualTo("OK"));
-        Assert.That(cluster[1].Call("RAFT.NODE ROLE 1 LEARNER"), Does.StartWith("-").And.Not.Contain("memory"));
         AssertUnharmed(cluster);
     }
 

@@ -15,7 +15,7 @@ internal sealed class VoterMemoryCheck(CommandContext context, NodeClient client
     public async Task<string?> RunAsync(IReadOnlyList<Member> voters)
     {
         // Nobody is asked if the present voters alone keep the limit.
-        if (context.Version < GroupVersion.MajorityMemory || context.Databases.Count == 0 || voters.Count == 0
+        if (context.Version < GroupVersion.MajorityMemory || context.Databases.Count == 0
             || Judge([.. voters.Select(voter => voter.IsVoter ? RecordOf(voter) : 0)]) is null)
         {
             return null;
