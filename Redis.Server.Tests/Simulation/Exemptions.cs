@@ -13,6 +13,7 @@ internal static class Exemptions
 {
     public static readonly TimeSpan ExpirySlack = TimeSpan.FromMilliseconds(500);
 
+    private const int SmallestLogBytes = 20 * 1024;
     private const Condition Outage = Condition.Unhealthy | Condition.SlowLeader;
 
     private static readonly TimeSpan Timeout = GeneratedRun.ResponseTimeout;
@@ -69,11 +70,15 @@ internal static class Exemptions
     public static bool NeedsSilentGroup(Operation request) => Use(request.Met(Condition.SilentGroup)
         && request.Name is "acl" or "function" or "script" or "dbsize" or "keys" or "scan" or "randomkey" or "pubsub");
 
-    /// <summary>Known limit: a healthy follower may get its own write in a snapshot, without the reply.</summary>
-    public static bool WriteInSnapshot(Operation write, RunHistory history) =>
-        Use(write is { MetSnapshot: true, Reply: { } reply } && Replies.IsUnknown(reply.Raw)
-            && (write.Outcomes.Count > 0 || write.SharesEntries) && (history.Features.HasFlag(Features.TinyLimits)
-                || history.ForcedCompactions.Exists(at => at > write.Sent.Time - Timeout && at < write.EndedAt)));
+    /// <summary>
+    /// Known limit: a healthy follower needs a snapshot if it lacks much of a tiny log, or an operator drops the log.
+    /// The snapshot lacks the replies to its writes, and its reads cannot run meanwhile.
+    /// </summary>
+    public static bool SnapshotAtHealthyFollower(Operation request, RunHistory history) =>
+        Use(request.MetSnapshot && (request.Got("TIMEOUT") || request.Got("LOADING"))
+            && (history.Log[(int)request.Sent.Applied..(int)request.Answered.Committed]
+                    .Sum(entry => entry.Payload.Length) > SmallestLogBytes / 2
+                || history.ForcedCompactions.Exists(at => at > request.Sent.Time - Timeout && at < request.EndedAt)));
 
     public static bool MajorityLacksMemory(Operation write, RunHistory history) =>
         Use(history.Features.HasFlag(Features.LittleMemory) || history.MaxMemoryLoweredAt <= write.EndedAt);

@@ -16,7 +16,7 @@ internal static class ServiceChecker
     public static void CheckUnserved(Operation operation, RunHistory history)
     {
         if (!(Exemptions.OutsideHealthyMajority(operation) || Exemptions.QuestionToSilentMember(operation, history)
-            || Exemptions.NeedsSilentGroup(operation) || Exemptions.WriteInSnapshot(operation, history)
+            || Exemptions.NeedsSilentGroup(operation) || Exemptions.SnapshotAtHealthyFollower(operation, history)
             || Exemptions.SlowLeader(operation)))
         {
             throw new SimulationException("not served", $"{operation} in a healthy majority ({operation.Conditions})");
