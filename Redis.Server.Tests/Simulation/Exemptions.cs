@@ -133,12 +133,19 @@ internal static class Exemptions
         Use(client.LastAnswered is { } last && last.Got("TIMEOUT not committed") && last.Met(Condition.ScriptOverdue));
 
     /// <summary>
-    /// A request that gets no error cannot wait if a snapshot hides its reply or its node is held, nor if its node
-    /// still loads or runs a stalled script after the timeout.
+    /// A request that gets no error cannot wait if a snapshot hides its reply, or its node is held or overloaded.
     /// </summary>
-    public static bool ClosedInsteadOfError(ClientHistory client) =>
-        Use(client.Awaited.Any(one => one.GetsNoError && (one.MetSnapshot || one.Met(Condition.Held)
-            || (one.Met(Condition.Loading | Condition.Busy) && one.Met(Outage) && one.Met(Condition.TimeoutDue)))));
+    public static bool ClosedInsteadOfError(ClientHistory client) => Use(client.Awaited.Any(one => one.GetsNoError
+        && (one.MetSnapshot || one.Met(Condition.Held) || (one.Met(Condition.Overloaded) && one.Met(Outage)))));
+
+    /// <summary>Nor can it if a script has made its node BUSY, and that node cannot commit.</summary>
+    public static bool ClosedInsteadOfBusy(ClientHistory client) => Use(client.Awaited.Any(one => one.GetsNoError
+        && one.Met(Condition.Busy) && one.Met(Condition.Leaderless | Condition.ScriptOverdue)));
+
+    /// <summary>A node that starts or loads a snapshot lets requests wait for only one timeout.</summary>
+    public static bool ClosedWhileCatchingUp(ClientHistory client) =>
+        Use(client.Awaited.Any(one => one.GetsNoError && one.Met(Outage))
+            && client.Node.Past.Was(Condition.Loading, client.EndedAt - (2 * Timeout), client.EndedAt - Timeout));
 
     /// <summary>Libraries repeat a subscription only on a new connection.</summary>
     public static bool ClosedAfterRefusedSubscription(ClientHistory client) =>

@@ -256,10 +256,12 @@ internal sealed class GeneratedRun : IDisposable
 
     private void ObserveConditions(SimulatedNode node)
     {
+        _majority.SampleIfNodesFailed();
         node.Past.Note(
             node.IsLeader ? Condition.Leading : node.KnowsLeader ? Condition.Following : Condition.Leaderless);
         node.Past.Note(Condition.Loading, !node.IsLoaded);
         node.Past.Note(Condition.Stopping, node.IsStopping);
+        node.Past.Note(Condition.Overloaded, node.Server.Host.Consensus.Backpressure.IsOverdue);
         node.Past.Note(Condition.Held, node.Held is not null);
         node.Past.Note(Condition.Busy, node.BusyAt == _cluster.Now);
         node.Past.Note(Condition.Stalled, _faults.IsStalled(node));

@@ -12,6 +12,17 @@ internal sealed class HealthyMajority(SimulatedCluster cluster, RunHistory histo
     // A link between two nodes, or a node itself if both are the same.
     private readonly Dictionary<(int, int), TimeSpan> _faultyUntil = [];
     private long _committed;
+    private (int Crashes, int Running, bool IsStuck) _sampled;
+
+    /// <summary>Procedures, fatal entries and power cuts end nodes between the steps of a schedule.</summary>
+    public void SampleIfNodesFailed()
+    {
+        (int, int, bool) state = (history.Crashes.Count, cluster.Nodes.Count(static node => node.IsUp), faults.IsStuck);
+        if (state != _sampled && history.Clients.Count > 0)
+            Sample();
+
+        _sampled = state;
+    }
 
     /// <summary>Call it after each fault, and several times in an election timeout.</summary>
     public void Sample()

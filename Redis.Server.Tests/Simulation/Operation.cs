@@ -65,7 +65,8 @@ internal sealed class Operation(ClientHistory client, Request request, Command? 
 
     /// <summary>Whether it waits in an outage: it blocks, pops, subscribes or locks, or is a script or EXEC.</summary>
     public bool GetsNoError => command?.Has(CommandFlags.Blocking) == true || (Token is null
-        && (MayPop || Subscribes || Name == "exec" || (command is ScriptCommand && !command.Has(CommandFlags.ReadOnly))
+        && (MayPop || Name == "exec" || Name.EndsWith("subscribe", StringComparison.Ordinal)
+            || (command is ScriptCommand && !command.Has(CommandFlags.ReadOnly))
             || (Name == "set" && Inner.Args.Length == 6 && Inner.Args.Any(arg => Ascii.EqualsIgnoreCase(arg, "nx")))));
 
     /// <summary>When it was answered, or else when its connection ended.</summary>

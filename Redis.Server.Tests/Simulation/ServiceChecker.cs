@@ -67,6 +67,7 @@ internal static class ServiceChecker
         if (!(Exemptions.ClosedWithNode(client) || Exemptions.ClosedByOperator(client)
             || Exemptions.ClosedAfterTwoTimeouts(client) || Exemptions.ClosedBehindScript(client)
             || Exemptions.ClosedInsteadOfError(client) || Exemptions.ClosedAfterRefusedSubscription(client)
+            || Exemptions.ClosedInsteadOfBusy(client) || Exemptions.ClosedWhileCatchingUp(client)
             || Exemptions.ClosedForMissedMessages(client) || Exemptions.ClosedForOutputLimit(client, history)
             || Exemptions.ClosedForNewRole(client) || Exemptions.ClosedWithUser(client, history)
             || Exemptions.ResetAfterFailedLogin(client)))

@@ -32,6 +32,9 @@ internal enum Condition
     /// <summary>Another member is faulty, or the link to it.</summary>
     SilentPeer = 1 << 13,
     SilentGroup = 1 << 14,
+
+    /// <summary>Its queue of writes is full, and has not shrunk for the timeout.</summary>
+    Overloaded = 1 << 15,
 }
 
 /// <summary>When a node was in which condition.</summary>
