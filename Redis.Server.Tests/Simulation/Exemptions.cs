@@ -140,7 +140,7 @@ internal static class Exemptions
 
     /// <summary>Nor can it if a script has made its node BUSY, and that node cannot commit.</summary>
     public static bool ClosedInsteadOfBusy(ClientHistory client) => Use(client.Awaited.Any(one => one.GetsNoError
-        && one.Met(Condition.Busy) && one.Met(Condition.Leaderless | Condition.ScriptOverdue)));
+        && one.Met(Condition.Busy) && one.Met(Condition.Leaderless | Condition.Overdue | Condition.ScriptOverdue)));
 
     /// <summary>A node that starts or loads a snapshot lets requests wait for only one timeout.</summary>
     public static bool ClosedWhileCatchingUp(ClientHistory client) =>

@@ -266,7 +266,9 @@ internal sealed class GeneratedRun : IDisposable
         node.Past.Note(Condition.Busy, node.BusyAt == _cluster.Now);
         node.Past.Note(Condition.Stalled, _faults.IsStalled(node));
         node.Past.Note(Condition.TimeoutDue, _cluster.Now - _disturbedSince >= 0.8 * ResponseTimeout);
-        if (node.Server.Host.Consensus.Group.Outage != OutageStage.Expired)
+        OutageStage stage = node.Server.Host.Consensus.Group.Outage;
+        node.Past.Note(Condition.Overdue, stage != OutageStage.None);
+        if (stage != OutageStage.Expired)
             return;
 
         // A node sends its clients away only when the cluster has been disturbed for twice the timeout.

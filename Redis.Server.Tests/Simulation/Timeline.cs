@@ -35,6 +35,9 @@ internal enum Condition
 
     /// <summary>Its queue of writes is full, and has not shrunk for the timeout.</summary>
     Overloaded = 1 << 15,
+
+    /// <summary>It has been unable to commit for one timeout or more.</summary>
+    Overdue = 1 << 16,
 }
 
 /// <summary>When a node was in which condition.</summary>
