@@ -5,7 +5,7 @@ namespace Raft.Core.Tests.Storage.Driver;
 
 /// <summary>A leader holds a committed entry, because an operator has asked to skip it before the start.</summary>
 [FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
-internal sealed class SkipRequestTests : IHoldHost
+internal sealed class SkipRequestTests : IHoldHost, IDisposable
 {
     private const int FirstRound = 2;
 
@@ -37,6 +37,8 @@ internal sealed class SkipRequestTests : IHoldHost
 
     [TearDown]
     public void AssertRunning() => Assert.That(_node.Member.Replica.IsStarted, Is.True);
+
+    public void Dispose() => ((IDisposable)_node).Dispose();
 
     [Test]
     public void TheSkip_NeedsEveryPromiseOfThisTermAndRound()

@@ -33,7 +33,7 @@ internal sealed class RelayedReplies(CommandContext context, Invalidations inval
     /// replace the other group's placeholders. SELECT is the exception, recognized by its <c>Handler</c>. It has
     /// already run in the other group, and is repeated here only if it succeeded there.
     /// </summary>
-    private void WriteTransaction(
+    private static void WriteTransaction(
         RequestQueue queue, (Command, byte[])[] commands, ReadOnlySpan<byte> remote, RespWriter reply)
     {
         if (ReplyLength.ParseArrayHeader(remote) is not (int headerLength, int items))
