@@ -55,6 +55,7 @@ internal sealed class Operators(SimulatedCluster cluster, RunHistory history)
     }
 
     /// <summary>Sends a command, and reports if it is answered with OK. No time passes.</summary>
+    /// <remarks>A lost member has to go even if the others lack memory, so the operator then takes the advice.</remarks>
     public void Send(SimulatedNode node, string line, Action succeeded)
     {
         int skipped = Logins.Length;
@@ -62,6 +63,8 @@ internal sealed class Operators(SimulatedCluster cluster, RunHistory history)
         {
             if (skipped-- == 0 && reply.Kind == '+')
                 succeeded();
+            else if (reply.AsString.EndsWith($"more memory first, or force it: {line} FORCE", StringComparison.Ordinal))
+                cluster.Scheduler.After(TimeSpan.Zero, null, () => Send(node, $"{line} FORCE", succeeded));
         };
     }
 
