@@ -22,6 +22,26 @@ internal sealed class MemoryBudgetTests
     private const int Memory = 8 << 20;
     private const string Call = "return redis.pcall(unpack(ARGV))";
 
+    /// <summary>A node that replays its log is never idle, so only its entries can defragment.</summary>
+    [Test]
+    public void LargeValuesThatDisplaceSmallOnes_GetTheirMemory([Values] bool inOtherDatabase)
+    {
+        const int keys = 5000, rounds = 50;
+        using Replica node = new();
+        node.SetMemory(96 << 20);
+        node.Loop(keys, "'set', i, text");
+        string swap = inOtherDatabase ? "SWAPDB 0 1" : "SWAPDB 0 0";
+        for (int round = 0; round < rounds; round++)
+        {
+            Assert.That(node.Loop(keys / rounds, $"'del', i * {rounds} - {round}"), Does.Not.StartWith("-"));
+            Assert.That(node.Run(swap), Is.EqualTo("+OK"));
+            Assert.That(node.Run($"SETRANGE large{round} 599999 x"), Is.EqualTo(":600000"));
+            node.Run(swap);
+            Assert.That(node.Budget.UsedBytes, Is.InRange(28 << 20, 32 << 20));
+            Assert.That(node.Context.Databases.SpareBytes, Is.LessThan(0.3 * node.Budget.MaxMemory), $"round {round}");
+        }
+    }
+
     /// <summary>A node's clock thread asks while its apply thread applies a configuration.</summary>
     [Test]
     public void ANodeThatIsAddedOrRemoved_NeverSeesItselfWithoutItsMemory()

@@ -271,6 +271,9 @@ internal sealed class MemoryBudget(CommandContext context)
         if (_unreportedBytes < ReportIntervalBytes)
             return;
 
+        if (UsedBytes + _databases.SpareBytes > HardLimit)
+            _databases.ReleaseSpare(_unreportedBytes);
+
         context.Observers.OnAllocating(_unreportedBytes);
         _unreportedBytes = 0;
     }

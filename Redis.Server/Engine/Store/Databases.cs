@@ -13,6 +13,8 @@ internal sealed class Databases
     // arena defragment itself.
     private const int MaxGarbageBytes = 256 * 1024;
 
+    private const int DefragmentStepBytes = 64 * 1024;
+
     // Sorted by number. Copy-on-write, because other threads read it.
     private volatile Keyspace[] _keyspaces;
     private readonly EarliestExpiryTree _expiryTree = new();
@@ -20,6 +22,7 @@ internal sealed class Databases
     // The databases that the current log entry has modified, so that EndEntry need not visit all databases.
     private readonly List<Keyspace> _modifiedKeyspaces = [];
     private long _usedMemory;
+    private long _bytesToDefragment;
     private long _now;
 
     public Databases()
@@ -311,6 +314,8 @@ internal sealed class Databases
     /// </summary>
     public void EndEntry()
     {
+        if (_modifiedKeyspaces.Count == 0)
+            return;
         foreach (Keyspace keyspace in _modifiedKeyspaces)
             keyspace.RepackModified(ShrinksValues);
         foreach (Keyspace keyspace in _modifiedKeyspaces)
@@ -320,7 +325,18 @@ internal sealed class Databases
         }
 
         _modifiedKeyspaces.Clear();
+        while (_bytesToDefragment > 0)
+            _bytesToDefragment = TryDefragment() ? _bytesToDefragment - DefragmentStepBytes : 0;
     }
+
+    /// <summary>The free space between records, which counts towards no limit.</summary>
+    public long SpareBytes => _keyspaces.Sum(static keyspace => keyspace.SpareBytes);
+
+    /// <summary>
+    /// Lets the next <see cref="EndEntry"/> release about this many spare bytes. A table keeps pace only with its own
+    /// new records, and not with large values or other databases.
+    /// </summary>
+    public void ReleaseSpare(long bytes) => _bytesToDefragment += bytes * KeyTable.DefragmentPace;
 
     /// <summary>
     /// Whether <see cref="Defragment"/> could reclaim fragmented memory. May be read from any thread.
@@ -333,10 +349,15 @@ internal sealed class Databases
     /// </summary>
     public void Defragment()
     {
-        const int bytes = 64 * 1024;
         EndEntry(); // a node-local command may have modified a value
-        if (Array.Find(_keyspaces, static keyspace => keyspace.IsFragmented) is { } keyspace)
-            keyspace.Defragment(bytes);
+        TryDefragment();
+    }
+
+    private bool TryDefragment()
+    {
+        Keyspace? fragmented = Array.Find(_keyspaces, static keyspace => keyspace.IsFragmented);
+        fragmented?.Defragment(DefragmentStepBytes);
+        return fragmented is not null;
     }
 
     /// <summary>Counts values that UNLINK and FLUSHALL ASYNC remove.</summary>

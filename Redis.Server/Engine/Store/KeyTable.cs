@@ -22,7 +22,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
 
     // Further bytes moved for each byte that the entry added. The free space of old blocks, at least a fifth of them,
     // is not reused meanwhile. At this pace it is released as fast as new records need space.
-    private const int DefragmentPace = 4;
+    public const int DefragmentPace = 4;
 
     // The size of an out-of-line slot in MEMORY USAGE.
     private const int NominalSlotBytes = 40;
@@ -55,6 +55,9 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     /// May be read from any thread.
     /// </summary>
     public long DataBytes { get; private set; }
+
+    /// <inheritdoc cref="RecordArena.SpareBytes"/>
+    public long SpareBytes => _records.SpareBytes;
 
     /// <summary>An estimate of the memory that <see cref="EndEntry"/> would free.</summary>
     public long GarbageBytes => _records.FreedBytes + ((long)_modified.Count * UnpackedBytes);

@@ -584,6 +584,9 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// </summary>
     public bool IsFragmented => _keys.IsFragmented;
 
+    /// <inheritdoc cref="KeyTable.SpareBytes"/>
+    public long SpareBytes => _keys.SpareBytes;
+
     /// <summary>Defragments about <paramref name="bytes"/> of records.</summary>
     public void Defragment(int bytes) => _keys.Defragment(bytes);
 
