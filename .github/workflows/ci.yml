@@ -159,7 +159,6 @@ jobs:
         run: |
           mkdir image
           tar xzf downloaded/redis-raft-server-*-linux-x64.tar.gz --strip-components=1 -C image
-          cp docs/deploy/entrypoint.sh docs/deploy/health-check.sh image
           docker build -f docs/deploy/Dockerfile -t redis-on-raft:ci image
       - name: The chart, and a rollout that adds a password
         run: |

@@ -1,27 +1,31 @@
 # The server on a small base image, with redis-cli for health checks and operators. For x64 and arm64, with or without
-# BuildKit. The context is either the repository or a directory with the published program and the two scripts:
-# docs/deployment.md, "Build the image", has both commands. "--target standalone" takes the place of Redis's image.
+# BuildKit. The context is the repository, an unpacked release archive, or a directory with the published program and
+# the two scripts: see docs/deployment.md, "Build the image". "--target standalone" takes the place of Redis's image.
 
 # To build from source, pass SDK=mcr.microsoft.com/dotnet/sdk:10.0. A stage that named this image itself would make the
 # classic builder download it for a published program too.
 ARG SDK=debian:bookworm-slim
 FROM $SDK AS programs
+# Warnings are errors, so an advisory that appears after a release would stop that release from building.
+ENV NuGetAudit=false
 WORKDIR /context
 COPY . .
 # The options are those of the target Publish in build.cake.
 RUN set -e; mkdir /programs; \
     if [ -f redis-raft-server ]; then \
-        cp redis-raft-server entrypoint.sh health-check.sh /programs; \
+        cp redis-raft-server /programs; \
     elif command -v dotnet >/dev/null; then \
         dotnet publish Redis.Server/Redis.Server.csproj --configuration Release --use-current-runtime --self-contained \
             --disable-build-servers --artifacts-path /tmp/build --output /tmp/published \
             -p:PublishSingleFile=true -p:PublishReadyToRun=true -p:DebugType=embedded \
             -p:GenerateDocumentationFile=false -p:NuGetLockFilePath=obj/publish.lock.json; \
         mv /tmp/published/Redis.Server /programs/redis-raft-server; \
-        cp docs/deploy/entrypoint.sh docs/deploy/health-check.sh /programs; \
     else \
         echo "To build from source, add --build-arg SDK=mcr.microsoft.com/dotnet/sdk:10.0" >&2; exit 1; \
     fi; \
+    for script in entrypoint.sh health-check.sh; do \
+        if [ -f "$script" ]; then cp "$script" /programs; else cp "docs/deploy/$script" /programs; fi; \
+    done; \
     chmod 755 /programs/*
 
 FROM debian:bookworm-slim AS common
