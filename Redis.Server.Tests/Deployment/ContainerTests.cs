@@ -221,9 +221,12 @@ internal sealed class ContainerTests
         Assert.That((code, output.Trim()), Is.EqualTo((0, "redis-cli -h node1")));
     }
 
-    /// <summary>An address in compose.yml must reach the same node from the containers and from the host.</summary>
+    /// <summary>
+    /// An address in compose.yml must reach the same node from the containers and from the host. With the policy
+    /// on-failure, the nodes would stay down after the engine restarts.
+    /// </summary>
     [Test]
-    public void ComposesPorts_AreThoseOfTheAddresses()
+    public void InCompose_PortsAreThoseOfTheAddresses_AndNodesRestartWithTheEngine()
     {
         Match[] nodes = Regex.Matches(Compose, "PORT: \"(\\d+)\"\\s+RAFT_ADDR: (\\S+)\\s+ports:\\s+- \"(\\S+)\"")
             .ToArray();
@@ -233,6 +236,8 @@ internal sealed class ContainerTests
         Assert.That(addresses, Is.EqualTo(ports.Select((port, i) => $"node{i + 1}:{port}")));
         string[] published = [.. nodes.Select(node => node.Groups[3].Value)];
         Assert.That(published, Is.EqualTo(ports.Select(port => $"127.0.0.1:{port}:{port}")));
+        Assert.That(Compose, Does.Match(@"x-node: &node\n(  .*\n)*  restart: unless-stopped\n"));
+        Assert.That(Regex.Count(Compose, "(?m)^ *restart:"), Is.EqualTo(1), "no service overrides the policy");
     }
 
     /// <summary>

@@ -14,7 +14,13 @@ namespace Redis.Server.Tests.Documents.Walks;
 internal sealed partial class StackWalkTests
 {
     private const string Swarm = "Docker Swarm";
-    private static readonly string[] Ids = ["q1w2e3", "a4s5d6", "y7x8c9", "e3r4f5"];
+
+    // A Swarm gives its machines ids of 25 characters.
+    private static readonly string[] Ids =
+    [
+        "q1w2e3r4t5z6u7i8o9p0a1s2d", "a4s5d6f7g8h9j0k1l2y3x4c5v", "y7x8c9v0b1n2m3q4w5e6r7t8z",
+        "e3r4f5t6g7z8h9u0j1i2k3o4l",
+    ];
 
     [Test]
     public async Task TheStack_FormsItsCluster_ReplacesAMachine_AndRecovers()
@@ -62,6 +68,13 @@ internal sealed partial class StackWalkTests
         void Resolve(params int[] running) => machines.SetHosts(
             running.Select(i => $"10.0.0.{i} {HostOf(i)} redisraft.internal tasks.redisraft.internal"));
         string status = await machines.TypeAsync(1, page.Find(Swarm, "redis-raft-server status").Command);
+        int roleColumn = Regex.Match(status, "(?m)^node +address +").Length;
+        foreach (int machine in (int[])[1, 2, 3])
+        {
+            int afterAddress = Regex.Match(status, $@"(?m)^\d+ +{HostOf(machine)}:6379 +").Length;
+            Assert.That(afterAddress, Is.Positive.And.EqualTo(roleColumn), status);
+        }
+
         string old = Regex.Match(status, $@"(?m)^(\d+) +{HostOf(3)}").Groups[1].Value;
         await machines.TerminateAsync(3);
         Resolve(1, 2);
