@@ -6,10 +6,7 @@ using Redis.Server.Frontend.Requests;
 
 namespace Redis.Server.Tests.Documents;
 
-/// <summary>
-/// Generates the chapter "All commands" of docs/commands.md from the command table. Only the remarks are written by
-/// hand.
-/// </summary>
+/// <summary>Generates the chapter "All commands" of docs/commands.md from the command table.</summary>
 internal static class CommandReference
 {
     public const string Begin = "<!-- The table of commands is generated: run the tests with REWRITE_DOCS=1. -->\n";
@@ -35,36 +32,6 @@ internal static class CommandReference
         ("raft", "Raft"),
     ];
 
-    private const string Frees = "Memory is freed in the background, whether you say `ASYNC`, `SYNC` or nothing.";
-    private const string Feeds = "For [plain replicas](migration.md#back-to-redis), at any node.";
-    private const string Follows =
-        "On the leader: the cluster [follows a running Redis](migration.md#from-a-running-redis).";
-
-    private static readonly Dictionary<string, string> Remarks = new()
-    {
-        ["acl"] = "Without `aclfile`, `SETUSER` and `DELUSER` are writes: they go through the log.",
-        ["bitfield"] = "If `OVERFLOW FAIL` refuses all writes but the string grew, "
-            + "that counts as a change for `WATCH` and events.",
-        ["client"] = "`PAUSE ms WRITE` affects one node: writes that come through other nodes are still applied, and keys expire.",
-        ["xadd"] = "`*` takes the cluster's time, and never an id below the last one.",
-        ["flushall"] = Frees,
-        ["flushdb"] = Frees,
-        ["object"] = "`IDLETIME` is about this node, unless a policy [evicts](#eviction). `ENCODING` may differ while a list is short or a field of a hash expires.",
-        ["scan"] = "The order differs from Redis's. A cursor is valid on every node.",
-        ["sort"] = "A write even without `STORE`; `SORT_RO` is a read.",
-        ["wait"] = "Counts the other nodes that have all earlier writes on disk, and the leader's [plain replicas](migration.md#back-to-redis). Not needed for safety: a majority has a write before it is answered.",
-        ["waitaof"] = "As `WAIT`. The log, which is always on, counts as the append-only file.",
-        ["dump"] = "RDB version 10, which redis-server 7.0 reads, too; that of a hash with expiring fields needs 7.4.",
-        ["replicaof"] = Follows,
-        ["slaveof"] = Follows,
-        ["psync"] = Feeds,
-        ["sync"] = Feeds,
-        ["replconf"] = Feeds,
-        ["restore"] = "RDB versions up to 15, and Valkey 9's.",
-        ["migrate"] =
-            "Takes keys to the [group](sharding.md) that takes their slot over. Host, port, database and timeout mean nothing.",
-    };
-
     /// <summary>The generated chapter, markers included.</summary>
     public static string Make()
     {
@@ -84,22 +51,12 @@ internal static class CommandReference
                 page.Append($"| {title} | {Names(groups[group], "write")} | {Names(groups[group], "read")} | {Names(groups[group], "local")} |\n");
         }
 
-        page.Append("\n| command | remarks |\n|---|---|\n");
-        foreach (IGrouping<string, Command> same in served.Where(command => RemarkOn(command).Length > 0)
-            .GroupBy(RemarkOn))
-        {
-            page.Append($"| {string.Join(' ', same.Select(Code))} | {same.Key} |\n");
-        }
-
         return page.Append(End).ToString();
     }
 
     private static string GroupOf(Command command, JsonElement docs) =>
         docs.TryGetProperty(command.Name, out JsonElement one) ? one.GetProperty("group").GetString()!
         : command.Name.StartsWith("raft", StringComparison.Ordinal) ? "raft" : "server";
-
-    private static string RemarkOn(Command command) =>
-        Remarks.GetValueOrDefault(command.Name, "");
 
     private static string Names(IEnumerable<Command> commands, string kind) =>
         string.Join(' ', commands.Select(command => NameIn(command, kind)).Where(name => name.Length > 0));
