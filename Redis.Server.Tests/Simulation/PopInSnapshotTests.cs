@@ -66,6 +66,46 @@ internal sealed class PopInSnapshotTests
     }
 
     [Test]
+    public void WhatMustGetNoError_IsClosedIfASnapshotLacksItsReply_UnlessAPopFollows(
+        [Values(1, 2)] int node, [Values] bool followsScript)
+    {
+        const string locks = "SET lock 1 PX 500 NX";
+        (string Sent, string Received)[] cases =
+        [
+            ("MULTI; INCR n; EXEC", "OK QUEUED closed"), (locks, "closed"), ("INCR n", "-TIMEOUT"),
+            ("GETDEL large", "closed"), ($"{locks}; LPOP jobs", "-TIMEOUT a"), ($"GETDEL job; {locks}", "b closed"),
+        ];
+        _cluster = SimulatedCluster.Start(new ClusterSettings
+        {
+            Options = "--raft.proxy-response-timeout 20000",
+            LinkDelay = TimeSpan.FromMilliseconds(10),
+        });
+        _cluster[1].Connect().Pipeline("RPUSH jobs a", "SET job b", $"SETRANGE large {PopReplies.KeptBytes} v");
+        SimulatedClient[] clients = [.. cases.Select(_ => _cluster[node].Connect())];
+        _cluster.RunFor(200);
+        if (followsScript)
+        {
+            _cluster[node].Connect().Send("EVAL \"redis.call('set', 'x', 1) redis.call('info', 'keyspace')\" 0");
+            SendAll();
+            _cluster.RunUntil(() => _cluster[node].Server.Context.Databases[0].Count == 4); // the script has begun
+        }
+
+        MissEntries(node, followsScript ? () => { } : SendAll);
+        _cluster.RunFor(500);
+
+        Assert.That(clients.Select(Describe), Is.EqualTo(cases.Select(one => one.Received)));
+
+        void SendAll()
+        {
+            foreach ((int i, SimulatedClient client) in clients.Index())
+                client.Send(Lines(cases[i].Sent, i));
+        }
+
+        static string Describe(SimulatedClient client) => string.Join(' ', Enumerable.Range(0, client.Available)
+            .Select(_ => client.Read().Split(' ')[0]).Concat(client.IsClosed ? ["closed"] : []));
+    }
+
+    [Test]
     public void ANodeThatGetsItsClaimInASnapshot_SendsTheElement()
     {
         Start();

@@ -10,8 +10,8 @@ internal sealed class OutageRulesTests
     [TestCase(OutageEvent.Timeout, true, "Error Wait Wait Wait")]
     [TestCase(OutageEvent.Expiry, false, "Error Close Close Close")]
     [TestCase(OutageEvent.Expiry, true, "Error Close Close Wait")]
-    [TestCase(OutageEvent.Snapshot, false, "Error Error Error Error")]
-    [TestCase(OutageEvent.Snapshot, true, "Error Error Wait Wait")]
+    [TestCase(OutageEvent.Snapshot, false, "Error Close Close Close")]
+    [TestCase(OutageEvent.Snapshot, true, "Error Close Wait Wait")]
     [TestCase(OutageEvent.Dismissal, false, "Close Close Close Close")]
     [TestCase(OutageEvent.Dismissal, true, "Close Close Wait Wait")]
     public void EventAndState_DecideForEachPolicy(OutageEvent what, bool mayCommit, string row) => Assert.That(

@@ -285,7 +285,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
             || (request.State == RequestState.Ready && refusal.Is(Refusal.Busy));
 
         // A node that does not forward refuses at once, so that its clients look for the leader.
-        bool hasWaited = request.WasRelayed
+        bool hasWaited = request.WasRelayed || request.IsExpired
             || (node.Group.CannotCommit && (node.Options.Raft.FollowerProxy || node.Group.Outage != OutageStage.None));
 
         // An error that precedes the reply to a pop is sent, because closing would lose that reply.

@@ -122,7 +122,7 @@ internal sealed class ClientRequest
     /// <summary>Whether its reply may be the only copy of what it removes (<see cref="PopReplies"/>).</summary>
     public bool Takes => Policy >= OutagePolicy.Script;
 
-    /// <summary>Whether its proposal has met <see cref="OutageEvent.Expiry"/>, and so goes to no new leader.</summary>
+    /// <summary>Whether <see cref="OutageRules"/> lets it wait no longer, so that it goes to no new leader.</summary>
     public bool IsExpired { get; set; }
 
     /// <summary>Whether it is a single command with an idempotency token (RAFT.ONCE).</summary>

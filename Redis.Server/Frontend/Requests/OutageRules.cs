@@ -53,7 +53,7 @@ internal static class OutageRules
             (OutageEvent.Timeout, >= OutagePolicy.NoError, _) => OutageAction.Wait,
             (OutageEvent.Expiry, OutagePolicy.Pop, true) => OutageAction.Wait,
             (OutageEvent.Snapshot or OutageEvent.Dismissal, >= OutagePolicy.Script, true) => OutageAction.Wait,
-            (OutageEvent.Expiry, >= OutagePolicy.NoError, _) => OutageAction.Close,
+            (OutageEvent.Expiry or OutageEvent.Snapshot, >= OutagePolicy.NoError, _) => OutageAction.Close,
             (OutageEvent.Dismissal, _, _) => OutageAction.Close,
             _ => OutageAction.Error,
         };

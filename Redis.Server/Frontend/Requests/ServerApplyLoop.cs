@@ -192,6 +192,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     {
         (RequestQueue queue, ClientRequest request) = (write.Queue, write.Queue[write.Number]);
         byte[] reply = request is { Takes: true } ? _pops.Find(write) : [];
+        request.IsExpired |= reply.Length == 0
+            && OutageRules.Decide(OutageEvent.Snapshot, request.Policy, mayCommit: false) == OutageAction.Close;
         Add(Work.FailWrite(queue, write.Number, reply));
 
         // What a script or a transaction has read there was not tracked here. A client drops its cache with its
@@ -478,7 +480,12 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         for (int ordinal = _next.Ordinal; work.Queue is { } queue && ordinal < RequestCountOf(work); ordinal++)
         {
             long number = work.Number + ordinal;
-            if (queue.Find(number) is { } write && OutageRules.Waits(OutageEvent.Snapshot, write.Policy))
+            if (queue.Find(number) is not { } write)
+                continue;
+
+            OutageAction action = OutageRules.Decide(OutageEvent.Snapshot, write.Policy, mayCommit: true);
+            write.IsExpired |= action == OutageAction.Close;
+            if (action == OutageAction.Wait)
                 _discardedPops.Add(new MissedWrite(queue, number, work.Proposal, work.Entry.Id.Position, ordinal));
             else
                 queue.FailInDoubtWrite(number);
