@@ -1,3 +1,4 @@
+using System.Text;
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
 using Redis.Server.Tests.Modules.Sharding;
@@ -185,6 +186,118 @@ internal sealed class OutageTests
 
         _cluster.RunUntil(() => clients.All(one => one.IsClosed), TimeSpan.FromMilliseconds(Outage));
         Assert.That(clients.SelectMany(Received), Has.None.StartsWith("-"));
+    }
+
+    [Test]
+    public void ARelayedWrite_GoesToNoNewLeader_OnceItsClientIsClosed([Values("frozen", "link breaks")] string fault)
+    {
+        StartShards(fault == "frozen" ? ShortTimeout : LongTimeout);
+        _cluster[5].Call("SET n 0");
+        if (fault == "frozen")
+            _cluster[1].Pause();
+
+        CutOffOldLeader();
+        SimulatedClient client = SendEach(5, Script)[0];
+        _cluster.RunFor(100);
+        if (fault != "frozen")
+            _cluster.Network.Reset(5, 1);
+
+        _cluster.RunUntil(() => client.IsClosed && (_cluster[2].IsLeader || _cluster[3].IsLeader));
+        Assert.That(_cluster[_cluster[2].IsLeader ? 2 : 3].Call("SET n 10"), Is.EqualTo("OK"));
+        _cluster[1].Pause(false);
+        _cluster.RunFor(10);
+        _cluster.Network.Heal();
+        _cluster.RunFor(5000);
+
+        Assert.That(_cluster[5].Call("GET n"), Is.EqualTo("10"));
+    }
+
+    [Test]
+    public void ARelayedWrite_SurvivesAnElection_IfItsClientMerelyClosesItsSendingSide([Values] bool crashes)
+    {
+        StartShards(LongTimeout);
+        _cluster[5].Call("SET n 0");
+        if (crashes)
+            _cluster[1].Crash();
+        else
+            CutOffOldLeader();
+
+        _cluster.RunFor(10);
+        SimulatedClient client = SendEach(5, Script)[0];
+        client.Socket!.ShutdownSend();
+        _cluster.RunUntil(() => _cluster[2].IsLeader || _cluster[3].IsLeader);
+        _cluster.Network.Heal();
+
+        Assert.That(client.Read(), Is.EqualTo("1"));
+    }
+
+    [TestCase("LPOP jobs", 7000, true)]
+    [TestCase("LPOP jobs", 7000, false)]
+    [TestCase("BLPOP jobs 0", 2000, true)]
+    [TestCase("BLPOP jobs 0", 7000, false)]
+    public void ARelayedPop_IsRetriedOnlyForAClientThatStays(string pop, int outage, bool leaves)
+    {
+        StartShards(LongTimeout);
+        _cluster[5].Call("RPUSH jobs a");
+        Array.ForEach([1, 2, 3], node => _cluster[node].Crash());
+        _cluster.RunFor(10);
+        SimulatedClient worker = SendEach(5, pop)[0];
+        _cluster.RunFor(1000);
+        if (leaves)
+            worker.Dispose();
+
+        _cluster.RunFor(outage - 1000);
+        Array.ForEach([1, 2, 3], node => _cluster[node].Start());
+        _cluster.RunFor(6000);
+
+        Assert.That((_cluster[5].Call("LLEN jobs"), Received(worker).Length), Is.EqualTo(leaves ? ("1", 0) : ("0", 1)));
+    }
+
+    [Test]
+    public void ALongRelayedScript_KeepsItsClient_WhileItsNodeAnswersOthers()
+    {
+        StartShards($"{ShortTimeout} --busy-reply-threshold 100");
+        _cluster[2].SyncDelay = _cluster[3].SyncDelay = TimeSpan.FromMilliseconds(100);
+        SimulatedClient caller = SendEach(5,
+            "EVAL \"for i = 1, 50 do redis.call('incr', KEYS[1]) redis.call('info', 'keyspace') end return 1\" 1 n")[0];
+        for (int i = 0; i < 4; i++)
+        {
+            _cluster.RunFor(1000);
+            Assert.That(_cluster[5].Call("GET n"), Does.StartWith("-BUSY"));
+        }
+
+        Assert.That(caller.Read(), Is.EqualTo("1"));
+    }
+
+    [Test]
+    public void ARelayedPopWithAToken_GetsItsElement_WhenItIsRetriedAfterTheLeaderDied()
+    {
+        const string pop = "RAFT.ONCE token BRPOP jobs 0";
+        StartShards(LongTimeout);
+        _cluster[5].Call("RPUSH jobs a b");
+        _cluster.Network.Cut(1, 5);
+        SimulatedClient worker = SendEach(5, pop)[0];
+        _cluster.RunFor(100);
+        _cluster.Network.Reset(5, 1);
+        _cluster[1].Crash();
+        _cluster.RunUntil(() => worker.IsClosed);
+        _cluster.Network.Heal();
+
+        Assert.That(_cluster[5].Connect().Pipeline("LLEN jobs", pop, "LLEN jobs"), Is.EqualTo(["1", "[jobs, b]", "1"]));
+    }
+
+    [Test]
+    public void TheSentinelPort_ListsNoMasterInInfo_AfterTwiceTheTimeout()
+    {
+        Start("--sentinel-port 26379");
+        _cluster.Network.Partition(2);
+        foreach (int masters in (int[])[1, 0])
+        {
+            StringBuilder info = new();
+            _cluster[2].Post(() => _cluster[2].Server.Host.Hooks.Ports[0].InfoSections([]).Single().Write(info));
+            _cluster.RunFor(Outage);
+            Assert.That($"{info}", Does.Contain($"sentinel_masters:{masters}\r"));
+        }
     }
 
     [Test]
@@ -493,6 +606,7 @@ internal sealed class OutageTests
     private void Start(string options = "") =>
         _cluster = SimulatedCluster.Start(new ClusterSettings { Options = $"{ShortTimeout} {options}".Trim() });
 
+    /// <summary>Nodes 1 to 3 own the keys of the tests, and nodes 4 to 6 relay to them.</summary>
     private void StartShards(string options = ShortTimeout)
     {
         SimulatedShards shards = new(new ClusterSettings { Options = options }, "0:16000", "16001:16383");
@@ -507,6 +621,15 @@ internal sealed class OutageTests
         caller.Send("EVAL \"redis.call('del', KEYS[1]) redis.call('info', 'keyspace')\" 1 x");
         _cluster.RunUntil(() => leader.LastIndex > script);
         fault();
+    }
+
+    private void CutOffOldLeader()
+    {
+        foreach (int follower in (int[])[2, 3])
+        {
+            _cluster.Network.Cut(1, follower);
+            _cluster.Network.Cut(follower, 1);
+        }
     }
 
     private void Isolate()

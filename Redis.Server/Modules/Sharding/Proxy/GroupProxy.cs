@@ -43,6 +43,7 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
     /// </summary>
     public void Submit(RequestQueue queue, ProxyLink link)
     {
+        queue.Routing.RelayedAt = Platform.TickCount;
         bool hasLocalRequests = false;
         for (long number = queue.LastPublished + 1; number <= queue.LastStaged; number++)
         {

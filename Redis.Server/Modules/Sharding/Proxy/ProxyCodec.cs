@@ -70,6 +70,7 @@ internal static class ProxyCodec
     // request begins with its traits (1 byte) and its length (4 bytes).
     private const int HeaderSize = 4 + 1;
     private const int RequestHeaderSize = 1 + 4;
+    private const int NoteSize = HeaderSize + 8 + 1;
 
     public static ProxyFrame KindOf(ReadOnlyMemory<byte> frame) => (ProxyFrame)frame.Span[HeaderSize - 1];
 
@@ -135,9 +136,22 @@ internal static class ProxyCodec
     }
 
     public static void WriteNote(SendQueue queue, long session, ProxyNote note) => queue.Append(
-        HeaderSize + 8 + 1,
+        NoteSize,
         (session, note),
         static (span, in n) => Begin(span, ProxyFrame.Note, span.Length).Put(n.session).Put((byte)n.note).End());
+
+    /// <summary>
+    /// Ends a session whose requests have timed out. The trailing byte tells this from the end of a client's input,
+    /// after which its writes must still run. Earlier releases ignore that byte.
+    /// </summary>
+    public static void WriteAbandonment(SendQueue queue, long session) => queue.Append(
+        NoteSize + 1,
+        session,
+        static (span, in id) =>
+            Begin(span, ProxyFrame.Note, span.Length).Put(id).Put((byte)ProxyNote.End).Put((byte)1).End());
+
+    public static bool IsAbandonment(ReadOnlyMemory<byte> note) =>
+        note.Span[(NoteSize - 1)..] is [(byte)ProxyNote.End, 1, ..];
 
     public static void WriteProbe(SendQueue queue, long session) => queue.Append(
         HeaderSize + 8, session, static (span, in id) => Begin(span, ProxyFrame.Probe, span.Length).Put(id).End());
@@ -148,7 +162,7 @@ internal static class ProxyCodec
     {
         byte[][] texts = [Encoding.UTF8.GetBytes(login.User), Encoding.UTF8.GetBytes(login.Password),
             Encoding.UTF8.GetBytes(login.Permissions)];
-        queue.Append(HeaderSize + 8 + 1 + 8 + texts.Sum(text => 4 + text.Length), (session, texts),
+        queue.Append(NoteSize + 8 + texts.Sum(text => 4 + text.Length), (session, texts),
             static (span, in n) =>
         {
             ByteWriter writer = Begin(span, ProxyFrame.Note, span.Length).Put(0L).Put((byte)ProxyNote.Login)
@@ -163,7 +177,7 @@ internal static class ProxyCodec
     /// <summary>Reads the fields of a login note that follow those of <see cref="ReadNote"/>.</summary>
     public static (long Session, RemoteLogin Login) ReadLogin(ReadOnlyMemory<byte> frame)
     {
-        ByteReader reader = new(frame.Span, HeaderSize + 8 + 1);
+        ByteReader reader = new(frame.Span, NoteSize);
         long session = reader.Long();
         string user = Encoding.UTF8.GetString(reader.Take(reader.Int()));
         string password = Encoding.UTF8.GetString(reader.Take(reader.Int()));

@@ -31,7 +31,7 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
                 if (note == ProxyNote.Login)
                     LogIn(ProxyCodec.ReadLogin(frame));
                 else
-                    OnNote(session, note);
+                    OnNote(session, note, ProxyCodec.IsAbandonment(frame));
 
                 break;
             default:
@@ -48,7 +48,7 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
     {
         _output.Close();
         foreach (ProxiedClient client in _clients.Values)
-            End(client.Requests);
+            End(client.Requests, isAbandoned: true);
 
         _clients.Clear();
     }
@@ -139,7 +139,7 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
             ? OutagePolicy.NoError : OutagePolicy.Plain;
     }
 
-    private void OnNote(long session, ProxyNote note)
+    private void OnNote(long session, ProxyNote note, bool isAbandoned)
     {
         if (!_clients.TryGetValue(session, out ProxiedClient? client))
             return; // the session has ended
@@ -149,7 +149,7 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
             case ProxyNote.End:
                 _clients.Remove(session);
                 _unverifiedLogins.Remove(session);
-                End(client.Requests);
+                End(client.Requests, isAbandoned);
                 break;
             case ProxyNote.Waiting:
                 node.ApplyLoop.Post(client.OnProbeAnswered);
@@ -163,8 +163,12 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
         }
     }
 
-    private void End(RequestQueue queue)
+    /// <summary>An abandoned client has got an error or been closed, so no further leader gets its writes.</summary>
+    private void End(RequestQueue queue, bool isAbandoned)
     {
+        if (isAbandoned)
+            queue.Lifecycle.GiveUp();
+
         queue.Lifecycle.OnInputEnded();
         node.Clients.RemoveRelayed(queue);
         Unwatch(queue);

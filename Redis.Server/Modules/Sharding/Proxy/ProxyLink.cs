@@ -27,6 +27,7 @@ internal sealed class ProxyLink : IPeerReceiver
     private readonly Dictionary<long, ProxySession> _byId = [];
     private bool _isBroken;
     private long _closeAt = long.MaxValue;
+    private long _receivedAt = long.MinValue; // the tick count of the last reply
 
     public ProxyLink(string address, Task<Transport> dialing, ServerApplyLoop applyLoop, ProxyCounters counters,
         GroupProxy owner, ILogger logger)
@@ -134,24 +135,29 @@ internal sealed class ProxyLink : IPeerReceiver
     {
         long now = Platform.TickCount;
         bool shouldClose;
+        ProxySession[] timedOut;
         lock (_lock)
         {
-            ProxySession[] timedOut = [.. _byId.Values.Where(session =>
+            timedOut = [.. _byId.Values.Where(session =>
                 session.Calls.TryPeek(out ProxiedCall call) && !call.MayWait
-                    && now - call.SentAt > limit.TotalMilliseconds && !session.Waits(limit))];
+                    && now - call.SentAt > limit.TotalMilliseconds && !session.Waits(limit, _receivedAt))];
             foreach (ProxySession session in timedOut)
             {
+                ProxyCodec.WriteAbandonment(_output, session.Id);
                 FailAll(session, NoReply);
-                EndSession(session);
+                Forget(session);
             }
 
             bool isRetired = _closeAt != long.MaxValue;
-            shouldClose = _isBroken || (now > _closeAt && !_byId.Values.Any(session => session.Waits(limit)))
+            shouldClose = _isBroken
+                || (now > _closeAt && !_byId.Values.Any(session => session.Waits(limit, _receivedAt)))
                 || (isRetired && _byId.Values.All(session => session.Calls.Count == 0));
         }
 
         if (shouldClose)
             Close();
+        else if (timedOut.Length > 0)
+            _output.Flush();
 
         _applyLoop.Signal();
         return !shouldClose;
@@ -182,6 +188,7 @@ internal sealed class ProxyLink : IPeerReceiver
         _owner.OnReply(this, refusal);
         lock (_lock)
         {
+            _receivedAt = Platform.TickCount;
             if (!_byId.TryGetValue(id, out ProxySession? session))
                 return; // the session has timed out
 
@@ -284,6 +291,11 @@ internal sealed class ProxyLink : IPeerReceiver
     private void EndSession(ProxySession session)
     {
         ProxyCodec.WriteNote(_output, session.Id, ProxyNote.End); // flushed with the next request
+        Forget(session);
+    }
+
+    private void Forget(ProxySession session)
+    {
         _byId.Remove(session.Id);
         if (_byClient.TryGetValue(session.Queue, out ProxySession? current) && current == session)
             _byClient.Remove(session.Queue);

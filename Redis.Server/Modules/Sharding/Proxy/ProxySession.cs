@@ -97,7 +97,11 @@ internal sealed class ProxySession(long id, RequestQueue queue)
             queue.Lifecycle.Abandon();
     }
 
-    /// <summary>Whether a call outlasts its timeout. The other group ends a blocking one itself.</summary>
-    public bool Waits(TimeSpan timeout) => !Queue.Lifecycle.IsGone && Calls.Any(call => !call.MayWait
-        && OutageRules.Waits(OutageRules.EventAfter(Platform.TickCount - call.SentAt, timeout), call.Policy));
+    /// <summary>
+    /// Whether a call outlasts its timeout. The other group ends a blocking one itself. A node that replies to anyone
+    /// also applies <see cref="OutageRules"/>, so only the time since the link's last reply counts.
+    /// </summary>
+    public bool Waits(TimeSpan timeout, long lastReplyAt) => !Queue.Lifecycle.IsGone && Calls.Any(call =>
+        !call.MayWait && OutageRules.Waits(
+            OutageRules.EventAfter(Platform.TickCount - Math.Max(call.SentAt, lastReplyAt), timeout), call.Policy));
 }

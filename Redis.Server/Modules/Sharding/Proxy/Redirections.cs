@@ -36,18 +36,13 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         if (isForCoordinator ? head.Watches is not null : !proxy.IsEnabled || (IsWatch(head) && !routing.IsFirstWatch))
             return false;
 
-        TimeSpan timeout = isForCoordinator
-            ? options.ConnectionTimeout + options.ResponseTimeout : options.ProxyResponseTimeout;
-        if (!isForCoordinator && OutageRules.Waits(OutageEvent.Timeout, head.Policy, mayCommit: false))
-            timeout *= OutageRules.TimeoutsUntilExpiry;
-
-        RedirectState state = routing.Redirect = earlier
-            ?? new RedirectState(head.Number, Platform.TickCount + (long)timeout.TotalMilliseconds, isForCoordinator);
+        RedirectState state = routing.Redirect = earlier ?? Begin(head, routing, isForCoordinator);
         string? address = refusal.Address;
         state.Hops = address is null ? 0 : state.Hops + 1;
         bool isImmediate = state.Hops is > 0 and <= ImmediateHops || (isForCoordinator && earlier is null);
         // After the deadline the client gets the refusal, or NoCoordinator if the request was for the coordinator.
-        bool hasExpired = !isImmediate && Platform.TickCount >= state.Deadline;
+        bool hasExpired = !isImmediate
+            && Platform.TickCount >= (queue.Lifecycle.IsGone ? state.DeadlineIfGone : state.Deadline);
         if (hasExpired && (!isForCoordinator || refusal == Refusal.NoCoordinator))
             return false;
 
@@ -74,6 +69,21 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
     }
 
     private static bool IsWatch(ClientRequest request) => request.Command?.Has(CommandTraits.Watches) == true;
+
+    private RedirectState Begin(ClientRequest request, RoutingState routing, bool isForCoordinator)
+    {
+        long now = Platform.TickCount;
+        long timeout = (long)(isForCoordinator
+            ? options.ConnectionTimeout + options.ResponseTimeout : options.ProxyResponseTimeout).TotalMilliseconds;
+        bool waits = !isForCoordinator && OutageRules.Waits(OutageEvent.Timeout, request.Policy, mayCommit: false);
+
+        // As within a group, a client that has left may only have closed its sending side. Its writes get one timeout
+        // from their submission, and a blocking command none, because it would pop for nobody.
+        return new RedirectState(request.Number,
+            Deadline: now + (waits ? OutageRules.TimeoutsUntilExpiry * timeout : timeout),
+            DeadlineIfGone: request.MayBlock ? now : (request.WasRelayed ? routing.RelayedAt : now) + timeout,
+            isForCoordinator);
+    }
 
     /// <summary>
     /// Resends the client's oldest request to an address. If the address is null, this node's slot table decides.

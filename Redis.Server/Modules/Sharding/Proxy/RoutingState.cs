@@ -5,6 +5,9 @@ internal sealed class RoutingState
 {
     public ClientRoute? Route { get; set; }
 
+    /// <summary>The tick count at which the latest batch was relayed.</summary>
+    public long RelayedAt { get; set; }
+
     /// <summary>The latest request that was redirected. Written on the apply thread.</summary>
     public RedirectState? Redirect { get; set; }
 
@@ -21,10 +24,11 @@ internal sealed class RoutingState
 /// <summary>A request that is being redirected.</summary>
 /// <param name="Number">Its sequence number among all requests of its client.</param>
 /// <param name="Deadline">The tick count at which retries end.</param>
+/// <param name="DeadlineIfGone">The same if its client has left.</param>
 /// <param name="IsForCoordinator">
 /// Whether it changes cluster-wide state such as users, and so goes to the coordinator group instead of a key's owner.
 /// </param>
-internal sealed record RedirectState(long Number, long Deadline, bool IsForCoordinator)
+internal sealed record RedirectState(long Number, long Deadline, long DeadlineIfGone, bool IsForCoordinator)
 {
     /// <summary>The number of consecutive redirects.</summary>
     public int Hops { get; set; }
