@@ -213,6 +213,19 @@ internal sealed class OutageTests
     }
 
     [Test]
+    public void TheRelay_LeavesAFrozenLeader_ForItsSuccessor([Values("GET n", "LPOP jobs")] string first)
+    {
+        StartShards();
+        _cluster[5].Call("SET n 1");
+        _cluster[1].Pause();
+        SendEach(5, first);
+        _cluster.RunUntil(() => _cluster[2].IsLeader || _cluster[3].IsLeader);
+        _cluster.RunFor(Outage);
+
+        Assert.That(_cluster[5].Call("INCR n"), Is.EqualTo("2"));
+    }
+
+    [Test]
     public void ARelayedWrite_SurvivesAnElection_IfItsClientMerelyClosesItsSendingSide([Values] bool crashes)
     {
         StartShards(LongTimeout);

@@ -145,7 +145,7 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
     }
 
     /// <summary>Makes the next request try another node of the link's group.</summary>
-    private void Skip(ProxyLink link)
+    public void Skip(ProxyLink link)
     {
         lock (_lock)
         {

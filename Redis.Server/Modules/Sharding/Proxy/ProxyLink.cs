@@ -134,13 +134,14 @@ internal sealed class ProxyLink : IPeerReceiver
     public bool Tick(TimeSpan limit)
     {
         long now = Platform.TickCount;
-        bool shouldClose;
+        bool shouldClose, isSilent;
         ProxySession[] timedOut;
         lock (_lock)
         {
-            timedOut = [.. _byId.Values.Where(session =>
-                session.Calls.TryPeek(out ProxiedCall call) && !call.MayWait
-                    && now - call.SentAt > limit.TotalMilliseconds && !session.Waits(limit, _receivedAt))];
+            ProxySession[] overdue = [.. _byId.Values.Where(session => session.Calls.TryPeek(out ProxiedCall call)
+                && !call.MayWait && now - call.SentAt > limit.TotalMilliseconds)];
+            isSilent = overdue.Length > 0 && _receivedAt < now - limit.TotalMilliseconds;
+            timedOut = Array.FindAll(overdue, session => !session.Waits(limit, _receivedAt));
             foreach (ProxySession session in timedOut)
             {
                 ProxyCodec.WriteAbandonment(_output, session.Id);
@@ -153,6 +154,10 @@ internal sealed class ProxyLink : IPeerReceiver
                 || (now > _closeAt && !_byId.Values.Any(session => session.Waits(limit, _receivedAt)))
                 || (isRetired && _byId.Values.All(session => session.Calls.Count == 0));
         }
+
+        // A frozen node keeps its connections open, while its group elects another leader.
+        if (isSilent)
+            _owner.Skip(this);
 
         if (shouldClose)
             Close();
