@@ -3,6 +3,7 @@ using System.Collections.Concurrent;
 using System.Collections.Frozen;
 using System.Collections.Immutable;
 using System.Collections.ObjectModel;
+using System.Diagnostics.CodeAnalysis;
 using System.Net;
 using System.Runtime.Serialization;
 using System.Text;
@@ -15,6 +16,8 @@ using Raft.Storage.Typed;
 namespace Raft.Core.Tests.Storage.Typed;
 
 /// <summary>The ordinary changes between two builds, in snapshots and in commands.</summary>
+[SuppressMessage("Design", "CA1069", Justification = "An alias that is declared first is under test.")]
+[SuppressMessage("Performance", "CA1859", Justification = "The declared types are under test.")]
 public sealed class ChangeTests
 {
     private static readonly JsonSerializerOptions Shown =
@@ -94,6 +97,25 @@ public sealed class ChangeTests
             Keeps<Old.Fee, New.Fee>("a changed constant", Old.Fee.Usual, "{Amount:5,IsKnown:false}"),
             Keeps<Old.Fee, New.Fee>("a renamed constant", Old.Fee.Free, "{Amount:0,IsKnown:true}"),
             Keeps<Old.Plan, New.Plan>("a changed nested constant", Old.Plan.Basic, "{Fee:{Amount:5,IsKnown:false}}"),
+            Keeps<Checked.Line, Old.Line>("optional parameters that were never set", new(1), "{Count:1}"),
+            Refuses<Checked.Line, Old.Line>("a cleared optional parameter", new(1, notifies: false), "Notifies"),
+            Keeps<Configured.Line, Old.Line>("an initializer with a mutable static", new(1), "{Count:1}"),
+            Refuses<Configured.Line, Old.Line>("a switch beside it", new(1) { Notifies = false }, "Notifies"),
+            Keeps<Old.Line, Entity.Line>("a member that the public constructor sets", line, "{Count:1,Limit:9}"),
+            Keeps<Entity.Line, Old.Line>("such a member rolled back", new(1), "{Count:1}"),
+            Refuses<Entity.Line, Old.Line>("such a member set to zero", new(1) { Limit = 0 }, "Limit"),
+            Keeps<Old.Tier, New.Tier>("a redefined alias that is declared first", Old.Tier.Basic, "1"),
+            Keeps<New.Tier, Old.Tier>("an alias that is declared last", New.Tier.Gold, "2"),
+            Keeps<Old.Tier, Shifted.Tier>("a shifted alias", Old.Tier.Basic, "2"),
+            Keeps<Old.Order, New.Order>("a named property gets a field", new("a"), "{order_id:a}"),
+            Keeps<New.Order, Old.Order>("a named property loses its field", new("a"), "{order_id:a}"),
+            Keeps<Old.Price, New.Price>("a converted property gets a field", new(5), "{Cents:500}"),
+            Keeps<New.Price, New.Price>("a field behind a converted property", new(5), "{Cents:500}"),
+            Keeps<(int, int), (int, int, int)>("a longer tuple", (1, 2), "{Item1:1,Item2:2,Item3:0}"),
+            Keeps<(int, int, int), (int, int)>("a longer tuple rolled back", (1, 2, 0), "{Item1:1,Item2:2}"),
+            Refuses<(int, int, int), (int, int)>("a lost part of a tuple", (1, 2, 3), "Item3"),
+            Keeps<Deposit, Command>("a class gets an abstract base", new(1, "a"), "{Kind:Deposit}"),
+            Refuses<Close, Command>("a base with two classes that fit", new("a"), "abstract"),
         ];
     }
 
@@ -138,6 +160,72 @@ public sealed class ChangeTests
         Tags read = (Tags)format.Read(Encoding.UTF8.GetBytes(image.Replace(nameof(ByLength), "BySize")))!;
         Assert.That(read.Names.Remove("b"), Is.True);
         Assert.That(log.Lines, Has.One.Contains("BySize"));
+    }
+
+    [Test]
+    public void ARenamedClass_MayAddMembersThatWereNeverSet()
+    {
+        Assert.That(Reread(null), Is.EqualTo((new Renamed(1), (Small?)null)));
+        Assert.That(() => Reread(new(2, ["a"])),
+            Throws.TypeOf<SerializationException>().With.Message.Contains("Labels"));
+
+        static object? Reread(Labeled? other) => Images.Of(typeof((Renamed, Small?))).Read(
+            Encoding.UTF8.GetBytes(Encoding.UTF8.GetString(Images.Of(typeof((Position, Labeled)))
+                .ToBytes((new Position(1), other))).Replace(nameof(Position), "Unknown")));
+    }
+
+    [Test]
+    public void ACollection_GetsTheKindOfItsInitializer()
+    {
+        New.Board read = Images.Reread<Old.Board, New.Board>(new() { Names = { "a" }, Jobs = { new(1), new(2) } });
+        read.Days.Add(3);
+        read.Hours.Add(3);
+        Assert.That(read.Names.Add("A"), Is.False);
+        Assert.That(read.Jobs.Select(job => job.Count), Is.EqualTo((int[])[2, 1]));
+        Assert.That(read.Days.Concat(read.Hours), Is.EqualTo((int[])[3, 1, 2, 3]));
+    }
+
+    [Test]
+    public void ACollectionOfAnotherKindThanItsInitializer_StaysSo([Values] bool isState)
+    {
+        using LogLines log = new();
+        ImageFormat format = Images.Of(typeof(New.Board), isState ? ImagePurpose.State : ImagePurpose.Value, log: log);
+        New.Board read = (New.Board)format.Read(format.ToBytes(new New.Board { Names = ["a"], Days = new int[1] }))!;
+        Assert.That(read.Names.Add("A"), Is.True);
+        Assert.That(read.Days, Is.TypeOf<int[]>());
+        Assert.That(log.Lines, Is.Empty);
+    }
+
+    [Test]
+    public void DataOfRelease050_KeepsADefaultComparerThatWorks_WithAWarning()
+    {
+        using LogLines log = new();
+        New.Board read = (New.Board)Images.Of(typeof(New.Board), log: log)
+            .Read("""[{"Names":["a"],"Jobs":[{"Count":1}],"Days":[],"Hours":[]}]"""u8)!;
+        Assert.That(read.Names.Add("A") && read.Jobs.Add(new(2)), Is.True);
+        Assert.That(log.Lines, Has.One.Items.And.One.Contains("Board.Names"));
+    }
+
+    [Test]
+    public void AConstantThatGainsAMember_KeepsItsIdentity_WithAWarningIfThatHoldsData()
+    {
+        using LogLines log = new();
+        object? read = Images.Of(typeof(New.Rate[]), log: log)
+            .Read(Images.Write(new[] { Old.Rate.Usual, Old.Rate.Free }, typeof(Old.Rate[])));
+        Assert.That(((New.Rate[])read!)[0], Is.SameAs(New.Rate.Usual));
+        Assert.That(log.Lines, Has.One.Items.And.One.Contains("Usual"));
+    }
+
+    [TestCase("""{"Count":1,"Kind":"computed","Unset":0}""", 0)]
+    [TestCase("""{"Count":1,"Amount":5}""", 1)]
+    public void AValueOfRelease040_OpensWithAWarningIfItLosesData(string stored, int warnings)
+    {
+        using LogLines log = new();
+        JsonRaftSerializer json = new(JsonSerializerOptions.Default);
+        byte[] bytes = Encoding.UTF8.GetBytes(stored), entry = [TypedEntry.PlainCommand, .. bytes];
+        Assert.That(new ValueCodec<Litter>(json, GetType(), () => log).Decode(bytes).Count, Is.EqualTo(1));
+        Assert.That(new CommandCodec<Litter>(json, GetType(), () => log).Decode(entry).Count, Is.EqualTo(1));
+        Assert.That(log.Lines, Has.Exactly(2 * warnings).Items.And.All.Contains("Amount"));
     }
 
     private static void AssertReadByAll(Type from, object value, (Type, object)[] targets)
@@ -226,8 +314,106 @@ public sealed class ChangeTests
 
     private sealed record Beagle : Pet;
 
+    private sealed record Litter(int Count) : Pet;
+
+    private abstract record Command
+    {
+        public string Kind => GetType().Name;
+    }
+
+    private sealed record Deposit(int Amount, string Account) : Command;
+
+    private sealed record Close(string Account) : Command;
+
+    private sealed record Position(int Count, DayOfWeek Day = default, Guid Id = default)
+    {
+        public List<string> Labels { get; } = [];
+    }
+
+    private sealed record Labeled(int Count, List<string> Labels);
+
+    private static class Checked
+    {
+        public sealed class Line
+        {
+            public Line(int count, int limit = 9, bool notifies = true, DayOfWeek? day = DayOfWeek.Friday)
+            {
+                ArgumentOutOfRangeException.ThrowIfNegativeOrZero(count);
+                (Count, Limit, Notifies, Day) = (count, limit, notifies, day);
+            }
+
+            public int Count { get; }
+            public int Limit { get; }
+            public bool Notifies { get; }
+            public DayOfWeek? Day { get; }
+        }
+    }
+
+    private sealed class Settings
+    {
+        public static readonly Settings Default = new();
+        public int Size { get; set; }
+    }
+
+    private static class Configured
+    {
+        public sealed record Line(int Count)
+        {
+            public Settings Settings { get; set; } = Settings.Default;
+            public bool Notifies { get; init; } = true;
+        }
+    }
+
+    private static class Entity
+    {
+        public sealed class Line
+        {
+            public Line(int count) => (Count, Limit) = (count, 9);
+
+            private Line()
+            {
+            }
+
+            public int Count { get; }
+            public int Limit { get; init; }
+        }
+    }
+
+    private sealed class Hundredfold : JsonConverter<int>
+    {
+        public override int Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) =>
+            reader.GetInt32() / 100;
+
+        public override void Write(Utf8JsonWriter writer, int value, JsonSerializerOptions options) =>
+            writer.WriteNumberValue(100 * value);
+    }
+
+    private static class Shifted
+    {
+        public enum Tier { Trial = 1, Default = Basic, Basic = 2, Gold = 3 }
+    }
+
     private static class Old
     {
+        public enum Tier { Default = Basic, Basic = 1, Gold = 2 }
+
+        public sealed record Order([property: JsonPropertyName("order_id")] string OrderId);
+
+        public sealed record Price([property: JsonConverter(typeof(Hundredfold))] int Cents);
+
+        public sealed record Rate(int Amount)
+        {
+            public static readonly Rate Usual = new(5), Free = new(0);
+        }
+
+        public sealed class Board
+        {
+            public List<string> Names { get; } = [];
+            public List<Renamed> Jobs { get; } = [];
+            public IReadOnlyList<int> Days { get; } = [];
+            public IReadOnlyList<int> Hours { get; } = [1, 2];
+        }
+
         [Flags]
         public enum Rights { Read = 1, Write = 2, All = 3 }
 
@@ -250,6 +436,35 @@ public sealed class ChangeTests
 
     private static class New
     {
+        public enum Tier { Basic = 1, Gold = 2, Default = Gold }
+
+        public sealed class Order(string id)
+        {
+            private readonly string _orderId = id;
+            [JsonPropertyName("order_id")]
+            public string OrderId => _orderId.Trim();
+        }
+
+        public sealed class Price(int cents)
+        {
+            private readonly int _cents = cents;
+            [JsonConverter(typeof(Hundredfold))]
+            public int Cents => Math.Max(_cents, 0);
+        }
+
+        public sealed record Rate(int Amount, int Surcharge = 0)
+        {
+            public static readonly Rate Usual = new(5, 2), Free = new(0);
+        }
+
+        public sealed class Board
+        {
+            public HashSet<string> Names { get; init; } = new(StringComparer.OrdinalIgnoreCase);
+            public SortedSet<Renamed> Jobs { get; } = new(Comparer<Renamed>.Create((a, b) => b.Count - a.Count));
+            public IList<int> Days { get; init; } = [];
+            public ICollection<int> Hours { get; } = [];
+        }
+
         [Flags]
         public enum Rights { Read = 1, Write = 2, Delete = 4, All = 7 }
 

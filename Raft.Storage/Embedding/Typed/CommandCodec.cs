@@ -105,8 +105,7 @@ internal sealed class CommandCodec<TCommand>(
     {
         try
         {
-            return (TypedEntry.ProtocolOf(entry) > 0 || _codec.IsImage(command.Span)
-                ? _codec.Decode(command) : serializer.FromBytes<TCommand>(command))
+            return _codec.Decode(command, isPlain: TypedEntry.ProtocolOf(entry) == 0)
                 ?? throw new InvalidDataException("It is null.");
         }
         catch (Exception exception) when (exception is not OutOfMemoryException)

@@ -1,4 +1,5 @@
 using System.Runtime.Serialization;
+using System.Text.Json;
 using Microsoft.Extensions.Logging;
 using Raft.Storage.Node;
 
@@ -20,6 +21,7 @@ internal sealed class ValueCodec<T>(
     public const byte ImageMarker = TypedEntry.ImageCommand;
 
     private readonly JsonRaftSerializer? _json = serializer as JsonRaftSerializer;
+    private bool _hasWarned;
 
     /// <summary>Null for a custom serializer.</summary>
     public ImageFormat? Image => field ??= _json is null ? null
@@ -35,6 +37,8 @@ internal sealed class ValueCodec<T>(
 
     /// <summary>The serializer as release 0.3.0 used it.</summary>
     public IRaftSerializer Plain => serializer;
+
+    private LegacyFormat Strict => field ??= _json!.Extend(typeof(T), initial: null, isStrict: true);
 
     public bool IsImage(ReadOnlySpan<byte> bytes) => _json is not null && bytes is [ImageMarker, ..];
 
@@ -104,7 +108,33 @@ internal sealed class ValueCodec<T>(
         Image.Warn($"Until the upgrade is complete, {changed} arrives without its own type, comparer or identity.");
     }
 
-    public T Decode(ReadOnlyMemory<byte> bytes) =>
-        bytes.Span is var span && IsImage(span)
-            ? (T)Image!.Read(span[1..])! : (Legacy ?? serializer).FromBytes<T>(bytes);
+    /// <summary>Reads a value.</summary>
+    /// <param name="bytes">The value in any form.</param>
+    /// <param name="isPlain">Whether JSON is read as release 0.3.0 does.</param>
+    public T Decode(ReadOnlyMemory<byte> bytes, bool isPlain = false)
+    {
+        if (bytes.Span is var span && IsImage(span))
+            return (T)Image!.Read(span[1..])!;
+
+        T value = (isPlain ? Plain : Legacy ?? Plain).FromBytes<T>(bytes);
+        if (!_hasWarned && Image is { Catalog.EarlierRelease: null })
+            WarnOfUnknownMembers(bytes);
+
+        return value;
+    }
+
+    /// <summary>Old values keep the members that a program has long since removed, so those cannot stop it.</summary>
+    private void WarnOfUnknownMembers(ReadOnlyMemory<byte> bytes)
+    {
+        try
+        {
+            Strict.FromBytes<T>(bytes);
+        }
+        catch (Exception exception) when (exception is not OutOfMemoryException)
+        {
+            _hasWarned = exception is not JsonException || Image!.Warn(
+                $"A value of release 0.4.0 or earlier is read only in part. {exception.Message} If a member was "
+                + "renamed, give the new one the old name in [JsonPropertyName].");
+        }
+    }
 }

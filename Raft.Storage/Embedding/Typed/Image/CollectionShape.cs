@@ -77,6 +77,12 @@ internal abstract class CollectionShape : Shape
     /// <summary>Whether the keys must be complete before the collection is built.</summary>
     public virtual bool ComparesKeys => Comparer is not null;
 
+    /// <summary>Whether it is sorted by keys that the default comparer cannot compare.</summary>
+    public bool NeedsComparer => Comparer?.Type.Is(typeof(IComparer<>)) == true
+        && Comparer.Type.GenericTypeArguments[0] is { IsAbstract: false } key && key != typeof(object)
+        && !(Nullable.GetUnderlyingType(key) ?? key).GetInterfaces().Any(
+            contract => contract == typeof(IComparable) || contract.Is(typeof(IComparable<>)));
+
     public override IEnumerable<Place> Places => Value is null ? [Key] : [Key, Value];
 
     private FieldInfo[] Fields => field ??= [.. Type.AllFields()];

@@ -50,7 +50,8 @@ internal sealed class FlatReader(ShapeCatalog catalog, Place root)
         Shape shape = head.Length == Start.Length ? root.Shape
             : catalog.Of(catalog.Names.Resolve(Encoding.UTF8.GetString(head[TypedStart.Length..^2]), root.Type));
         ObjectShape? flat = shape is ObjectShape { Collection: null, NeedsConstructor: false, Callbacks: null } one
-            && Array.TrueForAll(one.Slots, slot => slot.Shape is ScalarShape || IsBytes(slot)) ? one : null;
+            && Array.TrueForAll(one.Slots, slot => slot.Shape is ScalarShape { Aliases: [] } || IsBytes(slot))
+                ? one : null;
         byte[][] labels = [.. (flat?.Slots ?? []).Select(
             (slot, index) => Encoding.UTF8.GetBytes($"{(index == 0 ? "" : ",")}\"{slot.JsonName}\":"))];
         _templates = [.. _templates, new Template(head.ToArray(), flat, labels)];

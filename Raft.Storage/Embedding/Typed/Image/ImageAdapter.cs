@@ -56,7 +56,9 @@ internal sealed class ImageAdapter(
         if (shape != place.Shape && Member(stored, ImageFormat.Value) is { } inner && TryConvert(inner, shape))
             return;
 
-        shape = shape is ConvertedShape ? catalog.WithoutConverter(shape.Type) : shape;
+        shape = shape is ConvertedShape ? catalog.WithoutConverter(shape.Type)
+            : shape is not (null or CollectionShape { Comparer: not null }) && TakesInitialKind(place, shape)
+                ? place.Shape : shape;
         if (shape is null || Member(stored, ImageFormat.Code) is not null)
         {
             Copy(stored);
@@ -71,7 +73,7 @@ internal sealed class ImageAdapter(
             if (!TryWriteReference(_graph.Follow(stored), shape, place, out bool isShared))
             {
                 if (place is Slot && shape is CollectionShape items and not FrozenShape)
-                    ReplaceLostComparer(_graph.Unwrap(stored), items);
+                    ReplaceLostComparer(_graph.Unwrap(stored), items, place);
 
                 WriteContent(_graph.Follow(stored), shape, Member(stored, ImageFormat.Type)?.GetString(), isShared);
             }
@@ -110,13 +112,33 @@ internal sealed class ImageAdapter(
     {
         Shape declared = Sequences.ClassFor(place, catalog);
         if (Member(stored, ImageFormat.Type)?.GetString() is not { } name)
-            return declared;
+            return FindOnlyClass(stored, declared) ?? declared;
 
         bool hasNamesake = _notes?.TryGetProperty(name, out _) == true;
         return catalog.Names.FindChanged(name, place.Type, mayHaveMoved: !hasNamesake) is { } type
             ? catalog.Of(type)
             : declared is ScalarShape || Sequences.ContentOf(declared, catalog) is not null ? declared : null;
     }
+
+    /// <summary>A value names no class if that was the declared type. It may have got an abstract base since.</summary>
+    private ObjectShape? FindOnlyClass(JsonElement stored, Shape declared)
+    {
+        if (declared is not RefusedShape { Type.IsAbstract: true } || declared.Type.IsFramework()
+            || FieldsOf(_graph.Follow(stored)) is not [_, ..] fields
+            || catalog.Names.ClassesOf(declared.Type).Select(type => catalog.WithoutConverter(type) as ObjectShape)
+                .Where(shape => shape is null || Array.TrueForAll(fields, field => shape.TryFind(field.Name, out _)))
+                .ToArray() is not [{ } only])
+        {
+            return null;
+        }
+
+        warn($"A stored {declared.Type.DisplayName()} names no class. It is read as {only.Type.DisplayName()}, which "
+            + "alone has its members.");
+        return only;
+    }
+
+    private bool TakesInitialKind(Place place, Shape shape) =>
+        place is Slot slot && slot.NeedsInitialKind(shape) && ImageNotes.IsOwnKind(_notes, slot, shape) == false;
 
     /// <summary>Writes the type and the id. An object is written again for a member that cannot share it.</summary>
     private bool TryWriteReference(JsonElement value, Shape shape, Place place, out bool isShared)
@@ -148,11 +170,12 @@ internal sealed class ImageAdapter(
         return true;
     }
 
-    /// <summary>The comparer's class may have been renamed, and the default would not find the same keys.</summary>
-    private void ReplaceLostComparer(JsonElement value, CollectionShape shape)
+    /// <summary>The comparer may be new, or its class renamed, and the default would not find the same keys.</summary>
+    private void ReplaceLostComparer(JsonElement value, CollectionShape shape, Place place)
     {
-        if (shape.Comparer is not null && Member(value, ImageFormat.Comparer) is { } comparer
-            && ShapeOf(comparer, shape.Comparer) is null)
+        if (shape.Comparer is not null && (Member(value, ImageFormat.Comparer) is { } comparer
+            ? ShapeOf(comparer, shape.Comparer) is null
+            : Member(value, ImageFormat.Static) is null && TakesInitialKind(place, shape)))
         {
             json.WriteStartObject(ImageFormat.Comparer);
             json.WriteString(ImageFormat.Code, CodeValues.FromConstructor);
@@ -241,10 +264,10 @@ internal sealed class ImageAdapter(
                 : shape.FindRespelled(field.Name) is { } similar && !value.TryGetProperty(similar.StoredName, out _)
                     ? similar : null;
             json.WritePropertyName(slot?.StoredName ?? field.Name);
-            if (slot is not null)
-                Write(field.Value, slot);
-            else
+            if (slot is null)
                 json.WriteBooleanValue(!ImageNotes.IsZero(JsonMarshal.GetRawUtf8Value(field.Value)));
+            else if (!TryConvert(field.Value, shape.FindFormerConverter(slot, field.Name)))
+                Write(field.Value, slot);
         }
 
         if (shape.Collection is { } collection)

@@ -8,15 +8,19 @@ namespace Raft.Storage.Typed;
 /// Collects what a build that lacks a member or a class cannot see for itself. Such a build takes null, 0 and false
 /// for a member that was never set, anything else for data, and an unknown class for one that has moved. The notes
 /// list the exceptions: true for a name that a reader must know, and false for one that it may ignore.
-/// They also have the number of each enum value, for a build in which its member has become a number.
+/// They also have the number of each enum value, for a build in which its member has become a number, and the members
+/// in which the program has replaced the initializer's kind of collection.
 /// </summary>
 internal sealed class ImageNotes(ShapeCatalog catalog)
 {
     private static readonly JsonEncodedText Enums = JsonEncodedText.Encode("$enums");
+    private static readonly JsonEncodedText Kinds = JsonEncodedText.Encode("$kinds");
 
     private readonly Dictionary<string, decimal?> _numbers = []; // null if two enums disagree
     private readonly List<InitialValue> _members = [];
     private readonly HashSet<string> _classes = [];
+    private readonly HashSet<string> _kinds = [];
+    private readonly List<ObjectShape> _holders = [];
     private Seen[] _seen = [];
 
     [Flags]
@@ -28,6 +32,9 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
         Data = 8,
     }
 
+    /// <summary>Whether even an empty list of kinds is written. Commands and values save those bytes.</summary>
+    public bool ListsKinds { get; set; }
+
     public static bool IsZero(ReadOnlySpan<byte> json) =>
         json.SequenceEqual("null"u8) || json.SequenceEqual("0"u8) || json.SequenceEqual("false"u8);
 
@@ -37,14 +44,27 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
     public static bool? Find(JsonElement? stored, Type holder, string member, TypeNames names) =>
         stored is not { } notes ? null
         : notes.TryGetProperty(NameOf(holder, member), out JsonElement own) ? own.GetBoolean()
-        : notes.EnumerateObject().Any(note => note.Value.ValueKind == JsonValueKind.True
-            && note.Name.Split('.', 2) is [var type, var name] && name == member && !names.Classes.Contains(type))
-            ? true : null;
+        : notes.EnumerateObject()
+            .Where(note => note.Name.Split('.', 2) is [var type, var name] && name == member
+                && !names.Classes.Contains(type))
+            .Select(note => note.Value.ValueKind).Distinct().ToList() is var verdicts
+            && verdicts.Contains(JsonValueKind.True) ? true : verdicts is [JsonValueKind.False] ? false : null;
+
+    /// <summary>
+    /// Whether the writer itself has put a collection into a member that <see cref="Slot.NeedsInitialKind"/>; if not,
+    /// the member has changed since. Null if the image does not say, like those of release 0.5.0 and most values.
+    /// </summary>
+    public static bool? IsOwnKind(JsonElement? notes, Slot slot, Shape shape) =>
+        StoredGraph.Member(notes ?? default, Kinds)?.EnumerateArray().Any(name => name.ValueEquals(slot.StoredName))
+        ?? (shape is CollectionShape { NeedsComparer: true } ? false : null);
 
     /// <summary>The number that a stored value had, if it is an enum's name.</summary>
     public static JsonElement? FindNumber(JsonElement? notes, JsonElement value) =>
-        value.ValueKind == JsonValueKind.String && StoredGraph.Member(notes ?? default, Enums) is { } numbers
-        && numbers.TryGetProperty(value.GetString()!, out JsonElement number) ? number : null;
+        value.ValueKind == JsonValueKind.String ? FindNumber(notes, value.GetString()!) : null;
+
+    public static JsonElement? FindNumber(JsonElement? notes, string name) =>
+        StoredGraph.Member(notes ?? default, Enums) is { } numbers
+        && numbers.TryGetProperty(name, out JsonElement number) ? number : null;
 
     public void Clear()
     {
@@ -53,10 +73,26 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
 
         _members.Clear();
         _classes.Clear();
+        _kinds.Clear();
+        _holders.Clear();
+        ListsKinds = false;
         _numbers.Clear();
     }
 
     public void AddClass(string name) => _classes.Add(name);
+
+    public void AddKind(Slot slot) => _kinds.Add(slot.StoredName);
+
+    public void AddHolder(ObjectShape shape)
+    {
+        foreach (ObjectShape known in _holders)
+        {
+            if (known == shape)
+                return;
+        }
+
+        _holders.Add(shape);
+    }
 
     /// <summary>Notes the number of an enum value, and returns its name.</summary>
     public string AddEnum(string name, object value)
@@ -93,6 +129,22 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
         {
             if (_seen[member.Number] is > Seen.Unset and < Seen.Data and var seen)
                 Begin().WriteBoolean(member.Name, seen >= Seen.SetToZero);
+
+            // A reader must not take this note for that of the other class under a new name.
+            if (_holders.Count > 1 && _seen[member.Number] is > Seen.Unset and < Seen.SetToZero
+                && MayHaveData(member.StoredName))
+            {
+                Begin().WriteNull($".{member.StoredName}");
+            }
+        }
+
+        if (ListsKinds || _kinds.Count > 0)
+        {
+            Begin().WriteStartArray(Kinds);
+            foreach (string name in _kinds)
+                json.WriteStringValue(name);
+
+            json.WriteEndArray();
         }
 
         foreach (string name in _classes)
@@ -120,5 +172,20 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
 
             return json;
         }
+    }
+
+    /// <summary>Whether a member with this name in any of the written classes may hold data without a note.</summary>
+    private bool MayHaveData(string name)
+    {
+        foreach (ObjectShape holder in _holders)
+        {
+            if (holder.TryFind(name, out int index) && index != ObjectShape.Dropped
+                && (holder.InitialValues[index] is not { } member || _seen[member.Number] >= Seen.Data))
+            {
+                return true;
+            }
+        }
+
+        return false;
     }
 }

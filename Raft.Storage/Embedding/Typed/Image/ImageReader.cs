@@ -1,5 +1,6 @@
 using System.Collections;
 using System.Globalization;
+using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using System.Runtime.Serialization;
 using System.Text;
@@ -24,6 +25,8 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     private List<PendingCollection>? _pending;
     private List<(object Target, Action<object> Run)>? _callbacks;
     private Dictionary<(ObjectShape Holder, string Name), bool>? _unknown; // true if any value is not zero
+    private HashSet<(Slot Slot, Shape Shape)>? _otherKinds; // see Slot.NeedsInitialKind
+    private HashSet<ScalarShape>? _aliased;
     private JsonElement? _notes;
     private PendingCollection? _needsComparer;
 
@@ -55,6 +58,9 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         Path.Start = null;
         if (_unknown is not null)
             EnsureUnknownMembersAreUnset();
+
+        if (_otherKinds is not null || _aliased is not null)
+            EnsureMeaningIsUnchanged();
 
         CompleteGraph();
         return root;
@@ -88,7 +94,8 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         if (json.TryEnter(ImageFormat.Notes.EncodedUtf8Bytes))
         {
             ReadOnlySpan<byte> notes = json.Capture();
-            _notes = _unknown is null && _dropped is null ? null : JsonElement.Parse(notes);
+            _notes = (_unknown, _dropped, _otherKinds, _aliased) is (null, null, null, null) ? null
+                : JsonElement.Parse(notes);
             json.Expect(JsonTokenType.EndObject);
             return;
         }
@@ -123,6 +130,11 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         {
             if (json.Token == JsonTokenType.Null && place.AllowsNull)
                 return null;
+
+            if (json.Token == JsonTokenType.StartArray)
+                NoteKind(place, place.Shape);
+            else if (place.Shape is ScalarShape { Aliases: not [] } aliased && !IsAdapted)
+                (_aliased ??= []).Add(aliased);
 
             object? value = json.Token == JsonTokenType.StartObject && (IsAdapted || place.Shape is not ConvertedShape)
                 ? ReadWrapped(ref json, place) : ReadBare(ref json, place.Shape);
@@ -180,10 +192,14 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         if (ReadId(ref json, ImageFormat.Reference) is not 0 and int reference)
             return Resolve(reference, shape, place);
 
-        object? value;
         if (json.TryEnter(ImageFormat.Static.EncodedUtf8Bytes))
             return Register(id, ReadStatic(ref json, shape));
-        else if (json.TryEnter(ImageFormat.Code.EncodedUtf8Bytes))
+
+        if (!json.Reader.ValueSpan.SequenceEqual(ImageFormat.Comparer.EncodedUtf8Bytes))
+            NoteKind(place, shape);
+
+        object? value;
+        if (json.TryEnter(ImageFormat.Code.EncodedUtf8Bytes))
             value = FindCode(json.GetString());
         else if (passed is not null && json.TryEnter(ImageFormat.Passed.EncodedUtf8Bytes))
             value = passed[json.Reader.GetInt32()];
@@ -204,6 +220,35 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
 
         json.Expect(JsonTokenType.EndObject);
         return value;
+    }
+
+    private void NoteKind(Place place, Shape shape)
+    {
+        if (place is Slot slot && (passed is null || IsAdapted) && slot.NeedsInitialKind(shape))
+            (_otherKinds ??= []).Add((slot, shape));
+    }
+
+    /// <summary>Leaves to the adapter what fits this build, but meant something else according to the notes.</summary>
+    private void EnsureMeaningIsUnchanged()
+    {
+        foreach (ScalarShape shape in _aliased ?? [])
+        {
+            if (Array.Find(shape.Aliases, alias => shape.FindOriginal(alias.Name, _notes) is not null) is { } changed)
+                throw new SerializationException($"{changed.Note} had another value when it was stored.");
+        }
+
+        foreach ((Slot slot, Shape shape) in _otherKinds ?? [])
+        {
+            bool? isOwn = ImageNotes.IsOwnKind(_notes, slot, shape);
+            if (isOwn == true)
+                continue;
+
+            string fault = $"{slot.Field.DeclaringType!.DisplayName()}{slot.Name} was stored "
+                + (shape is CollectionShape { Comparer: not null } ? "without the comparer of its initializer."
+                    : "as a list that cannot grow, unlike that of its initializer.");
+            format.Warn(isOwn == false && !IsAdapted ? throw new SerializationException(fault)
+                : $"{fault} It stays so. If the member has changed, replace the collection in OnDeserialized.");
+        }
     }
 
     private object ReadEmptied(ref JsonCursor json, FSharpShape shape)
@@ -371,7 +416,8 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         }
 
         // The adapter may find a place for these.
-        if (!isKnown && (name.StartsWith('$') || shape.Type.IsFramework()
+        if (!isKnown && (name.StartsWith('$')
+            || (shape.Type.IsFramework() && !shape.Type.IsAssignableTo(typeof(ITuple)))
             || (!IsAdapted && shape.FindRespelled(name) is not null)))
         {
             throw Lacks(shape, name);

@@ -153,8 +153,8 @@ internal sealed class ImageWriter(ImageFormat format)
                 _json.WriteNullValue();
             else if (_hasOlderReaders && Described is not null && place.Shape is ScalarShape { EarlierText: { } text })
                 _json.WriteStringValue(text(value)); // that release compares the text with its own
-            else if (_takesNotes && place.Shape is ScalarShape { EnumText: { } name })
-                _json.WriteStringValue(_notes.AddEnum(name(value), value));
+            else if (_takesNotes && place.Shape is ScalarShape { EnumText: not null } choice)
+                WriteEnum(value, choice);
             else if (place.Shape is ScalarShape scalar)
                 scalar.Write(_json, value);
             else
@@ -172,6 +172,16 @@ internal sealed class ImageWriter(ImageFormat format)
         catch (Exception) when (Path.Prepend(place.Name))
         {
             throw; // not reached: the filter only records the path
+        }
+    }
+
+    private void WriteEnum(object value, ScalarShape shape)
+    {
+        _json.WriteStringValue(_notes.AddEnum(shape.EnumText!(value), value));
+        foreach (EnumMember alias in shape.Aliases)
+        {
+            if (alias.Value.Equals(value))
+                _notes.AddEnum(alias.Note, value);
         }
     }
 
@@ -198,6 +208,13 @@ internal sealed class ImageWriter(ImageFormat format)
             : Passed is null ? _catalog.Names.NameOf(shape.Type, place.Type) : $"{Pass(shape.Type)}";
         if (typeName is not null && _takesNotes && HasNamesake(shape, place, typeName))
             _notes.AddClass(typeName);
+
+        if (_takesNotes && place is Slot slot && (shape is CollectionShape || value is IEnumerable))
+        {
+            _notes.ListsKinds = _catalog.Purpose == ImagePurpose.State;
+            if (slot.NeedsInitialKind(shape) && (shape as CollectionShape)?.ComparerOf(value) is null)
+                _notes.AddKind(slot);
+        }
 
         int id = 0;
         if (place.IsReference && HasIdentity(value, shape) && TryWriteReference(value, shape, typeName, out id))
@@ -350,6 +367,9 @@ internal sealed class ImageWriter(ImageFormat format)
         (object?, Slot?) outer = _member;
         Begin(typeName, id);
         InitialValue?[]? initial = _takesNotes ? shape.InitialValues : null;
+        if (initial is not null)
+            _notes.AddHolder(shape);
+
         for (int i = 0; i < shape.Slots.Length; i++)
         {
             Slot slot = shape.Slots[i];

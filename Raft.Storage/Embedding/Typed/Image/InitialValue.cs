@@ -16,6 +16,17 @@ internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Va
 {
     private const int MaxDepth = 8;
 
+    private bool? _hasComparer;
+
+    /// <summary>The member's name without its class.</summary>
+    public required string StoredName { get; init; }
+
+    /// <summary>The shape of the value, if that is a collection.</summary>
+    public CollectionShape? Kind { get; private init; }
+
+    /// <summary>Whether the value is a collection with another comparer than the default.</summary>
+    public bool HasComparer => _hasComparer ??= Kind?.ComparerOf(Value!) is not null;
+
     /// <summary>One for each slot; null where the stored value alone shows whether the member was set.</summary>
     public static InitialValue?[] Of(ObjectShape shape, ShapeCatalog catalog)
     {
@@ -25,8 +36,7 @@ internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Va
             return new InitialValue?[shape.Slots.Length];
         }
 
-        object fresh = MayConstruct(shape, catalog)
-            ? shape.Initializers.Prototype(new object?[shape.Slots.Length]) : shape.CreateUninitialized();
+        object fresh = shape.Initializers.CreateFresh(MayConstruct(shape, catalog));
 
         // A note holds for all classes of one name, so data in any of them must be noticed.
         bool sharesName = shape.Type.IsGenericType || catalog.Names.Classes[shape.Type.Name].Count() > 1;
@@ -35,7 +45,11 @@ internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Va
             object? value = slot.Field.GetValue(fresh);
             string name = ImageNotes.NameOf(shape.Type, slot.StoredName);
             return !sharesName && (value is null ? slot.IsReference : !slot.AllowsNull && IsZero(value)) ? null
-                : new InitialValue(JsonEncodedText.Encode(name, ImageWriter.Encoder), catalog.NumberOf(name), value);
+                : new InitialValue(JsonEncodedText.Encode(name, ImageWriter.Encoder), catalog.NumberOf(name), value)
+                {
+                    StoredName = slot.StoredName,
+                    Kind = value is null ? null : catalog.Of(value.GetType()) as CollectionShape,
+                };
         });
     }
 
@@ -95,10 +109,21 @@ internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Va
     private static bool MayConstruct(ObjectShape shape, ShapeCatalog catalog) => !RuntimeFeature.IsDynamicCodeSupported
         ? shape.Type.GetConstructors().Length > 0 && shape.Statics is null
         : !shape.Type.GetConstructors(TypeFacts.Declared)
-            .SelectMany(constructor => MethodBodies.Trace(constructor, followsAll: true))
-            .Any(step => step.Operand is FieldInfo { IsStatic: true, DeclaringType: { } holder } field
-                && !holder.IsFramework() && holder.Name[0] != '<'
-                && ((step.Code != ILOpCode.Ldsfld && !field.IsInitOnly)
-                    || catalog.ImpliedBy(field.FieldType) is { IsMutable: true }
-                        and (MutableCollectionShape or ObjectShape)));
+            .Any(constructor => MayChangeStatics(MethodBodies.Trace(constructor, followsAll: true), catalog));
+
+    private static bool MayChangeStatics(List<(ILOpCode Code, MemberInfo Operand)> steps, ShapeCatalog catalog)
+    {
+        return steps.Where((step, i) => step.Operand is FieldInfo { IsStatic: true, DeclaringType: { } holder } field
+            && !holder.IsFramework() && holder.Name[0] != '<'
+            && ((step.Code != ILOpCode.Ldsfld && !field.IsInitOnly)
+                || (catalog.ImpliedBy(field.FieldType) is { IsMutable: true }
+                    and (MutableCollectionShape or ObjectShape) && !IsOnlyAssigned(field, i)))).Any();
+
+        // As in the initializer "= Settings.Default", provided that the constructor does not use that member.
+        bool IsOnlyAssigned(FieldInfo source, int index) =>
+            steps.ElementAtOrDefault(index + 1) is (ILOpCode.Stfld, FieldInfo target)
+            && source.FieldType.IsAssignableTo(target.FieldType)
+            && !source.FieldType.IsAssignableTo(target.DeclaringType)
+            && steps.Count(step => step.Operand == target) == 1;
+    }
 }

@@ -1,5 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
+using System.Runtime.CompilerServices;
 using System.Runtime.Serialization;
 using System.Text.Json.Serialization;
 
@@ -15,7 +16,7 @@ internal sealed class Initializers
 {
     private readonly ShapeCatalog _catalog;
     private readonly ObjectShape _shape;
-    private readonly (ConstructorInfo Constructor, ParameterInfo[] Parameters, int[] Sources)[] _constructors;
+    private readonly Candidate[] _constructors;
 
     public Initializers(ShapeCatalog catalog, ObjectShape shape)
     {
@@ -24,7 +25,7 @@ internal sealed class Initializers
             .Select(constructor => (Constructor: constructor, Parameters: constructor.GetParameters()))
             .Where(one => one.Parameters is not [{ } original] || original.ParameterType != shape.Type)
             .OrderBy(one => (!one.Constructor.IsDefined(typeof(JsonConstructorAttribute)), one.Parameters.Length))
-            .Select(one => (one.Constructor, one.Parameters, SourcesOf(one.Parameters)))];
+            .Select(one => new Candidate(one.Constructor, one.Parameters, SourcesOf(one.Parameters)))];
     }
 
     /// <summary>Whether <see cref="Run"/> has succeeded for any object.</summary>
@@ -33,6 +34,16 @@ internal sealed class Initializers
     /// <summary>Whether a member that is left out could refer to a stored object.</summary>
     private bool IsWiring => Array.Exists(
         _shape.Omitted, omitted => !omitted.FieldType.IsValueType && !ObjectShape.IsLock(omitted.FieldType));
+
+    /// <summary>The only public constructor, if the preferred one is a hidden one without parameters.</summary>
+    private Candidate[] Public => field ??= _constructors is [{ Parameters: [], Constructor: var first }, ..]
+        && !first.IsPublic && !first.IsDefined(typeof(JsonConstructorAttribute))
+        && Array.FindAll(_constructors, one => one.Constructor.IsPublic) is [{ } only] ? [only] : [];
+
+    /// <summary>The slots to which only the <see cref="Public"/> constructor gives an initial value.</summary>
+    private int[] SetByPublic => field ??= Public is not [{ } only] ? []
+        : [.. Enumerable.Range(0, _shape.Slots.Length).Where(slot => Uses(only, slot) && !Uses(_constructors[0], slot)
+            && only.ParameterOf(slot) is not { HasDefaultValue: false })];
 
     /// <summary>Runs the initializers of an object whose stored fields have been read.</summary>
     /// <param name="target">The object.</param>
@@ -43,12 +54,17 @@ internal sealed class Initializers
     {
         Slot[] slots = _shape.Slots;
         if (_shape.Type.IsFramework() && isStored.Contains(false))
-            throw new SerializationException($"This version of .NET has other fields in {_shape.Type.DisplayName()}.");
+        {
+            return _shape.Type.IsAssignableTo(typeof(ITuple)) ? ValuesOf(target) : throw new SerializationException(
+                $"This version of .NET has other fields in {_shape.Type.DisplayName()}.");
+        }
 
         object?[] stored = ValuesOf(target);
         object?[] arguments = [.. stored.Select(
             (value, i) => value is not null && isStored[i] && isExclusive(value) ? value : null)];
-        if (Construct(target, arguments, isExclusive) is { } failure)
+        Candidate[] constructors = isStored.Contains(false) && Array.Exists(SetByPublic, slot => !isStored[slot])
+            ? [.. Public, .. _constructors] : _constructors;
+        if (Construct(constructors, target, arguments, isExclusive) is { } failure)
             EnsureInitialized(target, isStored, failure);
 
         _shape.Callbacks?.OnDeserializing?.Invoke(target);
@@ -60,7 +76,7 @@ internal sealed class Initializers
             // the stored content, provided that it is new: a second run must not give the same one.
             if (arguments[i] is { } value && made[i] is { } wired && MayBeWired(slots[i], value, wired)
                 && made.Count(other => other == wired) == 1
-                && (again ??= ValuesOf(Prototype(arguments, isExclusive)))[i] != wired)
+                && (again ??= ValuesOf(Prototype(constructors, arguments, isExclusive)))[i] != wired)
             {
                 MoveContent(slots[i].Shape, value, wired);
             }
@@ -75,13 +91,31 @@ internal sealed class Initializers
     }
 
     /// <summary>Creates another object in the way that <see cref="Run"/> initializes one.</summary>
-    /// <param name="arguments">For each slot, the value that a constructor may get.</param>
-    /// <param name="isExclusive">As for <see cref="Run"/>; null if the constructor may change the values.</param>
-    public object Prototype(object?[] arguments, Func<object, bool>? isExclusive = null)
+    /// <param name="arguments">For each slot, a value that the constructor may get and change.</param>
+    public object Prototype(object?[] arguments) => Prototype(_constructors, arguments, isExclusive: null);
+
+    /// <summary>
+    /// Creates an object whose members were never set. If no constructor may run, or all reject zeros, the defaults of
+    /// the optional parameters still show what their members get.
+    /// </summary>
+    public object CreateFresh(bool mayConstruct)
     {
-        object prototype = _shape.CreateUninitialized();
-        Construct(prototype, arguments, isExclusive);
-        return prototype;
+        object fresh = _shape.CreateUninitialized();
+        Candidate[] constructors = SetByPublic.Length > 0 ? Public : _constructors;
+        if (mayConstruct && Construct(constructors, fresh, new object?[_shape.Slots.Length], null) is null)
+            return fresh;
+
+        foreach ((int index, Slot slot) in _shape.Slots.Index())
+        {
+            if (constructors.FirstOrDefault()?.ParameterOf(index) is { HasDefaultValue: true, DefaultValue: { } value }
+                && (slot.Type.IsInstanceOfType(value) || (slot.Type.IsEnum && value is int))
+                && IsUnset(slot.Field, fresh))
+            {
+                slot.Field.SetValue(fresh, slot.Type.IsEnum ? Enum.ToObject(slot.Type, value) : value);
+            }
+        }
+
+        return fresh;
     }
 
     public object?[] ValuesOf(object target) => Array.ConvertAll(_shape.Slots, slot => slot.Field.GetValue(target));
@@ -106,6 +140,16 @@ internal sealed class Initializers
 
     private static bool IsUnset(FieldInfo field, object target) => field.GetValue(target) is not { } value
         || (field.FieldType == value.GetType() && field.FieldType.IsValueType && value.Equals(field.FieldType.Zero()));
+
+    private bool Uses(Candidate candidate, int slot) => MethodBodies.FieldsUsedBy(candidate.Constructor)
+        ?.Any(_shape.Slots[slot].Field.HasSameMetadataDefinitionAs) == true;
+
+    private object Prototype(Candidate[] constructors, object?[] arguments, Func<object, bool>? isExclusive)
+    {
+        object prototype = _shape.CreateUninitialized();
+        Construct(constructors, prototype, arguments, isExclusive);
+        return prototype;
+    }
 
     private bool MayBeWired(Slot slot, object stored, object made) =>
         slot is { Field.IsInitOnly: true, IsReference: true } && made != stored
@@ -139,14 +183,15 @@ internal sealed class Initializers
 
     /// <summary>Tries each constructor, and then each again with empty strings and arrays in place of null.</summary>
     /// <returns>The exception of the last constructor, if all have thrown.</returns>
-    private Exception? Construct(object target, object?[] arguments, Func<object, bool>? isExclusive)
+    private Exception? Construct(
+        Candidate[] constructors, object target, object?[] arguments, Func<object, bool>? isExclusive)
     {
         Exception? failure = null;
-        for (int attempt = 0; attempt < 2 * _constructors.Length; attempt++)
+        for (int attempt = 0; attempt < 2 * constructors.Length; attempt++)
         {
             (ConstructorInfo constructor, ParameterInfo[] parameters, int[] sources) =
-                _constructors[attempt % _constructors.Length];
-            bool avoidsNull = attempt >= _constructors.Length;
+                constructors[attempt % constructors.Length];
+            bool avoidsNull = attempt >= constructors.Length;
 
             // The constructor must not reach stored objects through the fields.
             foreach (Slot slot in _shape.Slots)
@@ -235,5 +280,10 @@ internal sealed class Initializers
                     + $"throws '{failure.Message}'. Add a private constructor without parameters.", failure);
             }
         }
+    }
+
+    private sealed record Candidate(ConstructorInfo Constructor, ParameterInfo[] Parameters, int[] Sources)
+    {
+        public ParameterInfo? ParameterOf(int slot) => Parameters.ElementAtOrDefault(Array.IndexOf(Sources, slot));
     }
 }

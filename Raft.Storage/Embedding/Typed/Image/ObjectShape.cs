@@ -10,7 +10,7 @@ using Microsoft.Extensions.Logging;
 namespace Raft.Storage.Typed;
 
 /// <summary>A field that is stored.</summary>
-internal sealed class Slot(ShapeCatalog catalog, FieldInfo info, string storedName)
+internal sealed class Slot(ShapeCatalog catalog, ObjectShape holder, FieldInfo info, string storedName)
     : Place(catalog, info.FieldType, $".{info.SourceName()}", catalog.ConverterOf(info))
 {
     public FieldInfo Field { get; } = info;
@@ -20,6 +20,17 @@ internal sealed class Slot(ShapeCatalog catalog, FieldInfo info, string storedNa
     public byte[] Utf8Name { get; } = Encoding.UTF8.GetBytes(storedName);
 
     public JsonEncodedText JsonName { get; } = JsonEncodedText.Encode(storedName, ImageWriter.Encoder);
+
+    private InitialValue? Initial => holder.InitialValues[Array.IndexOf(holder.Slots, this)];
+
+    /// <summary>
+    /// Whether a collection of this class, if it has no comparer of its own, cannot do what the initializer's does: it
+    /// compares in another way, or it cannot grow.
+    /// </summary>
+    public bool NeedsInitialKind(Shape shape) => shape is CollectionShape { Comparer: not null }
+        ? Initial is { HasComparer: true } initial && initial.Kind == shape
+        : shape != Shape && (shape is ArrayShape || shape.Type.Name[0] == '<')
+            && (Type.Is(typeof(IList<>)) || Type.Is(typeof(ICollection<>))) && Initial?.Kind is MutableCollectionShape;
 }
 
 /// <summary>A class or struct that is stored as its fields, those of its base classes first.</summary>
@@ -82,7 +93,7 @@ internal sealed class ObjectShape : Shape
             : $"{type.DisplayName()}.{visibleHash.SourceName()} is stored as it is. If it holds a hash code, that is "
                 + "valid in one process only: mark it [JsonIgnore], and compute it on demand or in OnDeserialized.";
         FieldInfo[] stored = [.. all.Except(omitted)];
-        Slots = Array.ConvertAll(stored, one => new Slot(catalog, one, UniqueName(one, stored)));
+        Slots = Array.ConvertAll(stored, one => new Slot(catalog, this, one, UniqueName(one, stored)));
         IndexNames(levels);
 
         // The framework's classes have no initializers for what is left out of them.
@@ -136,6 +147,10 @@ internal sealed class ObjectShape : Shape
 
     public Initializers Initializers => field ??= new Initializers(_catalog, this);
 
+    /// <summary>For each slot, the hand-written property that is named like its field, if any.</summary>
+    private PropertyInfo?[] Accessors => field ??= Array.ConvertAll(Slots, slot => Array.Find(
+        slot.Field.DeclaringType!.GetProperties(TypeFacts.Declared), one => AreAlike(one.Name, slot.Field.Name)));
+
     /// <summary>The closed list of types without data: locks, delegates, loggers, and collections of them.</summary>
     public static bool IsLeftOut(Type type) => IsLock(type) || type.IsAssignableTo(typeof(Delegate))
         || type.IsAssignableTo(typeof(ILogger)) || type.IsAssignableTo(typeof(ILoggerFactory))
@@ -155,13 +170,27 @@ internal sealed class ObjectShape : Shape
     public bool TryFind(string name, out int index) => _indexes.TryGetValue(name, out index);
 
     /// <summary>The only slot with this name in another convention, as when Total gets the field _total.</summary>
-    public Slot? FindRespelled(string name)
+    public Slot? FindRespelled(string name) =>
+        Array.FindAll(Slots, one => AreAlike(one.StoredName, name)) is [{ } only] ? only
+        : Slots.Where((one, i) => AreAlike(one.Field.SourceName(), name)
+            || (Accessors[i] is { } property && AreAlike(NameOf(property), name))).ToArray() is [{ } declared]
+            ? declared : null;
+
+    /// <summary>The converter that wrote a stored name while the slot's hand-written property was automatic.</summary>
+    public Shape? FindFormerConverter(Slot slot, string name) =>
+        Accessors[Array.IndexOf(Slots, slot)] is { } property && property.PropertyType == slot.Field.FieldType
+        && name != slot.StoredName && name == NameOf(property)
+            ? _catalog.ConverterOf(property.PropertyType, property.GetCustomAttribute<JsonConverterAttribute>()) : null;
+
+    private static bool AreAlike(string one, string other)
     {
-        return Array.FindAll(Slots, one => Stem(one.StoredName).Equals(Stem(name), StringComparison.OrdinalIgnoreCase))
-            is [{ } only] ? only : null;
+        return Stem(one).Equals(Stem(other), StringComparison.OrdinalIgnoreCase);
 
         static ReadOnlySpan<char> Stem(ReadOnlySpan<char> name) => name[(name is ['m', '_', ..] ? 2 : 0)..].Trim("_@");
     }
+
+    private static string NameOf(PropertyInfo property) =>
+        property.GetCustomAttribute<JsonPropertyNameAttribute>()?.Name ?? property.Name;
 
     // A Task<T> holds a value, and so is not among them.
     private static bool IsProcessTool(Type type) => type == typeof(Task) || (type.IsFramework()

@@ -12,6 +12,15 @@ using System.Text.Json.Serialization;
 
 namespace Raft.Storage.Typed;
 
+/// <summary>A member of an enum.</summary>
+/// <param name="Name">Its stored name.</param>
+/// <param name="Note">Its name in the <see cref="ImageNotes"/>, if it shares its value.</param>
+/// <param name="Value">Its value.</param>
+internal sealed record EnumMember(string Name, string Note, object Value)
+{
+    public decimal Number => Convert.ToDecimal(Value, CultureInfo.InvariantCulture);
+}
+
 /// <summary>
 /// A value that is one JSON token, and is restored bit for bit. A token that the type cannot hold exactly is an error,
 /// so a field may change its type between builds only if its values fit.
@@ -64,6 +73,11 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
     /// <summary>For an enum, the text that release 0.5.0 writes, which may name a combination or an alias.</summary>
     public Func<object, string>? EarlierText { get; private init; }
 
+    /// <summary>For an enum of the program without flags, the members that share their value with another.</summary>
+    public EnumMember[] Aliases { get; private init; } = [];
+
+    private List<EnumMember>? Members { get; init; }
+
     /// <summary>Null if the type is not a scalar.</summary>
     public static ScalarShape? For(Type type) => type.IsEnum ? ForEnum(type)
         : BuiltIn.TryGetValue(type, out (Action<Utf8JsonWriter, object> Write, Reading Read) known)
@@ -72,6 +86,17 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
     public void Write(Utf8JsonWriter json, object value) => write(json, value);
 
     public object Read(ref JsonCursor cursor) => read(ref cursor);
+
+    /// <summary>
+    /// If a stored name was an alias that has been redefined, the member that shared its number and still has it.
+    /// Metadata does not show which of two names is the alias, so a writer notes both.
+    /// </summary>
+    public string? FindOriginal(string name, JsonElement? notes) =>
+        Array.Find(Aliases, one => one.Name == name) is { } alias
+        && ImageNotes.FindNumber(notes, alias.Note)?.GetDecimal() is { } number && number != alias.Number
+            ? Members!.Find(
+                one => one.Number == number && ImageNotes.FindNumber(notes, one.Note)?.GetDecimal() == number)?.Name
+            : null;
 
     /// <summary>Writes a value of another type as this type spells it, if that loses nothing, else as it is.</summary>
     public void Adapt(JsonElement stored, Utf8JsonWriter json, JsonElement? notes)
@@ -97,9 +122,10 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
             Write(json, Type == typeof(double) ? (double)BitConverter.ToSingle(Convert.FromHexString(bits))
                 : (object)(float)BitConverter.ToDouble(Convert.FromHexString(bits)));
         }
-        else if (stored.ValueKind == JsonValueKind.String && RespellTime(stored.GetString()!) is { } time)
+        else if (stored.ValueKind == JsonValueKind.String && stored.GetString() is { } text
+            && (RespellTime(text) ?? FindOriginal(text, notes)) is { } respelled)
         {
-            json.WriteStringValue(time);
+            json.WriteStringValue(respelled);
         }
         else
         {
@@ -123,6 +149,7 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
         Dictionary<string, string> stored = [];
         Dictionary<string, string> declared = [];
         Dictionary<ulong, string> members = [];
+        List<EnumMember> all = [];
         bool isFlags = type.IsDefined(typeof(FlagsAttribute));
         foreach (FieldInfo member in type.GetFields(BindingFlags.Public | BindingFlags.Static))
         {
@@ -132,6 +159,9 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
 
             if (BitsOf(member.GetValue(null)!) is var bits && (!isFlags || BitOperations.PopCount(bits) <= 1))
                 members.TryAdd(bits, Rename(member.Name, stored));
+
+            if (!isFlags && !type.IsFramework() && Rename(member.Name, stored) is var text)
+                all.Add(new EnumMember(text, ImageNotes.NameOf(type, text), member.GetValue(null)!));
         }
 
         return new ScalarShape(
@@ -141,6 +171,8 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
         {
             EnumText = TextOf,
             EarlierText = value => Rename(value.ToString()!, stored),
+            Aliases = [.. all.GroupBy(one => one.Value).Where(names => names.Count() > 1).SelectMany(names => names)],
+            Members = all,
         };
 
         string TextOf(object value) => members.GetValueOrDefault(BitsOf(value)) ?? Combine(value);

@@ -100,12 +100,14 @@ internal sealed class ShapeCatalog(
     }
 
     /// <summary>The shape that a [JsonConverter] on a field or its property gives; null if there is none.</summary>
-    public Shape? ConverterOf(FieldInfo field)
+    public Shape? ConverterOf(FieldInfo field) =>
+        ConverterOf(field.FieldType, field.Attribute<JsonConverterAttribute>());
+
+    public Shape? ConverterOf(Type type, JsonConverterAttribute? attribute)
     {
-        if (field.Attribute<JsonConverterAttribute>() is not { } attribute)
+        if (attribute is null)
             return null;
 
-        Type type = field.FieldType;
         JsonConverter converter = attribute.ConverterType is { } named
             ? (JsonConverter)Activator.CreateInstance(named)! : attribute.CreateConverter(type)!;
         if (!IsProgramsOwn(converter.GetType()))

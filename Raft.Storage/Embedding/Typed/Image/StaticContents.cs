@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Runtime.InteropServices;
 using System.Runtime.Serialization;
 using System.Text.Json;
 
@@ -32,7 +33,7 @@ internal sealed class StaticContents(ImageFormat format)
     /// <summary>Returns this process's instance if it has the stored content, and otherwise that content.</summary>
     public object Reconcile(string name, object? instance, Shape shape, ReadOnlySpan<byte> stored)
     {
-        if (instance is not null && Agree(TryDescribe(instance, shape), stored))
+        if (instance is not null && TryDescribe(instance, shape) is { } own && Agree(name, own, stored))
             return instance;
 
         // The same content may have had another form, or its field another name.
@@ -48,22 +49,39 @@ internal sealed class StaticContents(ImageFormat format)
         return copy;
     }
 
-    private static bool Agree(byte[]? own, ReadOnlySpan<byte> stored) => own is not null && (stored.SequenceEqual(own)
-        || Agree(JsonElement.Parse(own, ImageFormat.AnyDepth), JsonElement.Parse(stored, ImageFormat.AnyDepth)));
-
-    private static bool Agree(JsonElement one, JsonElement other) => one.ValueKind switch
+    private static bool Agree(JsonElement one, JsonElement other, bool mayAddData) => one.ValueKind switch
     {
         _ when one.ValueKind != other.ValueKind => false,
 
         // Either build may have added fields.
-        JsonValueKind.Object when one.GetPropertyCount() > other.GetPropertyCount() => Agree(other, one),
-        JsonValueKind.Object => one.EnumerateObject().All(
-                member => other.TryGetProperty(member.Name, out JsonElement value) && Agree(member.Value, value))
-            && one.TryGetProperty(ImageFormat.Type.Value, out _) == other.TryGetProperty(ImageFormat.Type.Value, out _),
+        JsonValueKind.Object when one.GetPropertyCount() > other.GetPropertyCount() => Agree(other, one, mayAddData),
+        JsonValueKind.Object => one.EnumerateObject().All(member =>
+                other.TryGetProperty(member.Name, out JsonElement value) && Agree(member.Value, value, mayAddData))
+            && one.TryGetProperty(ImageFormat.Type.Value, out _) == other.TryGetProperty(ImageFormat.Type.Value, out _)
+            && (mayAddData || StoredGraph.FieldsOf(other).All(added => one.TryGetProperty(added.Name, out _)
+                || ImageNotes.IsZero(JsonMarshal.GetRawUtf8Value(added.Value)))),
         JsonValueKind.Array => one.GetArrayLength() == other.GetArrayLength()
-            && one.EnumerateArray().Zip(other.EnumerateArray(), Agree).All(agrees => agrees),
+            && one.EnumerateArray().Zip(other.EnumerateArray()).All(pair => Agree(pair.First, pair.Second, mayAddData)),
         _ => one.GetRawText() == other.GetRawText(),
     };
+
+    /// <summary>A constant that gains a member keeps its identity, because programs compare with it.</summary>
+    private bool Agree(string name, byte[] own, ReadOnlySpan<byte> stored)
+    {
+        if (stored.SequenceEqual(own))
+            return true;
+
+        JsonElement one = JsonElement.Parse(own, ImageFormat.AnyDepth);
+        JsonElement other = JsonElement.Parse(stored, ImageFormat.AnyDepth);
+        bool agrees = Agree(one, other, mayAddData: true);
+        if (agrees && !Agree(one, other, mayAddData: false))
+        {
+            format.Warn($"The static field {name} has other members than when it was stored, and the stored values "
+                + "now have those too. If they must not, give the new content a new field.");
+        }
+
+        return agrees;
+    }
 
     private object? FindEqual(object copy, Shape shape, IEnumerable<object>? candidates) =>
         TryDescribe(copy, shape) is { } content

@@ -33,6 +33,7 @@ internal sealed class TypeNames
     private readonly ConcurrentDictionary<(Type, Type), string> _names = new();
     private readonly ConcurrentDictionary<(string, Type), Type> _types = new();
     private readonly ConcurrentDictionary<(string, Type, bool), Type?> _changed = new();
+    private readonly ConcurrentDictionary<Type, Type[]> _derived = new();
 
     /// <param name="json">The program's options, which may declare derived types.</param>
     /// <param name="root">The type of the state, command, result or value.</param>
@@ -55,6 +56,10 @@ internal sealed class TypeNames
     /// <summary>The classes outside the framework, by their names without namespace.</summary>
     public ILookup<string, Type> Classes => field ??= Assemblies.Where(assembly => !assembly.IsFramework())
         .SelectMany(TypeFacts.LoadableTypes).Where(type => type.Name[0] != '<').ToLookup(type => type.Name);
+
+    /// <summary>The program's concrete classes that fit a declared type.</summary>
+    public Type[] ClassesOf(Type declared) => _derived.GetOrAdd(declared, _ =>
+        [.. Classes.SelectMany(named => named).Where(type => !type.IsAbstract && type.IsAssignableTo(declared))]);
 
     /// <exception cref="SerializationException">A reader would not find the type.</exception>
     public string NameOf(Type type, Type declared) => _names.GetOrAdd((type, declared), static (key, self) =>
