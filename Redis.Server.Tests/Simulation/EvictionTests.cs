@@ -275,6 +275,21 @@ internal sealed class EvictionTests
         Assert.That(effects, Is.EqualTo("*2\r\n$3\r\nDEL\r\n$6\r\nfiller\r\n"));
     }
 
+    /// <summary>The queues may take as much as the hard limit, which is 1.125 MiB.</summary>
+    [Test]
+    public void OpenTransactions_MayTakeTheHeapBesideAFullCache([Values(1, 2)] int node)
+    {
+        using SimulatedCluster cluster = StartFull("allkeys-lru");
+        SimulatedClient[] clients = [.. Enumerable.Range(0, 13).Select(_ => cluster[node].Connect())];
+        string value = new('x', 100_000);
+
+        string[] queued = [.. clients.Select((client, key) => client.Pipeline("MULTI", $"SET k{key} {value}")[1])];
+
+        Assert.That(queued[..^1], Is.All.EqualTo("QUEUED"));
+        Assert.That(queued[^1], Does.StartWith("-OOM"));
+        Assert.That(clients[..^1].Select(client => client.Call("EXEC")).ToList(), Is.All.EqualTo("[OK]"));
+    }
+
     [Test]
     public void AtTheLimit_TransactionsScriptsAndTokensAreAccepted()
     {

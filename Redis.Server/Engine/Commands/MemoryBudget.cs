@@ -94,8 +94,8 @@ internal sealed class MemoryBudget(CommandContext context)
     /// <summary>The bytes that the running command may still add to the data.</summary>
     public long Available => Math.Min(_heapLeft, _dataLeft);
 
-    // Beyond this, data and buffers would exhaust the heap.
-    private long UsableHeap => Members.Effective / 8 * 7;
+    /// <summary>Beyond this, data and buffers would exhaust the heap. Thread-safe.</summary>
+    public long UsableHeap => Members.Effective / 8 * 7;
 
     /// <summary>The most data for a process with this much memory. The rest is for garbage and buffers.</summary>
     public static long MaxMemoryFor(long memory) => Math.Max(memory / 8, (memory - BaselineBytes) / 3 * 2);

@@ -41,11 +41,6 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     public bool RefusesBeforeLog => (context.Version < GroupVersion.MemoryBudget && IsOutOfMemory)
         || (UsedMemory > Heap.DataLimit && !context.Budget.EvictsForWrites);
 
-    /// <summary>
-    /// The data that counts against the commands that MULTI queues. A cache evicts keys for them later. Thread-safe.
-    /// </summary>
-    public long UsedMemoryForQueues => CanEvict ? Math.Min(UsedMemory, WriteLimit / 4 * 3) : UsedMemory;
-
     public EvictionBackpressure Eviction { get; } = new(context);
 
     public HeapPressure Heap { get; } = new();
@@ -55,6 +50,14 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     /// <summary>The limits for a script that starts now.</summary>
     public ScriptLimits ScriptLimits =>
         new(options.Data.ScriptMaxInstructions, options.Data.ScriptMaxMemory, RefusesBeforeLog);
+
+    /// <summary>
+    /// What <see cref="WriteLimit"/> leaves for the writes that all clients queue in MULTI. A cache evicts keys for
+    /// them at EXEC, so until then they need only the heap beside its data. Part of that is kept for the
+    /// copies that EXEC makes, because <see cref="HeapPressure"/> disconnects clients from a full heap. Thread-safe.
+    /// </summary>
+    public long SpaceForQueues(long limit) => !CanEvict ? limit - UsedMemory
+        : Math.Max(limit - UsedMemory, Math.Clamp((context.Budget.UsableHeap - UsedMemory) / 8 * 5, limit / 4, limit));
 
     /// <summary>Whether a client's next write may be refused without entering the log. Network thread only.</summary>
     public bool IsOutOfMemoryFor(RequestQueue client) =>

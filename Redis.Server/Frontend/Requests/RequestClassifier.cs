@@ -174,8 +174,8 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
 
     /// <summary>
     /// Whether MULTI must refuse to queue a command for lack of memory. A command that can add data is refused if the
-    /// data and the queued commands of all clients together exceed maxmemory. Any other command is refused only if the
-    /// queued commands alone exceed it.
+    /// queued commands of all clients exceed the space beside the data. Any other command is refused only if they
+    /// alone exceed maxmemory.
     /// </summary>
     /// <param name="command">The command.</param>
     /// <param name="mayBeRetry">
@@ -185,6 +185,6 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
     private bool ExceedsQueueMemory(Command command, bool mayBeRetry) =>
         node.Capacity.WriteLimit is > 0 and long limit
         && (command.Has(CommandFlags.DenyOom) && !mayBeRetry && node.Capacity.MayJudgeOnArrival(client.Requests)
-            ? node.Capacity.UsedMemoryForQueues + node.Clients.QueuedBytes > limit
+            ? node.Clients.QueuedBytes > node.Capacity.SpaceForQueues(limit)
             : node.Clients.QueuedBytes > Math.Max(limit, MinQueueLimit));
 }
