@@ -217,6 +217,53 @@ internal sealed class MemoryBudgetTests
         Assert.That(node.Run("LLEN ids"), Is.EqualTo(length));
     }
 
+    /// <summary>The hard limit leaves 2 MB, and the heap 25 MB. # is a command's number, and ~ a long text.</summary>
+    [TestCase("ZADD # 1 ~", 10_000, true)]
+    [TestCase("ZADD # 1 ~", 20_000, false)]
+    [TestCase("ZADD # 1 short", 40_000, true)]
+    [TestCase("ZADD one 1 #~", 40_000, true)]
+    [TestCase("GEOADD # 1 1 ~", 20_000, false)]
+    [TestCase("SADD # ~", 20_000, true)]
+    [TestCase("SADD # ~", 50_000, false)]
+    [TestCase("HSET # field ~", 40_000, true)]
+    [TestCase("HSETEX # EX 9000 FIELDS 1 field ~", 7000, true)]
+    [TestCase("HSETEX # EX 9000 FIELDS 1 field ~", 20_000, false)]
+    [TestCase("XADD # * field value", 20_000, true)]
+    [TestCase("XADD # * field value", 50_000, false)]
+    [TestCase("RPUSH # 1", 100_000, true)]
+    public void ATransactionOfManySmallValues_RunsWholeOrNotAtAll(string line, int commands, bool runs)
+    {
+        using Replica node = new();
+        node.SetMemory(64 << 20);
+        node.Run("RPUSH ids 1 2 3");
+        node.Run($"SETRANGE filler {10 << 20} x");
+        line = line.Replace("~", new string('m', 70), StringComparison.Ordinal);
+        IEnumerable<Request> writes = Enumerable.Range(0, commands)
+            .Select(i => new Request(line.Replace("#", $"{i}", StringComparison.Ordinal).Split(' ')));
+
+        string reply = node.Run([new("MULTI"), new("DEL", "ids"), .. writes, new("SETBIT", "bits", "9", "1"),
+            new("RPUSH", "ids", "1"), new("EXEC")]);
+
+        Assert.That(reply, Does.StartWith(runs ? "*" : "-EXECABORT"));
+        Assert.That(node.Context.Reply.ErrorCount, Is.EqualTo(runs ? 0 : 1));
+        Assert.That(node.Run("LLEN ids"), Is.EqualTo(runs ? ":1" : ":3"));
+    }
+
+    [TestCase("COPY text #", 12)]
+    [TestCase("PFMERGE # dense", 35)]
+    public void AnAdmittedTransaction_EndsAtTheHardLimitWithLargeResults_AndOtherwiseAtTheHeap(string line, int limit)
+    {
+        using Replica node = new();
+        node.SetMemory(64 << 20);
+        node.Loop(5000, "'PFADD', 'dense', i");
+        node.Run("SETRANGE text 100000 x");
+
+        node.Run([new("MULTI"), .. Enumerable.Range(0, 4000).Select(
+            i => Request.Parse(line.Replace("#", $"{i}", StringComparison.Ordinal))), new("EXEC")]);
+
+        Assert.That(node.Budget.UsedBytes, Is.EqualTo(limit << 20).Within(500_000));
+    }
+
     [Test]
     public void AnAdmittedTransaction_CannotMultiplyItsArguments()
     {

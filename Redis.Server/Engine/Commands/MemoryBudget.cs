@@ -16,8 +16,8 @@ namespace Redis.Server.Engine.Commands;
 /// <para>
 /// <see cref="MaxMemory"/> works as in Redis: it is compared with the data once, before a request, which may pass it.
 /// While a policy has keys to evict, it refuses nothing, and the leader proposes their deletion instead.
-/// <see cref="HardLimit"/> is compared before each command, and bounds the results that commands store. All that a
-/// command allocates, also for a moment, must fit into the heap that the data leaves.
+/// <see cref="HardLimit"/> is compared before each command or transaction, and bounds the results that commands store.
+/// All that a command allocates, also for a moment, must fit into the heap that the data leaves.
 /// </para>
 /// <para>
 /// Memory in proportion to the request is charged here. A handler that may need more calls <see cref="Charge"/> before
@@ -78,7 +78,7 @@ internal sealed class MemoryBudget(CommandContext context)
     /// <summary>The bytes that count towards both limits (used_memory). Thread-safe.</summary>
     public long UsedBytes => _databases.UsedMemory + ScriptBytes();
 
-    /// <summary>The limit that no command passes; <see cref="Unlimited"/> in older groups. Thread-safe.</summary>
+    /// <summary>The limit of a command's result; <see cref="Unlimited"/> in older groups. Thread-safe.</summary>
     public long HardLimit => Members.Effective is > 0 and long memory ? HardLimitFor(memory) : Unlimited;
 
     /// <summary>The group's maxmemory, lowered to what a majority of the voters can hold. Thread-safe.</summary>
@@ -191,13 +191,14 @@ internal sealed class MemoryBudget(CommandContext context)
         Settle();
         (long heap, long data) = MeasureSpace(addsData: true);
         admittedBytes = payload.Length;
-        if (admittedBytes * MaxChargePerByte <= data)
+        if ((admittedBytes * MaxChargePerByte) + ((long)TransactionPayload.Read(payload).Count * BytesPerWrite) <= data)
             return true;
 
         // The entry stays in memory beside the data that it adds. Other copies last for one command.
-        (admittedBytes, long largest) = MeasureArguments(payload, commands);
+        (admittedBytes, long largest, long tables) = MeasureArguments(payload, commands);
         return admittedBytes == 0
-            || (data >= 0 && largest <= heap && 2 * admittedBytes <= Math.Max(heap, FreeHeap(UsedBytes)));
+            || (data >= 0 && largest <= heap && 2 * admittedBytes <= Math.Max(heap, FreeHeap(UsedBytes))
+                && (tables <= data || 2 * admittedBytes <= FreeHeap(UsedBytes + tables)));
     }
 
     /// <summary>
@@ -217,7 +218,13 @@ internal sealed class MemoryBudget(CommandContext context)
         long requestBytes = addsData ? RequestBytes(command, args) : 0;
         (long heap, long data) = MeasureSpace(addsData);
         if (addsData && admittedBytes > 0)
+        {
             (heap, data) = (Math.Max(heap, BytesPerWrite) + requestBytes, data + admittedBytes);
+
+            // Only the heap stops a plain write in a transaction. A large result must still fit under the hard limit.
+            if (FreeHeap(UsedBytes) >= admittedBytes / 2)
+                data = Math.Max(data, (long)BytesPerWrite + args.TotalLength);
+        }
 
         if (requestBytes > heap || data < 0)
         {
@@ -379,19 +386,25 @@ internal sealed class MemoryBudget(CommandContext context)
     private long RequestBytes(Command command, in CommandArgs args) =>
         ((long)args.TotalLength * ArgumentCopies) + ((long)args.Count * BytesPerArgumentOf(command));
 
-    /// <summary>The data that a transaction's arguments may become, and the charge of its largest command.</summary>
-    private (long Data, long Largest) MeasureArguments(ReadOnlySpan<byte> payload, PayloadCommands commands)
+    /// <summary>
+    /// The data that a transaction's arguments may become, the charge of its largest command, and the fixed cost of the
+    /// tables that it creates.
+    /// </summary>
+    private (long Data, long Largest, long Tables) MeasureArguments(
+        ReadOnlySpan<byte> payload, PayloadCommands commands)
     {
         long data = 0, largest = 0;
+        NewTables tables = new(context);
         commands.ForEach(payload, (command, args) =>
         {
+            tables.Add(command, args);
             if (!AddsData(command, args))
                 return;
 
             data += args.TotalLength + ((args.Count - 1L) * BytesPerArgumentOf(command) / ArgumentCopies);
             largest = Math.Max(largest, RequestBytes(command, args));
         });
-        return (data, largest);
+        return (data, largest, tables.Bytes);
     }
 
     /// <summary>The heap beside the collector's reserve and the data, which may take more than it counts.</summary>

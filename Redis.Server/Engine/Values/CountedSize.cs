@@ -19,6 +19,9 @@ internal static class CountedSize
     /// <summary>The same for a table with a tree.</summary>
     public const int OrderedTable = 1600;
 
+    /// <summary>The objects and smallest arrays of a stream.</summary>
+    public const int Stream = 640;
+
     /// <summary>A pending entry of a stream's group, in the tables of the group and its consumer.</summary>
     public const int PendingEntry = 72;
 

@@ -16,7 +16,7 @@ internal sealed class StreamValue : RedisObject
     private const int OverheadBytes = 200;
 
     // What the stream's own objects count, and what each node adds to its listpack.
-    private const int CountedOverheadBytes = 640;
+    private const int CountedOverheadBytes = CountedSize.Stream;
     private const int CountedNodeBytes = 72;
 
     // What the nominal size leaves out of the objects of a stream, and of each group.

@@ -1,0 +1,77 @@
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Commands;
+
+/// <summary>
+/// Estimates the fixed cost of the tables that a transaction creates, which can be many times its length. It counts
+/// what the arguments and the present keys show. A guess that is too high would refuse a transaction that fits.
+/// </summary>
+internal sealed class NewTables(CommandContext context)
+{
+    private readonly HashSet<(int Database, ulong Key)> _counted = [];
+    private int _database = context.Keyspace.Number;
+
+    public long Bytes { get; private set; }
+
+    /// <summary>Call it for each command, in their order.</summary>
+    public void Add(Command command, in CommandArgs args)
+    {
+        if (command.Has(CommandTraits.SelectsDatabase) && args.Count > 1
+            && Numbers.TryParseInteger(args[1], out long number) && number >= 0 && number < context.Options.Databases)
+        {
+            _database = (int)number;
+        }
+
+        int position = command.SingleKeyPosition;
+        if (!command.MayAddData || position == 0 || position >= args.Count)
+            return;
+
+        long bytes = CostOf(command, args);
+        if (bytes > 0 && _counted.Add((_database, SipHash.Hash(args[position]))))
+            Bytes += bytes;
+    }
+
+    private static bool HasLongElement(in CommandArgs args, int maxLength)
+    {
+        for (int i = 2; i < args.Count; i++)
+        {
+            if (args[i].Length > maxLength)
+                return true;
+        }
+
+        return false;
+    }
+
+    // Lists and hashes without expiry need a table only when their elements outweigh it.
+    private long CostOf(Command command, in CommandArgs args)
+    {
+        AclCategories categories = command.Categories;
+        DataOptions options = context.Options;
+        if ((categories & (AclCategories.SortedSet | AclCategories.Geo)) != 0)
+        {
+            int members = (args.Count - 2) / ((categories & AclCategories.Geo) != 0 ? 3 : 2);
+            return members > options.ZsetMaxListpackEntries || HasLongElement(args, options.ZsetMaxListpackValue)
+                ? CostOfConversion(Find(command, args), CountedSize.OrderedTable, CountedSize.OrderedEntry) : 0;
+        }
+
+        if ((categories & AclCategories.Set) != 0 && HasLongElement(args, options.SetMaxListpackValue))
+            return CostOfConversion(Find(command, args), CountedSize.Table, CountedSize.TableEntry);
+        if ((categories & AclCategories.Stream) != 0 && Find(command, args) is null)
+            return CountedSize.Stream;
+        if (command.Effect is EffectForm.FieldExpiries or EffectForm.FieldValues
+            && Find(command, args) is null or HashValue { Expiry: null })
+        {
+            return CountedSize.OrderedTable
+                + (HasLongElement(args, options.HashMaxListpackValue) ? CountedSize.Table : 0);
+        }
+
+        return 0;
+    }
+
+    private static long CostOfConversion(RedisObject? value, int table, int entry) =>
+        value is null or { Encoding: "listpack" or "intset" } ? table + ((long)entry * (value?.Count ?? 0)) : 0;
+
+    private RedisObject? Find(Command command, in CommandArgs args) =>
+        context.Databases.Find(_database)?.Peek(args[command.SingleKeyPosition]).Object;
+}
