@@ -20,8 +20,8 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart
     public const string OwnDefault = "\0";
 
     /// <summary>
-    /// The id of the initial configuration, which no member has. Before <see cref="GroupVersion.StableOptions"/>, each
-    /// leader replaced that configuration with its own.
+    /// The id of the initial configuration, which no member has. A leader of release 0.5.0 or earlier
+    /// replaces that configuration with its own.
     /// </summary>
     public const int Initial = 0;
 

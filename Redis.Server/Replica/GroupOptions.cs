@@ -39,6 +39,9 @@ internal sealed class GroupOptions
     private OptionValues _saved;
     private bool _isStartAnnounced;
 
+    // Whether the group reached StableOptions during this run, so that no earlier run has announced databases.
+    private bool _isFirstToAnnounceDatabases;
+
     // The options that were set before the node became a member. A node that joins must not override its group.
     private readonly HashSet<string> _early = [];
 
@@ -51,6 +54,10 @@ internal sealed class GroupOptions
     private volatile bool _isDueAsFollower;
     private volatile bool _hasState;
     private volatile bool _hasInitial;
+    private volatile bool _withholdsDatabases;
+
+    // The number of databases that the last edit has set; 0 if there was none.
+    private volatile int _editedDatabases;
 
     // The group version at the first configuration entry that names this node; 0 until then.
     private volatile int _firstVersion;
@@ -62,6 +69,9 @@ internal sealed class GroupOptions
         (_table, _context, _consensus, _dataOptions) = (options.Table, context, consensus, dataOptions);
         (_options, _self, _status, _logger) = (options, self, status, logger);
         dataOptions.IsStale = () => AwaitsDefaults;
+        dataOptions.Databases = ChooseDatabases;
+        context.State.VersionRaised += () => _isFirstToAnnounceDatabases |=
+            Origin == MemberOrigin.Restarted && context.Step.Entry.Index > consensus.Group.RecoveredIndex;
         _state = GroupOptionState.Of(context);
         _state.Changed += Reconcile;
         _saved = _started = ValuesOf(Options.Where(option => !option.IsDefault));
@@ -72,12 +82,19 @@ internal sealed class GroupOptions
     public MemberOrigin Origin { get; set; } = MemberOrigin.Restarted;
 
     /// <summary>Whether <see cref="ProposeIfDue"/> has something to propose. Thread-safe.</summary>
-    public bool IsDue => (Leads ? _isDueAsLeader : _isDueAsFollower) && CanPropose;
+    public bool IsDue =>
+        ((Leads ? _isDueAsLeader : _isDueAsFollower) || (_withholdsDatabases && AnnouncesDatabases)) && CanPropose;
 
     private bool Leads => _consensus.State.Role == RaftRole.Leader;
 
     private bool CanPropose => _context.Version >= GroupVersion.GroupOptions && _consensus.State.Leader != 0
-        && (_hasState || _consensus.Read(static (server, _) => server.Configuration.Members.Count > 1, false));
+        && IsShared;
+
+    private bool IsShared =>
+        _hasState || _consensus.Read(static (server, _) => server.Configuration.Members.Count > 1, false);
+
+    // Release 0.5.0 does not announce it, so an upgrade or a rollback would look like an edit.
+    private bool AnnouncesDatabases => _context.Version >= GroupVersion.StableOptions;
 
     /// <summary>
     /// Whether this node has brought a configuration of its own into a group that has announced none, and so has only
@@ -86,14 +103,20 @@ internal sealed class GroupOptions
     private bool AwaitsDefaults => Origin == MemberOrigin.Joined && _firstVersion >= GroupVersion.StableOptions
         && !_hasInitial && !_started.IsEmpty;
 
-    /// <summary>A founder replaces the initial configuration that an imported snapshot may have brought.</summary>
-    private bool MaySetInitial => _context.Version < GroupVersion.StableOptions || !_hasInitial
+    /// <summary>
+    /// A founder replaces the initial configuration that an imported snapshot may have brought. So does every leader
+    /// of a group in which edits take effect only in that way.
+    /// </summary>
+    private bool MaySetInitial => _context.Version < GroupVersion.OptionChanges || !_hasInitial
         || (Origin == MemberOrigin.Founded && !_isStartAnnounced);
 
     /// <summary>The configuration to announce next.</summary>
-    private OptionValues Configuration => _isStartAnnounced ? _saved : _started;
+    private OptionValues Configuration => _isStartAnnounced ? Saved
+        : AnnouncesDatabases && !_isFirstToAnnounceDatabases ? _started : _started.Remove(Databases);
 
-    private bool IsRewriteWaiting => !Configuration.SequenceEqual(_saved);
+    private OptionValues Saved => AnnouncesDatabases ? _saved : _saved.Remove(Databases);
+
+    private bool IsRewriteWaiting => !Configuration.SequenceEqual(Saved);
 
     private IEnumerable<Option> Options =>
         _table.All.Where(option => option.Has(OptionFlags.Group) || option.Name == Databases);
@@ -145,12 +168,26 @@ internal sealed class GroupOptions
     public void ProposeIfDue()
     {
         Affinity.Require(ThreadRole.Apply);
+        UpdateDue();
         if (IsDue && _proposalsInFlight == 0)
             Propose(static _ => { });
     }
 
     private static OptionValues ValuesOf(IEnumerable<Option> options) =>
         GroupOptionState.NoValues.SetItems(options.Select(option => KeyValuePair.Create(option.Name, option.FullText)));
+
+    /// <summary>The number of databases that this node proposes as the leader. Thread-safe.</summary>
+    private int ChooseDatabases()
+    {
+        int own = _options.Data.Databases, present = _context.Options.Databases;
+        if (_editedDatabases is > 0 and int edited)
+            return edited;
+        if (own == present || Origin == MemberOrigin.Founded || !IsShared)
+            return own;
+
+        // During an upgrade, an edit cannot be told from a stale file. Only a lower number could hide keys.
+        return AnnouncesDatabases ? present : Math.Max(own, present);
+    }
 
     private bool Propose(Action<bool> done)
     {
@@ -190,6 +227,9 @@ internal sealed class GroupOptions
     private void Reconcile()
     {
         _hasState = !_state.IsEmpty;
+        _editedDatabases = _state.Overrides.GetValueOrDefault(Databases) is not { } edited ? 0 : int.Parse(
+            edited == GroupOptionState.OwnDefault ? _table.Find(Databases)!.DefaultText : edited,
+            CultureInfo.InvariantCulture);
         if (!_hasState)
             return;
 
@@ -200,9 +240,6 @@ internal sealed class GroupOptions
             string configured = _saved.GetValueOrDefault(option.Name, option.DefaultText);
             if (configured != value)
                 differences.Add($"{option.Name} '{configured}' (the group has '{value}')");
-
-            if (option.Name == Databases)
-                _dataOptions.Databases = int.Parse(value, CultureInfo.InvariantCulture);
 
             if (value == before || option.Name == Databases)
                 continue;
@@ -228,6 +265,7 @@ internal sealed class GroupOptions
 
     private void UpdateDue()
     {
+        _withholdsDatabases = !AnnouncesDatabases && _saved.ContainsKey(Databases);
         _isDueAsFollower = !_pending.IsEmpty || IsRewriteWaiting || !IsAnnouncedAs(_self.NodeId);
         _isDueAsLeader = _isDueAsFollower || (MaySetInitial && !IsAnnouncedAs(GroupOptionState.Initial));
     }
@@ -239,6 +277,12 @@ internal sealed class GroupOptions
     /// <summary>The value in effect; null for the default.</summary>
     private string? ValueOf(string name)
     {
+        if (name == Databases)
+        {
+            int databases = _editedDatabases > 0 ? _editedDatabases : _context.Options.Databases;
+            return databases.ToString(CultureInfo.InvariantCulture);
+        }
+
         if (_pending.TryGetValue(name, out string? pending))
             return pending;
 

@@ -10,7 +10,7 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
     public event Action<RaftChange>? StateChanged;
 
     /// <summary>The index of the log's last entry when this node started.</summary>
-    public long RecoveredIndex { private get; set; }
+    public long RecoveredIndex { get; set; }
 
     /// <summary>The group version that this node has proposed as the leader, or 0.</summary>
     public Func<int> ProposedVersion { private get; set; } = static () => 0;

@@ -14,7 +14,7 @@ internal sealed class SharedOptions(ServerOptions options, CommandContext contex
     private volatile DataOptions _overrides = new();
 
     /// <summary>The group's number of databases, which the option table cannot take because it is immutable.</summary>
-    public int Databases { get; set; } = options.Data.Databases;
+    public Func<int> Databases { get; set; } = () => options.Data.Databases;
 
     /// <summary>Whether the option table may still hold the values of a new member's own file.</summary>
     public Func<bool> IsStale { get; set; } = static () => false;
@@ -35,8 +35,7 @@ internal sealed class SharedOptions(ServerOptions options, CommandContext contex
         if (consensus.State.Role != RaftRole.Leader || IsStale())
             return;
 
-        int databases = context.Version >= GroupVersion.StableOptions ? Databases : options.Data.Databases;
-        DataOptions wanted = WithOwnValues(_overrides) with { Databases = databases };
+        DataOptions wanted = WithOwnValues(_overrides) with { Databases = Databases() };
         if (wanted == (Volatile.Read(ref _proposed) ?? context.Options))
             return;
 
