@@ -49,6 +49,19 @@ internal sealed class SimulatedMemoryTests
         Assert.That(client.Pipeline("DEL large", "MULTI", "SET small 2", "EXEC")[^1], Is.EqualTo("[OK]"));
     }
 
+    [TestCase(1, "[OK, 1, 1")]
+    [TestCase(2, "-EXECABORT")]
+    public void ATransaction_IsChargedOnlyForTheTablesThatItCreates(int database, string reply)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Memory = Small });
+        using SimulatedClient client = cluster[1].Connect();
+        string[] Writes(char fill) => [.. Enumerable.Range(0, 400).Select(i => $"ZADD {i} 1 {new string(fill, 70)}")];
+        client.Pipeline(["SELECT 1", .. Writes('a'), "SELECT 0"]);
+
+        Assert.That(client.Pipeline(["MULTI", $"SELECT {database}", .. Writes('b'), "EXEC"])[^1],
+            Does.StartWith(reply).And.Not.Contain(", -OOM"));
+    }
+
     [Test]
     public void OneSmallMember_CostsNoKeyAndNoWrite_AlsoAsTheLeader(
         [Values("", "--maxmemory 1gb", Cache)] string options)
@@ -144,6 +157,20 @@ internal sealed class SimulatedMemoryTests
         cluster.RunUntil(() => added.IsUninitialized);
 
         Assert.That(added.Call($"RAFT.CLUSTER JOIN {cluster[1].Address}"), Does.Contain(reply));
+        AssertUnharmed(cluster);
+    }
+
+    [Test]
+    public void ASmallNode_IsReported_BeforeItHasCaughtUp()
+    {
+        using SimulatedCluster cluster = StartWithData(3, Cache);
+        SimulatedNode added = cluster.AddNode();
+        (added.Memory, added.Options) = (Small, "--raft.log-disable-apply yes");
+        added.Start();
+        cluster.RunFor(3000);
+
+        Assert.That(added.AppliedIndex, Is.Zero);
+        Assert.That(cluster[2].Call("INFO raft"), Does.Contain("raft_memory_warning:node 4 has memory for 1 MB"));
         AssertUnharmed(cluster);
     }
 

@@ -21,6 +21,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     private readonly Completion _ended = new();
     private readonly GroupUpgrade _upgrade;
     private readonly MemoryAnnouncer _memory;
+    private readonly VoterMemoryCheck _memoryCheck;
     private int _wasRemoved;
 
     public RaftHost(
@@ -78,9 +79,9 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         _memory = new MemoryAnnouncer(options, context, Consensus, Self, Status, _logger);
         Consensus.Group.ProposedVersion = () => _upgrade.Proposed;
         NodeClient = new NodeClient(options, dial);
-        VoterMemoryCheck memoryCheck = new(context, NodeClient, options);
-        Hooks.NodeSubcommands["memory"] = (_, _, answer) => memoryCheck.ReplyMemory(answer);
-        Membership = new ClusterMembership(Replica, Mesh, new MembershipHost(this, options, memoryCheck),
+        _memoryCheck = new VoterMemoryCheck(context, NodeClient, options);
+        Hooks.NodeSubcommands["memory"] = (_, _, answer) => _memoryCheck.ReplyMemory(answer);
+        Membership = new ClusterMembership(Replica, Mesh, new MembershipHost(this, options, _memoryCheck),
             new RespMembershipProtocol(NodeClient, Self.ForPeers), MembershipHost.OptionsFrom(options.Raft), _logger);
         LogEvents logEvents = new(Consensus, ApplyLoop, Meter, Fail, options, _logger);
         ClusterBootstrap bootstrap = new(Consensus, ApplyLoop, _upgrade, SharedOptions,
@@ -332,8 +333,15 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
 
     private void OnConfigurationApplied(ClusterConfiguration configuration)
     {
-        Membership.OnConfigurationApplied(Replica.ConfigurationAt(ApplyLoop.AppliedIndex), configuration);
+        ClusterConfiguration before = Replica.ConfigurationAt(ApplyLoop.AppliedIndex);
+        Membership.OnConfigurationApplied(before, configuration);
         GroupOptions.OnConfigurationApplied(configuration);
+        if (Consensus.State.Role == RaftRole.Leader && ApplyLoop.LastApplied.Term == Consensus.State.Term)
+        {
+            foreach (Member added in configuration.Members.Where(member => before.Find(member.Id) is null))
+                _ = _memoryCheck.RecordIfSmallAsync(added, Consensus);
+        }
+
         if (configuration.HasRemoved(Self.NodeId))
             OnRemoved();
     }

@@ -24,6 +24,23 @@ internal sealed class VoterMemoryCheck(CommandContext context, NodeClient client
         return Judge(await Task.WhenAll(voters.Select(MemoryOfAsync)).ConfigureAwait(false));
     }
 
+    /// <summary>
+    /// On the leader: records the memory of a new member that is small. That member announces it only after it has
+    /// caught up, which it may never do. The join does not wait for this.
+    /// </summary>
+    public async Task RecordIfSmallAsync(Member member, Consensus consensus)
+    {
+        if (context.Version < GroupVersion.MajorityMemory || context.Databases.Count == 0)
+            return;
+
+        long memory = await MemoryOfAsync(member).ConfigureAwait(false);
+        if (Members.Exceeds(memory) && Members.Differs(member.Id, memory))
+        {
+            consensus.ProposeAsLeader(
+                [EntryPayload.MemberMemory, .. GroupMemory.Encode(member.Id, memory)], static _ => { });
+        }
+    }
+
     /// <summary>RAFT.NODE MEMORY: the memory of this process, in bytes.</summary>
     public LocalResult ReplyMemory(RespWriter reply)
     {
