@@ -11,6 +11,8 @@ internal static class FrameworkProgram
     private static readonly TimeSpan BuildTimeout = TimeSpan.FromMinutes(10);
     private static readonly Lazy<Task<string>> Built = new(BuildAsync);
 
+    public static Task<string> PathAsync() => Built.Value;
+
     public static async Task<Application> StartAsync(string framework, string connection) =>
         await ApplicationScript.StartAsync(
             framework, "dotnet", await Built.Value, framework, connection, $"{LoopbackPorts.Next()}");

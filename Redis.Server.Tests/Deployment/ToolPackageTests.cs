@@ -7,7 +7,6 @@ namespace Redis.Server.Tests.Deployment;
 
 /// <summary>The server as a .NET tool, from a feed that has nothing but its package.</summary>
 [Category("Long")]
-[NonParallelizable]
 public sealed class ToolPackageTests
 {
     [Test]
@@ -47,7 +46,8 @@ public sealed class ToolPackageTests
             "--yes", "--", "local-cluster", "--nodes", "1", "--port", $"{port}");
         try
         {
-            await Eventually.TrueAsync("the reply of a script", () => RunsScriptAsync(port));
+            // The tool is first unpacked.
+            await Eventually.TrueAsync("the reply of a script", () => RunsScriptAsync(port), 4 * Eventually.Limit);
         }
         finally
         {

@@ -16,7 +16,7 @@ internal static class Eventually
         int.Parse(Environment.GetEnvironmentVariable("TEST_TIMEOUT") ?? "30", CultureInfo.InvariantCulture));
 
     /// <summary>Polls until the result is not null.</summary>
-    public static async Task<T> GetAsync<T>(string what, Func<Task<T?>> ask)
+    public static async Task<T> GetAsync<T>(string what, Func<Task<T?>> ask, TimeSpan? limit = null)
         where T : class
     {
         long start = Stopwatch.GetTimestamp();
@@ -24,13 +24,13 @@ internal static class Eventually
         {
             if (await ask() is { } answer)
                 return answer;
-            if (Stopwatch.GetElapsedTime(start) > Limit)
-                throw new TimeoutException($"Waited {Limit.TotalSeconds} s for {what}.");
+            if (Stopwatch.GetElapsedTime(start) > (limit ?? Limit))
+                throw new TimeoutException($"Waited {(limit ?? Limit).TotalSeconds} s for {what}.");
             await Task.Delay(Pause);
         }
     }
 
     /// <summary>Polls until the condition is true.</summary>
-    public static Task TrueAsync(string what, Func<Task<bool>> condition) =>
-        GetAsync(what, async () => await condition() ? "yes" : null);
+    public static Task TrueAsync(string what, Func<Task<bool>> condition, TimeSpan? limit = null) =>
+        GetAsync(what, async () => await condition() ? "yes" : null, limit);
 }

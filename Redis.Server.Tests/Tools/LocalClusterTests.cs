@@ -10,7 +10,6 @@ using Redis.Server.Tools;
 namespace Redis.Server.Tests.Tools;
 
 /// <summary>local-cluster as a newcomer runs it: real processes on real ports.</summary>
-[NonParallelizable]
 [Category("Long")]
 internal sealed partial class LocalClusterTests
 {
@@ -39,9 +38,10 @@ internal sealed partial class LocalClusterTests
             using (Process leader = Process.GetProcessById(leaderPid))
                 leader.Kill();
             cluster.WaitForLine("leads now, in term");
-            int nextPort = cluster.Nodes.Select(n => n.Port)
-                .Single(p => p != leaderPort && RaftInfo.Query("127.0.0.1", p, TimeSpan.FromSeconds(1))
-                    is { IsLeader: true });
+            int nextPort = 0;
+            Assert.That(() => nextPort = cluster.Nodes.Select(n => n.Port).FirstOrDefault(
+                    p => p != leaderPort && RaftInfo.Query("127.0.0.1", p, Deadline) is { IsLeader: true }),
+                Is.Positive.After((int)Deadline.TotalMilliseconds, 20));
             Assert.That(Call(nextPort, "GET", "greeting"), Is.EqualTo("hello"));
             Call(nextPort, "SET", "again", "yes");
             Assert.That(cluster.Stop(), Is.EqualTo(ExitCode.Success));
@@ -122,7 +122,7 @@ internal sealed partial class LocalClusterTests
 
     private static string Call(int port, params string[] words)
     {
-        using RespClient connection = RespDialer.Open("127.0.0.1", port, TimeSpan.FromSeconds(10));
+        using RespClient connection = RespDialer.Open("127.0.0.1", port, Deadline);
         RespReply reply = connection.Call(words);
         Assert.That(reply.IsError, Is.False, reply.Text);
         return reply.Text;

@@ -6,7 +6,6 @@ namespace Redis.Server.Tests.Cluster.Limits;
 
 /// <summary>One slow member, or overload of all members, causes backpressure, and memory stays bounded.</summary>
 [TestFixture]
-[NonParallelizable]
 [Category("Long")]
 internal sealed class OverloadTests
 {

@@ -7,7 +7,6 @@ namespace Redis.Server.Tests.Frontend.Clients;
 
 /// <summary>Clients that are too many, too slow, or unwanted.</summary>
 [TestFixture]
-[NonParallelizable]
 [Category("Long")]
 internal sealed class ClientLimitTests : SingleNode
 {
