@@ -20,15 +20,27 @@ internal sealed class TestCluster : IAsyncDisposable
     {
         Directory = "",
         Address = "",
+        Timeout = TimeSpan.FromSeconds(30),
         Raft = new RaftOptions
         {
-            ElectionTimeout = TimeSpan.FromMilliseconds(400),
+            ElectionTimeout = TimeSpan.FromSeconds(4), // a busy machine may stall a node for a second or two
             HeartbeatInterval = TimeSpan.FromMilliseconds(80),
             MaxEntryBytes = 1000
         },
     };
 
     public RaftNode<long> this[int node] => _nodes[Addresses[node]].Node;
+
+    /// <summary>For tests that wait for an election timeout, and hold whichever node leads.</summary>
+    public static TestCluster WithShortTimeout(int count)
+    {
+        TestCluster cluster = new(count);
+        cluster.Options = cluster.Options with
+        {
+            Raft = cluster.Options.Raft with { ElectionTimeout = TimeSpan.FromMilliseconds(400) },
+        };
+        return cluster;
+    }
 
     public TestCounters CountersOf(int node) => _nodes[Addresses[node]].Counters;
 

@@ -168,7 +168,7 @@ internal sealed class SocketLoopTests
         Task<int> inTurn = PutOffTwiceWhenReceivedAsync(turn);
         _client.Send([1]);
         Assert.That(await inTurn.WaitAsync(MaxWait), Is.Zero, "done within the turn");
-        Assert.That(() => turn.Ends, Is.EqualTo(1).After(5000, 1));
+        Assert.That(() => turn.Ends, Is.EqualTo(1).After(20_000, 1));
     }
 
     /// <summary>

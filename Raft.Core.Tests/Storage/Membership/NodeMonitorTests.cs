@@ -13,7 +13,7 @@ public sealed class NodeMonitorTests
     public async Task A_dead_member_is_removed_once_it_has_a_successor()
     {
         using LogLines log = new();
-        await using TestCluster cluster = new(4);
+        await using TestCluster cluster = TestCluster.WithShortTimeout(4);
         cluster.Options = cluster.Options with
         {
             Members = cluster.Addresses[..3],
@@ -36,7 +36,7 @@ public sealed class NodeMonitorTests
     [Test]
     public async Task A_node_on_a_copy_of_a_running_nodes_directory_stops()
     {
-        await using TestCluster cluster = new(3);
+        await using TestCluster cluster = TestCluster.WithShortTimeout(3);
         cluster.Options = cluster.Options with { Members = cluster.Addresses[..2] };
         await cluster.StartAsync(0, 1);
         await cluster[1].ProposeAsync(TestCounters.Add(1, 1));
@@ -73,7 +73,7 @@ public sealed class NodeMonitorTests
     [TestCase("raft.meta")]
     public async Task A_node_with_damaged_files_rejoins_a_healthy_cluster_under_a_new_id(string name)
     {
-        await using TestCluster cluster = new(3);
+        await using TestCluster cluster = TestCluster.WithShortTimeout(3);
         int old = await DamageAsync(cluster, name);
 
         await cluster.StartAsync(2);
@@ -118,7 +118,7 @@ public sealed class NodeMonitorTests
     [Test]
     public async Task Damaged_files_stay_if_the_cluster_has_no_majority_without_them()
     {
-        await using TestCluster cluster = new(3);
+        await using TestCluster cluster = TestCluster.WithShortTimeout(3);
         await DamageAsync(cluster, "raft.snapshot");
         await cluster.StopAsync(1 - await cluster.LeaderAsync());
 

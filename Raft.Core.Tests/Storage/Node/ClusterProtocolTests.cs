@@ -48,7 +48,7 @@ public sealed class ClusterProtocolTests
     public async Task A_node_two_releases_behind_gets_no_entry_whichever_side_dials()
     {
         using LogLines log = new();
-        await using TestCluster cluster = new(3);
+        await using TestCluster cluster = TestCluster.WithShortTimeout(3);
         RaftNodeOptions options = cluster.Options with { AllowDowngrade = true, LoggerFactory = log };
         cluster.Options = options;
         await cluster.StartAsync(0, 1, 2);

@@ -10,7 +10,7 @@ public sealed class DisasterRecoveryTests
     [Test]
     public async Task The_last_node_recovers_as_a_single_node_cluster_and_admits_others()
     {
-        await using TestCluster cluster = new(3);
+        await using TestCluster cluster = TestCluster.WithShortTimeout(3);
         await cluster.StartAsync(0, 1, 2);
         await cluster[0].ProposeAsync(TestCounters.Add(1, 7));
         await cluster[2].ReadAsync(() => 0); // the node has the entry

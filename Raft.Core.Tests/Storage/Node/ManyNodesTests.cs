@@ -85,7 +85,7 @@ public sealed class ManyNodesTests
         {
             while (3 * groups.Count <= IdleHeartbeats.FewNodes)
             {
-                groups.Add(new TestCluster(3));
+                groups.Add(TestCluster.WithShortTimeout(3));
                 await groups[^1].StartAsync(0, 1, 2);
                 await groups[^1][0].ProposeAsync(TestCounters.Add(1, 1));
             }

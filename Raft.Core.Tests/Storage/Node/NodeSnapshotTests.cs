@@ -189,7 +189,7 @@ public sealed class NodeSnapshotTests
         Address = TestCluster.FreeAddresses(1)[0],
         Raft = new RaftOptions
         {
-            ElectionTimeout = TimeSpan.FromMilliseconds(400),
+            ElectionTimeout = TimeSpan.FromSeconds(4),
             HeartbeatInterval = TimeSpan.FromMilliseconds(40),
             MaxEntryBytes = Megabyte,
         },

@@ -31,7 +31,7 @@ public sealed class RaftNodeTests
     [Category("Long")]
     public async Task Nothing_is_proposed_before_all_initial_members_have_joined()
     {
-        await using TestCluster cluster = new(3);
+        await using TestCluster cluster = TestCluster.WithShortTimeout(3);
         ManualTime time = new();
         cluster.Options = cluster.Options with { Timeout = TimeSpan.FromMinutes(5), TimeProvider = time };
         await cluster.StartAsync(0, 1);
@@ -70,11 +70,7 @@ public sealed class RaftNodeTests
     public async Task Without_a_majority_nothing_is_answered()
     {
         await using TestCluster cluster = new(3);
-        cluster.Options = cluster.Options with
-        {
-            Timeout = TimeSpan.FromSeconds(3),
-            Raft = cluster.Options.Raft with { ElectionTimeout = TimeSpan.FromSeconds(4) }, // it outlasts both stops
-        };
+        cluster.Options = cluster.Options with { Timeout = TimeSpan.FromSeconds(3) };
         await cluster.StartAsync(0, 1, 2);
         int leader = await cluster.LeaderAsync();
         await TestCluster.OnceAvailableAsync(() => cluster[leader].ProposeAsync(TestCounters.Add(1, 1)));
@@ -132,7 +128,7 @@ public sealed class RaftNodeTests
     [Test]
     public async Task An_unreadable_entry_is_refused_and_stops_no_node()
     {
-        await using TestCluster cluster = new(3);
+        await using TestCluster cluster = TestCluster.WithShortTimeout(3);
         await cluster.StartAsync(0, 1, 2);
         await cluster[0].ProposeAsync(TestCounters.Add(1, 1));
         for (int node = 0; node < 3; node++)
@@ -221,7 +217,7 @@ public sealed class RaftNodeTests
     [Category("Long")]
     public async Task A_bootstrap_node_that_lost_its_disk_joins_as_a_new_node()
     {
-        await using TestCluster cluster = new(3);
+        await using TestCluster cluster = TestCluster.WithShortTimeout(3);
         await cluster.StartAsync(0, 1, 2);
         await TestCluster.UntilAsync(() => cluster[0].Members.Count(member => member.IsVoter) == 3);
         await cluster[0].ProposeAsync(TestCounters.Add(1, 5));

@@ -9,7 +9,7 @@ public sealed class TokenTests
     [Test]
     public async Task Any_node_returns_the_first_result_even_after_a_snapshot()
     {
-        await using TestCluster cluster = new(3);
+        await using TestCluster cluster = TestCluster.WithShortTimeout(3);
         cluster.Options = cluster.Options with { SnapshotInterval = 2000 };
         await cluster.StartAsync(0, 1, 2);
         Guid token = new(1, 2, 3, [4, 5, 6, 7, 8, 9, 10, 11]);
@@ -34,7 +34,7 @@ public sealed class TokenTests
     [Category("Long")]
     public async Task No_entry_is_applied_twice_across_leader_failures()
     {
-        await using TestCluster cluster = new(3);
+        await using TestCluster cluster = TestCluster.WithShortTimeout(3);
         await cluster.StartAsync(0, 1, 2);
         Task<long[]> counting = Task.WhenAll(Enumerable.Range(0, 200).Select(async i =>
         {
