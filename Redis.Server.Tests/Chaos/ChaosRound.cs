@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Diagnostics;
 using System.Text;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Tests.Chaos.Workloads;
@@ -15,19 +14,25 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
     private const int Clients = 8;
     private const int TriesToBeEqual = 60;
 
-    // Time allowed for a node to find a leader once it reaches a majority again.
-    private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(2);
-
-    // A cluster with a healthy majority may leave requests unanswered for three seconds. That time is counted in
-    // polls, so that a stall of the whole machine, which also stops the clients, counts as only one.
+    // Time is counted in polls, so that a stall of the whole machine, which also stops the clients, counts as only one.
     private const int PollMilliseconds = 50;
-    private const int MostSilentPolls = 3000 / PollMilliseconds;
+
+    // A node that reaches a majority again has this long to find the leader, from the next acknowledged write.
+    private const int RecoveryPolls = 2000 / PollMilliseconds;
+
+    // A healthy majority may be silent for two elections, of up to 2 s each, and as long again for a stalled process.
+    // The simulator's ServiceChecker has the exact bound.
+    private const int MostSilentPolls = 6000 / PollMilliseconds;
 
     // Expected rejections: redirects that the client asked for, and full disks, which another leader would not fix.
     private static readonly string[] ExpectedRejections = ["MOVED ", "MISCONF "];
 
     private readonly Journal _journal = new(Journal.Now);
     private readonly ConcurrentQueue<Anomaly> _endings = [];
+    private readonly Queue<long> _lastDoneAtPolls = [];
+
+    // Nodes have had the time to recover from all faults that ended before this moment.
+    private long _recoveredUpTo = Journal.Now;
     private long _fullAt;
     private long _silentSince;
     private int _silentPolls;
@@ -130,7 +135,7 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
 
     private async Task ClientAsync(Workload[] workloads, int number, CancellationToken stop)
     {
-        Random random = new(HashCode.Combine(seed, number));
+        Random random = new((seed * Clients) + number);
         using ChaosClient client = new(groups, random, number, NoteRefused);
         while (!stop.IsCancellationRequested)
         {
@@ -154,13 +159,12 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
     }
 
     /// <summary>Whether a node has been healthy for long enough to have found a leader.</summary>
-    private static bool HasBeenWell(ChaosCluster group, ChaosNode node) =>
-        group.IsHealthy(node) && node.HealthySince > 0 && Stopwatch.GetElapsedTime(node.HealthySince) > Recovery;
+    private bool HasBeenWell(ChaosCluster group, ChaosNode node) =>
+        group.IsHealthy(node) && node.HealthySince > 0 && node.HealthySince < Volatile.Read(ref _recoveredUpTo);
 
     /// <summary>Whether no node of a group, and no connection to it from another group, has recently failed.</summary>
-    private static bool HasBeenWhole(ChaosCluster group) => group.Nodes.All(node => HasBeenWell(group, node))
-        && Math.Max(group.LastRemoval, group.Network.LastResetOfClients) is var loss
-        && (loss == 0 || Stopwatch.GetElapsedTime(loss) > Recovery);
+    private bool HasBeenWhole(ChaosCluster group) => group.Nodes.All(node => HasBeenWell(group, node))
+        && Math.Max(group.LastRemoval, group.Network.LastResetOfClients) < Volatile.Read(ref _recoveredUpTo);
 
     /// <summary>A node that proxies requests must not reject any because of an election.</summary>
     private void NoteRefused(int port, string refusal)
@@ -190,6 +194,10 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
                         : node.HealthySince > 0 ? node.HealthySince : Journal.Now;
                 }
             }
+
+            _lastDoneAtPolls.Enqueue(tally.LastDone);
+            if (_lastDoneAtPolls.Count > RecoveryPolls)
+                Volatile.Write(ref _recoveredUpTo, _lastDoneAtPolls.Dequeue());
 
             LookForSilence();
             foreach (ChaosNode node in groups.Groups.SelectMany(group => group.Nodes)

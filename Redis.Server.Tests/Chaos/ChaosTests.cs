@@ -16,13 +16,14 @@ internal sealed class ChaosTests
 {
     private const int Nodes = 3;
 
-    private static readonly double Minutes = double.Parse(Environment.GetEnvironmentVariable("CHAOS_MINUTES") ?? "0.12",
-        CultureInfo.InvariantCulture);
+    // Without a duration there is one short round. A long round takes about a minute.
+    private static readonly TimeSpan Duration = TimeSpan.FromMinutes(
+        double.Parse(Environment.GetEnvironmentVariable("CHAOS_MINUTES") ?? "0", CultureInfo.InvariantCulture));
+    private static readonly int StepsPerRound = Duration > TimeSpan.Zero ? 20 : 3;
     private static readonly int Seed = int.Parse(Environment.GetEnvironmentVariable("CHAOS_SEED") ?? "2026",
         CultureInfo.InvariantCulture);
     private static readonly int[] Groups = [.. (Environment.GetEnvironmentVariable("CHAOS_GROUPS") ?? "1,2").Split(',')
         .Select(count => int.Parse(count, CultureInfo.InvariantCulture))];
-    private static readonly TimeSpan LongestRound = TimeSpan.FromSeconds(60);
 
     private ChaosGroups? _groups;
 
@@ -47,17 +48,19 @@ internal sealed class ChaosTests
         List<Anomaly> found = [];
         int rounds = 0;
         int moves = 0;
-        for (TimeSpan left = TimeSpan.FromMinutes(Minutes); left > TimeSpan.Zero
-            && found.Count == 0; left = TimeSpan.FromMinutes(Minutes) - Stopwatch.GetElapsedTime(start))
+        while (rounds == 0 || (found.Count == 0 && Stopwatch.GetElapsedTime(start) < Duration))
         {
             ChaosRound round = new(_groups, Seed + rounds, $"chaos-{Seed}-{++rounds}", tally, clocksAgree: false)
             {
                 Flushes = groups > 1 && rounds % 3 == 0,
                 Disasters = disasters,
             };
-            TimeSpan time = left < LongestRound ? left : LongestRound;
-            found.AddRange(await round.RunAsync(() =>
-                Task.WhenAll(nemeses.Select(nemesis => nemesis.RunAsync(round.Journal, time)))));
+            found.AddRange(await round.RunAsync(async () =>
+            {
+                await Task.WhenAll(nemeses.Select(nemesis => nemesis.RunAsync(round.Journal, StepsPerRound)));
+                await Eventually.TrueAsync("clients to complete 100 operations",
+                    () => Task.FromResult(tally.Of(RequestOutcome.Done) > 100));
+            }));
             moves += round.Moves;
             if (round.SavedAs is { } path)
                 TestContext.Out.WriteLine($"The history is in {path}");
@@ -70,7 +73,6 @@ internal sealed class ChaosTests
         TestContext.Out.WriteLine(summary);
         await TestContext.Progress.WriteLineAsync(summary);
         Assert.That(found, Is.Empty);
-        Assert.That(tally.Of(RequestOutcome.Done), Is.GreaterThan(100), "clients got on");
         Assert.That(moves, groups > 1 ? Is.Positive : Is.Zero);
     }
 }

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Redis.Server.Tests.Chaos.Faults;
 using Redis.Server.Tests.Chaos.Workloads;
 
@@ -15,20 +14,21 @@ internal sealed class Nemesis(ChaosCluster cluster, Random random, Tally tally)
     /// <summary>How often each fault was injected.</summary>
     public IReadOnlyDictionary<string, int> Counts => _counts;
 
-    public async Task RunAsync(Journal journal, TimeSpan time)
+    /// <summary>The seed alone decides the faults. What a fault draws depends on timing, so it has its own.</summary>
+    public async Task RunAsync(Journal journal, int steps)
     {
-        long start = Stopwatch.GetTimestamp();
-        while (Stopwatch.GetElapsedTime(start) < time)
+        for (int step = 0; step < steps; step++)
         {
             await Task.Delay(random.Next(200, 1200));
             Fault first = Draw();
             Fault[] faults = random.Next(3) == 0
                 && _next.FirstOrDefault(other => other.Kind != first.Kind) is { } second ? [first, second] : [first];
-            FaultSite site = new(cluster, random, journal, TimeSpan.FromMilliseconds(random.Next(300, 4000)));
+            TimeSpan duration = TimeSpan.FromMilliseconds(random.Next(300, 4000));
             tally.Fault = string.Join(" and ", faults.Select(fault => fault.Name));
             foreach (Fault fault in faults)
                 _counts[fault.Name] = _counts.GetValueOrDefault(fault.Name) + 1;
-            await Task.WhenAll(faults.Select(fault => fault.RunAsync(site)));
+            await Task.WhenAll(faults.Select(
+                fault => fault.RunAsync(new FaultSite(cluster, new Random(random.Next()), journal, duration))));
         }
     }
 

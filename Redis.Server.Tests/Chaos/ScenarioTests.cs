@@ -56,9 +56,9 @@ internal sealed class ScenarioTests
         site.Network.Split([old.Number], OthersThan(old));
         ChaosNode other = Cluster.Members.First(node => node != old);
         // at once: the old leader still believes that it leads
-        Assert.That(await other.TryAskAsync(MaxWait, "RAFT.TIMEOUT_NOW"), Is.EqualTo("+OK"));
+        Assert.That(await other.Server.AskAsync("RAFT.TIMEOUT_NOW"), Is.EqualTo("+OK"));
         ChaosNode successor = await SuccessorAsync(old);
-        Assert.That(await successor.TryAskAsync(MaxWait, "SET", "probe", "after"), Is.EqualTo("+OK"));
+        Assert.That(await successor.Server.AskAsync("SET", "probe", "after"), Is.EqualTo("+OK"));
         Assert.That(await old.TryAskAsync(MaxWait, "GET", "probe"), Is.Not.EqualTo("$before"),
             "the old leader must not answer from what it has");
         await ProgressAsync(50);
@@ -74,7 +74,7 @@ internal sealed class ScenarioTests
         Assert.That(await client.AskAsync("GET", "probe"), Is.EqualTo("$before"));
         old.Pause();
         ChaosNode successor = await SuccessorAsync(old);
-        Assert.That(await successor.TryAskAsync(MaxWait, "SET", "probe", "after"), Is.EqualTo("+OK"));
+        Assert.That(await successor.Server.AskAsync("SET", "probe", "after"), Is.EqualTo("+OK"));
         // sent after that was acknowledged, and received before any other message when the node resumes
         await client.SendAsync("GET probe\r\n");
         old.Resume();
@@ -88,7 +88,7 @@ internal sealed class ScenarioTests
     {
         ChaosNode old = await Cluster.LeaderAsync();
         // otherwise it would propose the transaction again for a client that is still waiting
-        Assert.That(await old.TryAskAsync(MaxWait, "CONFIG", "SET", "raft.follower-proxy", "no"), Is.EqualTo("+OK"));
+        Assert.That(await old.Server.AskAsync("CONFIG", "SET", "raft.follower-proxy", "no"), Is.EqualTo("+OK"));
         using TestClient lost = await old.Server.ConnectAsync();
         site.Network.Split([old.Number], OthersThan(old));
         // in the log of a leader that has no followers any more
@@ -110,7 +110,7 @@ internal sealed class ScenarioTests
         Assert.That(await (await Cluster.LeaderAsync()).Server.AskAsync("LRANGE", "aborted", "0", "-1"),
             Is.EqualTo("[$done]"));
         Assert.That(await (await Cluster.LeaderAsync()).Server.AskAsync("DEL", "aborted"), Is.EqualTo(":1"));
-        Assert.That(await old.TryAskAsync(MaxWait, "CONFIG", "SET", "raft.follower-proxy", "yes"), Is.EqualTo("+OK"));
+        Assert.That(await old.Server.AskAsync("CONFIG", "SET", "raft.follower-proxy", "yes"), Is.EqualTo("+OK"));
     });
 
     [Test]
@@ -303,7 +303,7 @@ internal sealed class ScenarioTests
     private async Task<ChaosNode> WriteAtLeaderAsync(string value)
     {
         ChaosNode leader = await Cluster.LeaderAsync();
-        Assert.That(await leader.TryAskAsync(MaxWait, "SET", "probe", value), Is.EqualTo("+OK"));
+        Assert.That(await leader.Server.AskAsync("SET", "probe", value), Is.EqualTo("+OK"));
         return leader;
     }
 
