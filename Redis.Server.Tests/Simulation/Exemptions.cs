@@ -1,4 +1,5 @@
 using System.Text;
+using Redis.Server.Engine.Acl;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Frontend.Requests;
 using static Raft.Core.Tests.Harness.ExemptionCounts;
@@ -13,7 +14,8 @@ internal static class Exemptions
 {
     public static readonly TimeSpan ExpirySlack = TimeSpan.FromMilliseconds(500);
 
-    private const int SmallestLogBytes = 20 * 1024;
+    // Compaction keeps a quarter of the log's limit, which includes the headers of the entries.
+    private const int KeptLogShare = 5, LeastKeptLogBytes = 10 * 1024;
     private const Condition Outage = Condition.Unhealthy | Condition.SlowLeader;
 
     private static readonly TimeSpan Timeout = GeneratedRun.ResponseTimeout;
@@ -77,11 +79,29 @@ internal static class Exemptions
     public static bool SnapshotAtHealthyFollower(Operation request, RunHistory history) =>
         Use(request.MetSnapshot && (request.Got("TIMEOUT") || request.Got("LOADING"))
             && (history.Log[(int)request.Sent.Applied..(int)request.Answered.Committed]
-                    .Sum(entry => entry.Payload.Length) > SmallestLogBytes / 2
+                    .Sum(entry => entry.Payload.Length) > Math.Max(LeastKeptLogBytes, history.LogLimit / KeptLogShare)
                 || history.ForcedCompactions.Exists(at => at > request.Sent.Time - Timeout && at < request.EndedAt)));
 
-    public static bool MajorityLacksMemory(Operation write, RunHistory history) =>
-        Use(history.Features.HasFlag(Features.LittleMemory) || history.MaxMemoryLoweredAt <= write.EndedAt);
+    /// <summary>An operator has set a maxmemory that no data fits in, and has not restored it yet.</summary>
+    public static bool LoweredMaxMemory(Operation write, RunHistory history) =>
+        Use(write.Client.Node.Past.Was(Condition.NoMemory, FirstAttempt(write, history).Time, write.EndedAt));
+
+    /// <summary>While the request waited, the data and its own copies filled three quarters of the limit.</summary>
+    public static bool MajorityLacksMemory(Operation write, RunHistory history)
+    {
+        int from = (int)FirstAttempt(write, history).Applied, to = (int)write.Answered.Committed;
+        if (from < history.IndexOfVersion(GroupVersion.MemoryBudget))
+            from = 0; // the leader of an older group judges by its own state, which may lag
+
+        long needed = (4L * write.Frame.Length) + (100L * write.Inner.Args.Length);
+        return Use(history.UsedBytes[from..(to + 1)].Max() + needed > history.MaxMemory / 4 * 3);
+    }
+
+    /// <summary>These short requests build or copy values of any size up to the limit.</summary>
+    public static bool WastefulRequest(Operation write, RunHistory history) =>
+        Use(history.Features.HasFlag(Features.LittleMemory) && write.Inner.Args
+            .Select(arg => Encoding.Latin1.GetString(arg))
+            .Any(key => key is "Ls" or "Ll" or "Lh" or "Le" or "Lz" || WastefulCommands.IsKey(key)));
 
     /// <summary>WAIT takes no element, and a node that cannot forward it says so.</summary>
     public static bool ErrorOfWait(Operation request) => Use(request.Name is "wait" or "waitaof");
@@ -128,6 +148,11 @@ internal static class Exemptions
                     && client.Node.Past.Was(Condition.Expired, client.EndedAt, client.EndedAt)
                     && client.Node.Past.Was(Outage, client.EndedAt, client.EndedAt))));
 
+    /// <summary>A client that was sent away while it waited first gets the replies of what has begun.</summary>
+    public static bool ClosedAfterLateReplies(ClientHistory client) => Use(client.Operations.Exists(one =>
+        one is { GetsNoError: true, Reply: not null } && one.Answered.Time >= client.LastAnswered!.Sent.Time
+        && one.Met(Condition.Expired) && one.Met(Outage)));
+
     /// <summary>A request that times out behind a stalled script keeps its slot, so its connection ends.</summary>
     public static bool ClosedBehindScript(ClientHistory client) =>
         Use(client.LastAnswered is { } last && last.Got("TIMEOUT not committed") && last.Met(Condition.ScriptOverdue));
@@ -140,7 +165,8 @@ internal static class Exemptions
 
     /// <summary>Nor can it if a script has made its node BUSY, and that node cannot commit.</summary>
     public static bool ClosedInsteadOfBusy(ClientHistory client) => Use(client.Awaited.Any(one => one.GetsNoError
-        && one.Met(Condition.Busy) && one.Met(Condition.Leaderless | Condition.Overdue | Condition.ScriptOverdue)));
+        && one.Met(Condition.Busy) && one.Met(Outage)
+        && one.Met(Condition.Leaderless | Condition.Overdue | Condition.ScriptOverdue)));
 
     /// <summary>A node that starts or loads a snapshot lets requests wait for only one timeout.</summary>
     public static bool ClosedWhileCatchingUp(ClientHistory client) =>
@@ -272,6 +298,14 @@ internal static class Exemptions
     public static bool RevokedCommandInExec(Operation exec, Reply element) =>
         Use(element.Raw.AsSpan().StartsWith("-NOPERM"u8) && !LogReplay.Writes(exec));
 
+    /// <summary>Known limit: a user that a node got before it joined is valid there while the group has none.</summary>
+    public static bool UserFromBeforeJoin(Operation request, RunHistory history, OracleEngine oracle) =>
+        Use(request.Session?.User == Workload.RestrictedUser
+            && !ReplicatedUsers.Of(oracle.Context).TryFind(Workload.RestrictedUser, out _)
+            && history.Operations.Any(one => one.Client.Node == request.Client.Node
+                && one.Command?.FullName == "acl|setuser" && one.Sent.Time < request.EndedAt
+                && one.Met(Condition.Uninitialized)));
+
     // State.
 
     /// <summary>A script that was abandoned for a snapshot leaves some of its writes until that is installed.</summary>
@@ -309,6 +343,10 @@ internal static class Exemptions
     /// <summary>After an unknown outcome, a key's value is unknown and a pop may have taken a job.</summary>
     public static bool UnknownOutcome(Modules.Sharding.CallResult result) =>
         Use(result is { Reply: null, HadDoubt: true });
+
+    /// <summary>A retry with a token gets the reply of the first attempt.</summary>
+    private static Moment FirstAttempt(Operation request, RunHistory history) => request.Token is null ? request.Sent
+        : history.Operations.Where(one => one.Token == request.Token).MinBy(one => one.Sent.Time)!.Sent;
 
     private static bool HasExpired(Operation request) => request.Met(Outage)
         && (request.Met(Condition.Expired) || request.EndedAt - request.Sent.Time >= 2 * Timeout);

@@ -44,14 +44,15 @@ internal sealed class FatalEntries(SimulatedCluster cluster, RunHistory history,
                 throw new SimulationException("needless skip", $"{entry.Id} skips too much of entry {skipped.Index}");
         }
 
-        if (_pending.Values.Sum() > 0)
+        faults.HasFatalEntry = _pending.Values.Sum() > 0;
+        if (faults.HasFatalEntry)
             SetActive(true);
     }
 
     public void Watch()
     {
         long last = _pending.Keys.DefaultIfEmpty().Max();
-        bool isUnfinished = _pending.Values.Sum() > 0
+        bool isUnfinished = faults.HasFatalEntry
             || (IsActive && cluster.Members.Any(node => node.IsUp && node.AppliedIndex < last));
         SetActive(isUnfinished || cluster.Members.Any(node => node.Held is not null));
         foreach (SimulatedNode node in cluster.Members.ToList())

@@ -34,6 +34,9 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
         }
     }
 
+    /// <summary>Whether a committed entry is fatal, and not skipped yet.</summary>
+    public bool HasFatalEntry { get; set; }
+
     public bool IsOtherGroupFaulty { get; set; }
 
     private bool IsFailing => history.Failures is [.., var last] && last.To == TimeSpan.MaxValue;
@@ -42,9 +45,9 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
     public bool IsStalled(SimulatedNode node) => _stalled.Contains(node) || node.IsStopping || node.HangsInEntry;
 
     /// <summary>Whether the node itself has a fault. A fatal entry and dead name servers affect all.</summary>
-    public bool Affects(SimulatedNode node) => IsStalled(node) || IsStuck || cluster.NameServers.AreDown
-        || _soundOptions.ContainsKey(node) || node.SyncDelay > TimeSpan.Zero || node.DiskRate > 0
-        || node.Disk.Capacity < long.MaxValue || node.Disk.FailAt > 0 || node.Damage.IsPresent;
+    public bool Affects(SimulatedNode node) => IsStalled(node) || HasFatalEntry || cluster.NameServers.AreDown
+        || node.Held is not null || _soundOptions.ContainsKey(node) || node.SyncDelay > TimeSpan.Zero
+        || node.DiskRate > 0 || node.Disk.Capacity < long.MaxValue || node.Disk.FailAt > 0 || node.Damage.IsPresent;
 
     /// <summary>A node by its id, or <c>leader</c>, or <c>f1</c>, <c>f2</c> and so on for the others.</summary>
     public SimulatedNode NodeOf(string word)
@@ -85,7 +88,9 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
                 node.Post(() => _ = node.Server.Host.Snapshots.TakeAsync(keepsTail: false));
                 break;
             case "config":
-                history.MaxMemoryLoweredAt ??= step.Words is [_, "maxmemory", "1"] ? cluster.Now : null;
+                if (step.Words[1] == "maxmemory")
+                    node.HasNoMemory = step.Words[2] == "1";
+
                 node.Configure(step.Words[1], step.Words[2]);
                 break;
             case "config-set":

@@ -257,9 +257,11 @@ internal sealed class GeneratedRun : IDisposable
     private void ObserveConditions(SimulatedNode node)
     {
         _majority.SampleIfNodesFailed();
+        _history.LogLimit = Math.Min(_history.LogLimit, node.LogLimit);
         node.Past.Note(
             node.IsLeader ? Condition.Leading : node.KnowsLeader ? Condition.Following : Condition.Leaderless);
         node.Past.Note(Condition.Loading, !node.IsLoaded);
+        node.Past.Note(Condition.Uninitialized, node.IsUninitialized);
         node.Past.Note(Condition.Stopping, node.IsStopping);
         node.Past.Note(Condition.Overloaded, node.Server.Host.Consensus.Backpressure.IsOverdue);
         node.Past.Note(Condition.Held, node.Held is not null);
@@ -271,10 +273,14 @@ internal sealed class GeneratedRun : IDisposable
         if (stage != OutageStage.Expired)
             return;
 
-        // A node sends its clients away only when the cluster has been disturbed for twice the timeout.
+        // A node sends its clients away only when it or the cluster has been disturbed for twice the timeout.
         node.Past.Note(Condition.Expired);
-        if (_history.Clients.Count > 0 && _cluster.Now - _disturbedSince < 1.8 * ResponseTimeout)
+        TimeSpan latest = _cluster.Now - (1.8 * ResponseTimeout);
+        if (_history.Clients.Count > 0 && _disturbedSince > latest
+            && !node.Past.HasHeldSince(Condition.Unhealthy, latest))
+        {
             throw new SimulationException("outage", $"n{node.Id} sends its clients away too early");
+        }
     }
 
     private void CheckNoFalseDamage()

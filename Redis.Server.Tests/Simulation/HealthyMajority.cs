@@ -12,12 +12,14 @@ internal sealed class HealthyMajority(SimulatedCluster cluster, RunHistory histo
     // A link between two nodes, or a node itself if both are the same.
     private readonly Dictionary<(int, int), TimeSpan> _faultyUntil = [];
     private long _committed;
-    private (int Crashes, int Running, bool IsStuck) _sampled;
+    private bool _hasNoMemory;
+    private (int Crashes, int Running, bool HasFatalEntry) _sampled;
 
     /// <summary>Procedures, fatal entries and power cuts end nodes between the steps of a schedule.</summary>
     public void SampleIfNodesFailed()
     {
-        (int, int, bool) state = (history.Crashes.Count, cluster.Nodes.Count(static node => node.IsUp), faults.IsStuck);
+        (int, int, bool) state =
+            (history.Crashes.Count, cluster.Nodes.Count(static node => node.IsUp), faults.HasFatalEntry);
         if (state != _sampled && history.Clients.Count > 0)
             Sample();
 
@@ -49,8 +51,11 @@ internal sealed class HealthyMajority(SimulatedCluster cluster, RunHistory histo
         bool isLeaderSlow = leader is { IsPaused: false } && leader != center && IsMajority(node => node == leader
             || !(cluster.Network.IsCut(leader.Id, node.Id) || cluster.Network.IsCut(node.Id, leader.Id)));
         TimeSpan election = 2 * GeneratedRun.ElectionTimeout;
+        _hasNoMemory = cluster.Nodes.Any(node => node.HasNoMemory)
+            || (_hasNoMemory && (leader is null || leader != center));
         foreach (SimulatedNode node in cluster.Nodes)
         {
+            node.Past.Note(Condition.NoMemory, _hasNoMemory, election);
             node.Past.Note(Condition.Unhealthy, center is null || !Reaches(center, node), election);
             node.Past.Note(Condition.SlowLeader, isLeaderSlow, election);
             node.Past.Note(Condition.SilentGroup, faults.IsOtherGroupFaulty, recovered + election - cluster.Now);

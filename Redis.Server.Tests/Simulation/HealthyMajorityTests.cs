@@ -24,6 +24,16 @@ public sealed class HealthyMajorityTests
     public void ARefusalWithoutAFault_BreaksTheRule(string step, string undo) =>
         Assert.That(Run(step, minority: 3, undo: undo).Failure?.Rule, Is.EqualTo("not served"));
 
+    [Test]
+    public void OutOfMemory_BreaksTheRule_WithLittleDataAndAfterTheLimitIsRestored([Values] bool wasLowered)
+    {
+        string before = wasLowered ? "config 1 maxmemory 1\nrun 100000\nconfig 1 maxmemory 0\nrun 1000000\n" : "";
+        RunResult result = Run($"{before}inspect 2 CONFIG SET maxmemory 1", minority: 3,
+            wasLowered ? Features.None : Features.LittleMemory);
+
+        Assert.That(result.Failure?.Message, Does.Contain("although a majority has the memory"));
+    }
+
     private static void AssertServed(RunResult result) =>
         Assert.That(result, Is.EqualTo(result with { Failure = null, Unserved = 0 }));
 

@@ -33,6 +33,8 @@ internal sealed class HistoryChecker
         using EffectReplica replica = new(engine, compareEvery: 16);
         history.StateRules.Add(_ => twin.OnApplied());
         history.StateRules.Add(_ => replica.OnApplied());
+        history.UsedBytes.Add(engine.Context.Budget.UsedBytes);
+        history.StateRules.Add(_ => history.UsedBytes.Add(engine.Context.Budget.UsedBytes));
         SampleSnapshots(history);
         JobChecker jobs = new(history, engine);
         new HistoryChecker(history, engine).Run();

@@ -217,9 +217,10 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
 
     private bool IsAllowed(Operation operation) => HasRights(operation) || HasUnorderedRights(operation);
 
-    /// <summary>Group version 3 uses the rights that the user had when the node received the request.</summary>
+    /// <summary>Whether the node may have used other rights than those in the log, as group version 3 does.</summary>
     private bool HasUnorderedRights(Operation operation) =>
-        Exemptions.EarlierVersion(history, operation.Sent.Applied, GroupVersion.OrderedRights);
+        Exemptions.EarlierVersion(history, operation.Sent.Applied, GroupVersion.OrderedRights)
+        || Exemptions.UserFromBeforeJoin(operation, history, engine);
 
     private bool IsDeniedByEarlierRights(Operation operation) =>
         operation is { Session.User: Workload.RestrictedUser, Outcomes: [] }

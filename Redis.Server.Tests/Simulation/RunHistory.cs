@@ -76,8 +76,14 @@ internal sealed class RunHistory
     /// <summary>Indexes at which no client may wait any more that had left before the given time.</summary>
     public List<(long Index, TimeSpan LeftBefore)> Checkpoints { get; } = [];
 
-    /// <summary>When an operator first set a maxmemory that no data fits in.</summary>
-    public TimeSpan? MaxMemoryLoweredAt { get; set; }
+    /// <summary>The least data at which the options of the run let a majority refuse writes.</summary>
+    public long MaxMemory { get; set; } = long.MaxValue;
+
+    /// <summary>The oracle's used_memory after each entry, from index 0.</summary>
+    public List<long> UsedBytes { get; } = [];
+
+    /// <summary>The lowest raft.log-max-file-size that any node has had.</summary>
+    public long LogLimit { get; set; } = long.MaxValue;
 
     /// <summary>When a disk was first filled.</summary>
     public TimeSpan? FirstFullDiskAt { get; set; }

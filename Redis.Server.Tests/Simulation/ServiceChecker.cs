@@ -25,11 +25,17 @@ internal static class ServiceChecker
 
     private static void CheckError(Operation operation, RunHistory history)
     {
-        if (Replies.IsUnavailable(operation.Reply!.Raw))
+        if (Replies.IsUnavailable(operation.Reply!.Raw) || operation.Got("NOCLUSTER") || operation.Got("NOTLEADER"))
             CheckUnserved(operation, history);
 
-        if (operation.Got("OOM command") && !Exemptions.MajorityLacksMemory(operation, history))
+        if (operation.Got("BUSY ") && !operation.MetBusyNode)
+            Fail("not served", "although no script has made its node busy");
+
+        if (operation.Got("OOM command") && !(Exemptions.LoweredMaxMemory(operation, history)
+            || Exemptions.MajorityLacksMemory(operation, history) || Exemptions.WastefulRequest(operation, history)))
+        {
             Fail("not served", "although a majority has the memory");
+        }
 
         if (operation.Got("MOVED") && !history.Features.HasFlag(Features.Groups))
             Fail("redirected", "although its node forwards requests");
@@ -70,7 +76,7 @@ internal static class ServiceChecker
             || Exemptions.ClosedInsteadOfBusy(client) || Exemptions.ClosedWhileCatchingUp(client)
             || Exemptions.ClosedForMissedMessages(client) || Exemptions.ClosedForOutputLimit(client, history)
             || Exemptions.ClosedForNewRole(client) || Exemptions.ClosedWithUser(client, history)
-            || Exemptions.ResetAfterFailedLogin(client)))
+            || Exemptions.ResetAfterFailedLogin(client) || Exemptions.ClosedAfterLateReplies(client)))
         {
             throw new SimulationException("connection closed", $"n{client.Node.Id} closed {client.Name} at "
                 + $"{client.EndedAt.TotalMilliseconds:0.000} ms, after {client.LastAnswered}; "

@@ -109,6 +109,12 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     /// <summary>Whether the process has been asked to stop, or has been removed, and still runs.</summary>
     public bool IsStopping { get => field && IsUp; private set; }
 
+    /// <summary>Whether a step has set the maxmemory of the running process to one byte.</summary>
+    public bool HasNoMemory { get => field && IsUp; set; }
+
+    /// <summary>Its raft.log-max-file-size.</summary>
+    public long LogLimit => _options!.Raft.LogMaxFileSize;
+
     public Timeline Past { get; } = new(cluster);
 
     public bool IsPaused => _process is { IsPaused: true };
@@ -158,7 +164,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
         cluster.Trace($"n{id} starts");
         SimulatedProcess process = _process = new SimulatedProcess(cluster, this);
         (_isSyncing, _isApplyStalled) = (false, false);
-        IsStopping = HasDiedInEntry = false;
+        IsStopping = HasDiedInEntry = HasNoMemory = false;
         process.Run(() =>
         {
             _stopRequested = new Completion();

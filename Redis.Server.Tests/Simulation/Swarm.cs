@@ -188,6 +188,9 @@ internal static class Swarm
                 node.Options = string.Join(' ', Enumerable.Range(0, 8).Select(_ => $"--{DrawOption(random)}"));
         }
 
+        if (history.Features.HasFlag(Features.LittleMemory))
+            history.MaxMemory = cluster.Settings.Seed % 2 == 0 ? LittleData / 4 : LittleData;
+
         // An earlier group version has no limit, so its data could leave no memory for the copy of a source.
         if (history.Features.HasFlag(Features.LittleMemory)
             && !history.Features.HasFlag(Features.Upgrade | Features.ReplicaOf))

@@ -38,6 +38,12 @@ internal enum Condition
 
     /// <summary>It has been unable to commit for one timeout or more.</summary>
     Overdue = 1 << 16,
+
+    /// <summary>Some node has a maxmemory of one byte, or no healthy leader has replaced that value yet.</summary>
+    NoMemory = 1 << 17,
+
+    /// <summary>It neither belongs to a cluster nor joins one.</summary>
+    Uninitialized = 1 << 18,
 }
 
 /// <summary>When a node was in which condition.</summary>
@@ -66,4 +72,8 @@ internal sealed class Timeline(SimulatedCluster cluster)
         .Aggregate(default(Condition), (all, pair) => all | pair.Key);
 
     public bool Was(Condition any, TimeSpan from, TimeSpan to) => (During(from, to) & any) != 0;
+
+    /// <summary>Whether one condition has held without a break from a moment until now.</summary>
+    public bool HasHeldSince(Condition condition, TimeSpan from) =>
+        _periods.GetValueOrDefault(condition) is [.., var last] && last.From <= from && last.To >= cluster.Now;
 }

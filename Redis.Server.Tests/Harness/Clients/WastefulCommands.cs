@@ -18,6 +18,10 @@ internal sealed class WastefulCommands(Random random, int limit)
     // The simulator knows a request by its token, and a transaction by its first command.
     private int _ids;
 
+    /// <summary>Whether a word is one of the keys that these requests use.</summary>
+    public static bool IsKey(string word) => word.Split(':')
+        is ["big" or "list" or "set" or "zset" or "hash" or "log" or "out", [>= '1' and <= '6']];
+
     public Request[] Next() => random.Next(14) switch
     {
         0 => [new("MULTI"), new("EXISTS", $"txn:waste{_ids++}"), .. Several(), new("EXEC")],
