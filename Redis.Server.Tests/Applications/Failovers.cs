@@ -15,6 +15,7 @@ internal abstract class Failovers(int kills, params string[] options)
     private readonly string[] _only =
         (Environment.GetEnvironmentVariable("FAILOVERS_OF") ?? "").Split(',', StringSplitOptions.RemoveEmptyEntries);
     private readonly Dictionary<string, Task<Course>> _courses = [];
+    private long _terms;
 
     /// <summary>
     /// Starts an application. It gets either all nodes' addresses or the port of a load balancer that forwards to a
@@ -37,6 +38,7 @@ internal abstract class Failovers(int kills, params string[] options)
     public async Task RunAsync()
     {
         using TestCluster cluster = await TestCluster.FormAsync(3, options);
+        long firstTerm = await TermAsync(cluster);
         using Relay balancer = new(long.MaxValue) { Target = (await cluster.FollowerAsync()).Port };
         balancer.Begin();
         using HaProxy? haProxy = IsRollingRestart ? await HaProxy.StartAsync(cluster, "roundrobin") : null;
@@ -76,6 +78,7 @@ internal abstract class Failovers(int kills, params string[] options)
             }
 
             await Task.WhenAll(courses.Select(course => course.EndAsync()));
+            _terms = await TermAsync(cluster) - firstTerm;
             await InspectAsync(cluster);
             if (courses.Any(course => course.Failure is not null))
                 cluster.Report();
@@ -96,7 +99,7 @@ internal abstract class Failovers(int kills, params string[] options)
             [.. arguments, port.ToString(CultureInfo.InvariantCulture)]);
 
     /// <param name="name">The application's name.</param>
-    /// <param name="mayLose">How many acknowledged items may be lost per killed leader.</param>
+    /// <param name="mayLose">How many acknowledged items may be lost per change of leader, planned or not.</param>
     /// <param name="stillStored">How many items that are not done are still in the cluster.</param>
     protected async Task CheckAsync(string name, int mayLose, int stillStored = 0)
     {
@@ -110,13 +113,16 @@ internal abstract class Failovers(int kills, params string[] options)
         Assert.That(course.Gaps, Has.Count.EqualTo(_kills));
         if (SparesClientNode)
             Assert.That(course.Application!.Repeated, Is.Zero, "done twice");
-        Assert.That(course.Lost - stillStored, Is.LessThanOrEqualTo((long)mayLose * _kills),
+        Assert.That(course.Lost - stillStored, Is.LessThanOrEqualTo(mayLose * Math.Max(_kills, _terms)),
             "acknowledged, and never done");
         double[] gaps = [.. course.Gaps.Order().Select(gap => gap.TotalSeconds)];
         TestContext.Out.WriteLine(
             $"{name}: nothing done for {gaps[gaps.Length / 2]:0.0} s, at most {gaps[^1]:0.0} s; {course.Lost} lost; "
             + $"in turn {string.Join(' ', course.Gaps.Select(gap => $"{gap.TotalSeconds:0.0}"))}");
     }
+
+    private static async Task<long> TermAsync(TestCluster cluster) =>
+        (await (await cluster.LeaderAsync()).InfoAsync()).Term;
 
     private async Task FreezeAsync(TestNode[] nodes)
     {

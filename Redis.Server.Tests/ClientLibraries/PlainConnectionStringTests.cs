@@ -6,7 +6,7 @@ namespace Redis.Server.Tests.ClientLibraries;
 /// <summary>StackExchange.Redis needs nothing but an address, and other clients still see who leads.</summary>
 [TestFixture]
 [Category("Long")]
-internal sealed class PlainConnectionStringTests() : SharedCluster(3)
+internal sealed class PlainConnectionStringTests() : SharedCluster(3, TestCluster.Steady)
 {
     private const string Timeouts = "connectTimeout=30000,asyncTimeout=30000";
 

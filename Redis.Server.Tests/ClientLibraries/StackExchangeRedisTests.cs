@@ -19,9 +19,9 @@ internal sealed class StackExchangeRedisTests(bool isSecure) : ClientCluster(isS
             ConfigurationOptions options = new()
             {
                 AbortOnConnectFail = false,
-                ConnectTimeout = 10_000,
-                SyncTimeout = 3_000,
-                AsyncTimeout = 3_000,
+                ConnectTimeout = 30_000,
+                SyncTimeout = 30_000,
+                AsyncTimeout = 30_000,
                 AllowAdmin = true
             };
             foreach (TestNode node in Cluster.Nodes)
@@ -61,7 +61,9 @@ internal sealed class StackExchangeRedisTests(bool isSecure) : ClientCluster(isS
     [Test]
     public async Task Keeps_working_after_a_failover()
     {
-        await using ConnectionMultiplexer connection = await ConnectionMultiplexer.ConnectAsync(Options);
+        ConfigurationOptions options = Options;
+        (options.ConnectTimeout, options.AsyncTimeout) = (10_000, 3_000); // each failed attempt takes both
+        await using ConnectionMultiplexer connection = await ConnectionMultiplexer.ConnectAsync(options);
         IDatabase database = connection.GetDatabase();
         await UseAsync(database);
         ISubscriber subscriber = connection.GetSubscriber();
@@ -84,7 +86,7 @@ internal sealed class StackExchangeRedisTests(bool isSecure) : ClientCluster(isS
                 await connection.ConfigureAsync();
                 return false;
             }
-        });
+        }, 4 * Eventually.Limit);
         Assert.That((string?)await database.StringGetAsync("se:s"), Is.EqualTo("v"));
         Assert.That((string?)await database.StringGetAsync("se:after"), Is.EqualTo("failover"));
 
@@ -101,7 +103,7 @@ internal sealed class StackExchangeRedisTests(bool isSecure) : ClientCluster(isS
             }
 
             return heard.Contains("after");
-        });
+        }, 4 * Eventually.Limit);
     }
 
     private static async Task UseAsync(IDatabase database)

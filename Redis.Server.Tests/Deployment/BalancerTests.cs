@@ -14,7 +14,7 @@ internal sealed class BalancerTests
     [Test]
     public async Task Clients_StayConnectedThroughASlowCommand_AndALeadersDeath()
     {
-        using TestCluster cluster = await TestCluster.FormAsync(3);
+        using TestCluster cluster = await TestCluster.FormAsync(3, TestCluster.Steady);
         using HaProxy balancer = await HaProxy.StartAsync(cluster);
         int port = balancer.Port;
 

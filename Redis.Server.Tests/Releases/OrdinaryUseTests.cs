@@ -21,6 +21,8 @@ internal sealed class OrdinaryUseTests
     private static readonly Request[][] Steps =
         [.. Application().Select(step => Array.ConvertAll(step, Request.Parse))];
 
+    private int _pages;
+
     [Test]
     public async Task WhatRedisAndThePreviousReleaseServe_IsServedThroughAnUpgrade()
     {
@@ -105,7 +107,7 @@ internal sealed class OrdinaryUseTests
     }
 
     /// <summary>Overfills a cache, or else leaves 93 % of maxmemory. The pages expire first, so only they go.</summary>
-    private static async Task FillAsync(TestClient client, bool evicts)
+    private async Task FillAsync(TestClient client, bool evicts)
     {
         string policy = evicts ? "volatile-ttl" : "noeviction", page = new('p', PageBytes);
         Assert.That(await client.AskAsync("CONFIG", "SET", "maxmemory-policy", policy), Is.EqualTo("+OK"));
@@ -119,13 +121,13 @@ internal sealed class OrdinaryUseTests
         if (missing < 0)
         {
             Reply keys = await client.CallAsync("KEYS", "page:*");
-            await client.CallAsync(["DEL", .. keys.Elements.Take(-missing).Select(key => key.AsString)]);
+            await client.CallAsync(["DEL", .. keys.Elements.Select(key => key.AsString).Order().Take(-missing)]);
         }
 
         for (; missing > 0; missing -= 20)
         {
             Reply[] replies = await client.PipelineAsync([.. Enumerable.Range(0, Math.Min(missing, 20))
-                .Select(_ => new Request("SET", $"page:{Guid.NewGuid()}", page, "EX", "3000"))]);
+                .Select(_ => new Request("SET", $"page:{++_pages}", page, "EX", "3000"))]);
             Assert.That(replies.Select(ReplyText.Of), Is.All.EqualTo("+OK"));
         }
     }

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using NUnit.Framework;
 
 namespace Redis.Server.Tests.Releases;
@@ -7,9 +6,6 @@ namespace Redis.Server.Tests.Releases;
 /// <param name="release">The commit of that release.</param>
 internal abstract class RollingUpgrade(string release)
 {
-    // An election takes a few tenths of a second; the rest is a margin for a busy machine.
-    private static readonly TimeSpan LongestGap = TimeSpan.FromSeconds(5);
-
     protected TestCluster Cluster { get; private set; } = null!;
 
     /// <summary>The program of the earlier release.</summary>
@@ -33,11 +29,9 @@ internal abstract class RollingUpgrade(string release)
 
     protected async Task ReplaceAsync(WriteLoad load, TestNode node, string? program)
     {
-        Stopwatch gap = Stopwatch.StartNew();
         await node.TerminateAsync();
         node.Program = program;
-        await load.ProgressAsync(20);
-        Assert.That(gap.Elapsed, Is.LessThan(LongestGap), "until the others take writes");
+        await load.ProgressAsync(20); // CleanStopTests bounds the pause, in simulated time
         node.Start();
         await node.ReadyAsync();
         await Cluster.SettledAsync();
@@ -56,7 +50,7 @@ internal abstract class RollingUpgrade(string release)
         await Eventually.TrueAsync("equal digests", async () =>
         {
             using TestClient leader = await (await Cluster.LeaderAsync()).ConnectAsync();
-            await leader.AskAsync("CLIENT", "PAUSE", "2000", "WRITE");
+            await leader.AskAsync("CLIENT", "PAUSE", "30000", "WRITE");
             await Cluster.SettledAsync();
             string[] digests = await Task.WhenAll(Cluster.Nodes.Select(node => node.DigestAsync()));
             await leader.AskAsync("CLIENT", "UNPAUSE");

@@ -1,4 +1,5 @@
 using NUnit.Framework;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Tests.Modules.Sharding;
 
 namespace Redis.Server.Tests.Simulation;
@@ -25,6 +26,23 @@ internal sealed class CleanStopTests
             "removal" => () => _cluster[1].Connect().Send($"RAFT.NODE REMOVE {node}"),
             _ => () => _cluster[node].Connect().Send(cause),
         });
+    }
+
+    [Test]
+    public void TheOthers_TakeWritesWithoutWaitingForATimeout([Values(1, 2)] int node, [Values] bool isUpgrading)
+    {
+        _cluster = new SimulatedCluster(new ClusterSettings());
+        _cluster.VersionLimit = isUpgrading ? GroupVersion.Newest - 1 : GroupVersion.Newest;
+        _cluster.Form();
+        SimulatedClient writer = _cluster[3].Connect();
+        _cluster[node].Stop();
+
+        for (int count = 1, afterStop = 0; afterStop < 20; count++, afterStop += _cluster[node].IsUp ? 0 : 1)
+        {
+            TimeSpan sent = _cluster.Now;
+            Assert.That(writer.Call("INCR n"), Is.EqualTo($"{count}"));
+            Assert.That(_cluster.Now - sent, Is.LessThan(_cluster.Settings.ElectionTimeout / 2));
+        }
     }
 
     [Test]

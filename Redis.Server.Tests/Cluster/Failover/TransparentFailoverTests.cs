@@ -8,9 +8,10 @@ namespace Redis.Server.Tests.Cluster.Failover;
 /// pause: no error, no closed connection, and every request takes effect once.
 /// </summary>
 [Category("Long")]
-[NonParallelizable]
-internal sealed class TransparentFailoverTests() : FreshCluster(3)
+internal sealed class TransparentFailoverTests()
+    : FreshCluster(3, [.. TestCluster.Steady, "--raft.proxy-response-timeout", "60000"])
 {
+    private readonly int[] _steps = new int[12];
     private volatile TestNode? _dying;
 
     [Test]
@@ -18,10 +19,11 @@ internal sealed class TransparentFailoverTests() : FreshCluster(3)
     {
         int faults = TestContext.Parameters.Get("faults", TestScale.Of(3));
         using CancellationTokenSource stop = new();
-        Task<int>[] clients = [.. Enumerable.Range(0, 12).Select(number => Task.Run(() => CountAsync(number, stop.Token)))];
+        Task[] clients = [.. _steps.Select((_, number) => Task.Run(() => CountAsync(number, stop.Token)))];
         Task<List<string>>[] workers =
             [.. Enumerable.Range(0, 6).Select(number => Task.Run(() => TakeJobsAsync(number, stop.Token)))];
         Task<int> producer = Task.Run(() => ProduceAsync(stop.Token));
+        await Eventually.TrueAsync("all clients to work", () => Task.FromResult(!_steps.Contains(0) || HasFailed()));
         for (int fault = 0; fault < faults; fault++)
         {
             TestNode leader = await Cluster.LeaderAsync();
@@ -31,13 +33,14 @@ internal sealed class TransparentFailoverTests() : FreshCluster(3)
                     _dying = leader;
                     leader.Process.Kill();
                     await Cluster.LeaderAsync();
-                    await Task.Delay(500); // some work without it
+                    await ProgressAsync();
                     leader.Start();
                     await leader.ReadyAsync();
                     break;
                 case 1:
                     leader.Process.Stop();
-                    await Task.Delay(2500);
+                    await Eventually.TrueAsync("a successor", async () => (await Task.WhenAll(Cluster.Nodes
+                        .Where(node => node != leader).Select(node => node.InfoAsync()))).Any(info => info.IsLeader));
                     leader.Process.Continue();
                     break;
                 default:
@@ -47,28 +50,35 @@ internal sealed class TransparentFailoverTests() : FreshCluster(3)
 
             await Cluster.SettledAsync();
             _dying = null;
-            await Task.WhenAny([.. clients, .. workers, producer, Task.Delay(300)]);
-            Assert.That(clients.Concat<Task>(workers).Append(producer).Where(task => task.IsCompleted).Select(task =>
+            await ProgressAsync();
+            Assert.That(clients.Concat(workers).Append(producer).Where(task => task.IsCompleted).Select(task =>
                 task.Exception?.GetBaseException().Message), Is.Empty);
         }
 
         await stop.CancelAsync();
-        int[] counted = await Task.WhenAll(clients);
+        await Task.WhenAll(clients);
         List<string> taken = [.. (await Task.WhenAll(workers)).SelectMany(jobs => jobs)];
         int made = await producer;
         List<string> left = [.. (await (await Cluster.LeaderAsync()).AskAsync("LRANGE", "jobs", "0", "-1"))
             .Trim('[', ']').Split(", ", StringSplitOptions.RemoveEmptyEntries).Select(job => job.TrimStart('$'))];
-        TestContext.Out.WriteLine($"{counted.Sum()} steps, {made} jobs, {taken.Count} taken, {left.Count} left");
-        Assert.That(counted, Is.All.GreaterThan(0));
+        TestContext.Out.WriteLine($"{_steps.Sum()} steps, {made} jobs, {taken.Count} taken, {left.Count} left");
         Assert.That(taken.Concat(left), Is.Unique);
         // A job in flight to a worker on the killed node is that client's responsibility.
         Assert.That(made - taken.Count - left.Count, Is.InRange(0, faults));
+
+        bool HasFailed() => clients.Concat(workers).Append(producer).Any(task => task.IsCompleted);
+
+        Task ProgressAsync()
+        {
+            int goal = _steps.Sum() + 300;
+            return Eventually.TrueAsync("more steps", () => Task.FromResult(_steps.Sum() >= goal || HasFailed()));
+        }
     }
 
     /// <summary>
     /// Changes a key with no other writer, so each reply shows whether all earlier requests took effect once.
     /// </summary>
-    private async Task<int> CountAsync(int number, CancellationToken stop)
+    private async Task CountAsync(int number, CancellationToken stop)
     {
         int steps = 0;
         string key = $"counter:{number}";
@@ -80,7 +90,7 @@ internal sealed class TransparentFailoverTests() : FreshCluster(3)
                 using TestClient client = await node.ConnectAsync();
                 long value = long.Parse((await ExpectAsync(client, "INCRBY", key, "0"))[1..],
                     System.Globalization.CultureInfo.InvariantCulture);
-                for (; !stop.IsCancellationRequested; steps++)
+                for (; !stop.IsCancellationRequested; _steps[number] = ++steps)
                 {
                     value++;
                     if (steps % 3 == 2)
@@ -101,8 +111,6 @@ internal sealed class TransparentFailoverTests() : FreshCluster(3)
                 await Task.Delay(20, CancellationToken.None);
             }
         }
-
-        return steps;
     }
 
     private async Task<List<string>> TakeJobsAsync(int number, CancellationToken stop)

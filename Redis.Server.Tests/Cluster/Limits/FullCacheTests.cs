@@ -11,6 +11,8 @@ internal sealed class FullCacheTests() : FreshCluster(0)
     private const int Shapes = 8;
     private const int ClientsPerNode = 3;
 
+    private int _keys;
+
     [Test]
     public async Task ThreeNodesOf512MB_ServeShiftingTypesAndSizes_ThroughAFailover()
     {
@@ -45,7 +47,7 @@ internal sealed class FullCacheTests() : FreshCluster(0)
     }
 
     /// <summary>Writes each shape in turn, so that in a long run it displaces the one before.</summary>
-    private static async Task LoadAsync(IReadOnlyList<TestNode> nodes, int seconds)
+    private async Task LoadAsync(IReadOnlyList<TestNode> nodes, int seconds)
     {
         TimeSpan duration = TimeSpan.FromSeconds(TestScale.Of(seconds)) / Shapes;
         foreach (int shape in Enumerable.Range(0, Shapes))
@@ -57,8 +59,8 @@ internal sealed class FullCacheTests() : FreshCluster(0)
                 Stopwatch clock = Stopwatch.StartNew();
                 do
                 {
-                    Reply[] replies = await client.PipelineAsync(
-                        [.. Enumerable.Range(0, 4).SelectMany(_ => Write(shape, $"{Guid.NewGuid()}", random))]);
+                    Reply[] replies = await client.PipelineAsync([.. Enumerable.Range(0, 4)
+                        .SelectMany(_ => Write(shape, $"key:{Interlocked.Increment(ref _keys)}", random))]);
                     Assert.That(replies.Select(reply => System.Text.Encoding.Latin1.GetString(reply.Raw)),
                         Has.None.Match("(?m)^-"), $"shape {shape}");
                 }

@@ -6,26 +6,30 @@ namespace Redis.Server.Tests.Cluster.Limits;
 
 /// <summary>A long-running command blocks access to the data, but not consensus.</summary>
 [TestFixture]
-[NonParallelizable]
 [Category("Long")]
 internal sealed class LongCommandTests
 {
     [Test]
     public async Task ALeaderThatRunsALongCommand_KeepsLeadership()
     {
-        using TestCluster cluster = await TestCluster.FormAsync(3, "--raft.election-timeout", "600");
-        TestNode leader = await cluster.LeaderAsync();
+        using TestCluster cluster =
+            await TestCluster.FormAsync(3, [.. TestCluster.Steady, "--raft.proxy-response-timeout", "60000"]);
+        TestNode leader = await cluster.LeaderAsync(), follower = await cluster.FollowerAsync();
         RaftInfo before = await leader.InfoAsync();
         using TestClient slow = await leader.ConnectAsync();
         using TestClient writer = await leader.ConnectAsync();
-        await slow.SendAsync(TestClient.Encode(new Request("RAFT.DEBUG", "EXEC", "DEBUG", "SLEEP", "3")));
-        await writer.SendAsync(TestClient.Encode(new Request("SET", "behind", "1")));
-        TestNode follower = cluster.Nodes.First(node => node != leader);
-        await Eventually.TrueAsync("the entry to reach the followers while the command runs", async () =>
-            (await follower.InfoAsync()).Number("raft_last_applied_index") == before.Number("raft_current_index") + 1);
+        Task<string> slept = slow.AskAsync("RAFT.DEBUG", "EXEC", "DEBUG", "SLEEP", "9"); // over two election timeouts
 
-        Assert.That(ReplyText.Of(await slow.ReadAsync()), Is.EqualTo("+OK"));
-        Assert.That(ReplyText.Of(await writer.ReadAsync()), Is.EqualTo("+OK"));
+        // The first writes may overtake the command. The last one waits behind it.
+        for (long index = before.Number("raft_current_index") + 1; !slept.IsCompleted; index++)
+        {
+            Task<string> written = writer.AskAsync("SET", "behind", "1");
+            await Eventually.TrueAsync("the entry to reach the followers while the command runs",
+                async () => (await follower.InfoAsync()).Number("raft_last_applied_index") >= index);
+            Assert.That(await written, Is.EqualTo("+OK"));
+        }
+
+        Assert.That(await slept, Is.EqualTo("+OK"));
         RaftInfo after = await leader.InfoAsync();
         cluster.ReportIfFailed();
         Assert.That((after.Role, after.Term), Is.EqualTo(("leader", before.Term)));
@@ -41,7 +45,7 @@ internal sealed class LongCommandTests
     [Test]
     public async Task ANodeThatRunsALongCommand_Votes()
     {
-        using TestCluster cluster = await TestCluster.FormAsync(3);
+        using TestCluster cluster = await TestCluster.FormAsync(3, TestCluster.Steady);
         TestNode leader = await cluster.LeaderAsync();
         TestNode[] others = [.. cluster.Nodes.Where(node => node != leader)];
         using TestClient busy = await others[0].ConnectAsync();

@@ -78,6 +78,20 @@ internal sealed class BusyNodeLinkTests
     }
 
     [Test]
+    public void ALeader_KeepsLeadershipWhileNoNodeApplies()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        long term = cluster[1].Term;
+        foreach (SimulatedNode each in cluster.Nodes)
+            each.StallApply();
+
+        cluster.RunFor(5 * cluster.Settings.ElectionTimeout);
+
+        Assert.That(cluster[1].IsLeader);
+        Assert.That(cluster.Nodes.Select(each => each.Term), Is.All.EqualTo(term));
+    }
+
+    [Test]
     public void ALargeWrite_IsReplicatedWhileNoNodeApplies([Values(1, 2)] int node)
     {
         using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Options = Password });

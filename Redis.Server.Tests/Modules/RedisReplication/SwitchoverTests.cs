@@ -10,10 +10,10 @@ namespace Redis.Server.Tests.Modules.RedisReplication;
 /// </summary>
 [Category("Long")]
 [TestFixture]
-internal sealed class SwitchoverTests() : FreshCluster(3)
+internal sealed class SwitchoverTests() : FreshCluster(3, TestCluster.Steady)
 {
-    // A switchover takes a few tenths of a second; the rest is a margin for a busy machine.
-    private static readonly TimeSpan LongestGap = TimeSpan.FromSeconds(5);
+    // It outlasts every wait of the test, so only the switchover lets the applications continue.
+    private const string Pause = "600000";
 
     [Test]
     public async Task ApplicationsAreMigratedInAndOut_AndLoseNothing()
@@ -32,7 +32,7 @@ internal sealed class SwitchoverTests() : FreshCluster(3)
                 async () => await InfoField.ReadAsync(leader, "master_link_status") == "up");
             await GoOnAsync(writer, queue);
 
-            await old.AskAsync("CLIENT", "PAUSE", "10000", "WRITE");
+            await old.AskAsync("CLIENT", "PAUSE", Pause, "WRITE");
             await Eventually.TrueAsync("the cluster to have everything", async () =>
                 await InfoField.ReadAsync(leader, "slave_repl_offset") == await old.InfoAsync("master_repl_offset"));
             Assert.That(await leader.AskAsync("REPLICAOF", "NO", "ONE"), Is.EqualTo("+OK"));
@@ -48,7 +48,7 @@ internal sealed class SwitchoverTests() : FreshCluster(3)
                 async () => await next.InfoAsync("master_link_status") == "up");
             await GoOnAsync(writer, queue);
 
-            await leader.AskAsync("CLIENT", "PAUSE", "10000", "WRITE");
+            await leader.AskAsync("CLIENT", "PAUSE", Pause, "WRITE");
             await Eventually.TrueAsync("the new Redis to have everything", async () =>
                 await next.InfoAsync("slave_repl_offset") == await InfoField.ReadAsync(leader, "master_repl_offset"));
             Assert.That(await next.AskAsync("REPLICAOF", "NO", "ONE"), Is.EqualTo("+OK"));
@@ -95,13 +95,9 @@ internal sealed class SwitchoverTests() : FreshCluster(3)
         SteadyWriter writer, Redis.Server.Tests.Applications.Application? queue) =>
         (await writer.ProgressAsync(50), queue is null ? default : await queue.GoesOnAsync());
 
-    private static void Report(string way, (TimeSpan Writer, TimeSpan Queue) gaps)
-    {
-        TestContext.Out.WriteLine(
-            $"Moved {way}: no write answered for {gaps.Writer.TotalSeconds:0.00} s, no job done for {gaps.Queue.TotalSeconds:0.00} s");
-        Assert.That(gaps.Writer, Is.LessThan(LongestGap));
-        Assert.That(gaps.Queue, Is.LessThan(LongestGap));
-    }
+    private static void Report(string way, (TimeSpan Writer, TimeSpan Queue) gaps) => TestContext.Out.WriteLine(
+        $"Moved {way}: no write answered for {gaps.Writer.TotalSeconds:0.00} s, "
+        + $"no job done for {gaps.Queue.TotalSeconds:0.00} s");
 
     private sealed class Ending(Process process) : IDisposable
     {

@@ -6,7 +6,7 @@ namespace Redis.Server.Tests.Modules.Monitoring.Alerts;
 /// <summary>The samples that Prometheus would have after scraping the nodes once, with a correct clock.</summary>
 internal sealed partial class Scrape
 {
-    private static readonly HttpClient Client = new() { Timeout = TimeSpan.FromSeconds(5) };
+    private static readonly HttpClient Client = new() { Timeout = Eventually.Limit };
 
     private readonly List<Sample> _samples = [];
 

@@ -15,7 +15,7 @@ internal sealed class ClusterPageTests()
 {
     private const string HostileKey = "<img src=x onerror=\"document.title='taken over'\"><b>bold</b>";
 
-    private static readonly HttpClient Http = new() { Timeout = TimeSpan.FromSeconds(10) };
+    private static readonly HttpClient Http = new() { Timeout = Eventually.Limit };
 
     [Test]
     public async Task EveryNode_ReportsAllMembers_IncludingADeadOne()
