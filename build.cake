@@ -91,8 +91,6 @@ BenchmarkTask("SocketBenchmark", "sockets", ["only", "quick", "rounds", "baselin
     "Compares the epoll loop with System.IO.Pipelines by processor time per request; --quick, --rounds=N, --only=NAME, --baseline=SERVER.");
 BenchmarkTask("Endurance", "endurance", ["minutes", "rate", "output"],
     "Measures the memory and GC pauses of three nodes under a mixed load; --minutes=N (60), --rate=N, --output=FILE.");
-BenchmarkTask("LargeData", "large-data", ["gigabytes", "only"],
-    "Compares memory, pauses and bytes written with redis-server on large data; --gigabytes=N, --only=NAME.");
 BenchmarkTask("LargeCluster", "large-cluster", ["gigabytes", "only"],
     "Takes three large nodes through failover, catch-up, backup, expiry and a join; --gigabytes=N, --only=NAME.");
 BenchmarkTask("Bystander", "bystander", ["rounds", "only"],

@@ -26,8 +26,6 @@ try
         return IdleBenchmark.Run(window);
     if (args is ["large-cluster", .. string[] size])
         return LargeClusterBenchmark.Run(size);
-    if (args is ["large-data", .. string[] rows])
-        return LargeDataBenchmark.Run(rows);
     if (args is ["memory", .. string[] kinds])
         return MemoryBenchmark.Run(kinds);
     if (args is ["round-trips", .. string[] links])

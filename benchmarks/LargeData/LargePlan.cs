@@ -4,7 +4,7 @@ using Benchmarks.Measuring;
 
 namespace Benchmarks.LargeData;
 
-/// <summary>The options of LargeData, LargeCluster and Bystander.</summary>
+/// <summary>The options of LargeCluster and Bystander.</summary>
 internal sealed record LargePlan
 {
     /// <summary>The approximate size of a node's data.</summary>
