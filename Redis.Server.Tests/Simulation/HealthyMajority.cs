@@ -13,13 +13,13 @@ internal sealed class HealthyMajority(SimulatedCluster cluster, RunHistory histo
     private readonly Dictionary<(int, int), TimeSpan> _faultyUntil = [];
     private long _committed;
     private bool _hasNoMemory;
-    private (int Crashes, int Running, bool HasFatalEntry) _sampled;
+    private (int Crashes, int Running, int Stopping, bool HasFatalEntry) _sampled;
 
-    /// <summary>Procedures, fatal entries and power cuts end nodes between the steps of a schedule.</summary>
+    /// <summary>Procedures, clean stops, fatal entries and power cuts end nodes between the steps of a schedule.</summary>
     public void SampleIfNodesFailed()
     {
-        (int, int, bool) state =
-            (history.Crashes.Count, cluster.Nodes.Count(static node => node.IsUp), faults.HasFatalEntry);
+        (int, int, int, bool) state = (history.Crashes.Count, cluster.Nodes.Count(static node => node.IsUp),
+            cluster.Nodes.Count(static node => node.IsStopping), faults.HasFatalEntry);
         if (state != _sampled && history.Clients.Count > 0)
             Sample();
 
