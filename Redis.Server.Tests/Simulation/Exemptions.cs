@@ -1,5 +1,4 @@
 using System.Text;
-using Redis.Server.Engine.Acl;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Frontend.Requests;
 using static Raft.Core.Tests.Harness.ExemptionCounts;
@@ -148,11 +147,6 @@ internal static class Exemptions
                     && client.Node.Past.Was(Condition.Expired, client.EndedAt, client.EndedAt)
                     && client.Node.Past.Was(Outage, client.EndedAt, client.EndedAt))));
 
-    /// <summary>A client that was sent away while it waited first gets the replies of what has begun.</summary>
-    public static bool ClosedAfterLateReplies(ClientHistory client) => Use(client.Operations.Exists(one =>
-        one is { GetsNoError: true, Reply: not null } && one.Answered.Time >= client.LastAnswered!.Sent.Time
-        && one.Met(Condition.Expired) && one.Met(Outage)));
-
     /// <summary>A request that times out behind a stalled script keeps its slot, so its connection ends.</summary>
     public static bool ClosedBehindScript(ClientHistory client) =>
         Use(client.LastAnswered is { } last && last.Got("TIMEOUT not committed") && last.Met(Condition.ScriptOverdue));
@@ -297,14 +291,6 @@ internal static class Exemptions
     /// <summary>A right that was revoked between queueing and EXEC refuses that command alone.</summary>
     public static bool RevokedCommandInExec(Operation exec, Reply element) =>
         Use(element.Raw.AsSpan().StartsWith("-NOPERM"u8) && !LogReplay.Writes(exec));
-
-    /// <summary>Known limit: a user that a node got before it joined is valid there while the group has none.</summary>
-    public static bool UserFromBeforeJoin(Operation request, RunHistory history, OracleEngine oracle) =>
-        Use(request.Session?.User == Workload.RestrictedUser
-            && !ReplicatedUsers.Of(oracle.Context).TryFind(Workload.RestrictedUser, out _)
-            && history.Operations.Any(one => one.Client.Node == request.Client.Node
-                && one.Command?.FullName == "acl|setuser" && one.Sent.Time < request.EndedAt
-                && one.Met(Condition.Uninitialized)));
 
     // State.
 

@@ -261,7 +261,6 @@ internal sealed class GeneratedRun : IDisposable
         node.Past.Note(
             node.IsLeader ? Condition.Leading : node.KnowsLeader ? Condition.Following : Condition.Leaderless);
         node.Past.Note(Condition.Loading, !node.IsLoaded);
-        node.Past.Note(Condition.Uninitialized, node.IsUninitialized);
         node.Past.Note(Condition.Stopping, node.IsStopping);
         node.Past.Note(Condition.Overloaded, node.Server.Host.Consensus.Backpressure.IsOverdue);
         node.Past.Note(Condition.Held, node.Held is not null);

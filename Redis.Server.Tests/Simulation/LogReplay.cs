@@ -217,10 +217,9 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
 
     private bool IsAllowed(Operation operation) => HasRights(operation) || HasUnorderedRights(operation);
 
-    /// <summary>Whether the node may have used other rights than those in the log, as group version 3 does.</summary>
+    /// <summary>Group version 3 uses the rights that the user had when the node received the request.</summary>
     private bool HasUnorderedRights(Operation operation) =>
-        Exemptions.EarlierVersion(history, operation.Sent.Applied, GroupVersion.OrderedRights)
-        || Exemptions.UserFromBeforeJoin(operation, history, engine);
+        Exemptions.EarlierVersion(history, operation.Sent.Applied, GroupVersion.OrderedRights);
 
     private bool IsDeniedByEarlierRights(Operation operation) =>
         operation is { Session.User: Workload.RestrictedUser, Outcomes: [] }

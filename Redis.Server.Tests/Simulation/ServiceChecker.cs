@@ -76,7 +76,7 @@ internal static class ServiceChecker
             || Exemptions.ClosedInsteadOfBusy(client) || Exemptions.ClosedWhileCatchingUp(client)
             || Exemptions.ClosedForMissedMessages(client) || Exemptions.ClosedForOutputLimit(client, history)
             || Exemptions.ClosedForNewRole(client) || Exemptions.ClosedWithUser(client, history)
-            || Exemptions.ResetAfterFailedLogin(client) || Exemptions.ClosedAfterLateReplies(client)))
+            || Exemptions.ResetAfterFailedLogin(client)))
         {
             throw new SimulationException("connection closed", $"n{client.Node.Id} closed {client.Name} at "
                 + $"{client.EndedAt.TotalMilliseconds:0.000} ms, after {client.LastAnswered}; "

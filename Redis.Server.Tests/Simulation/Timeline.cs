@@ -41,9 +41,6 @@ internal enum Condition
 
     /// <summary>Some node has a maxmemory of one byte, or no healthy leader has replaced that value yet.</summary>
     NoMemory = 1 << 17,
-
-    /// <summary>It neither belongs to a cluster nor joins one.</summary>
-    Uninitialized = 1 << 18,
 }
 
 /// <summary>When a node was in which condition.</summary>
