@@ -60,7 +60,7 @@ internal sealed class FullCacheTests() : FreshCluster(0)
                 do
                 {
                     Reply[] replies = await client.PipelineAsync([.. Enumerable.Range(0, 4)
-                        .SelectMany(_ => Write(shape, $"key:{Interlocked.Increment(ref _keys)}", random))]);
+                        .SelectMany(_ => Write(shape, $"key:{Interlocked.Increment(ref _keys)}:", random))]);
                     Assert.That(replies.Select(reply => System.Text.Encoding.Latin1.GetString(reply.Raw)),
                         Has.None.Match("(?m)^-"), $"shape {shape}");
                 }
