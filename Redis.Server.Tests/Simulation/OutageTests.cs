@@ -139,6 +139,38 @@ internal sealed class OutageTests
     }
 
     [Test]
+    public void AnExpiredScriptBehindAPop_ClosesOnlyAfterAllEarlierReplies()
+    {
+        Start();
+        SimulatedClient client = _cluster[1].Connect();
+        client.Call("RPUSH jobs a");
+        _cluster[2].SyncDelay = _cluster[3].SyncDelay = TimeSpan.FromMilliseconds(Outage + 500);
+        client.Send("LPOP jobs", "ECHO between", Script);
+        _cluster.RunFor(Outage);
+        _cluster[2].SyncDelay = _cluster[3].SyncDelay = TimeSpan.Zero;
+        _cluster.RunFor(5000);
+
+        Assert.That(Received(client), Is.EqualTo((string[])["a", "between"]));
+        Assert.That(client.IsClosed);
+    }
+
+    [Test]
+    public void AScriptThatRunsBeyondTheTimeout_IsNoOutage_AndTheWritesBehindItAreServed([Values(1, 2)] int node)
+    {
+        Start("--script-max-memory 1mb --busy-reply-threshold 60000");
+        _cluster.Network.Delay(1, 2, TimeSpan.FromMilliseconds(100));
+        _cluster.Network.Delay(1, 3, TimeSpan.FromMilliseconds(100));
+        SimulatedClient[] clients = SendEach(node,
+            "EVAL \"redis.call('incr', 'n') for i = 1, 1000000 do end return redis.call('incr', 'n')\" 0");
+        _cluster.RunFor(500);
+        clients = [.. clients, .. SendEach(node, "INCR n")];
+        _cluster.RunFor(3200);
+        Assert.That(clients.Select(one => (one.Available, one.IsClosed)), Has.All.EqualTo((0, false)));
+
+        Assert.That(clients.Select(one => one.Read()), Is.EqualTo((string[])["2", "3"]));
+    }
+
+    [Test]
     public void ANodeThatCannotCommit_SendsItsClientsAway_ExceptOperators(
         [Values("leader", "follower", "unheard", "no proxy")] string place)
     {

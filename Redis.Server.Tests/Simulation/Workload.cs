@@ -37,10 +37,6 @@ internal sealed class Workload
     private const string CachedScript = "return redis.call('incrby', KEYS[1], ARGV[1])";
     private const string CachedScriptName = "65b45e1e1b8b36c8c3e885080b88ae484e64fde6";
 
-    // It works for long enough to pause, between its writes, until the leader's verdict is committed.
-    private const string LongScript =
-        "redis.call('incr', KEYS[1]) for i = 1, 5100000 do end return redis.call('incr', KEYS[1])";
-
     // It appends to a chain of hashes, so that a reply that differs between nodes leaves a lasting trace.
     public const string StoringScript = "local before = redis.call('get', KEYS[1]) "
         + "return redis.call('set', KEYS[1], redis.sha1hex(cmsgpack.pack(before, redis.pcall(unpack(ARGV)))))";
@@ -65,6 +61,7 @@ internal sealed class Workload
     private readonly List<Request[]> _withTokens = [];
     private readonly int _databases;
     private readonly bool _isSharded;
+    private readonly string _longScript;
     private int _counter;
     private int _longScripts;
     private int _largeValues = 6;
@@ -74,6 +71,12 @@ internal sealed class Workload
         _random = random;
         _isSharded = features.HasFlag(Features.Groups);
         _longScripts = random.Next(6) == 0 ? 2 : 0;
+
+        // It pauses between its writes until the leader's verdict is committed: once, or 15 times with little memory
+        // for scripts. It must end well within the timeout, because all writes wait for it.
+        bool pausesOften = (features & (Features.TinyLimits | Features.BusyScripts)) != 0;
+        _longScript = $"redis.call('incr', KEYS[1]) for i = 1, {(pausesOften ? 310_000 : 5_100_000)} do end "
+            + "return redis.call('incr', KEYS[1])";
         _databases = random.Next(3) == 0 ? 16 : random.Next(1, 3);
         _families = [.. AllFamilies.List.OrderBy(_ => random.Next()).Take(random.Next(1, 5))
             .Select(family => Pools.GetOrAdd((seed / SeedsPerPool, family.Name), key => Sample(family, key.Pool)))];
@@ -320,7 +323,7 @@ internal sealed class Workload
     {
         6 => [new("EVALSHA", CachedScriptName, "1", "n1", $"{++_counter}")],
         7 => [_random.Next(8) == 0 ? new("SCRIPT", "FLUSH") : new("SCRIPT", "LOAD", CachedScript)],
-        8 when _random.Next(20) == 0 && _longScripts-- > 0 => [new("EVAL", LongScript, "1", "n2", $"{++_counter}")],
+        8 when _random.Next(20) == 0 && _longScripts-- > 0 => [new("EVAL", _longScript, "1", "n2", $"{++_counter}")],
         0 => [new("EVAL", ReadingScript, "1", Key())],
         1 => [new("EVAL_RO", Pick(ReadingScript, "return redis.call('gte')", "retur 1"), "1", Key())],
         2 => [new("EVAL", "return redis.call('rpush', ARGV[1], ARGV[2])", "0", Queue(), $"j{++_counter}")],

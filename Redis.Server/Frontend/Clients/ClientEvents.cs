@@ -114,8 +114,8 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         return PollAsync(() => Platform.TickCount < until, () =>
         {
             applyLoop.Blocked.ClaimsResumeAt = until;
-            return applyLoop.Blocked.Reconciler is { IsClaiming: false } && !Queues.Any(static queue =>
-                queue.IsSubmitting || queue.Head is { State: RequestState.Proposed } || queue.HasLaterWrite());
+            return applyLoop.Blocked.Reconciler is { IsClaiming: false }
+                && !Queues.Any(static queue => queue.IsSubmitting || queue.HasProposal);
         });
     }
 

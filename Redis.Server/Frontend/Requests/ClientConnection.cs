@@ -322,11 +322,11 @@ internal sealed class ClientConnection
         Lifecycle.EndStream(state);
 
         // A dismissed client must not be kept by a request that can wait forever, such as WAIT. In an outage, Raft
-        // must first give up on its proposals, or it could resend them after the connection has ended.
+        // must first give up on its proposals, or it could resend them after the connection has ended. The connection
+        // ends at the request that has expired, so the requests before that one get their replies.
         bool OwesReply() => state != ConnectionState.Dismissed ? Requests.InFlight > 0
             : OutageRules.AnyWaits(OutageEvent.Dismissal, Requests) || (!Lifecycle.MayPropose
-                && (Requests.HasLaterWrite()
-                    || Requests.Head?.State is RequestState.Proposed or RequestState.Resolved));
+                && Requests.Any(static state => state is RequestState.Proposed or RequestState.Resolved));
     }
 
     /// <summary>Logs that the connection is closed for lack of memory. Thread-safe.</summary>

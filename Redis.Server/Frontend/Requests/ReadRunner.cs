@@ -168,7 +168,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
     /// </summary>
     private bool TryConvertToWrite(RequestQueue queue, ClientRequest read)
     {
-        if (queue.HasLaterWrite() || _context.Version < GroupVersion.ProposalIds)
+        if (queue.HasProposal || _context.Version < GroupVersion.ProposalIds)
             return false;
 
         if (group.RefusalFor(Need.LeaderOrProxy) is { } refusal)

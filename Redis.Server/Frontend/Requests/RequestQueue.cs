@@ -188,12 +188,15 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
     /// <param name="through">The number of the batch's last request.</param>
     public void FailUnconfirmedReads(long through) => FailReads(through, includesConfirmed: false);
 
-    /// <summary>Whether a write is in flight after the request at the head. Apply thread only.</summary>
-    public bool HasLaterWrite()
+    /// <summary>Whether a write waits for its entry. Apply thread only.</summary>
+    public bool HasProposal => Any(static state => state == RequestState.Proposed);
+
+    /// <summary>Whether a request in flight is in such a state. Apply thread only.</summary>
+    public bool Any(Predicate<RequestState> matches)
     {
-        for (long number = _lastAnswered + 2; number <= LastPublished; number++)
+        for (long number = _lastAnswered + 1; number <= LastPublished; number++)
         {
-            if (this[number].State == RequestState.Proposed)
+            if (matches(this[number].State))
                 return true;
         }
 
