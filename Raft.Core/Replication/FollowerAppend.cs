@@ -90,7 +90,7 @@ internal sealed class FollowerAppend(RaftState state, long runId)
     /// </summary>
     public void OnReceiving()
     {
-        if (_term == state.Term && state.TryHearLeader())
+        if (state.TryHearLeader())
             Acknowledge(state.Leader);
     }
 
@@ -146,6 +146,7 @@ internal sealed class FollowerAppend(RaftState state, long runId)
 
     private void Acknowledge(int to)
     {
+        Check.That(_term == state.Term, "only entries that were verified in this term are acknowledged");
         _acknowledged = Math.Min(_verified, state.Synced);
         state.ClearLostEntry(_acknowledged);
         state.Callbacks.Send(
