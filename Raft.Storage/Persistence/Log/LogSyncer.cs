@@ -393,7 +393,7 @@ internal sealed class LogSyncer : IDisposable
     /// </summary>
     private void PrepareNextSegment()
     {
-        if (_segment is null || _written.Offset < _options.BytesOf(_segment.Sequence) / 4)
+        if (_written.Offset < _options.BytesOf(_segment!.Sequence) / 4)
             return;
 
         uint next = _segment.Sequence + 1;
