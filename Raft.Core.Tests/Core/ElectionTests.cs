@@ -97,6 +97,32 @@ public sealed class ElectionTests
         Assert.That(leader.Server.Role, Is.EqualTo(RaftRole.Follower), "nobody was heard");
     }
 
+    [TestCase(0, 50, 0)]
+    [TestCase(5000, 0, 2)]
+    public void IdleHeartbeatsAreSwitchedOff_TheLeaderStaysAndResumesTheUsualOnes(int quiet, int due, int heartbeats)
+    {
+        LoneServer leader = new(1, 0);
+        leader.Server.Options = new RaftOptions { IdleHeartbeatInterval = TimeSpan.FromSeconds(10) };
+        leader.BecomeLeader();
+        leader.Sync();
+        for (int tick = 0; tick < 6; tick++)
+        {
+            leader.Server.Periodic(leader.Server.Options.HeartbeatInterval);
+            AppendRequest last = leader.Take<AppendRequest>()[^1];
+            for (int id = 2; id <= 3; id++)
+                leader.Server.Receive(id, new AppendReply(2, true, 2, default, last.Round, id) { IsQuiet = true });
+        }
+
+        leader.Server.Periodic(Instant);
+        leader.Server.Periodic(quiet * Instant);
+        Assert.That(leader.Server.UntilDue, Is.EqualTo((9999 - quiet) * Instant));
+
+        leader.Server.Options = new RaftOptions();
+        Assert.That(leader.Server.UntilDue, Is.EqualTo(due * Instant));
+        leader.Server.Periodic(Instant);
+        Assert.That((leader.Server.Role, leader.Sent.Count), Is.EqualTo((RaftRole.Leader, heartbeats)));
+    }
+
     [Test]
     public void DisconnectOfAnotherNodeDoesNotAffectTheLeader()
     {

@@ -25,6 +25,18 @@ public sealed class PipelinedReadTests
         }
     }
 
+    [TestCase(2, 1, 1)]
+    [TestCase(3, 1, 0)]
+    [TestCase(2, 2, 0)]
+    public void AReadIndex_CountsOnlyFromTheLeaderOfThisTerm(int from, long term, long released)
+    {
+        LoneServer follower = new(1, 0);
+        follower.Append(1, new EntryId(1, 1), committed: 1);
+        Read(follower, 1);
+        follower.Server.Receive(from, new ReadIndexReply(term, follower.Take<ReadIndexRequest>()[0].ReadId, 1));
+        Assert.That(follower.ReadsReady, Is.EqualTo(released));
+    }
+
     [TestCase(2, 1)]
     [TestCase(3, 3)]
     public void ALeader_PipelinesRoundsOnlyIfItsMajorityIsFar(int answering, int rounds)
@@ -43,6 +55,33 @@ public sealed class PipelinedReadTests
 
         void Answer(long round) => leader.Server.Receive(
             answering, new AppendReply(leader.Server.Term, true, leader.Last.Index, default, round, answering));
+    }
+
+    /// <summary>The leader remembers when only so many rounds began, and its lease needs the confirmed one.</summary>
+    [Test]
+    public void ALeaderWithManyUnconfirmedRounds_BeginsNoneToMeasureALink(
+        [Values(127, 128)] int rounds, [Values] bool sendsSnapshot)
+    {
+        LoneServer leader = new(1, 0);
+        leader.Server.Options = new RaftOptions { MaxAppendEntries = 1, MaxAppendsInFlight = 1 };
+        leader.BecomeLeader();
+        leader.Sync();
+        leader.Server.Receive(2, new AppendReply(2, true, 2, default, 0, 2));
+        SnapshotId snapshot = new(leader.Last, 1, 1);
+        leader.Server.SnapshotTaken(snapshot);
+        for (int i = 0; i < rounds; i++)
+            leader.Server.BeginRound();
+
+        if (sendsSnapshot)
+        {
+            leader.Server.SendSnapshot(2);
+            leader.Server.Receive(2, new SnapshotReply(2, snapshot, 0, false, 0, 2));
+        }
+
+        leader.Server.Propose(default, out _);
+        leader.Server.Propose(default, out _);
+        leader.Server.Replicate();
+        Assert.That(leader.Server.BeginRound(), Is.EqualTo(129));
     }
 
     private static void Read(LoneServer node, int count)

@@ -145,6 +145,33 @@ public sealed class TransferTests
         Assert.That(leader.Server.Status().IsTransferring, Is.False);
     }
 
+    [Test]
+    public void LeaderIgnoresTimeoutNowFromANodeWithItsOwnId()
+    {
+        LoneServer leader = Leader();
+        leader.Server.Receive(1, new TimeoutNow(2, 1));
+        Assert.That((leader.Server.Role, leader.Server.Term), Is.EqualTo((RaftRole.Leader, 2L)));
+    }
+
+    [Test]
+    public void SuccessorThatLacksCompactedEntriesDoesNotDelayTheStepDown()
+    {
+        LoneServer leader = Leader();
+        leader.Server.Propose(new byte[1], out EntryId last);
+        leader.Server.Replicate();
+        leader.Sync();
+        Acknowledge(leader, 2, last.Index);
+        leader.Server.SnapshotTaken(new SnapshotId(last, 1, 1));
+        leader.Server.CompactLog(last.Index);
+        leader.Server.PeerDisconnected(2);
+        leader.Sent.Clear();
+
+        leader.Server.DiskStalled("slow");
+
+        Assert.That(leader.Sent.Select(m => m.GetType()), Is.EqualTo([typeof(SnapshotRequest), typeof(TimeoutNow)]));
+        Assert.That((leader.HandedOverTo, leader.Server.Role), Is.EqualTo((3, RaftRole.Follower)));
+    }
+
     /// <summary>Creates a leader whose followers 2 and 3 are up to date.</summary>
     private static LoneServer Leader()
     {

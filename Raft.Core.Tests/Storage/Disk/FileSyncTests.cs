@@ -1,4 +1,5 @@
 using NUnit.Framework;
+using Raft.Storage;
 
 namespace Raft.Core.Tests.Storage.Disk;
 
@@ -23,5 +24,14 @@ internal sealed class FileSyncTests
         using FileStream file = new("/dev/null", FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
         Assert.That(() => FileSync.Sync(file), Throws.InstanceOf<IOException>().With.Message.Contains("fsync failed"));
         Assert.That(() => FileSync.SyncData(file.SafeFileHandle, file.Name), Throws.InstanceOf<IOException>());
+    }
+
+    [Test]
+    [Platform(Exclude = "Win")]
+    public void A_missing_directory_cannot_be_synced()
+    {
+        using TemporaryDirectory temporary = new();
+        Assert.That(() => new PosixDisk().SyncDirectory(temporary["missing"]),
+            Throws.InstanceOf<IOException>().With.Message.Contains("opening the directory"));
     }
 }

@@ -1,5 +1,6 @@
 using NUnit.Framework;
 using Raft.Storage.Driver;
+using Raft.Storage.Links;
 
 namespace Raft.Core.Tests.Storage.Driver;
 
@@ -242,4 +243,41 @@ internal sealed class RaftDriverTests
         node.Driver.OnApplied();
         Assert.That(node.Outcomes, Is.EqualTo(new[] { "a applied" }));
     }
+
+    [Test]
+    public void Only_a_leader_reports_the_copies_of_an_entry([Values] bool leads, [Values(2, 3)] int from)
+    {
+        _node.Follow(2);
+        _node.Connection!.Frames.Clear();
+        _node.Driver.CountCopies(1);
+        byte[] request = _node.Connection.Frames.Single();
+        if (leads)
+            _node.Lead();
+
+        _node.Driver.Steps.Receive(from, request, new PeerFrameContext());
+        Assert.That(_node.Connection.Frames.Count(frame => PeerCodec.Kind(frame) == PeerFrame.HeldReply),
+            Is.EqualTo(leads && from == 2 ? 1 : 0), "there is no link to node 3");
+    }
+
+    [Test]
+    public void A_follower_without_a_link_to_its_leader_counts_only_its_own_copy()
+    {
+        _node.Driver.Steps.Step(static server => server.Receive(3, new AppendRequest(2, 3, new(1, 1), 0, 0, default)));
+        Assert.That(_node.Driver.CountCopies(1), Is.EqualTo((true, 0)));
+    }
+
+    [Test]
+    public void The_time_of_a_leader_that_sends_none_is_unknown()
+    {
+        _node.Follow(2);
+        foreach (long? time in (long?[])[5000, null])
+        {
+            _node.Receive(queue => PeerCodec.Write(queue, new ReadIndexReply(2, 1, 1), time ?? 0));
+            Assert.That(_node.Driver.LeaderTime.Now, Is.EqualTo(time));
+        }
+    }
+
+    [Test]
+    public void A_truncated_table_of_applied_proposals_is_refused([Values(8, 31)] int length) =>
+        Assert.Throws<FormatException>(() => new AppliedProposals().Restore(new byte[length]));
 }

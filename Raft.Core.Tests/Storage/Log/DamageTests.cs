@@ -138,6 +138,72 @@ internal sealed class DamageTests
         Assert.That(log.Segments.Damaged, Has.Length.EqualTo(1));
     }
 
+    [TestCase(RecordKind.Mark, LogRecord.StartPayloadSize)]
+    [TestCase(RecordKind.Start, LogRecord.StartPayloadSize + 1)]
+    public void A_log_that_does_not_begin_with_a_start_record_prevents_startup(RecordKind kind, int length)
+    {
+        FaultyDisk disk = Run([]);
+        Write(disk, new LogRecord(new LogPosition(1, SegmentFile.HeaderSize), default, default, 0, kind, length));
+        Assert.That(() => new StorageNode(disk), Throws.TypeOf<LogDamagedException>().With.Message.Contains($"{kind}"));
+    }
+
+    /// <summary>The abandoned scan might have found proof that the tail was durable.</summary>
+    [Test]
+    public void A_tail_that_takes_too_long_to_scan_prevents_startup([Values(16, 17)] int headers)
+    {
+        FaultyDisk disk = Run(OneByOne);
+        LogPosition end = SegmentContent.RecordsOf(disk, First)[^1].End;
+        byte[] head = new byte[LogRecord.HeadSize];
+        for (int i = 0; i < headers; i++, end = end.Plus(head.Length))
+        {
+            new LogRecord(end, default, default, 0, RecordKind.Application, 1_000_000).Write(head);
+            disk[First].Write(head, end.Offset);
+        }
+
+        Assert.That(() => new StorageNode(disk), headers == 16 ? Throws.Nothing
+            : Throws.TypeOf<LogDamagedException>().With.Message.Contains("what follows cannot be read"));
+    }
+
+    [Test]
+    public void A_torn_tail_is_cleared_beyond_a_gap()
+    {
+        FaultyDisk disk = Run(OneByOne);
+        disk[First].Write([1], 200_000);
+        Assert.That(new StorageNode(disk).Log.Last.Index, Is.EqualTo(3));
+        Assert.That(disk[First].Content()[200_000], Is.Zero);
+    }
+
+    [Test]
+    public void A_record_that_is_replaced_or_cut_after_startup_ends_the_readable_entries(
+        [Values("term", "kind", "cut before", "cut header", "cut payload")] string change, [Values] bool prefetches)
+    {
+        FaultyDisk disk = Run([new(Verb.Append), new(Verb.Idle), new(Verb.Append, 2), new(Verb.Sync)]);
+        using DataDirectory directory = DataDirectory.Open("/data", disk);
+        using RaftLog log = RaftLog.Open(directory, StorageNode.Options with { LargeEntryBytes = 1 });
+        LogRecord second = SegmentContent.RecordsOf(disk, First)[^2];
+        int kept = change switch { "cut before" => -1, "cut header" => 20, _ => LogRecord.HeadSize + 1 };
+        if (change is "term" or "kind")
+            Write(disk, change == "term" ? second with { Id = new(9, 2) } : second with { Kind = RecordKind.Mark });
+        else
+            disk[First].Replace(disk[First].Content()[..(int)(second.Position.Offset + kept)]);
+
+        Assert.That(log.Slice(1, 3, long.MaxValue).Length, Is.EqualTo(1));
+        Assert.That(!prefetches || log.TryPrefetch(2), Is.True);
+        Assert.That(Assert.Throws<LogDamagedException>(() => log.Slice(2, 1, 1))!.Offset,
+            Is.EqualTo(second.Position.Offset));
+    }
+
+    [Test]
+    public void A_file_that_shrinks_during_a_scan_ends_the_scan()
+    {
+        FaultyDisk disk = Run([new(Verb.Append, 1, RecordReader.WindowSize), new(Verb.Sync)]);
+        long offset = SegmentContent.RecordsOf(disk, First)[^1].Position.Offset;
+        using IDiskFile file = disk.Open(First, DiskOpen.Read);
+        RecordReader reader = new(file, segment: 1, salt: 0);
+        disk[First].Replace(disk[First].Content()[..100_000]);
+        Assert.That(reader.TryFind(offset, static _ => true, out _), Is.False);
+    }
+
     [Test]
     public void A_missing_segment_prevents_startup()
     {
@@ -247,6 +313,15 @@ internal sealed class DamageTests
         }
 
         file.Replace(content);
+    }
+
+    /// <summary>Writes an intact record, whose payload is zeros, into the first segment.</summary>
+    private static void Write(FaultyDisk disk, LogRecord record)
+    {
+        byte[] bytes = new byte[record.Size];
+        record.Write(bytes);
+        LogRecord.Seal(bytes, record.Durable, default, salt: 0);
+        disk[First].Write(bytes, record.Position.Offset);
     }
 
     private static FaultyDisk Run(Operation[] workload)

@@ -96,6 +96,49 @@ internal sealed class FailingDiskTests
         Assert.That(new StorageNode(disk).FindViolation(node), Is.Null);
     }
 
+    [TestCase(4095, 0)]
+    [TestCase(4096, 1)]
+    public void The_log_does_not_grow_into_its_reserve(long free, long durable)
+    {
+        FaultyDisk disk = new();
+        using DataDirectory directory = DataDirectory.Open("/data", disk);
+        using RaftLog log = RaftLog.Open(directory, StorageNode.Options with { Reserve = 4096 });
+        disk.ReportedFreeBytes = free;
+        log.LookForRoom();
+        log.Append(StorageNode.Entry(new EntryId(1, 1), 5000));
+        Assert.That((log.Syncer.SyncOnce(), log.Durable.Index), Is.EqualTo((durable == 1, durable)));
+    }
+
+    [Test]
+    public async Task A_failed_log_can_be_closed_by_its_own_thread()
+    {
+        FaultyDisk disk = new();
+        using DataDirectory directory = DataDirectory.Open("/data", disk);
+        RaftLog log = RaftLog.Open(directory, StorageNode.Options with { HasThread = true });
+        TaskCompletionSource<Exception> closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        log.Failed = failure =>
+        {
+            log.Dispose();
+            closed.SetResult(failure);
+        };
+        disk.FailAt = disk.Steps + 1;
+        log.Append(StorageNode.Entry(new EntryId(1, 1), 10));
+        log.StartSync();
+        Assert.That(await closed.Task.WaitAsync(TimeSpan.FromMinutes(1)), Is.TypeOf<StorageException>());
+    }
+
+    [Test]
+    public void A_segment_whose_preallocation_failed_is_begun_again()
+    {
+        FaultyDisk disk = new();
+        StorageNode node = new(disk);
+        node.Log.Segments.Fill(2, 4096);
+        disk.FailAt = disk.Steps + 2;
+        Assert.Throws<IOException>(() => node.Log.Segments.Fill(2, 8192));
+        node.Log.Segments.Fill(2, 100);
+        Assert.That(disk["/data/log.0000000002.tmp"].Length, Is.EqualTo(100));
+    }
+
     [Test]
     public void A_failed_write_of_the_vote_is_permanent()
     {

@@ -18,4 +18,14 @@ internal sealed class LogRecordTests
         Assert.That(LogRecord.TryRead(head, place with { Segment = 3 }, out _), Is.False);
         Assert.That(LogRecord.TryRead(head, place with { Offset = 4100 }, out _), Is.False);
     }
+
+    [TestCase(-1, 1)]
+    [TestCase(1, -1)]
+    public void A_header_with_a_negative_term_or_index_is_invalid(int term, int index)
+    {
+        LogPosition place = new(2, 4096);
+        byte[] head = new byte[LogRecord.HeadSize];
+        new LogRecord(place, default, new EntryId(term, index), 0, RecordKind.Reset, 0).Write(head);
+        Assert.That(LogRecord.TryRead(head, place, out _), Is.False);
+    }
 }

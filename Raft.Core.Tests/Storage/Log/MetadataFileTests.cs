@@ -24,4 +24,32 @@ internal sealed class MetadataFileTests
         using MetadataFile found = MetadataFile.Open(again);
         Assert.That(found.Current, Is.EqualTo(voted));
     }
+
+    [Test]
+    public void A_file_that_is_closed_or_has_failed_is_not_reported_as_damaged([Values] bool isClosed)
+    {
+        FaultyDisk disk = new();
+        using MetadataFile file = MetadataFile.Open(DataDirectory.Open("/data", disk));
+        disk["/data/raft.meta"].Corrupt(25);
+        disk.FailAt = disk.Steps + 1;
+        if (isClosed)
+            file.Dispose();
+        else
+            Assert.Throws<StorageException>(() => file.Save(file.Current));
+
+        file.Scrub();
+        Assert.That(file.Damage, Is.Null);
+    }
+
+    [Test]
+    public void A_cluster_id_that_does_not_fit_is_refused()
+    {
+        FaultyDisk disk = new();
+        using MetadataFile file = MetadataFile.Open(DataDirectory.Open("/data", disk));
+        Metadata saved = file.Current with { ClusterId = new string('c', Metadata.MaxClusterIdLength) };
+        file.Save(saved);
+        Assert.That(() => file.Save(saved with { ClusterId = saved.ClusterId + "c" }),
+            Throws.ArgumentException.With.Message.Contains("at most 32"));
+        Assert.That(MetadataFile.Inspect(disk, "/data/raft.meta"), Is.EqualTo((saved, true)));
+    }
 }

@@ -306,6 +306,33 @@ internal sealed class RaftLogTests
             Is.EqualTo(6), "as many as may wait");
     }
 
+    [Test]
+    public void A_batch_of_over_eight_megabytes_is_synced_in_pieces([Values] bool fsync)
+    {
+        FaultyDisk disk = new();
+        using DataDirectory directory = DataDirectory.Open("/data", disk);
+        using RaftLog log = RaftLog.Open(directory, StorageNode.Options with { Fsync = fsync, Schedule = _ => { } });
+        log.Append(new LogEntry(new EntryId(1, 1), EntryType.Application, 0, new byte[8 << 20]));
+        int steps = disk.Steps;
+        log.Syncer.SyncOnce();
+
+        Assert.That(disk.Steps - steps, Is.EqualTo(fsync ? 12 : 10), "ten writes, and a sync for each piece");
+        Assert.That(SegmentContent.RecordsOf(disk, "/data/log.0000000001")[^1].Id, Is.EqualTo(log.Durable));
+    }
+
+    [Test]
+    public void A_segment_that_is_ended_early_has_a_start_record_and_the_next_takes_any_entry()
+    {
+        FaultyDisk disk = new();
+        StorageNode node = new(disk);
+        node.Log.EndSegment(1);
+        node.Run([new(Verb.Append, 1, 9000), new(Verb.Sync)]);
+        Assert.That((RecordsIn(1), RecordsIn(2)), Is.EqualTo(("Start", "Start Noop")));
+
+        string RecordsIn(int segment) =>
+            string.Join(' ', SegmentContent.RecordsOf(disk, $"/data/log.{segment:D10}").Select(record => record.Kind));
+    }
+
     /// <summary>Appends entries 1 and on, of term 1.</summary>
     private static void AppendFirst(RaftLog log, int count, Func<int, int> size)
     {

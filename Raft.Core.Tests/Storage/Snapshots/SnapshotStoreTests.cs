@@ -1,5 +1,6 @@
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Snapshots;
 
 namespace Raft.Core.Tests.Storage.Snapshots;
 
@@ -82,6 +83,7 @@ internal sealed class SnapshotStoreTests
             late.Write([1, 2, 3]);
             store.Dispose();
             Assert.That(() => late.Commit(66), Throws.TypeOf<StorageException>());
+            Assert.That(store.Size, Is.Zero, "a closed file has no length");
         }
 
         using SnapshotStore next = SnapshotStore.Open(directory, "dump.rdb");
@@ -179,6 +181,60 @@ internal sealed class SnapshotStoreTests
         }
     }
 
+    [Test]
+    public void A_received_snapshot_that_was_never_installed_is_deleted_when_the_next_is_complete()
+    {
+        FaultyDisk disk = new();
+        using SnapshotStore store = SnapshotStore.Open(DataDirectory.Open("/data", disk), "dump.rdb");
+        SnapshotId first = new(new EntryId(1, 1), 1, 1);
+        store.StoreChunk(first, 0, [1]);
+        store.OpenReceived(first).Dispose();
+        Receive(store, 2);
+        Assert.That(disk.List("/data"), Is.EquivalentTo(["dump.rdb", "raft.lock"]));
+    }
+
+    [Test]
+    public void A_snapshot_that_is_set_aside_is_not_used_again()
+    {
+        FaultyDisk disk = new();
+        using SnapshotStore store = SnapshotStore.Open(DataDirectory.Open("/data", disk), "dump.rdb");
+        Receive(store, 1);
+        Assert.That((store.SetAside("old"), store.SetAside("old")), Is.EqualTo(($"{store.Path}.old", (string?)null)));
+        Assert.That((store.Id, store.Checksum is null), Is.EqualTo((default(SnapshotId), true)));
+        Assert.Throws<StorageException>(() => store.OpenRead());
+        disk.Crash(CrashKind.Lost, new Random(1));
+        Assert.That(disk.List("/data"), Is.EquivalentTo(["dump.rdb.old", "raft.lock"]));
+    }
+
+    [Test]
+    public void A_snapshot_that_cannot_be_read_is_reported_as_damaged([Values] bool isSent, [Values] bool throws)
+    {
+        FaultyDisk disk = new();
+        using SnapshotStore store = SnapshotStore.Open(DataDirectory.Open("/data", disk), "dump.rdb");
+        Receive(store, 1);
+        using UnreadableFile file = new(throws);
+        long read = isSent ? store.Checksum!.ReadChunk(file, new byte[1], 0)
+            : store.Checksum!.Scrub(store, new OpeningDisk(disk, () => file), new byte[1]).Single();
+        Assert.That((read, store.Checksum.Damage?.Description),
+            Is.EqualTo((0L, throws ? "bad sector" : "its content is not what was written")));
+    }
+
+    [Test]
+    public void A_snapshot_that_is_replaced_while_it_is_checked_is_not_damaged()
+    {
+        FaultyDisk disk = new();
+        using SnapshotStore store = SnapshotStore.Open(DataDirectory.Open("/data", disk), "dump.rdb");
+        Receive(store, 1);
+        SnapshotChecksum former = store.Checksum!;
+        OpeningDisk replacing = new(disk, () =>
+        {
+            Receive(store, 2);
+            return disk.Open(store.Path, DiskOpen.Read);
+        });
+        Assert.That(former.Scrub(store, replacing, new byte[1]).Single(), Is.EqualTo(1));
+        Assert.That(former.Damage, Is.Null);
+    }
+
     private static SnapshotStore OpenOnWindows(FaultyDisk disk) =>
         SnapshotStore.Open(DataDirectory.Open("/data", new WindowsDisk(disk)), "dump.rdb");
 
@@ -205,5 +261,27 @@ internal sealed class SnapshotStoreTests
             bytes.AddRange(chunk.Span);
 
         return [.. bytes];
+    }
+
+    private sealed class OpeningDisk(IDisk disk, Func<IDiskFile> open) : DelegatingDisk(disk), IDisk
+    {
+        IDiskFile IDisk.Open(string path, DiskOpen how) => open();
+    }
+
+    private sealed class UnreadableFile(bool throws) : IDiskFile
+    {
+        public string Path => "/data/dump.rdb";
+
+        public long Length => 1;
+
+        public int Read(Span<byte> buffer, long offset) => throws ? throw new IOException("bad sector") : 0;
+
+        public void Write(ReadOnlySpan<byte> bytes, long offset) => throw new NotSupportedException();
+
+        public void Sync() => throw new NotSupportedException();
+
+        public void Dispose()
+        {
+        }
     }
 }
