@@ -80,6 +80,26 @@ public sealed class DivergenceTests
             path => path.EndsWith(Path.Combine(folder, "state-in-memory"), StringComparison.Ordinal))].Content());
     }
 
+    [TestCase(false, "no snapshot was taken: raft.snapshot-fail is set")]
+    [TestCase(true, "no snapshot was taken in time")]
+    public void CopiesReplaceInterruptedOnes_AndAFailedExportDoesNotPreventTheRepair(bool stalls, string warning)
+    {
+        using SimulatedCluster cluster = StartWithBalance(OnDemand);
+        SimulatedNode node = cluster[2];
+        string stale = Path.Combine(node.Server.Host.Replica.Files!.Path, "diverged", "redisraft.db.stale");
+        node.Disk.Open(stale, DiskOpen.Create).Dispose();
+        node.Configure("raft.snapshot-fail", stalls ? "no" : "yes");
+        node.StallSnapshotWriting(stalls);
+        node.Call(Corruption);
+        cluster[1].Call("RAFT.COMPARE");
+        cluster.RunFor(stalls ? 61_000 : 1000);
+        Assert.That(node.Warnings, Has.One.EndsWith($"are incomplete: {warning}"));
+
+        node.StallSnapshotWriting(false);
+        cluster.RunUntil(() => !Digests(node).IsDiverged);
+        Assert.That((node.Call("GET balance"), node.Disk.Exists(stale)), Is.EqualTo(("100", false)));
+    }
+
     [Test]
     public void ALeaderThatCannotTakeTheSnapshot_PausesBetweenAttempts()
     {

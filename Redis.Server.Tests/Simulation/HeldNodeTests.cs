@@ -235,6 +235,63 @@ internal sealed class HeldNodeTests
     }
 
     [Test]
+    public void AHeldNodeWithAnotherBuild_TriesAgain()
+    {
+        Start(nodes: 1);
+        HoldAll("SET fatal:throw x");
+        Nodes[0].Crash();
+        Nodes[0].MarkFile[8] ^= 1; // the hash of the build and its memory
+        Nodes[0].Options = "--raft.fail-keys other:";
+        Nodes[0].Start();
+        AssertAllServe(without: "nothing");
+        Assert.That(Nodes[0].Call("GET fatal:throw"), Is.EqualTo("x"));
+    }
+
+    [Test]
+    public void AHeldEntryThatTheLogHasLost_IsNamedOnceTheLeaderHasSentIt()
+    {
+        Start();
+        Nodes[2].Crash();
+        _cluster.Leader.Call("SET lost 1");
+        long index = _cluster.Leader.LastIndex;
+        BitConverter.GetBytes(EntryPart.PositionOf(index, 0)).CopyTo(Nodes[2].MarkFile, 48); // the suspect
+        (Nodes[2].MarkFile[56], Nodes[2].MarkFile[64]) = (2, 1); // two deaths, by an exception
+        Nodes[2].Start();
+        _cluster.RunUntil(() => Nodes[2].Held is not null);
+        Assert.That((Nodes[2].Held!.Index, Nodes[2].Held!.Command), Is.EqualTo((index, "unknown")));
+        _cluster.RunFor(3000);
+        Assert.That((Nodes[2].Held!.Index, Nodes[2].Held!.Command), Is.EqualTo((index, "set")));
+    }
+
+    [Test]
+    public void AScriptThatEndsDuringAPromise_IsAnsweredOnlyOnceItsSkipIsRefused()
+    {
+        Start();
+        Nodes[2].Crash();
+        using SimulatedClient sender = Nodes[0].Connect();
+        sender.Send("EVAL \"for i = 1, 12 do redis.call('info', 'cluster') end return redis.call('incr', 'n')\" 0");
+        _cluster.RunUntil(() => Nodes[0].Server.Host.ApplyLoop.Gate.Mark.Running != 0);
+        long index = Nodes[0].AppliedIndex + 1;
+        Task<(SkipOutcome, int)>? skip = null;
+        Nodes[0].Post(() => skip = Nodes[0].Server.Host.Holds.SkipAsync(index, isForced: false));
+        _cluster.RunFor(2500);
+        Assert.That(sender.Available, Is.Zero);
+        Assert.That((sender.Read(), skip!.IsCompleted), Is.EqualTo(("1", true)));
+        Assert.That(skip.Result, Is.EqualTo((SkipOutcome.MemberUnreachable, 3)));
+    }
+
+    [TestCase("RAFT.HELD SKIP 1", "-NOCLUSTER ")]
+    [TestCase("RAFT.COMPARE", "-NOCLUSTER ")]
+    [TestCase("RAFT.HELD HELP", "[RAFT.HELD ")]
+    public void ANodeWithoutACluster_OffersOnlyHelp(string line, string reply)
+    {
+        _cluster = new SimulatedCluster(new ClusterSettings { Nodes = 1, Formation = Formation.ByHand });
+        Nodes[0].Start();
+        _cluster.RunFor(100);
+        Assert.That(Nodes[0].Call(line), Does.StartWith(reply));
+    }
+
+    [Test]
     public void AnEntryThatWasAppliedBeforeARestart_IsSkippedOnlyByForce()
     {
         Start(nodes: 1, survivor: 1);

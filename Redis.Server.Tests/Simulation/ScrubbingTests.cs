@@ -84,6 +84,19 @@ public sealed class ScrubbingTests
     }
 
     [Test]
+    public void ARepairThatFails_IsRepeated()
+    {
+        using SimulatedCluster cluster = StartWithData("--raft.scrub-interval 100", nodes: 1);
+        cluster[1].Damage.Flip(DamagedFile.Metadata, place: 41);
+        cluster[1].Disk.FailAt = cluster[1].Disk.Steps + 1;
+
+        cluster.RunFor(3000);
+
+        Assert.That(cluster[1].Warnings, Has.One.Contains("Scrubbing is interrupted"));
+        AssertSurvivesPowerFailure(cluster);
+    }
+
+    [Test]
     public void ALeaderReplacesTheDamagedSnapshotThatItSends()
     {
         using SimulatedCluster cluster = StartWithData(NoScrubbing);

@@ -1,5 +1,6 @@
 using System.Text;
 using System.Text.Json;
+using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
 using Raft.Storage;
 using Raft.Storage.Node;
@@ -107,6 +108,17 @@ public sealed class StateComparisonTests
 
         static UInt128 Hash(string json) =>
             StateMachineDigests<int>.Hash(stream => JsonDigest.Write(Encoding.UTF8.GetBytes(json), stream));
+    }
+
+    [Test]
+    public void AStateThatIsAheadOfTheAppliedEntries_IsNotDigested()
+    {
+        TaskCompletionSource<ComputedDigest?> digest = new();
+        RaftNodeOptions options = new() { Directory = "/data", Address = "n1:1" };
+        new StateMachineDigests<long>(new Sum(), () => "a replay", () => true, options, NullLogger.Instance)
+            .Compute(digest.SetResult);
+
+        Assert.That(digest.Task is { IsCompleted: true, Result: null });
     }
 
     private static RaftNodeOptions OnDemand(RaftNodeOptions options) =>

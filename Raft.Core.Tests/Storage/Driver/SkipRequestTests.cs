@@ -1,5 +1,6 @@
 using NUnit.Framework;
 using Raft.Storage.Holds;
+using Raft.Storage.Links;
 
 namespace Raft.Core.Tests.Storage.Driver;
 
@@ -13,6 +14,7 @@ internal sealed class SkipRequestTests : IHoldHost, IDisposable
     private EntryHolds _holds = null!;
     private long _index;
     private int _oldMember;
+    private EntryPart? _undone;
 
     public bool IsOffline { get; private set; }
 
@@ -21,6 +23,8 @@ internal sealed class SkipRequestTests : IHoldHost, IDisposable
     long IHoldHost.Environment => 0;
 
     private ReplicaFiles Files => _node.Member.Replica.Files!;
+
+    private ApplyGate Gate => _node.Member.Replica.Loop.Gate;
 
     /// <summary>The report of a member that promises not to apply the entry.</summary>
     private HoldReport Consent => default(HoldReport) with { Term = _node.Member.State.Term, Round = FirstRound };
@@ -127,6 +131,151 @@ internal sealed class SkipRequestTests : IHoldHost, IDisposable
         Assert.That(EntryHolds.RequestSkip(files, 2, isForced: false)?.Ordinal, Is.EqualTo(1));
     }
 
+    [Test]
+    public void ARequestForAnAppliedEntry_IsWithdrawnAtTheStart()
+    {
+        EntryHolds.RequestSkip(Files, _node.Applied, isForced: true);
+        StartHolds();
+        Assert.That((_holds.Held, new HoldFile(Files).Requested), Is.EqualTo(((EntryPart?)null, (EntryPart?)null)));
+    }
+
+    [Test]
+    public void ARequestThatWasRefusedForNow_IsRepeatedAfterAPause()
+    {
+        long[] promises = [.. ((int[])[1000, 4000, 6000]).Select(PromiseAfter)];
+        Assert.That(promises, Is.EqualTo([_index, 0, _index]));
+
+        long PromiseAfter(int milliseconds)
+        {
+            Run(milliseconds);
+            return new HoldFile(Files).Promise.Index;
+        }
+    }
+
+    [Test]
+    public async Task WithoutALeader_ACallTimesOut_AndTheRequestStays()
+    {
+        _node.Receive(2, queue => HoldCodec.Write(queue, new SkipAnswer(0, SkipOutcome.Applied, 2)));
+        Depose();
+        Task<(SkipOutcome, int)> call = _holds.SkipAsync(_index, isForced: false);
+        Run(9000);
+        Assert.That(call.IsCompleted, Is.False);
+        Run(1400);
+        Assert.That((call.IsCompleted, new HoldFile(Files).Requested?.Index), Is.EqualTo((true, _index)));
+        Assert.That(await call, Is.EqualTo((SkipOutcome.Unknown, 0)));
+    }
+
+    [Test]
+    public void AFollower_DecidesNoRequest_AndSendsNoneToALeaderOfAnEarlierRelease([Values] bool isOld)
+    {
+        _oldMember = isOld ? 2 : 0;
+        EntryId last = Files.Log!.Last, next = new(last.Term + 1, last.Index + 1);
+        LogEntry[] entries = [new(next, EntryType.Application, 0, TestCounters.Add(1, 1))];
+        _node.Member.Step(server => server.Receive(2, new AppendRequest(next.Term, 2, last, next.Index, 0, entries)));
+        _node.Commit();
+        Receive(3, Consent with { Request = new SkipRequest(1, _index, IsForced: true) });
+        Assert.That(_holds.SkipAsync(_index, isForced: false).IsCompleted, Is.EqualTo(isOld));
+        Assert.That((CountSent(PeerFrame.HoldPoll), CountSent(PeerFrame.HoldReport)), Is.EqualTo((0, isOld ? 0 : 1)));
+    }
+
+    [Test]
+    public void ASkipThatIsDecidedDuringATransfer_IsProposedAfterIt()
+    {
+        _ = _holds.SkipAsync(_index, isForced: false);
+        _node.Member.Step(static server => server.TransferLeadership(2));
+        Receive(2, Consent);
+        Receive(3, Consent);
+        Assert.That(Files.Log!.Last.Index, Is.EqualTo(_index));
+        Run(2000);
+        Assert.That(_holds.Skipped.Single().Index, Is.EqualTo(_index));
+    }
+
+    [TestCase(false, 0, ExpectedResult = true)]
+    [TestCase(true, 1, ExpectedResult = true)]
+    [TestCase(true, 0, ExpectedResult = false)]
+    [TestCase(true, -1, ExpectedResult = false)]
+    public bool AHeldLeader_HandsOverOnlyToAMemberThatGetsFurther(bool isHeld, int distance)
+    {
+        Receive(2, Consent with { IsHeld = isHeld, Current = EntryPart.PositionOf(_index + distance, 0) });
+        return _node.Member.Inspect(static server => server.Status().IsTransferring, false);
+    }
+
+    [Test]
+    public void ARepeatedRequestForTheSnapshot_DoesNotRestartItsTransfer()
+    {
+        _holds.Retry();
+        for (int reports = 0; reports < 4; reports++)
+        {
+            _node.RunApplyLoop();
+            Receive(2, Consent with { WantsSnapshot = true, Current = EntryPart.PositionOf(_index, 0) });
+        }
+
+        Assert.That(CountSent(PeerFrame.SnapshotRequest), Is.EqualTo(1));
+    }
+
+    [TestCase(5, true, 5, true, ExpectedResult = true)]
+    [TestCase(5, true, 4, true, ExpectedResult = true)]
+    [TestCase(5, true, 6, true, ExpectedResult = false)]
+    [TestCase(5, false, 4, true, ExpectedResult = false)]
+    [TestCase(5, true, 4, false, ExpectedResult = false)]
+    public bool DeathsInTwoEntries_HoldOnlyIfBothThrew_AndTheSecondCameEarlier(
+        long first, bool hasFirstThrown, long second, bool hasSecondThrown)
+    {
+        ApplyMark mark = MarkAfter((first, hasFirstThrown), (second, hasSecondThrown));
+        Assert.That(EntryPart.IndexOf(mark.Suspect), Is.EqualTo(second));
+        return mark.IsHeld;
+    }
+
+    [TestCase(0, ExpectedResult = 0)]
+    [TestCase(1, ExpectedResult = EntryPart.Whole)]
+    public int OfASuspectAndARequest_TheEarlierOneHolds(int distance)
+    {
+        Gate.Mark = MarkAfter((_index + distance, true), (_index + distance, true));
+        Poll(5, promise: 0);
+        Assert.That(_holds.Held!.Index, Is.EqualTo(_index));
+        return _holds.Held.Ordinal;
+    }
+
+    [TestCase(false, false, ExpectedResult = false)]
+    [TestCase(true, false, ExpectedResult = true)]
+    [TestCase(false, true, ExpectedResult = true)]
+    public bool AHoldWithoutEvidence_StaysOnlyForARequestOrAPromise(bool isRequested, bool isPromised)
+    {
+        if (!isRequested)
+            _holds.Retry();
+
+        long next = _index + 1;
+        Gate.Mark = MarkAfter((next, false), (next, false));
+        _node.Member.Step(server => _holds.OnPoll(server, new(server.Term, 5, 0, isPromised ? next : 0, next)));
+        return Gate.Mark.IsHeld;
+    }
+
+    [Test]
+    public void ACommand_StaysSlowWithoutALeader_ButDoesNotBecomeSo([Values] bool wasSlow)
+    {
+        Gate.Mark.Begin(EntryPart.PositionOf(_index, 0));
+        Run(wasSlow ? 2500 : 1500);
+        Depose();
+        Run(1500);
+        Assert.That(_holds.Slow is not null, Is.EqualTo(wasSlow));
+    }
+
+    [Test]
+    public void AfterItsRunningCommandWasSkipped_AMemberAnswersNoPoll()
+    {
+        Gate.Mark.Begin(EntryPart.PositionOf(_index, 0));
+        _node.Member.Step(server => server.Propose(HoldCodec.SkipEntry(7, new(_index, EntryPart.Whole)), out _));
+        _node.Commit();
+        Run(200);
+        Poll(9, promise: _index + 1);
+        Assert.That((_undone?.Index, _holds.Held is null), Is.EqualTo((_index, true)));
+        Assert.That(new HoldFile(Files).Promise.Index, Is.Zero);
+    }
+
+    [Test]
+    public void AnEntryOfRaftItself_IsNoSkip() => Assert.That(
+        EntryHolds.SkipOf(new(new(1, 9), EntryType.Configuration, 0, HoldCodec.SkipEntry(7, new(1, 0))), 7), Is.Null);
+
     bool IHoldHost.IsSupportedBy(int member) => member != _oldMember;
 
     void IHoldHost.OnLookAhead(in LogEntry entry)
@@ -137,7 +286,42 @@ internal sealed class SkipRequestTests : IHoldHost, IDisposable
     {
     }
 
-    void IHoldHost.OnRunningCommandSkipped(EntryPart skipped) => throw new NotSupportedException();
+    void IHoldHost.OnRunningCommandSkipped(EntryPart skipped) => _undone = skipped;
+
+    /// <summary>The mark that a start finds after runs that have each ended in an entry.</summary>
+    private static ApplyMark MarkAfter(params (long Index, bool HasThrown)[] deaths)
+    {
+        using TemporaryDirectory directory = new();
+        using ReplicaFiles files = new(directory["node"], "log", "snapshot");
+        List<ApplyMark> runs = [];
+        foreach ((long index, bool hasThrown) in deaths)
+        {
+            runs.Add(ApplyMark.Open(files, index));
+            runs[^1].Begin(EntryPart.PositionOf(index, 0));
+            if (hasThrown)
+                runs[^1].NoteFailure();
+        }
+
+        ApplyMark mark = ApplyMark.Read(files);
+        runs.ForEach(run => run.Close());
+        return mark;
+    }
+
+    /// <summary>Lets time pass, in which node 2 acknowledges entries but answers no poll.</summary>
+    private void Run(int milliseconds)
+    {
+        for (int passed = 0; passed < milliseconds; passed += 100)
+        {
+            _node.Time.Advance(TimeSpan.FromMilliseconds(100));
+            _node.Member.Replica.Tick();
+            _node.Commit();
+        }
+    }
+
+    private void Depose() => _node.Member.Step(
+        static server => server.Receive(2, new AppendReply(server.Term + 1, false, 0, default, 0, 2)));
+
+    private int CountSent(PeerFrame kind) => _node.Sent.Count(frame => PeerCodec.Kind(frame) == kind);
 
     private void StartHolds()
     {

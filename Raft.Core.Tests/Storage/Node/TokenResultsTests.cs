@@ -29,6 +29,15 @@ internal sealed class TokenResultsTests
         return Prop.ForAll(step.ToArbitrary().Array(), Run);
     }
 
+    [Test]
+    public void Without_a_format_no_result_is_stored_but_a_restored_token_is_a_retry()
+    {
+        TokenResults<long> results = new(format: null);
+        Assert.Throws<InvalidOperationException>(() => results.Add(Guid.Empty, 0, 7));
+        results.AddEncoded(Guid.Empty, 0, [7]);
+        Assert.That((results.TryFind(Guid.Empty, 0, out long result), result), Is.EqualTo((true, 0L)));
+    }
+
     private static void Run((Verb Verb, int Number)[] steps)
     {
         TokenResults<long> results = new(new TestCounters());

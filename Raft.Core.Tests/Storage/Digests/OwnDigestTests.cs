@@ -1,0 +1,99 @@
+using NUnit.Framework;
+using Raft.Storage;
+using Raft.Storage.Digests;
+using Raft.Storage.Links;
+
+namespace Raft.Core.Tests.Storage.Digests;
+
+/// <summary>A member's own part in a comparison. The test decides when its digest is complete.</summary>
+[FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+internal sealed class OwnDigestTests : IDigestSource, IDisposable
+{
+    private readonly LoneMember _node = new();
+    private readonly List<Action<ComputedDigest?>> _computing = [];
+
+    bool IDigestSource.IsSupportedByAll => true;
+
+    TimeSpan IDigestSource.Interval => TimeSpan.Zero;
+
+    [SetUp]
+    public void Lead() => _node.Lead();
+
+    [TearDown]
+    public void AssertRunning() => Assert.That(_node.Member.Replica.IsStarted, Is.True);
+
+    public void Dispose() => ((IDisposable)_node).Dispose();
+
+    [Test]
+    public void WithoutASourceOfDigests_AMemberDeclines_AndIgnoresRequestsForALeader()
+    {
+        StateDigests digests = Request(source: null);
+        _node.Receive(2, queue => DigestCodec.WriteReply(queue, _node.Applied, null, isConfirmed: true));
+        _node.Receive(2, queue => DigestCodec.WriteEmpty(queue, PeerFrame.DigestWanted));
+        _node.Receive(2, queue => DigestCodec.WriteEmpty(queue, PeerFrame.ReloadWanted));
+        ReceiveVerdict();
+        byte[] reply = _node.Sent.Single(frame => PeerCodec.Kind(frame) == PeerFrame.DigestReply);
+        Assert.That(reply[PeerCodec.HeaderSize + sizeof(long)], Is.Zero, "it has no digest");
+        Assert.That((digests.CompareAsync().IsCompleted, digests.IsDiverged), Is.EqualTo((true, false)));
+    }
+
+    [Test]
+    public void ADivergedMember_DoesNotBeginItsRepairAgain_AndKeepsItsAlert()
+    {
+        StateDigests digests = Request(this);
+        int changes = 0;
+        digests.DivergedChanged += _ => changes++;
+        Deliver(digests);
+        ReceiveVerdict();
+        _node.Disk.Open($"/data/{StateDigests.MarkerFileName}", DiskOpen.Create).Dispose();
+        _node.Disk.Open("/data/diverged/raft.meta", DiskOpen.Create).Dispose();
+        _node.Member.Step(server => digests.Start(server, isOrigin: false));
+
+        _computing.Single()(LoneMember.DigestAt(0));
+        _node.Member.Step(digests.Reload);
+        Deliver(digests);
+        _node.Time.Advance(TimeSpan.FromHours(2));
+        Assert.That((changes, digests.NeedsAttention), Is.EqualTo((1, true)));
+    }
+
+    [Test]
+    public void TheOnlyVoterThatIsNotDiverged_IsConfirmed_ButIsNoQuorum()
+    {
+        DigestRound round = new(1, _node.Member.Replica.ConfigurationAt(_node.Applied), [1], 0);
+        round.Add(1, LoneMember.DigestAt(1), isConfirmed: true);
+        DigestVerdict verdict = round.Decide(new HashSet<int> { 2, 3 });
+        Assert.That(verdict.Comparison.Outcome, Is.EqualTo(ComparisonOutcome.Inconclusive));
+        Assert.That(verdict.Majority, Is.EqualTo(LoneMember.DigestAt(1)));
+    }
+
+    [Test]
+    public void AStop_EndsTheCopying_AndLeavesTheFolderIncomplete()
+    {
+        LoneMember node = new();
+        node.Lead();
+        node.Member.Replica.Stop();
+        DivergenceFiles files = new(node.Member.Replica);
+        Assert.That(() => files.Preserve(files.Folder), Throws.TypeOf<IOException>());
+        Assert.That(files.IsIncomplete, Is.True);
+    }
+
+    void IDigestSource.Compute(Action<ComputedDigest?> done) => _computing.Add(done);
+
+    private StateDigests Request(IDigestSource? source)
+    {
+        StateDigests digests = _node.Member.Replica.Driver.Digests =
+            new(_node.Member.Replica, _node, new() { ProposalHeader = new([0xFF]), DigestSource = source });
+        _node.Receive(2, queue => DigestCodec.WriteRequest(queue, _node.Member.State.Term, _node.Applied));
+        _node.RunApplyLoop();
+        return digests;
+    }
+
+    private void Deliver(StateDigests digests)
+    {
+        _node.Member.Step(_ => digests.OnDelivered(_node.Applied));
+        _node.RunApplyLoop();
+    }
+
+    private void ReceiveVerdict() => _node.Receive(2, queue => DigestCodec.WriteVerdict(queue, new DigestVerdict(
+        new(ComparisonOutcome.Equal, _node.Applied, [2, 3], []), LoneMember.DigestAt(_node.Applied), TimeSpan.Zero)));
+}

@@ -1,0 +1,88 @@
+using Microsoft.Extensions.Logging.Abstractions;
+using NUnit.Framework;
+using Raft.Storage;
+using Raft.Storage.Node;
+
+namespace Raft.Core.Tests.Storage.Node;
+
+/// <summary>What a node accepts as its checkpoint and its snapshot, and how it records refusals.</summary>
+internal sealed class NodeFileTests
+{
+    [Test]
+    public void AMalformedCheckpoint_IsRefused([Values("", ":2", ":2:5:1", ":x:5", ":2:x")] string afterStoreId)
+    {
+        LoneMember node = new();
+        node.Lead();
+        Assert.That(() => OpenDatabase(node, afterStoreId),
+            Throws.TypeOf<StorageException>().With.Message.Contains("needs an empty database"));
+    }
+
+    [TestCase(0, ExpectedResult = false)]
+    [TestCase(1, ExpectedResult = true)]
+    public bool ADatabaseThatIsAheadOfTheReplay_BlocksSnapshots(int distance)
+    {
+        LoneMember node = new();
+        node.Lead();
+        using DurableState<long> state = OpenDatabase(node, $":1:{node.Applied + distance}");
+        return new StateMachineSnapshots<long>(new TestCounters(), state, new(null), new(),
+            new(TimeSpan.Zero, NullLogger.Instance), () => node.Member.Replica, node.Options).BlockedReason is not null;
+    }
+
+    [Test]
+    public void ADatabaseWithoutFiles_IsRestored()
+    {
+        using TemporaryDirectory directory = new();
+        using StagingDirectory saved = new(directory.Path), restored = new(directory.Path);
+        using MemoryStream archive = new();
+        saved.Pack(archive);
+        archive.Position = 0;
+        restored.Unpack(archive);
+        Assert.That(Directory.GetFileSystemEntries(restored.Path), Is.Empty);
+    }
+
+    [Test]
+    public void ASnapshotOfAnotherFormat_IsNotReportedAsCorrupt([Values(0, 6, 7)] int byteOfMagic)
+    {
+        using MemoryStream file = new();
+        NodeSnapshot.Write(file, "cluster", new(new(1, 1), 0, ClusterConfiguration.Empty, default, static _ => { }));
+        file.GetBuffer()[byteOfMagic] += 3;
+        Assert.That(() => NodeSnapshot.Read(file, "snapshot", "cluster", out _, out _),
+            Throws.TypeOf<SnapshotDamagedException>().With.Message.Contains("newer version"));
+    }
+
+    [Test]
+    public void ARestoreForTheEarliestProtocols_GetsATermThatYieldsNoVersions()
+    {
+        Assert.That(RestoredTerms.After(7, new ManualTime(), NodeCodec.TypedVersion - 1), Is.EqualTo(7 + (1L << 30)));
+        Assert.That(RestoredTerms.After(7, new ManualTime(), NodeCodec.TypedVersion), Is.GreaterThan(1L << 40));
+    }
+
+    [Test]
+    public void RefusalsThatCannotBeWritten_WarnOnce_AndAreWrittenWithTheNext()
+    {
+        LoneMember node = new();
+        node.Lead();
+        using LogLines log = new();
+        using Affinity.Scope role = Affinity.Enter(ThreadRole.Apply);
+        RefusalRecord record = new(node.Member.Replica.Files!, log);
+        for (int index = 1; index <= 3; index++)
+        {
+            node.Disk.FailAt = index < 3 ? node.Disk.Steps + 1 : 0;
+            record.OnRefused(index, new FormatException(), mayWrite: true);
+        }
+
+        Assert.That(log.Lines.Single(), Does.StartWith("Cannot write"));
+        record = new(node.Member.Replica.Files!, log);
+        Assert.Throws<InvalidOperationException>(() => record.OnAccepted(1));
+    }
+
+    private static DurableState<long> OpenDatabase(LoneMember node, string afterStoreId)
+    {
+        ReplicaFiles files = node.Member.Replica.Files!;
+        DurableState<long> state = new(
+            new DurableListMachine(1, new EntryLedger(), [($"{files.Identity.StoreId:x}{afterStoreId}", [])]),
+            node.Options with { Disk = node.Disk });
+        state.Open(files);
+        return state;
+    }
+}

@@ -1,0 +1,133 @@
+using System.Text;
+using NUnit.Framework;
+using Raft.Core.Tests.Harness;
+using Raft.Storage;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Tests.Simulation;
+
+namespace Redis.Server.Tests.Tools;
+
+/// <summary>The tools skip and recover, on the files of a simulated node that has died in its last entry.</summary>
+[FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+internal sealed class StoppedNodeTests : IDisposable
+{
+    private readonly TemporaryDirectory _directory = new();
+    private readonly Dictionary<string, byte[]> _files = [];
+    private long _index;
+    private string _aside = "";
+
+    [SetUp]
+    public void CopyFiles()
+    {
+        using SimulatedCluster cluster =
+            SimulatedCluster.Start(new ClusterSettings { Nodes = 1, Options = FatalEntries.Options });
+        SimulatedNode node = cluster[1];
+        node.Call("SET kept 1");
+        (_index, _aside) = (node.LastIndex + 1, _directory[$"before-recovery-{node.Server.Host.Self.ClusterId[..8]}"]);
+        node.Connect().Send("SET fatal:throw x");
+        cluster.RunUntil(() => node.HasDiedInEntry);
+        foreach (string path in node.Disk.Paths)
+            Write(Path.GetFileName(path), node.Disk[path].Content());
+
+        Write("raft.applying", node.MarkFile);
+    }
+
+    public void Dispose() => _directory.Dispose();
+
+    [TestCase(-1, false, "has applied it")]
+    [TestCase(1, true, "has no entry")]
+    public void Skip_OfAnAppliedOrMissingEntry_IsRefused(int distance, bool isForced, string reason)
+    {
+        Assert.That(Run(ExitCode.CommandFailed, $"skip {_index + distance}{(isForced ? " --force" : "")}"),
+            Does.Contain(reason));
+        Assert.That(_directory[EntryHolds.FileName], Does.Not.Exist);
+    }
+
+    [Test]
+    public void Skip_OfNoIndex_IsRefused([Values("0", "x")] string index) =>
+        Assert.Throws<ConfigurationException>(() => Run(ExitCode.BadOptions, $"skip {index}"));
+
+    [Test]
+    public void Skip_WithoutExactlyOneLog_IsRefused()
+    {
+        Assert.That(Tool.Run("skip", ["1", "--dir", _directory["no"]], TextWriter.Null),
+            Is.EqualTo(ExitCode.CommandFailed));
+        string segment = _files.Keys.First(name => name.StartsWith("redisraft.db.", StringComparison.Ordinal));
+        Write($"other{Path.GetExtension(segment)}", _files[segment]);
+        Assert.That(Run(ExitCode.CommandFailed, $"skip {_index}"), Does.Contain("not exactly one log"));
+    }
+
+    [TestCase(0, "", "its request 1", "kept", "fatal:throw")]
+    [TestCase(-1, " --force", "the whole entry", "fatal:throw", "kept")]
+    public void Recover_LeavesOutWhatIsSkipped(int distance, string force, string subject, string stays, string goes)
+    {
+        Assert.That(Run(ExitCode.Success, $"skip {_index + distance}{force}"), Does.Contain($"they skip {subject},"));
+        Assert.That(Run(ExitCode.Success, "recover", typed: "recover"), Does.Contain("alone, at 10.0.0.1:6379."));
+        Assert.That(File.ReadAllText(_directory["dump.rdb"], Encoding.Latin1),
+            Does.Contain(stays).And.Not.Contain(goes));
+    }
+
+    [Test]
+    public void Recover_WithoutConfirmation_ChangesNothing([Values("", "yes")] string typed)
+    {
+        Assert.That(Run(ExitCode.CommandFailed, "recover", typed), Does.Contain("Nothing was changed."));
+        AssertUnchanged(_directory.Path, _files.Keys);
+    }
+
+    [Test]
+    public void Recover_AfterAnInterruptedOne_UsesNoneOfItsFiles_AndKeepsThoseThatItSetAside()
+    {
+        Directory.CreateDirectory(_aside);
+        File.WriteAllText(Path.Combine(Directory.CreateDirectory(_directory["recovering"]).FullName, "dump.rdb"), "x");
+        File.WriteAllLines(_directory["node.conf"], [$"dir '{_directory.Path}'", "raft.addr 127.0.0.1:7001"]);
+        using StringWriter output = new();
+
+        Assert.That(Tool.Run("recover", [_directory["node.conf"], "--yes"], output), Is.Zero, $"{output}");
+
+        Assert.That($"{output}", Does.Contain("alone, at 127.0.0.1:7001.").And.Not.Contain("WARNING"));
+        Assert.That(Directory.GetFiles(_aside), Is.Empty);
+        AssertUnchanged($"{_aside}-2", _files.Keys.Where(
+            name => name == "raft.meta" || name.StartsWith("redisraft.db.", StringComparison.Ordinal)));
+    }
+
+    [Test]
+    public void Recover_WithoutACluster_IsRefused()
+    {
+        Array.ForEach(Directory.GetFiles(_directory.Path), File.Delete);
+        Assert.That(Run(ExitCode.CommandFailed, "recover --yes"), Does.StartWith("There is no cluster data"));
+    }
+
+    [Test]
+    public void ADirectoryThatCannotBeUsed_HasItsExitCode([Values("skip 1 --force", "recover --yes")] string line,
+        [Values(ExitCode.DirectoryLocked, ExitCode.DataDamaged, ExitCode.DirectoryUnusable)] int code)
+    {
+        File.Delete(_directory["raft.lock"]);
+        _files.Remove("raft.lock");
+        using DataDirectory? running =
+            code == ExitCode.DirectoryLocked ? DataDirectory.Open(_directory.Path, new PosixDisk()) : null;
+        if (code == ExitCode.DataDamaged)
+            Write("raft.meta", new byte[_files["raft.meta"].Length]);
+        else if (code == ExitCode.DirectoryUnusable)
+            Directory.CreateDirectory(_directory["raft.lock"]);
+
+        Run(code, line);
+        AssertUnchanged(_directory.Path, _files.Keys);
+    }
+
+    private void Write(string name, byte[] content) => File.WriteAllBytes(_directory[name], _files[name] = content);
+
+    private void AssertUnchanged(string directory, IEnumerable<string> names)
+    {
+        foreach (string name in names)
+            Assert.That(File.ReadAllBytes(Path.Combine(directory, name)), Is.EqualTo(_files[name]), name);
+    }
+
+    private string Run(int code, string line, string typed = "")
+    {
+        using StringReader input = new(typed);
+        using StringWriter output = new();
+        string[] words = [.. line.Split(' '), "--dir", _directory.Path];
+        Assert.That(Redis.Server.Program.Tools(input, output).Run(words[0], words[1..]), Is.EqualTo(code), $"{output}");
+        return $"{output}";
+    }
+}
