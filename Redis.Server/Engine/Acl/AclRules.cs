@@ -153,7 +153,7 @@ internal sealed class AclRules(CommandTable table, bool allChannelsByDefault, in
 
     private AclRuleError ApplyPrefixed(AclRights rights, string rule)
     {
-        switch (rule.Length > 0 ? rule[0] : ' ')
+        switch (rule[0])
         {
             case '>':
                 return AddPassword(rights, AclPassword.Hash(AclText.Bytes(rule[1..])));
