@@ -1,4 +1,5 @@
 using System.Net;
+using System.Net.Sockets;
 using NUnit.Framework;
 using Redis.Server.Engine.Acl;
 using Redis.Server.Engine.Formats;
@@ -13,6 +14,7 @@ internal sealed class AccessGuardTests() : FreshSimulation("--raft.cluster-user 
 {
     [TestCase("-select +select|1", "SELECT 1", "SELECT 2")]
     [TestCase("-ping -echo +echo|a", "ECHO A", "PING a")]
+    [TestCase("-ping +ping|a", "PING a", "PING")]
     [TestCase("resetchannels &a*", "PSUBSCRIBE a*", "PSUBSCRIBE ab*")]
     [TestCase("resetchannels &a*", "SUBSCRIBE a1 a2", "SUBSCRIBE a1 b")]
     [TestCase("nocommands +get", "GET k", "DEL k")]
@@ -33,6 +35,18 @@ internal sealed class AccessGuardTests() : FreshSimulation("--raft.cluster-user 
             Is.All.EqualTo("OK"));
         Assert.That(Cluster[2].Call($"ACL {change}"), Does.Contain("would be locked out"));
     }
+
+    [TestCase("on >pw +@all", "off <other", "-ERR Error in ACL SETUSER modifier '<other'")]
+    [TestCase("on >other +@all", "-get", "OK")]
+    public void AChangeThatLocksNoNodeOut_GetsItsOwnReply(string before, string change, string reply) =>
+        Assert.That(Cluster[2].Connect().Pipeline($"ACL SETUSER nodes {before}", $"ACL SETUSER nodes {change}")[1],
+            Does.StartWith(reply));
+
+    [TestCase("on >pw", ExpectedResult = "nil")]
+    [TestCase("off >pw", ExpectedResult = "-NOPERM User nodes has no permissions to run the 'get' command")]
+    [TestCase("on >other", ExpectedResult = "-NOPERM User nodes has no permissions to run the 'get' command")]
+    public string TheNodesPassword_GivesTheRightsOfTheirUser_OnlyIfThatUserAcceptsIt(string rules) =>
+        Cluster[2].Connect().Pipeline($"ACL SETUSER nodes {rules} ~* +@all", "AUTH nodes pw", "GET k")[2];
 
     [TestCase("DELUSER ann", ExpectedResult = true)]
     [TestCase("SETUSER ann -raft.peer", ExpectedResult = true)]
@@ -91,6 +105,10 @@ internal sealed class AccessGuardTests() : FreshSimulation("--raft.cluster-user 
         users.SetDefaultPassword(password);
         return new ProtectedMode(options, users).Rejects(new IPEndPoint(IPAddress.Parse(address), 1));
     }
+
+    [Test]
+    public void ProtectedMode_AdmitsAUnixSocket() =>
+        Assert.That(ProtectedMode.IsLocal(new UnixDomainSocketEndPoint("redis.sock")));
 
     [Test]
     public void AUserThatTheFileNoLongerHas_CannotLogIn()

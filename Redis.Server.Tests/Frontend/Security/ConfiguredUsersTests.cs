@@ -36,6 +36,9 @@ internal sealed class ConfiguredUsersTests
     }
 
     [TestCase("Error in user declaration '+nope': Unknown command or category name in ACL", "--user", "a", "+nope")]
+    [TestCase("Error in user declaration '(hidden)': Syntax error", "--user", "a", "secret")]
+    [TestCase("Error in user declaration '(hidden)': The password you", "--user", "a", "<secret")]
+    [TestCase("Error in user declaration '(hidden)': The password hash", "--user", "a", "#secret")]
     [TestCase("Duplicate user found", "--user", "a", "on", "--user", "a", "off")]
     [TestCase("Unmatched parenthesis", "--user", "a", "(+get")]
     [TestCase("spaces or null characters", "--user", "a b", "on")]
@@ -44,6 +47,16 @@ internal sealed class ConfiguredUsersTests
         "/nowhere/at.all")]
     public void InvalidUsers_AreReportedAtStartup(string reason, params string[] arguments) =>
         Assert.That(() => Load(arguments), Throws.InstanceOf<ConfigurationException>().With.Message.Contains(reason));
+
+    [TestCase(GroupVersion.Redis88Details - 1, ExpectedResult = "off sanitize-payload resetchannels -@all +get")]
+    [TestCase(GroupVersion.Redis88Details, ExpectedResult = "off sanitize-payload resetchannels -@all +arset +get")]
+    public string AnEntry_CarriesOnlyTheConfiguredRulesThatAllMembersCanRead(int version)
+    {
+        byte[] request = TestClient.Encode(new Request("ACL", "SETUSER", "a", "on"));
+        (_, byte[] entry) = new UserEntries(Load("--user", "a", "+arset", "+get"))
+            .Rewrite(RequestParser.ArgsOf(request), version);
+        return AclText.Decode(RequestParser.ArgsOf(entry)[4]);
+    }
 
     [Test]
     public void TheClustersUsers_HideANodesOwn()

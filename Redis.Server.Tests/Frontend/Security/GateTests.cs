@@ -1,0 +1,141 @@
+using NUnit.Framework;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Tests.Simulation;
+
+namespace Redis.Server.Tests.Frontend.Security;
+
+/// <summary>What the state of a connection or a node refuses, holds back or lets pass on arrival.</summary>
+internal sealed class GateTests() : FreshSimulation("--raft.ignored-commands strlen")
+{
+    [TestCase("RAFT RAFT NOPE k", "-ERR unknown command 'NOPE'")]
+    [TestCase("RAFT.ONCE token NOPE k", "-ERR unknown command 'NOPE'")]
+    [TestCase("RAFT.ONCE token SET k", "-ERR wrong number of arguments for 'set' command")]
+    [TestCase("RAFT.ONCE token STRLEN k", "0")]
+    public void AWrappedCommandThatIsInvalidOrIgnored_StaysOutOfTheLog(string request, string reply)
+    {
+        long index = SettledIndex();
+
+        Assert.That(Cluster[2].Call(request), Does.StartWith(reply));
+        Assert.That(SettledIndex(), Is.EqualTo(index));
+    }
+
+    [TestCase("MULTI;SET k v", "EXEC", "[OK]", true)]
+    [TestCase("MULTI;GET k", "EXEC", "[nil]", false)]
+    [TestCase("PING", "EVAL 'return 1' 0", "1", true)]
+    [TestCase("PING", "EVAL \"#!lua flags=no-writes\\nreturn 1\" 0", "1", false)]
+    [TestCase("PING", "SET k", "-ERR wrong number of arguments for 'set' command", false)]
+    [TestCase("PING", "NOPE", "-ERR unknown command 'NOPE'", false)]
+    public void APauseOfWrites_HoldsOnlyWhatMayWrite(string before, string request, string reply, bool isHeld)
+    {
+        SimulatedClient client = Cluster[1].Connect();
+        client.Pipeline(before.Split(';'));
+        Cluster[1].Call("CLIENT PAUSE 500 WRITE");
+        client.Send(request);
+        Cluster.RunFor(200);
+
+        Assert.That(client.Available, Is.EqualTo(isHeld ? 0 : 1));
+        Assert.That(client.Read(), Does.StartWith(reply));
+    }
+
+    [Test]
+    public void WithoutALeader_CommandsAreQueued_AndOnlyExecWaits()
+    {
+        SimulatedClient client = Cluster[2].Connect();
+        client.Call("MULTI");
+        Cluster.Network.Partition(2);
+        Cluster.RunUntil(() => !Cluster[2].KnowsLeader);
+        Cluster.RunFor(200);
+        client.Send("SET k v", "EXEC");
+        SimulatedClient waiter = Cluster[2].Connect();
+        waiter.Send("WAIT 0 0");
+        Cluster.RunFor(200);
+
+        Assert.That((client.Available, waiter.Available), Is.EqualTo((1, 1)));
+        Cluster.Network.Heal();
+        Assert.That((client.Read(), client.Read()), Is.EqualTo(("QUEUED", "[OK]")));
+    }
+
+    [Test]
+    public void AMonitor_MayNotTouchTheData()
+    {
+        SimulatedClient monitor = Cluster[1].Connect();
+        monitor.Call("MONITOR");
+
+        Assert.That(monitor.Pipeline("SET k v", "GET k"),
+            Is.All.EqualTo("-ERR Replica can't interact with the keyspace"));
+        Assert.That(monitor.Call("RESET"), Is.EqualTo("RESET"));
+        Assert.That(monitor.Call("GET k"), Is.EqualTo("nil"));
+    }
+
+    [Test]
+    public void AStartingNode_RefusesPingAndLinks_UntilItHasLoaded()
+    {
+        string handshake = Handshake("9 1 10.0.0.9:6379");
+        Cluster[1].Call("MSET a 1 b 2");
+        Cluster[1].Compact();
+        Cluster[1].Options = "--key-load-delay 500000";
+        Cluster[1].Restart();
+        Cluster.RunFor(100);
+
+        Assert.That(Cluster[1].Call("PING"), Does.StartWith("-LOADING"));
+        Assert.That(Cluster[1].Call(handshake), Is.EqualTo("-ERR this node is loading its data"));
+        Cluster.RunUntil(() => Cluster[1].IsLoaded);
+        Assert.That(Cluster[1].Call("PING"), Is.EqualTo("PONG"));
+    }
+
+    [TestCase("x 1 10.0.0.9:6379", "-ERR malformed handshake between nodes")]
+    [TestCase("0 x 10.0.0.9:6379", "-ERR malformed handshake between nodes")]
+    [TestCase("9 1 10.0.0.9:6379 OTHER",
+        "-ERR connections for OTHER are not known here: run the same version on all nodes")]
+    public void AnInvalidHandshake_IsRefusedInOrder_AndEndsTheConnection(string rest, string refusal)
+    {
+        SimulatedClient link = Cluster[1].Connect();
+
+        Assert.That(link.Pipeline("ECHO a", Handshake(rest)), Is.EqualTo(new[] { "a", refusal }));
+        Cluster.RunUntil(() => link.IsClosed);
+    }
+
+    [Test]
+    public void AHandshake_NeedsItsPermission()
+    {
+        string[] replies = Cluster[1].Connect()
+            .Pipeline("ACL SETUSER ann on nopass +@all -raft.peer", "AUTH ann x", Handshake("9 1 10.0.0.9:6379"));
+
+        Assert.That(replies[2], Is.EqualTo("-NOPERM User ann has no permissions to run the 'raft.peer' command"));
+        Assert.That(Cluster[1].Warnings, Has.One.Contains("its user 'ann' may not run raft.peer"));
+    }
+
+    [Test]
+    public void WithTlsBetweenNodes_APlainLinkIsRefused()
+    {
+        using TestAuthority authority = new("nodes");
+        StartAlone(["--tls-cluster", "yes", "--tls-port", "6380", .. authority.ServerOptions("node")]);
+
+        Assert.That(Cluster[1].Call(Handshake("9 1 10.0.0.9:6379")),
+            Is.EqualTo("-ERR nodes of this cluster talk over TLS: set tls-cluster on all of them"));
+    }
+
+    [Test]
+    public void SentinelAnonymous_OpensOnlyDiscovery([Values("yes", "no")] string anonymous)
+    {
+        const string noAuth = "-NOAUTH Authentication required.";
+
+        // Every simulated connection arrives at the same port, so the regular port moves away.
+        StartAlone("--port", "7000", "--sentinel-port", $"{SimulatedNode.Port}", "--sentinel-anonymous", anonymous,
+            "--user", "default", "on", ">pw", "-@all");
+
+        Assert.That(Cluster[1].Connect().Pipeline("CLIENT SETNAME app", "ACL LIST", "CLIENT LIST"),
+            Is.EqualTo(new[] { anonymous == "yes" ? "OK" : noAuth, noAuth, noAuth }));
+    }
+
+    private string Handshake(string rest) =>
+        $"RAFT.PEER {GroupVersion.Newest} {Cluster[1].Server.Host.Self.ClusterId} {rest}";
+
+    private void StartAlone(params string[] arguments)
+    {
+        Cluster = new SimulatedCluster(
+            new ClusterSettings { Nodes = 1, Formation = Formation.ByHand, Options = "--raft.standalone yes" });
+        Cluster[1].Arguments = arguments;
+        Cluster.Form();
+    }
+}
