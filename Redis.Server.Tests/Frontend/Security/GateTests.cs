@@ -10,9 +10,10 @@ internal sealed class GateTests() : FreshSimulation("--raft.ignored-commands str
     [TestCase("RAFT RAFT NOPE k", "-ERR unknown command 'NOPE'")]
     [TestCase("RAFT.ONCE token NOPE k", "-ERR unknown command 'NOPE'")]
     [TestCase("RAFT.ONCE token SET k", "-ERR wrong number of arguments for 'set' command")]
-    [TestCase("RAFT.ONCE token STRLEN k", "0")]
+    [TestCase("RAFT.ONCE token STRLEN k", "3")]
     public void AWrappedCommandThatIsInvalidOrIgnored_StaysOutOfTheLog(string request, string reply)
     {
+        Cluster[2].Call("SET k abc");
         long index = SettledIndex();
 
         Assert.That(Cluster[2].Call(request), Does.StartWith(reply));
