@@ -98,6 +98,6 @@ internal static class OnceRules
     /// </summary>
     public static ReadOnlyMemory<byte> WithLimits(NodeCapacity capacity, Command command,
         ReadOnlyMemory<byte> payload) =>
-        command.Has(CommandFlags.DenyOom) && command is not ScriptCommand && capacity.RefusesBeforeLog
+        command.Has(CommandFlags.DenyOom) && capacity.RefusesBeforeLog
             ? LimitsPayload.Wrap(capacity.ScriptLimits, payload) : payload;
 }
