@@ -1,4 +1,5 @@
 using NUnit.Framework;
+using Redis.Server.Engine.Formats;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -56,6 +57,10 @@ internal sealed class SimulatedTokenTests
     [TestCase("RAFT.ONCE t", "needs a command")]
     [TestCase("RAFT.ONCE t RAFT.ONCE u INCR n", "cannot have a token")]
     [TestCase("RAFT.ONCE t CLIENT UNBLOCK 1", "cannot have a token")]
+    [TestCase("RAFT.ONCE t RAFT.TIMEOUT_NOW", "cannot have a token")]
+    [TestCase("RAFT.ONCE t RAFT.RESTORE ABORT", "cannot have a token")]
+    [TestCase("RAFT.ONCE t MULTI", "cannot have a token")]
+    [TestCase("RAFT.ONCE t NOTHING n", "unknown command 'NOTHING'")]
     [TestCase("MULTI;RAFT.ONCE t INCR n;EXEC", "has one token")]
     [TestCase("MULTI;RAFT.ONCE t;RAFT.ONCE u;INCR n;EXEC", "has one token")]
     [TestCase("MULTI;RAFT.ONCE t;INCR n;CLIENT ID;EXEC", "cannot have a token")]
@@ -71,6 +76,85 @@ internal sealed class SimulatedTokenTests
 
         Assert.That(cluster[1].Connect().Pipeline(lines.Split(';')), Has.Some.Contain(refusal));
         Assert.That(cluster[1].Call("GET n"), Is.EqualTo("nil"));
+    }
+
+    [TestCase(255, "INCR n", "1")]
+    [TestCase(256, "INCR n", "-ERR a token has 1 to 255 bytes")]
+    [TestCase(1, "LESS n", "-1")]
+    [TestCase(1, "CONFIG GET port", "[port, 6379]")]
+    [TestCase(1, "RAFT.CONFIG GET election-timeout", "[election-timeout, 1000]")]
+    public void ARetry_GetsTheSameReply(int tokenLength, string command, string reply)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(
+            new ClusterSettings { Nodes = 1, Options = "--rename-command DECR LESS" });
+        string request = $"RAFT.ONCE {new string('t', tokenLength)} {command}";
+
+        Assert.That(cluster[1].Connect().Pipeline(request, request), Is.All.EqualTo(reply));
+    }
+
+    [TestCase("ZINCRBY z 1.5 m", ",1.5\r\n", "$3\r\n1.5\r\n")]
+    [TestCase("BLPOP jobs 0.01", "_\r\n", "-1\r\n")]
+    public void AReplyInResp3_IsRepeatedInTheProtocolOfTheRetry(string command, string resp3, string resp2)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        string Send(int protocol)
+        {
+            using SimulatedClient client = cluster[2].Connect();
+            client.Call($"HELLO {protocol}");
+            client.Send($"RAFT.ONCE t {command}");
+            return System.Text.Encoding.ASCII.GetString(client.ReadReply().Raw);
+        }
+
+        Assert.That(Send(3), Is.EqualTo(resp3));
+        cluster[1].Call("RPUSH jobs a");
+        Assert.That(Send(3), Is.EqualTo(resp3));
+        Assert.That(Send(2), Does.EndWith(resp2));
+    }
+
+    [Test]
+    public void AWaiterThatFindsNothingAndBlocksAgain_KeepsItsToken()
+    {
+        const string read = "XREADGROUP GROUP g c BLOCK 0 STREAMS s >";
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 1 });
+        cluster[1].Call("XGROUP CREATE s g $ MKSTREAM");
+        foreach (string token in (string[])["first", "second"])
+        {
+            cluster[1].Connect().Send($"RAFT.ONCE {token} {read}");
+            cluster.RunFor(50);
+        }
+
+        cluster[1].Connect().Pipeline("XADD s 1-1 f v", "XADD s 2-2 f v", "XADD s 3-3 f v");
+
+        Assert.That(cluster[1].Call($"RAFT.ONCE second {read}"), Is.EqualTo("[[s, [[2-2, [f, v]]]]]"));
+    }
+
+    [Test]
+    public void AWaiterWhoseReplyIsTooLongToStore_IsRecordedOnce()
+    {
+        const string pop = "RAFT.ONCE t BLPOP jobs 0";
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 1, Memory = 8 << 20 });
+        using SimulatedClient worker = cluster[1].Connect();
+        worker.Send(pop);
+        cluster.RunFor(50);
+        cluster[1].Call($"RPUSH jobs {new string('x', 300_000)} next");
+
+        Assert.That(new[] { worker.Read(), worker.Call(pop) }, Is.All.StartWith("-ERR it was done, but"));
+        Assert.That(cluster[1].Server.Context.Databases.StoredReplies.Count, Is.EqualTo(1));
+    }
+
+    [Test]
+    public void AFullOlderGroup_AnswersRetriesAndDeletes_ButRefusesNewData()
+    {
+        using SimulatedCluster cluster = new(new ClusterSettings { Nodes = 1 });
+        cluster.VersionLimit = GroupVersion.MemoryBudget - 1;
+        cluster.Form();
+        using SimulatedClient client = cluster[1].Connect();
+        client.Call("RAFT.ONCE t INCR n");
+        client.Call("CONFIG SET maxmemory 1");
+
+        Assert.That(client.Call("RAFT.ONCE t INCR n"), Is.EqualTo("1"));
+        Assert.That(client.Call("RAFT.ONCE u INCR n"), Does.StartWith("-OOM"));
+        Assert.That(client.Call("RAFT.ONCE v GETDEL n"), Is.EqualTo("1"));
     }
 
     [Test]

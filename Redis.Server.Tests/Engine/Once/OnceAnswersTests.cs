@@ -68,6 +68,28 @@ internal sealed class OnceAnswersTests
     }
 
     [Test]
+    public void AnAnswerLargerThanABlock_IsFoundAmongOthers()
+    {
+        StoredReplies answers = new();
+        answers.Add(Request("large", 0, 0, 2), new byte[StoredReplyBlock.MaxBytes], expiresAt: 9);
+        Assert.That(answers.MemoryBytes, Is.LessThan(StoredReplyBlock.MaxBytes + 10_000));
+        Add(answers, 0, 1);
+
+        Assert.That(TryFind(answers, "large", 0, out StoredReply found) && TryFind(answers, "0", 0, out _));
+        Assert.That(found.Reply.Length, Is.EqualTo(StoredReplyBlock.MaxBytes));
+    }
+
+    [TestCase(2, ExpectedResult = 2)]
+    [TestCase(9, ExpectedResult = 3)]
+    public long AShorterRetention_NeverProlongsABlock(int limit)
+    {
+        StoredReplies answers = new();
+        Add(answers, 0, 3);
+        answers.ExpireBy(limit);
+        return answers.EarliestExpiry;
+    }
+
+    [Test]
     public void ADamagedBlock_IsRefused()
     {
         StoredReplies answers = new();

@@ -158,6 +158,29 @@ internal sealed class OnceTokenTests
         Assert.That(Ask("RAFT.ONCE t INCR n"), Is.EqualTo(frees ? ":2" : ":1"));
     }
 
+    /// <summary>A reply that one node may truncate must not use up the random numbers of a later write.</summary>
+    [TestCase(GroupVersion.StrictTokens - 1, false, ExpectedResult = true)]
+    [TestCase(GroupVersion.StrictTokens, false, ExpectedResult = false)]
+    [TestCase(GroupVersion.StrictTokens, true, ExpectedResult = true)]
+    public bool InOldLogs_ARandomReply_ChangesTheNextPop_UnlessItMayBeTruncated(int version, bool isScript)
+    {
+        string PopAfter(int draws)
+        {
+            using LocalExecutor node = new() { Version = version };
+            node.Run(["SADD", "s", .. Enumerable.Range(0, 100).Select(member => $"{member}")]);
+            node.ApplyPayload(isScript
+                ? TestClient.Encode(new Request(
+                    "EVAL", $"redis.call('SRANDMEMBER', 's', -{draws}) redis.call('SPOP', 's', 5)", "0"))
+                : OncePayload.Wrap(2, "t"u8.ToArray(), TransactionPayload.Build(
+                    [TestClient.Encode(Request.Parse($"SRANDMEMBER s -{draws}")),
+                        TestClient.Encode(Request.Parse("SPOP s 5"))])));
+            Assert.That(ReplyText.Of(node.Run("SCARD", "s")), Is.EqualTo(":95"));
+            return ReplyText.Of(node.Run("SMEMBERS", "s"));
+        }
+
+        return PopAfter(10) != PopAfter(20);
+    }
+
     [Test]
     public void TheOomError_MentionsStoredAnswers_WhenTheyAreSignificant()
     {

@@ -147,6 +147,52 @@ internal sealed class SnapshotViewTests
         Assert.That(Digest.Of(loaded), Is.EqualTo(expected));
     }
 
+    [Test]
+    public void KeysThatWaitForALargeValue_DoNotAdvanceItIntoAFullSink()
+    {
+        using LocalExecutor executor = new();
+        executor.RunRaw(new Request("SETRANGE", "large", "4000000", "x"));
+        for (int i = 0; i < 40; i++)
+            executor.RunRaw(new Request("SETRANGE", $"k{i}", "50000", "x"));
+        using SnapshotView view = SnapshotView.Begin(executor.Databases, [], new SnapshotSink(1), compress: false);
+        view.Step(600_000);
+        long written = view.BytesWritten;
+
+        for (int i = 0; i < 40; i++)
+            executor.RunRaw(new Request("SET", $"k{i}", "new"));
+
+        Assert.That(view.BytesWritten, Is.EqualTo(written));
+    }
+
+    [Test]
+    public void MoreEarlyKeysThanOneFieldLists_KeepTheirOrder()
+    {
+        using LocalExecutor executor = new();
+        string[] pairs = [.. Enumerable.Range(0, 20_000).Select(i => $"{i}")];
+        executor.Run(["MSET", .. pairs]);
+        string[] order = Order(executor.Databases);
+        SnapshotSink sink = new(long.MaxValue);
+        using SnapshotView view = SnapshotView.Begin(executor.Databases, HostFields, sink, compress: false);
+
+        executor.Run(["DEL", .. Enumerable.Reverse(pairs)]);
+
+        Assert.That(view.Step(int.MaxValue));
+        MemoryStream file = new();
+        sink.WriteTo(file);
+        Load(file, out Databases loaded);
+        Assert.That(Order(loaded), Is.EqualTo(order));
+    }
+
+    [Test]
+    public void AnAbortedSink_KeepsNoLaterChunk()
+    {
+        SnapshotSink sink = new(capacity: 1);
+        sink.Abort();
+        sink.Add(Redis.Server.Protocol.BufferPool.Rent(100), 100);
+
+        Assert.That(sink.IsFull, Is.False);
+    }
+
     private static bool IsExact(Request[] before, Request[] during, int budget, bool large, bool isForOldVersions)
     {
         using LocalExecutor executor = new();

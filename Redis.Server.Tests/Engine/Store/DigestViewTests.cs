@@ -55,6 +55,32 @@ internal sealed class DigestViewTests
             Is.EqualTo(elapsed > 10));
     }
 
+    /// <summary>Nodes free expired replies at different times, because their blocks differ.</summary>
+    [Test]
+    public void AnExpiredStoredReply_CountsAsFreed([Values(9, 10)] int now)
+    {
+        Databases databases = new();
+        Digest empty = Complete(new DigestView(databases, [], now));
+        databases.StoredReplies.Add(new("t"u8, fingerprint: 1, slot: 0, version: 2), "+OK\r\n"u8, expiresAt: 10);
+
+        Assert.That(Complete(new DigestView(databases, [], now)).Equals(empty), Is.EqualTo(now == 10));
+    }
+
+    /// <summary>The digest is that of Redis 8.8.</summary>
+    [Test]
+    public void DebugDigest_CoversEveryDatabaseThatHasKeys()
+    {
+        using LocalExecutor executor = new();
+        foreach ((int database, string line) in ((int, string)[])
+            [(0, "SET a 1"), (0, "SETEX b 1000 x"), (2, "SET gone 1"), (2, "DEL gone"), (3, "RPUSH a x y")])
+        {
+            executor.Database = database;
+            executor.Run(Request.Parse(line));
+        }
+
+        Assert.That($"{RedisDigest.Of(executor.Databases)}", Is.EqualTo("31741b44aba5d8a11275b3749e2587f78b4533e3"));
+    }
+
     [Test]
     [Category("Long")]
     public void AMillionKeys_TakeManyShortSteps()
