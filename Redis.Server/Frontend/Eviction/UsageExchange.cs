@@ -122,7 +122,8 @@ internal sealed class UsageExchange
             _applyLoop.Post(() =>
             {
                 feed.IsSending = false;
-                _hasWork |= feed.Queued.Count > 0;
+                // If the policy has stopped sharing meanwhile, no report would come to end this feed.
+                _hasWork |= feed.Queued.Count > 0 || _context.Databases.Usage?.Reported is null;
                 if (reply is not { IsError: false })
                     End(feed);
             });
