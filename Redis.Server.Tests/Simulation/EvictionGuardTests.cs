@@ -93,13 +93,17 @@ internal sealed class EvictionGuardTests()
     [Test]
     public void ReadsDuringASlowReport_AreReportedAfterIt()
     {
-        string[] keys = ["a", "b", "c", "d"];
-        Cluster[1].Call("MSET a 1 b 1 c 1 d 1");
-        Cluster.Network.Delay(2, 3, TimeSpan.FromMilliseconds(200));
-        Array.ForEach(keys, key => ReadAtNode2(key, 100));
-        Cluster.RunFor(1500);
+        Cluster[1].Call("MSET a 1 b 1");
+        ReadAtNode2("a", 200);
+        Cluster.Network.Cut(3, 2);
+        ReadAtNode2("a", 200);
+        ReadAtNode2("b", 200);
+        Assert.That(Cluster[3].Connect().Pipeline("OBJECT FREQ a", "OBJECT FREQ b"), Is.EqualTo(["7", "5"]));
 
-        Assert.That(Array.ConvertAll(keys, key => Cluster[3].Call($"OBJECT FREQ {key}")), Is.All.EqualTo("6"));
+        Cluster.Network.Heal();
+        Cluster.RunFor(300);
+
+        Assert.That(Cluster[3].Call("OBJECT FREQ b"), Is.EqualTo("6"));
     }
 
     [Test]
