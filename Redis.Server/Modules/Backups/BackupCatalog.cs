@@ -128,9 +128,17 @@ internal sealed class BackupCatalog
             // is deleted only if it is damaged and at least `keep` backups are newer. `written` counts as newer.
             bool isOwn = own.Backups.Contains(backup);
             if (isOwn && complete < keep && backup.IsComplete)
+            {
                 (complete, oldestKept) = (complete + 1, backup);
+            }
             else if ((isOwn && complete == keep) || (backup.IsDamaged && newer + 1 >= keep))
+            {
+                // This manifest may be the last that lists a removed group, whose archive would otherwise stay forever.
+                if (isOwn && Archive.Any(file => !own.Groups.Contains(file.Group)))
+                    own.Groups.UnionWith(backup.Summary?.Contents.Groups.Select(group => group.ShortId) ?? []);
+
                 Delete(backup, output);
+            }
         }
 
         // Prune the log archive only once `keep` backups exist. Until then, keep even the entries that are older than
