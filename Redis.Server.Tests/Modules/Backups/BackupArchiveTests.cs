@@ -1,4 +1,5 @@
 using System.Formats.Tar;
+using System.Text;
 using NUnit.Framework;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Modules.Backups;
@@ -72,6 +73,57 @@ internal sealed class BackupArchiveTests
         Assert.That(BackupArchive.Read(new MemoryStream([.. archive, .. new byte[5000]])).HasHash, Is.True);
     }
 
+    /// <summary>Files are read in chunks of 1 MiB, and end with a checksum of 8 bytes.</summary>
+    [Test]
+    public void AChecksumAtTheEndOfAChunk_IsVerified([Values(0, 1, 8, 9)] int excess)
+    {
+        byte[] file = FileOf((1 << 20) + excess - FileOf(0).Length);
+        using MemoryStream read = new();
+        BackupArchive.Read(new MemoryStream(Write([FileOf(0), file])), onChunk: (_, chunk) => read.Write(chunk.Span));
+        Assert.That(read.ToArray().AsSpan(FileOf(0).Length).SequenceEqual(file));
+
+        file[100] ^= 1;
+        AssertRefused(Write([FileOf(0), file]), "is damaged");
+    }
+
+    [Test]
+    public void OnlyZeros_MayFollowTheArchive()
+    {
+        byte[] padded = [.. Write([FileOf(20), FileOf(30)]), .. new byte[5000]];
+        Assert.That(BackupArchive.Read(new MemoryStream(padded)).HasHash);
+        AssertRefused([.. padded, 1], "checksum does not match");
+    }
+
+    [TestCase("\"format\": 1", "\"format\": 3", "a later version")]
+    [TestCase("\"groups\": [", "\"groups\": [], \"other\": [", "does not name its groups")]
+    [TestCase("\"id\": \"a", "\"id\": \"", "does not name its groups")]
+    [TestCase("\"id\": \"a", "\"id\": \"b", "is missing")]
+    [TestCase("\"size\": 17", "\"size\": 16", "is missing")]
+    public void AManifestThatDoesNotDescribeTheFiles_IsRefused(string text, string other, string reason)
+    {
+        using MemoryStream file = new(FileOf(0)), archive = new();
+        BackedUpGroup group = new(new string('a', 32), ["0"], file.Length);
+        string json = Encoding.UTF8.GetString(new BackupContents(Time, [group]).ToJson());
+        using MemoryStream manifest = new(Encoding.UTF8.GetBytes(json.Replace(text, other, StringComparison.Ordinal)));
+        using (TarWriter tar = new(archive, leaveOpen: true))
+        {
+            tar.WriteEntry(new PaxTarEntry(TarEntryType.RegularFile, "backup.json") { DataStream = manifest });
+            tar.WriteEntry(new PaxTarEntry(TarEntryType.RegularFile, group.FileName) { DataStream = file });
+        }
+
+        AssertRefused(archive.ToArray(), reason);
+    }
+
+    /// <summary>A reader of format 1 would drop the keys that have arrived.</summary>
+    [Test]
+    public void AMigratingSlot_NeedsTheSecondFormat()
+    {
+        byte[] json = new BackupContents(Time,
+            [new(new string('a', 32), ["0-9"], 1), new(new string('b', 32), [], 1) { Arriving = ["7"] }]).ToJson();
+        Assert.That(Encoding.UTF8.GetString(json), Does.Contain("\"format\": 2"));
+        Assert.That(BackupContents.Parse(json).Plan().ArrivingAt(1), Is.EqualTo(new[] { 7 }));
+    }
+
     [Test]
     public void It_stays_a_tar_archive()
     {
@@ -83,6 +135,10 @@ internal sealed class BackupArchiveTests
         Assert.That(names, Is.EqualTo((string[])
             ["backup.json", new string('a', 32) + ".rdb", new string('b', 32) + ".rdb", "archive.sha256"]));
     }
+
+    private static void AssertRefused(byte[] archive, string reason) =>
+        Assert.That(() => BackupArchive.Read(new MemoryStream(archive)),
+            Throws.InstanceOf<InvalidDataException>().With.Message.Contains(reason));
 
     /// <summary>As long as an RDB file of so many bytes, with a checksum at its end.</summary>
     private static byte[] FileOf(int bytes)

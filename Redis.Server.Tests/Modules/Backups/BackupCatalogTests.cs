@@ -1,7 +1,9 @@
 using System.Formats.Tar;
 using System.Text;
 using NUnit.Framework;
+using Raft.Core;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Modules.Backups;
 
 namespace Redis.Server.Tests.Modules.Backups;
@@ -162,23 +164,91 @@ internal sealed class BackupCatalogTests(bool isAtomic)
         ]));
     }
 
+    [Test]
+    public void ADamagedBackup_IsNotSkippedInSilence_AndItsPredecessorIsOfItsCluster()
+    {
+        Assert.That(Choose(into: "a"), Is.Null);
+        string[] names = [Add("a"), Add("f"), Add("a")];
+        _store.Files[names[2]] = [1, 2, 3];
+
+        Assert.That(Choose(into: "a", cluster: "a"), Is.EqualTo(names[2]));
+        Assert.That(names.Append("other").Select(new BackupCatalog(_store).FindPrevious),
+            Is.EqualTo(new[] { null, null, names[0], null }));
+    }
+
+    [Test]
+    public void KeysInTheFirstGroupOnly_AreKeys()
+    {
+        Add("a");
+        string newest = Add("ab", keysIn: 'a');
+        Assert.That(Choose(into: "a"), Is.EqualTo(newest));
+    }
+
+    [TestCase("ba", false, ExpectedResult = "a3 f1")]
+    [TestCase("ab", false, ExpectedResult = "a3 f1")]
+    [TestCase("ab", true, ExpectedResult = "a1 a2 a3 b1 f1")]
+    public string TheArchiveOfTheClusterAndItsFormerGroups_IsPruned_UpToTheFirstFailure(string former, bool fails)
+    {
+        string[] files = [.. "a1 a2 a3 b1 f1".Split(' ').Select(file =>
+            $"{new ArchiveName(new string(file[0], 8), file[1] - '0', file[1] - '0', 1, 1, 1, IsBase: false)}")];
+        Array.ForEach(files, file => _store.Files[file] = []);
+        _store.Undeletable = fails ? files[0] : null;
+        Add(former);
+        Prune(Add("a"), 1, failures: fails ? 1 : 0);
+        return string.Join(' ', new BackupCatalog(_store).Archive.Select(file => $"{file.Group[0]}{file.Last}"));
+    }
+
+    [Test]
+    public void APartThatCannotBeDeleted_KeepsItsMarker()
+    {
+        string part = _store.Undeletable = Add("a");
+        _store.Files[part + BackupName.Unfinished] = [];
+        Prune(Add("a"), 1, failures: 1);
+        Assert.That(_store.Files, Does.ContainKey(part + BackupName.Unfinished));
+    }
+
+    [Test]
+    public void ARenamedBackup_IsKnownByItsManifest([Values("copy", "Z-COPYCOPY", "Z-abc", "x-aaaaaaaa")] string name)
+    {
+        string original = Add("f"), renamed = $"redis-raft-{name}.tar";
+        _store.Files[renamed] = _store.Files[original];
+        StoredBackup backup = new(_store, renamed, isMarked: false);
+        Assert.That(backup.NamedGroup, Is.Null);
+        Assert.That(backup.Time, Is.EqualTo(BackupName.TimeOf(original)));
+    }
+
+    [Test]
+    public void AListingThatFailsTwice_IsRepeated()
+    {
+        string name = Add("a");
+        _store.FailingListings = 2;
+        Assert.That(new RetryingStore(_store, 5, (_, _) => { }, default).List(), Is.EqualTo(new[] { name }));
+    }
+
     private static string Id(char group) => new(group, 32);
 
     private string? Choose(string into, string cluster = "") =>
         new BackupCatalog(_store).Choose(cluster, () => into.Select(Id), _ => { });
 
-    private void Prune(string written, int keep) => new BackupCatalog(_store).Prune(
-        written, BackupArchive.Read(new MemoryStream(_store.Files[written])), keep, line => Assert.Fail(line));
+    private void Prune(string written, int keep, int failures = 0)
+    {
+        List<string> lines = [];
+        new BackupCatalog(_store).Prune(
+            written, BackupArchive.Read(new MemoryStream(_store.Files[written])), keep, lines.Add);
+        Assert.That(lines, Has.Count.EqualTo(failures));
+    }
 
-    /// <summary>Adds a backup, a day after the last one. Only its last group has a key.</summary>
+    /// <summary>Adds a backup, a day after the last one. Only one group has a key.</summary>
     /// <param name="groups">A letter for each.</param>
     /// <param name="hasKeys">Whether it has that key.</param>
     /// <param name="origin">The group that the cluster was restored from.</param>
     /// <param name="isOld">Whether it has name and format of release 0.2.0.</param>
-    private string Add(string groups, bool hasKeys = true, char? origin = null, bool isOld = false)
+    /// <param name="keysIn">The group with the key; by default the last.</param>
+    private string Add(string groups, bool hasKeys = true, char? origin = null, bool isOld = false, char? keysIn = null)
     {
         DateTimeOffset time = new DateTimeOffset(2026, 1, 1, 0, 0, 0, TimeSpan.Zero).AddDays(++_day);
-        MemoryStream[] files = [.. groups.Select(group => new MemoryStream(RdbFileOf(hasKeys && group == groups[^1], origin)))];
+        MemoryStream[] files =
+            [.. groups.Select(one => new MemoryStream(RdbFileOf(hasKeys && one == (keysIn ?? groups[^1]), origin)))];
         BackupContents contents =
             new(time, [.. groups.Select((group, i) => new BackedUpGroup(Id(group), [$"{i}"], files[i].Length))]);
         using MemoryStream archive = new();
@@ -205,10 +275,11 @@ internal sealed class BackupCatalogTests(bool isAtomic)
             writer.WriteEntry(new PaxTarEntry(TarEntryType.RegularFile, name) { DataStream = data });
     }
 
-    private static byte[] RdbFileOf(bool hasKey, char? origin)
+    private byte[] RdbFileOf(bool hasKey, char? origin)
     {
         using RdbOutput output = new(compress: false);
         RdbExtras extras = [];
+        new SnapshotFields(new EntryId(1, _day), _day, Id('0'), ClusterConfiguration.Empty).AddTo(extras);
         if (origin is { } group)
             extras.Add("raft-backup-origins", Encoding.ASCII.GetBytes(Id(group)));
 
@@ -230,9 +301,14 @@ internal sealed class BackupCatalogTests(bool isAtomic)
 
         public string Unreadable { get; set; } = "";
 
+        public string? Undeletable { get; set; }
+
+        public int FailingListings { get; set; }
+
         public bool IsAtomic => isAtomic;
 
-        public IReadOnlyList<string> List() => [.. Files.Keys];
+        public IReadOnlyList<string> List() =>
+            FailingListings-- > 0 ? throw new TransferException("connection reset") : [.. Files.Keys];
 
         public void Put(string name, Action<Stream> write, Action<Stream> check) => throw new NotSupportedException();
 
@@ -245,6 +321,7 @@ internal sealed class BackupCatalogTests(bool isAtomic)
 
         public void ReadStart(string name, Action<Stream> read) => Read(name, read);
 
-        public void Delete(string name) => Files.Remove(name);
+        public void Delete(string name) =>
+            Files.Remove(name == Undeletable ? throw new IOException("access denied") : name);
     }
 }

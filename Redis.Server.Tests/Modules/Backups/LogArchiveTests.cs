@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using NUnit.Framework;
 using Raft.Core;
 using Redis.Server.Engine.Commands;
@@ -34,6 +35,25 @@ internal sealed class LogArchiveTests
         Assert.That(ArchiveSegment.Read(new MemoryStream(whole)).Entries.Select(Text),
             Is.EqualTo(new[] { Entry(1), Entry(2), Entry(3) }.Select(Text)));
         AssertEveryByteIsChecked(whole, stream => ArchiveSegment.Read(stream));
+    }
+
+    [Test]
+    public void ASegmentOfALaterFormat_IsNotDecoded()
+    {
+        Write(term: 1, after: 0, through: 1);
+        byte[] body = File.ReadAllBytes(Path.Combine(_directory, $"{Files.Single()}"))[..^SHA256.HashSizeInBytes];
+        body["RAFTARCH".Length]++;
+        Assert.That(() => ArchiveSegment.Read(new MemoryStream([.. body, .. SHA256.HashData(body)])),
+            Throws.InstanceOf<InvalidDataException>().With.Message.Contains("later version"));
+    }
+
+    [Test]
+    public void ADirectory_ReportsSizesAndSpace_IfItExists()
+    {
+        Store.Put("file", file => file.Write(new byte[123]), _ => { });
+        string missing = Path.Combine(_directory, "missing");
+        Assert.That((Store.SizeOf("file"), Store.FreeBytes > 0), Is.EqualTo((123L, true)));
+        Assert.Throws<FormatException>(() => BackupStores.Open(missing, BackupStores.DefaultTimeout, default));
     }
 
     [Test]

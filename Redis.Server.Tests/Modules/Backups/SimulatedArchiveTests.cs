@@ -218,6 +218,88 @@ internal sealed class SimulatedArchiveTests
         AssertRestorable();
     }
 
+    [Test]
+    public void AnArchiveThatAnEarlierReleaseBegan_WaitsOnlyForOtherVoters([Values] bool isAlone)
+    {
+        if (isAlone)
+        {
+            _cluster.Dispose();
+            _cluster = SimulatedCluster.Start(_cluster.Settings with { Nodes = 1 });
+        }
+        else
+        {
+            Assert.That(_cluster[1].Call("RAFT.NODE ROLE 3 LEARNER"), Is.EqualTo("OK"));
+            _cluster[3].Crash();
+            _cluster[1].Call("RAFT.COMPARE");
+        }
+
+        Write(2);
+        LowerFirstVersion();
+        _cluster[1].Compact();
+        _cluster.RunFor(2000);
+        Assert.That(Store.Archive.Count(file => file.IsBase), Is.EqualTo(1));
+    }
+
+    [Test]
+    public void EntriesThatARunningBackupHasEvicted_AreStoredAgainOnlyAfterIt()
+    {
+        Write(2);
+        Assert.That(_cluster.Leader.Call("RAFT.BACKUP BEGIN other 1000"), Is.EqualTo("1"));
+        Store.Delete($"{Store.Archive[0]}");
+        _cluster.RunFor(12_000);
+        Assert.That(Store.Archive.Count(file => file.First == 1), Is.Zero);
+
+        _cluster.Leader.Call("RAFT.BACKUP DONE");
+        AssertRestorable();
+    }
+
+    [Test]
+    public void AFullDestinationWithoutASnapshot_LosesNothing_AndIsReportedAsOverdue()
+    {
+        Write(2);
+        Store.Capacity = Store.Size;
+        Write(1);
+        _cluster.RunFor(25_000);
+        Assert.That(_cluster.Leader.Call("INFO raft"), Does.Not.Contain("s overdue"));
+        _cluster.RunFor(7000);
+        Assert.That(_cluster.Leader.Call("INFO raft"), Does.Contain("s overdue"));
+
+        Store.Heal();
+        AssertRestorable();
+        Assert.That(Store.ReadLatest(GroupId).Start, Is.Zero);
+    }
+
+    [Test]
+    public void ASecondGapSoonAfterTheFirst_WaitsForItsSnapshot()
+    {
+        for (int bases = 1; bases >= 0; bases--)
+        {
+            Write(2);
+            _cluster.Leader.Compact();
+            Store.Files.Clear();
+            _cluster.Leader.Call("RAFT.BACKUP DONE"); // makes the leader inspect the store
+            _cluster.RunFor(2000);
+            Assert.That(Store.Archive.Count(file => file.IsBase), Is.EqualTo(bases));
+        }
+
+        _cluster.RunFor(5000);
+        AssertRestorable();
+    }
+
+    [Test]
+    public void ANewLeaderThatMeasuresASlowArchive_KeepsUploading()
+    {
+        Write(12);
+        List<int> reads = [];
+        _cluster[2].Configure("backup-archive-max-size", "1gb");
+        Lead(2);
+        (Store.Latency, Store.Stored) = (TimeSpan.FromMilliseconds(300), (_, _) => reads.Add(Store.Reads));
+        reads.Add(Store.Reads);
+        _cluster.RunFor(15_000);
+
+        Assert.That(reads.Zip(reads.Skip(1), (before, after) => after - before).Max(), Is.InRange(2, 5));
+    }
+
     private void LowerFirstVersion()
     {
         string name = $"{Store.Archive.Single(file => file.First == 1)}";
