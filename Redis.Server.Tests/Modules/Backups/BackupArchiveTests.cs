@@ -97,8 +97,8 @@ internal sealed class BackupArchiveTests
     [TestCase("\"format\": 1", "\"format\": 3", "a later version")]
     [TestCase("\"groups\": [", "\"groups\": [], \"other\": [", "does not name its groups")]
     [TestCase("\"id\": \"a", "\"id\": \"", "does not name its groups")]
-    [TestCase("\"id\": \"a", "\"id\": \"b", "is missing")]
-    [TestCase("\"size\": 17", "\"size\": 16", "is missing")]
+    [TestCase("\"id\": \"a", "\"id\": \"b", "aa is missing")]
+    [TestCase("\"size\": 17", "\"size\": 16", "aa is missing")]
     public void AManifestThatDoesNotDescribeTheFiles_IsRefused(string text, string other, string reason)
     {
         using MemoryStream file = new(FileOf(0)), archive = new();
