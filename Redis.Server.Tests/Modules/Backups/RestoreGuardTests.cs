@@ -1,6 +1,9 @@
 using System.Text;
 using NUnit.Framework;
+using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Loading;
 using Redis.Server.Modules.Backups;
 using Redis.Server.Tests.Simulation;
 using Redis.Server.Tools.Subcommands;
@@ -29,6 +32,61 @@ internal sealed class RestoreGuardTests : FreshSimulation
         Assert.That((Restore($"END {id}"), Cluster[3].Call("GETSET k later")), Is.EqualTo(("1", "v")));
         Assert.That((Restore($"END {id}"), Cluster[3].Call("GET k")), Is.EqualTo(("1", "later")));
         Assert.That(Restore($"END {earlier}"), Does.Contain("not under way"));
+        Restore("BEGIN REPLACE");
+        Assert.That(Restore($"END {id}"), Does.Contain("not under way"));
+    }
+
+    [Test]
+    public void AReplicaOfARedis_BeginsNoRestore()
+    {
+        Cluster[1].Call($"REPLICAOF {Cluster.AddOutsider().Host} {SimulatedNode.Port}");
+        Assert.That(Restore("BEGIN REPLACE"), Does.StartWith("-ERR the cluster follows a Redis"));
+    }
+
+    [Test]
+    public void AnAbort_LeavesTheFullSyncOfARedisAlone()
+    {
+        CommandContext state = Cluster[1].Server.Context;
+        IncomingCopy? copy = null;
+        Cluster[1].Post(() =>
+            Cluster[1].Server.Host.ApplyLoop.Post(() => copy = DataReplacement.Of(state).BeginCopy()));
+        Cluster.RunUntil(() => copy is not null);
+
+        Assert.That(Restore("ABORT"), Is.EqualTo("OK"));
+        Assert.That(DataReplacement.Of(state).Copy, Is.SameAs(copy));
+    }
+
+    [Test]
+    public void APieceAfterAMalformedOne_IsRefused()
+    {
+        string id = Restore("BEGIN REPLACE");
+        Piece(id, 0, "not an RDB file"u8.ToArray());
+        Cluster.RunFor(100);
+        Assert.That(Piece(id, 15, [0]), Does.StartWith("-ERR"));
+    }
+
+    /// <summary>The piece at a high offset stands for a large file that is admitted, but not applied yet.</summary>
+    [Test]
+    public void AnEnd_WaitsWhileTheFileMayNotFit([Values] bool isLoaded)
+    {
+        string id = Restore("BEGIN REPLACE");
+        Piece(id, 0, isLoaded ? FileWith() : FileWith()[..^9]);
+        if (isLoaded)
+            Restore($"CHECK {id}");
+
+        Restore($"PIECE {id} {HeapBudget.Memory / 64} x");
+        Assert.That(Restore($"END {id}"), isLoaded ? Is.EqualTo("1") : Does.StartWith("-TRYAGAIN"));
+        Assert.That(Cluster[1].Call("GET k"), Is.EqualTo(isLoaded ? "v" : "old"));
+    }
+
+    [Test]
+    public void AStalledRestore_IsLoggedOnce()
+    {
+        Restore("BEGIN REPLACE");
+        Cluster.RunFor(9000);
+        Assert.That(Cluster[2].Warnings, Has.None.Contains("a restore is unfinished"));
+        Cluster.RunFor(12_000);
+        Assert.That(Cluster[2].Warnings, Has.One.Contains("a restore is unfinished"));
     }
 
     [Test]
@@ -55,7 +113,8 @@ internal sealed class RestoreGuardTests : FreshSimulation
 
     [Test]
     public void TheTool_LeavesTheClusterAsItWas(
-        [Values("With --replace", "would need", "named twice", "2 are named", "was replaced")] string failure)
+        [Values("With --replace", "would need", "named twice", "2 are named", "was replaced", "while it was restored")]
+        string failure)
     {
         SimulatedStore store = new();
         Put(day: 0);
@@ -79,7 +138,8 @@ internal sealed class RestoreGuardTests : FreshSimulation
         void Put(int day)
         {
             using MemoryStream file = new(FileWith(memory: failure == "would need" ? 1L << 40 : 0)), tar = new();
-            BackedUpGroup group = new(new string('b', 32), [RestoreRun.AllSlots], file.Length);
+            char id = failure == "while it was restored" && day > 0 ? 'c' : 'b';
+            BackedUpGroup group = new(new string(id, 32), [RestoreRun.AllSlots], file.Length);
             BackupArchive.Write(tar, new(SimulatedTime.Start.AddDays(day), [group]), [file]);
             store.Files["backup"] = tar.ToArray();
         }

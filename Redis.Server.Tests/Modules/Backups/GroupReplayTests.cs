@@ -1,0 +1,152 @@
+using System.Text;
+using NUnit.Framework;
+using Raft.Core;
+using Raft.Core.Tests.Harness;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Modules.Backups;
+using Redis.Server.Protocol;
+using Redis.Server.Tests.Simulation;
+using static Redis.Server.Tests.Modules.Backups.RestoreInputs;
+
+namespace Redis.Server.Tests.Modules.Backups;
+
+/// <summary>The replay of group a from archived segments, backups and the directories of nodes.</summary>
+/// <remarks>
+/// A source is a kind and its first and last index. Segments are <c>s</c>, <c>d</c> if damaged, and <c>t</c> or
+/// <c>c</c> from a history with another term or clock. <c>n</c> is a node's directory, and <c>o</c> one of another
+/// group. <c>b</c> is a backup of three groups, and <c>m</c> marks a skip. In a snapshot, k is the group's letter.
+/// </remarks>
+internal sealed class GroupReplayTests
+{
+    private const string Second3 = "1970-01-01T00:00:03.000Z";
+
+    [TestCase("s14 s58", 5500, "2345 at 5500")]
+    [TestCase("s15", 5000, "2345 at 5000")]
+    [TestCase("s15", -6, "2345 at 5000")]
+    [TestCase("s18", -6, "2345 at 5999")]
+    [TestCase("b3 s46", 6000, "a456 at 6000")]
+    [TestCase("b5 s18", 4500, "234 at 4500")]
+    [TestCase("n15", 9000, "2345 at 9000")]
+    [TestCase("n46", 9000, "a456 at 9000")]
+    [TestCase("n43", 9000, "a at 9000")]
+    [TestCase("s13 n46", 2500, "2 at 2500")]
+    [TestCase("s14 o49", 4000, "234 at 4000")]
+    [TestCase("n19", 4500, "24 at 4500")]
+    [TestCase("s19 m3", 9000, "245678 at 9000")]
+    public void AReachableTarget_GetsExactlyItsWrites(string sources, int target, string state) =>
+        Assert.That(Replay(sources, target), Is.EqualTo(state));
+
+    [TestCase("s15", 5001, "ends with entry 5 .* --until latest$")]
+    [TestCase("s15", -7, "ends with entry 5 ")]
+    [TestCase("n15", -7, "ends with entry 5 ")]
+    [TestCase("s15 o46", 9000, "--until latest --cluster aaaaaaaa$")]
+    [TestCase("s13 s68", 7000, $"gap between entry 3 .* and entry 6 .* --until {Second3}$")]
+    [TestCase("n13 s68", 4500, "gap between entry 3 ")]
+    [TestCase("s13 t46", 5000, "after entry 3 .* belongs to a different history")]
+    [TestCase("s13 c46", 5000, "after entry 3 .* belongs to a different history")]
+    [TestCase("d14", 3000, "it is damaged")]
+    [TestCase("n46", 2000, "no backup or snapshot that is as old as 1970-01-01T00:00:02")]
+    [TestCase("s19", 9000, "entry 3 was skipped")]
+    [TestCase("s19 m4", 9000, "entry 3 was skipped")]
+    public void AnUnreachableTarget_IsRefused(string sources, int target, string reason) =>
+        Assert.That(Assert.Throws<IOException>(() => Replay(sources, target))!.Message, Does.Match(reason));
+
+    [TestCase("aaaaaaaa", 5, true)]
+    [TestCase(null, 5, true)]
+    [TestCase("aaaaaaaa", 4, false)]
+    [TestCase("bbbbbbbb", 5, false)]
+    public void AFailedDownload_BlocksOnlyWhatItMayHold(string? group, long time, bool blocks)
+    {
+        History history = new([]);
+        history.OnFailed(new FailedDownload("file", group, time, "no route"));
+        Assert.That(() => history.RequireDownloadsFrom("aaaaaaaa", 5),
+            blocks ? Throws.InstanceOf<IOException>() : Throws.Nothing);
+    }
+
+    [Test]
+    public void ALogOfManyBatches_IsAppliedWhole()
+    {
+        byte[] large = RespClient.Request("SET", "large", new string('x', 1 << 20));
+        SimulatedStore store = new();
+        PutSegment(store, 'a', 1, 8, index => index is 3 or 5 ? Entry(index) with { Payload = large } : Entry(index));
+        Assert.That(Replay(store, RecoveryTarget.Latest), Is.EqualTo("24678 at 8000"));
+    }
+
+    [Test]
+    public void ALogThatMayLackAnImport_IsReported([Values] bool isEarlier)
+    {
+        byte[] version = [EntryPayload.Version, (byte)(GroupVersion.ArchivedImports - (isEarlier ? 1 : 0))];
+        SimulatedStore store = new();
+        PutSegment(store, 'a', 1, 3, index => index == 2 ? Entry(index) with { Payload = version } : Entry(index));
+        using StringWriter output = new();
+        Replay(store, RecoveryTarget.Latest, output: output);
+        Assert.That($"{output}".Contains("lacks the keys", StringComparison.Ordinal), Is.EqualTo(isEarlier));
+    }
+
+    [Test]
+    public void EntriesThatTheNodeRejects_FailTheReplay()
+    {
+        using TemporaryDirectory directory = new();
+        using ReplayNode node = new(SimulatedTools.Context, directory.Path, IdOf('a'), Entry(3).Id, [], default);
+        node.Append(Entry(4));
+        Assert.That(Assert.Throws<IOException>(() => node.Finish())!.Message, Does.Contain("failed before entry 4"));
+    }
+
+    [Test]
+    public void AScriptAtTheTarget_GetsTheLeadersReplyFromALaterEntry()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(
+            new ClusterSettings { Nodes = 1, Options = "--backup-to store --backup-archive-every 1" });
+        cluster[1].Call("EVAL \"redis.call('set', 'k', redis.call('info', 'server'):match('run_id:%x+'))\" 0");
+        string value = cluster[1].Call("GETSET k later");
+        cluster.RunFor(2500);
+        string id = cluster[1].Server.Host.Self.ClusterId;
+        LogEntry script = cluster.Store.ReadLatest(id).Entries.Find(one => one.Payload.Span.IndexOf("EVAL"u8) >= 0);
+
+        Assert.That(Replay(cluster.Store, RecoveryTarget.Before(script.Index + 1), id),
+            Does.StartWith($"{value} at ").And.StartWith("run_id:"));
+    }
+
+    /// <summary>A positive target is a time. A negative one is the index before which the replay stops.</summary>
+    private static string Replay(string sources, int target)
+    {
+        using TemporaryDirectory directory = new();
+        SimulatedStore store = new();
+        string? node = null;
+        foreach (string source in sources.Split(' '))
+        {
+            (char kind, int first, int last) = (source[0], source[1] - '0', source[^1] - '0');
+            if (kind is 'n' or 'o')
+                WriteDirectory(node = directory.Path, kind == 'n' ? 'a' : 'b', first, last);
+            else if (kind == 'b')
+                PutBackup(store, last, [.. "bac".Select((id, slot) => (id, $"{slot}", Snapshot(id, last)))]);
+            else if (kind == 'm')
+                new ArchivedSkips(store, "aaaaaaaa", 1).Store([new EntryPart(last, EntryPart.Whole)]);
+            else
+                store.Files[PutSegment(store, 'a', first, last, EntryAt)][^1] ^= (byte)(kind == 'd' ? 1 : 0);
+
+            LogEntry EntryAt(int index) => Entry(index) with
+            {
+                Id = new EntryId(kind == 't' ? 2 : 1, index),
+                Time = Entry(index).Time + (kind == 'c' ? 1 : 0),
+            };
+        }
+
+        return Replay(store, target < 0 ? RecoveryTarget.Before(-target) : RecoveryTarget.Until(target), node: node);
+    }
+
+    /// <summary>Returns the value of k, and the time up to which the group had that state.</summary>
+    private static string Replay(SimulatedStore store, RecoveryTarget target, string group = "aaaaaaaa",
+        string? node = null, TextWriter? output = null)
+    {
+        using TemporaryDirectory copy = new(), result = new();
+        using StoreHistory archive = new(store, default);
+        using DirectoryHistory? directory = node is null ? null : new(node, copy.Path, default);
+        ReplayedGroup replayed = new GroupReplay(new History(directory is null ? [archive] : [archive, directory]),
+            BackupName.ShortId(group), target, SimulatedTools.Context with { Output = output ?? TextWriter.Null },
+            default).Run(result.Path);
+        using OracleEngine restored = new([], File.ReadAllBytes(replayed.Path));
+        return $"{Encoding.ASCII.GetString(restored.Ask(0, new("GET", "k"))).Split("\r\n")[1]} at {replayed.Time}";
+    }
+}
