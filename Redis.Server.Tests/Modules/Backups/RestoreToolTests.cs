@@ -56,6 +56,20 @@ internal sealed class RestoreToolTests
     }
 
     [Test]
+    public void ARestore_BeginsOnceTheNewMembersVote()
+    {
+        Start("nn");
+        PutWhole('b');
+        _cluster[2].SyncDelay = TimeSpan.FromMilliseconds(300);
+        string output = Restore("1,2", meanwhile: () =>
+        {
+            _cluster.RunUntil(() => RestoreState.Of(_cluster[1].Server.Context).IsInProgress);
+            Assert.That(_cluster[1].Voters, Is.EqualTo(2));
+        });
+        Assert.That(output, Does.Contain("2:6379 has joined").And.Not.Contain("1:6379 has joined"));
+    }
+
+    [Test]
     public void AGroupThatIsNotNamed_IsFoundAndRestored()
     {
         Start("ae");

@@ -30,6 +30,7 @@ internal sealed class RestoredClusterChoiceTests
     [TestCase("kk|   rr", "latest", "", "b4", TestName = "ASuccessor_IsPreferred")]
     [TestCase("kk|   ee", "latest", "", "b4", TestName = "AFlushedSuccessor_IsPreferred")]
     [TestCase("00|   rr", "latest", "into=a", "b4", TestName = "AnEmptyPredecessor_GetsItsSuccessor")]
+    [TestCase("00|kkkk", "3", "", "b3", TestName = "AnEmptyClusterThatHadEnded_IsIgnored")]
     [TestCase("00|000", "latest", "", "b2", TestName = "OfEmptyClusters_TheNewestIsTaken")]
     [TestCase("111|22|0000", "latest", "", "a2 b1", TestName = "TheKeysOfAnyShard_Count")]
     [TestCase("kk|   111|   33", "latest", "", "b5 c4", TestName = "TheOriginsOfAnyShard_Count")]
