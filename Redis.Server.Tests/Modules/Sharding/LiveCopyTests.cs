@@ -146,6 +146,23 @@ internal sealed class LiveCopyTests
             new ImportNumber(source.Last, ++part), Encoding.ASCII.GetBytes(Key), piece));
     }
 
+    /// <summary>An incomplete copy that expired in the target would be recreated by the next change.</summary>
+    [TestCase("APPEND k x", false, true)]
+    [TestCase("PEXPIRE k 5000", false, false)]
+    [TestCase("SET k x PX 5000", true, false)]
+    public void AChangeOfAString_IsForwardedOnlyIfItCannotSetAnExpiryTime(string change, bool breaks, bool isForwarded)
+    {
+        using SimulatedGroup source = new(new string('a', 32), new SlotRange(0, 9999, SlotRole.Migrating, 7));
+        source.Configure(context => context.Keyspace.SetString("k"u8, "old"u8));
+        using LiveCopy copy = source.State.BeginCopy("k"u8.ToArray())!;
+        while (!copy.HasReturnedAllChunks)
+            copy.Next();
+
+        source.Run(isAsking: false, change.Split(' '));
+
+        Assert.That((copy.IsBroken, copy.Next().Length > 0), Is.EqualTo((breaks, isForwarded)));
+    }
+
     /// <summary>What cannot be told the other group ends the copy: the key is locked instead.</summary>
     [TestCase("DEL key")]
     [TestCase("FLUSHALL")]

@@ -53,6 +53,10 @@ internal sealed class MigrationGuardTests
     [TestCase("5:6 7 {k}2 damaged k", "ERR Bad data format", "$new")]
     [TestCase("5:6:1 7 k x k", "ERR a part can hold one key only", "$new")]
     [TestCase("5:0 7 k", "ERR failed to parse raft term", "$new")]
+    [TestCase("5:6 7 k k", "ERR wrong number of arguments for 'raft.import' command", "$new")]
+    [TestCase("5:6 x k", "ERR failed to parse import migration session key", "$new")]
+    [TestCase("5:6 -7 k", "ERR failed to parse import migration session key", "$new")]
+    [TestCase("5:6 7 {k}2 \u00fcshort k", "ERR Bad data format", "$new")]
     public void OnlyALaterImportOfThisMigration_Overwrites(string words, string refusal, string value)
     {
         Import("5:5 7 k", Dump());
@@ -197,6 +201,232 @@ internal sealed class MigrationGuardTests
         Assert.That(shards[0].Call("INFO keyspace"), Does.Contain("keys=1,expires=1"));
     }
 
+    [Test]
+    public void ATruncatedChunk_IsRefused()
+    {
+        Ask(_target, "SET k a");
+
+        Assert.That((Import("5:5:1 7 k", "*3\r\n$6\r\nAPPEND\r\n$1\r\nk\r\n"u8.ToArray()), Ask(_target, "GET k")),
+            Is.EqualTo(("ERR Bad data format", "$a")));
+    }
+
+    [TestCase("MSET k 1 elsewhere 1", "-" + SlotGuard.CrossSlot)]
+    [TestCase("SET elsewhere 1", "-CLUSTERDOWN Hash slot is not served")]
+    [TestCase("SPUBLISH {k}channel 1", ":0")]
+    [TestCase("EVAL \"redis.call('SET', 'elsewhere', 1)\" 0", "-ERR Script attempted to access a non local key")]
+    [TestCase("EVAL \"redis.call('SET', '{k}absent', 1)\" 0", "-ERR Script attempted to access a non local key")]
+    [TestCase("FUNCTION FLUSH", "-CLUSTERDOWN The coordinator")]
+    [TestCase("FUNCTION FLUSH|SET k 1", "-EXECABORT Transaction discarded because of: users and functions")]
+    [TestCase("SCRIPT LOAD return|DBSIZE", "[$")]
+    [TestCase("UNKNOWN|GET elsewhere 1|SET {k}absent 1", "-ASK 7629 b:1")]
+    public void TheSource_ServesOnlyWhatItHas(string lines, string reply) => Assert.That(
+        lines.Split('|') is [_, _, ..] all ? _source.Transact(all) : Ask(_source, lines), Does.StartWith(reply));
+
+    [Test]
+    public void ShardChannels_AreServedByTheSource_AndAbsentKeysByNobodyWithoutATarget()
+    {
+        Assert.That(_source.State.Guard.RefusalOfChannels([Key]), Is.Null);
+        Assert.That(_source.State.Guard.RefusalOfChannels([Key, "b"u8.ToArray()]), Is.EqualTo(SlotGuard.CrossSlot));
+        Assert.That(_target.State.Guard.RefusalOfChannels([Key]), Is.EqualTo("MOVED 7629 a:1"));
+        Assign(_source, target: null);
+        Assert.That(Ask(_source, "SET {k}absent 1"), Is.EqualTo("-ERR no importing shard group to ask"));
+    }
+
+    [Test]
+    public void AScan_ListsEachLiveKeyOfItsSlotsOnce([Values] bool isIndexed)
+    {
+        string[] keys = ["k", .. Enumerable.Range(0, 20).Select(i => $"{{k}}{i}")];
+        Array.ForEach([.. keys, "{k}expired"], key => _source.Keyspace.SetString(Encoding.ASCII.GetBytes(key), "v"u8));
+        _source.Keyspace.SetExpiry("{k}expired"u8, 1000);
+        _source.State.Moving.MarkPossiblyCopied("{k}deleted"u8);
+        _source.Keyspace.IndexSlots(isIndexed);
+        _source.Configure(context => context.Databases.Now = 2000);
+        List<string[]> pages = [];
+        for (long cursor = 0; pages.Count == 0 || (cursor != 0 && pages.Count < keys.Length);)
+        {
+            SlotScan scan = new(_source.State, _source.Keyspace, [new(Slot, Slot, SlotRole.Stable, 0)], size: 3);
+            cursor = scan.Next(cursor);
+            pages.Add([.. scan.Found.Select(Encoding.ASCII.GetString)]);
+        }
+
+        Assert.That(pages.SelectMany(page => page), Is.EquivalentTo(keys.Append("{k}deleted")));
+        Assert.That(pages, Has.Count.GreaterThan(1));
+    }
+
+    [Test]
+    public void ABackupOfAMigration_LeavesItsKeysInDoubt_AndForgetsItsImports([Values] bool isStillMigrating)
+    {
+        Lock();
+        Import("5:5 7 k", Dump());
+        foreach (SimulatedGroup group in (SimulatedGroup[])[_source, _target])
+        {
+            RdbExtras backup = new();
+            group.State.Save(backup);
+            group.State.Moving.Clear();
+            Assign(group, slot: isStillMigrating || group == _target ? Slot : 0);
+            group.Configure(context => ShardState.Of(context).RestoreBackup(backup));
+        }
+
+        Assert.That((_source.State.Moving.Includes(Key), _source.State.Moving.Locked, Import("1:1 7 k", Dump())),
+            Is.EqualTo((isStillMigrating, 0, "")));
+    }
+
+    [Test]
+    public void TheEndOfAMigration_ForgetsItsImportsAndKeysInDoubt()
+    {
+        Import("5:5 7 k", Dump());
+        _source.Apply(new ShardWriter(ShardAction.BeginCopy).Keys([Key]));
+        Assign(_source, SlotRole.Stable, null);
+        Assign(_target, SlotRole.Stable, null);
+        Assign(_target);
+
+        Assert.That((_source.State.Moving.Includes(Key), Import("1:1 7 k", Dump())), Is.EqualTo((false, "")));
+    }
+
+    [TestCase("merge", Fence.None, false)]
+    [TestCase("resume", Fence.None, false)]
+    [TestCase("forced resume", Fence.None, true)]
+    [TestCase("replace", Fence.None, true)]
+    [TestCase("replace if", Fence.Joining, false)]
+    public void AJoiningGroup_MayBeStaleOnlyIfItIsForcedToServe(string step, Fence fence, bool mayBeStale)
+    {
+        Assign(_target, SlotRole.Stable, null);
+        Assign(_target, isForced: false);
+        Assert.That(_target.Run(isAsking: false, "GET", "k"), Is.EqualTo("-MOVED 7629 a:1"));
+
+        string refusal = step switch
+        {
+            "merge" => MergeReversal(_target),
+            "replace" or "replace if" => Assign(_target, isForced: step == "replace"),
+            _ => _target.Apply(new ShardWriter(ShardAction.Resume).Flag(step != "resume")),
+        };
+
+        Assert.That((refusal, _target.State.Fence, _target.State.Coordination.MayBeStale),
+            Is.EqualTo(("", fence, mayBeStale)));
+    }
+
+    [Test]
+    public void AGroupThatIsGivenItsFirstStableSlotByForce_MayBeStale()
+    {
+        foreach (SimulatedGroup group in (SimulatedGroup[])[_source, _target])
+            group.Apply(new ShardWriter(ShardAction.TakeOver).Text(group.Id).Position(MetadataPosition.None).Number(0));
+
+        Assign(_source);
+        Assign(_target, null, SlotRole.Stable);
+
+        Assert.That((_source.State.Coordination.MayBeStale, _target.State.Coordination.MayBeStale),
+            Is.EqualTo((false, true)));
+    }
+
+    [TestCase(GroupVersion.FencedReturns, false, Fence.Joining)]
+    [TestCase(GroupVersion.FencedReturns, true, Fence.None)]
+    [TestCase(GroupVersion.FencedReturns - 1, false, Fence.None)]
+    public void AGroupThatTradesItsLastSlotForAnother_Joins(int version, bool isSameSlot, Fence fence)
+    {
+        _source.Configure(context => context.Version = version);
+        Assign(_source, SlotRole.Importing, SlotRole.Migrating, isForced: false, slot: isSameSlot ? Slot : 0);
+
+        Assert.That(_source.State.Fence, Is.EqualTo(fence));
+    }
+
+    [Test]
+    public void ARestoredSource_IsFencedUntilItsMigrationIsReverted()
+    {
+        ShardWriter resume = new ShardWriter(ShardAction.Resume).Flag(false);
+        Assert.That((_source.Apply(resume), _source.State.Fence), Is.EqualTo(("", Fence.None)));
+        Restore(_source);
+        Assert.That(_source.State.MigrationRefusal, Is.EqualTo(ShardState.RestoredError));
+        _source.Apply(resume);
+        _source.Apply(resume);
+
+        Assert.That((Assign(_source, isForced: false), _source.State.Fence), Is.EqualTo(("", Fence.MigratingSlots)));
+        Assert.That((Assign(_source, SlotRole.Importing, SlotRole.Migrating, isForced: false), _source.State.Fence),
+            Is.EqualTo(("", Fence.None)));
+    }
+
+    [Test]
+    public void EntriesBeforeOrderedMetadata_KeepKeysInDoubt_AndEndTheFence([Values] bool isOld, [Values] bool merges)
+    {
+        _source.Configure(context => context.Version = GroupVersion.OrderedMetadata - (isOld ? 1 : 0));
+        _source.Apply(new ShardWriter(ShardAction.BeginCopy).Keys([Key]));
+        Restore(_source);
+        Assert.That(_source.State.Moving.Includes(Key), Is.EqualTo(isOld));
+        _ = merges ? MergeReversal(_source) : Assign(_source, isForced: false);
+
+        Assert.That(_source.State.Fence, Is.EqualTo(isOld ? Fence.None : Fence.Restored));
+    }
+
+    [Test]
+    public void EntriesAndSnapshotsOfEarlierVersions_KeepTheirResults([Values(2, 3, 4)] int version)
+    {
+        byte[] oldest = new ShardWriter().Number(900).Text(_source.Id).Groups(Groups(SlotRole.Stable, null, Slot))
+            .Count(0).Count(0).ToArray();
+        RdbExtras loaded = new() { { "raft-shards", oldest } }, saved = new();
+        _source.Configure(context => context.Version = version);
+        _source.Configure(context => ShardState.Of(context).Restore(loaded));
+        _source.State.Save(saved);
+        Assert.That(saved.Find("raft-shards")!.SequenceEqual(oldest), Is.EqualTo(version == 2));
+        _source.Clock = 1000;
+        _source.BeginTerm();
+        Assign(_source);
+        _source.Apply(new ShardWriter(ShardAction.Nodes).Text(_source.Id).Nodes([_source.Node]).Entry(EntryId.None));
+        EntryId theirs = new(77, 7);
+        _source.Apply(new ShardWriter(ShardAction.Nodes).Text(_target.Id).Nodes([_target.Node]).Entry(theirs));
+
+        const long now = 1_700_000_001_000;
+        ShardTable table = _source.State.Table!;
+        Assert.That(table.Find(_target.Id)!.Version, Is.EqualTo(theirs));
+        Assert.That((_source.State.Revision, table.VersionOf(Slot), table.Own.Version.Term), Is.EqualTo(version switch
+        {
+            2 => (_source.Last.Index - 2, 1, _source.Last.Term),
+            3 => (901, VersionStamp.FromClock(1, now, _source.Id), now),
+            _ => (901L, VersionStamp.Next(1, _source.Id), 1L),
+        }));
+    }
+
+    [Test]
+    public void AGroupThatLeaves_ForgetsTheSlotVersions_AndRefusesOtherGroupsEntries()
+    {
+        Assert.That((Ask(_target, "PUBLISH c m"), _target.State.Messages.Latest), Is.EqualTo((":0", 1L)));
+        _target.Apply(new ShardWriter(ShardAction.Replace).Text(_target.Id).Groups([new(_target.Id, [], [])]));
+        Restore(_target);
+        Ask(_target, "PUBLISH c m");
+        Assert.That((_target.State.Table!.HighestSlotVersion, _target.State.Fence, _target.State.Messages.Latest),
+            Is.EqualTo((0L, Fence.None, 0L)));
+
+        using SimulatedGroup alone = new(_source.Id, new SlotRange(0, KeySlot.Count - 1, SlotRole.Stable, 0));
+        Assert.That(new[] { ShardAction.Table, ShardAction.AssignSuccessorId, ShardAction.Sync, ShardAction.Published }
+            .Select(action => alone.Apply(new ShardWriter(action))), Is.All.EqualTo(ShardState.AloneError));
+        Assert.Throws<InvalidDataException>(() => alone.State.Apply([EntryPayload.Shards, byte.MaxValue]));
+        RdbExtras snapshot = new();
+        alone.State.Save(snapshot);
+        _source.State.Restore(snapshot);
+        Assert.That((_source.State.Table is null, _source.State.Revision), Is.EqualTo((true, alone.State.Revision)));
+    }
+
+    [Test]
+    public void AConflictingTable_OrOneForAReplicaOfRedis_IsRefused()
+    {
+        long revision = _source.State.Revision;
+        Assert.That(Assign(_source, SlotRole.Stable, SlotRole.Stable), Does.EndWith("already owns this slot"));
+        Assert.That(_source.Apply(new ShardWriter(ShardAction.Add).Text(_source.Id).Group(new(_target.Id, [], []))),
+            Is.EqualTo("ERR Invalid ShardGroup Update"));
+        _source.Configure(context => context.State.IsReplica = true);
+        Assert.That(Assign(_source), Does.StartWith("ERR the cluster follows a Redis"));
+        Assert.That(_source.State.Revision, Is.EqualTo(revision));
+    }
+
+    private static void Restore(SimulatedGroup group)
+    {
+        string successor = new('c', 32);
+        group.Apply(new ShardWriter(ShardAction.AssignSuccessorId).Text(group.Id).Text(successor));
+        group.Id = successor;
+    }
+
+    /// <summary>Merges a newer table, in which the source has the slot back.</summary>
+    private string MergeReversal(SimulatedGroup at) => at.Apply(new ShardWriter(ShardAction.Table).Table(
+        ShardTable.Restore(_source.Id, Groups(SlotRole.Stable, null, Slot), [.. new long[Slot], 1L << 60])));
+
     private static string Ask(SimulatedGroup group, string line) =>
         group.Run(isAsking: true, [.. Request.Parse(line).Args.Select(Encoding.Latin1.GetString)]);
 
@@ -216,13 +446,18 @@ internal sealed class MigrationGuardTests
         _target.Import(TestClient.Encode(new Request([.. Request.Parse($"RAFT.IMPORT {words}").Args, value])));
 
     private string Assign(SimulatedGroup at, SlotRole? source = SlotRole.Migrating,
-        SlotRole? target = SlotRole.Importing, bool isForced = true)
+        SlotRole? target = SlotRole.Importing, bool isForced = true, int? slot = null)
     {
         ShardWriter entry = isForced ? new(ShardAction.Replace)
             : new ShardWriter(ShardAction.ReplaceIf).Number(at.State.Revision);
-        return at.Apply(entry.Text(at.Id).Groups([Group(_source, source), Group(_target, target)]));
+        return at.Apply(entry.Text(at.Id).Groups(Groups(source, target, slot ?? Slot)));
+    }
 
-        static ShardGroup Group(SimulatedGroup group, SlotRole? role) =>
-            new(group.Id, role is { } given ? [new SlotRange(Slot, Slot, given, 7)] : [], [group.Node]);
+    private List<ShardGroup> Groups(SlotRole? source, SlotRole? target, int slot)
+    {
+        return [Group(_source, source), Group(_target, target)];
+
+        ShardGroup Group(SimulatedGroup group, SlotRole? role) =>
+            new(group.Id, role is { } given ? [new SlotRange(slot, slot, given, 7)] : [], [group.Node]);
     }
 }

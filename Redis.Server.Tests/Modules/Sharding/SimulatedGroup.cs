@@ -33,7 +33,7 @@ internal sealed class SimulatedGroup : IDisposable
         Apply(new ShardWriter(ShardAction.Bootstrap).Text(id).Ranges(slots));
     }
 
-    public string Id { get; }
+    public string Id { get; set; }
 
     /// <summary>Milliseconds that have passed for all groups.</summary>
     public long Clock { get; set; }
@@ -73,6 +73,14 @@ internal sealed class SimulatedGroup : IDisposable
         _parser.Parse(request, out _);
         return ImportRequest.Read(_parser.Args(request), out string error) is { } entry ? Apply(entry) : error;
     }
+
+    /// <summary>Runs a transaction; its reply in short form.</summary>
+    public string Transact(params string[] lines) => Commit([EntryPayload.Transaction,
+        .. BitConverter.GetBytes(lines.Length), .. lines.SelectMany(line => TestClient.Encode(Request.Parse(line)))]);
+
+    /// <summary>Changes both replicas without an entry.</summary>
+    public void Configure(Action<CommandContext> change) =>
+        Array.ForEach(_replicas, replica => change(replica.Context));
 
     /// <summary>Another leader.</summary>
     public void BeginTerm()
