@@ -18,7 +18,7 @@ internal sealed class ReshardGuardTests
     [TestCase("a1 b1", "a", "", "usual", "", "both serve slot 0")]
     [TestCase("a1 b0", "b", "STATE", "stable|usual", Move, Done)]
     [TestCase("a1 b0", "b", "STATE", "usual|stable|usual", Move, Done)]
-    [TestCase("a1 b0", "b", "STATE", "usual|stable", "", "another tool is moving slots")]
+    [TestCase("a1 b0", "a", "STATE", "usual|none", "", "another tool is moving slots")]
     [TestCase("a1 b0", "b", "STATE", "restored|usual", Move, Done)]
     [TestCase("a1 b0", "b", "STATE", "restored", "", "was restored, and has not heard")]
     [TestCase("a1 b0", "b", "STATE", "old", Move, Done)]
@@ -53,7 +53,7 @@ internal sealed class ReshardGuardTests
 
         ScriptedNode Node(char name) => new(cluster, (words, variant) => words[1] switch
         {
-            "STATE" => State(name, variant == "stable" ? 1 : roleOf[name], variant),
+            "STATE" => State(name, variant switch { "none" => 0, "stable" => 1, _ => roleOf[name] }, variant),
             "REPLACEIF" when words[2] == (name == old ? "1" : "1/9") => Replace(name, words),
             "MIGRATE" when variant == "busy" && cluster.Now.TotalSeconds < 70 => $"-{KeyMigration.BusyError}",
             "MIGRATE" or "TOKENS" => Step(words[1][..1]),
