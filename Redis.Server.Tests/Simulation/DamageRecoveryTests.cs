@@ -1,3 +1,4 @@
+using System.Text;
 using NUnit.Framework;
 using Raft.Storage;
 
@@ -37,6 +38,21 @@ internal sealed class DamageRecoveryTests
 
         Assert.That(ended.Exception!.InnerException, Is.TypeOf<SnapshotDamagedException>());
         Assert.That((_cluster.Now - began).TotalSeconds, Is.InRange(seconds, seconds + 0.5));
+    }
+
+    [Test]
+    public void DamageToTheFieldThatNamesTheCluster_IsNotTakenForAForeignFile([Values] bool isInValue)
+    {
+        Damaged.Compact();
+        byte[] clusterId = Encoding.ASCII.GetBytes(Damaged.Server.Host.Self.ClusterId);
+        int value = Damaged.ReadSnapshot().AsSpan().IndexOf(clusterId);
+        Damaged.Damage.Flip(DamagedFile.Snapshot, place: isInValue ? value : value - 2);
+        Damaged.Options = "--raft.id 3";
+        Damaged.Restart();
+        Task ended = Damaged.Server.Host.Ended;
+        _cluster.RunUntil(() => ended.IsCompleted);
+
+        Assert.That(ended.Exception!.InnerException, Is.TypeOf<SnapshotDamagedException>());
     }
 
     [TestCase("log", ExpectedResult = true)]

@@ -68,6 +68,11 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
         {
             throw SnapshotRefusedException.ForTooLarge(store.Path, Progress.UsedMemory, exception);
         }
+        catch (ForeignFileException) when (HasWrongChecksum(store))
+        {
+            // The damage is in the fields that name the cluster.
+            throw new SnapshotDamagedException(store.Path, "does not have the content that was written");
+        }
         catch (Exception exception) when (exception is RdbFormatException or FormatException or EndOfStreamException)
         {
             bool isUndamaged = IsUndamaged(store, exception);
@@ -241,6 +246,12 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
 
         ulong stored = ReadChecksum(file);
         return stored == 0 ? found is RdbUnsupportedException : ComputeChecksum(file) == stored;
+    }
+
+    private static bool HasWrongChecksum(SnapshotStore store)
+    {
+        using Stream file = store.OpenRead();
+        return ReadChecksum(file) is not 0 and ulong stored && ComputeChecksum(file) != stored;
     }
 
     private static ulong ComputeChecksum(Stream file)
