@@ -148,8 +148,7 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     /// <inheritdoc cref="HeapPressure.Measure" path="/summary"/>
     public void MeasureHeap() => Heap.Measure(UsedMemory, context.Budget.Members.Effective);
 
-    private static bool NeedsMemory(Command command) =>
-        command.Has(CommandFlags.DenyOom) && command is not ScriptCommand;
+    private static bool NeedsMemory(Command command) => command.Has(CommandFlags.DenyOom);
 
     private static bool MayAddData(Command command) => command.Has(CommandFlags.DenyOom) || command is ScriptCommand;
 
