@@ -52,6 +52,13 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
     /// <summary>Whether what this end sends stays in the network.</summary>
     public bool IsHeld { get; set; }
 
+    /// <summary>What this end reports about TLS. The bytes stay plain.</summary>
+    public (bool IsEncrypted, bool HasPeerCertificate) Tls { get; set; }
+
+    public override bool IsEncrypted => Tls.IsEncrypted;
+
+    public override bool HasPeerCertificate => Tls.HasPeerCertificate;
+
     /// <summary>Whether this end was closed or reset.</summary>
     public bool IsClosed => _isBroken;
 

@@ -106,14 +106,20 @@ internal sealed class GateTests() : FreshSimulation("--raft.ignored-commands str
         Assert.That(Cluster[1].Warnings, Has.One.Contains("its user 'ann' may not run raft.peer"));
     }
 
-    [Test]
-    public void WithTlsBetweenNodes_APlainLinkIsRefused()
+    [TestCase(false, false, "optional", "^-ERR nodes of this cluster talk over TLS: set tls-cluster on all of them$")]
+    [TestCase(true, false, "optional", "^-ERR a node has to show a certificate$")]
+    [TestCase(true, false, "no", "^[^-]")]
+    [TestCase(true, true, "optional", "^[^-]")]
+    public void WithTlsBetweenNodes_ALinkNeedsTlsAndACertificate(
+        bool isEncrypted, bool hasCertificate, string authClients, string reply)
     {
         using TestAuthority authority = new("nodes");
-        StartAlone(["--tls-cluster", "yes", "--tls-port", "6380", .. authority.ServerOptions("node")]);
+        StartAlone(["--tls-cluster", "yes", "--tls-port", "6380", .. authority.ServerOptions("node"),
+            "--tls-auth-clients", authClients]);
+        SimulatedClient link = Cluster[1].Connect();
+        link.Socket!.Peer.Tls = (isEncrypted, hasCertificate);
 
-        Assert.That(Cluster[1].Call(Handshake("9 1 10.0.0.9:6379")),
-            Is.EqualTo("-ERR nodes of this cluster talk over TLS: set tls-cluster on all of them"));
+        Assert.That(link.Call(Handshake("9 1 10.0.0.9:6379")), Does.Match(reply));
     }
 
     [Test]
