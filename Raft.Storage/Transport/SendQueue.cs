@@ -180,7 +180,10 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
         }
     }
 
-    /// <summary>Shuts the connection down once everything queued so far is sent.</summary>
+    /// <summary>
+    /// Shuts the connection down once everything queued so far is sent. The queue is then closed, because a later send
+    /// would fail, and the reset that follows could discard what the receiver has not read yet.
+    /// </summary>
     public void ShutdownWhenSent()
     {
         bool isSent;
@@ -188,6 +191,7 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
         {
             _shutsDownWhenSent = true;
             isSent = _queuedBytes == 0;
+            _isClosed |= isSent;
         }
 
         if (isSent)
@@ -277,6 +281,7 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
                 return (NextPartLocked(), false);
 
             _isSending = false;
+            _isClosed |= _shutsDownWhenSent;
             ReleaseLargeSendBufferLocked();
             SignalEmptyLocked();
             return (default, _shutsDownWhenSent);

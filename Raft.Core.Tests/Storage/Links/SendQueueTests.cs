@@ -61,6 +61,22 @@ internal sealed class SendQueueTests
         Assert.That(queue.WaitUntilEmptyAsync().IsCompleted);
     }
 
+    [Test]
+    public async Task AfterTheShutdown_NothingIsSent([Values] bool isIdle)
+    {
+        SendQueue queue = new(_transport, _ => { });
+        queue.Append("last"u8);
+        queue.Flush();
+        if (isIdle)
+            await TakeAllAsync(queue);
+
+        queue.ShutdownWhenSent();
+        await TakeAllAsync(queue);
+        queue.Append("late"u8);
+        queue.Flush();
+        Assert.That(_transport.Sent, Is.EqualTo("last"u8.ToArray()));
+    }
+
     private async Task TakeAllAsync(SendQueue queue)
     {
         _transport.TakeAll();
