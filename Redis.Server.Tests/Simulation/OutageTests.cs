@@ -171,6 +171,59 @@ internal sealed class OutageTests
     }
 
     [Test]
+    public void ABlockingPopWithAToken_AwaitsItsOutcome_AndARetryElsewhereGetsTheSame([Values(2, 3)] int protocol)
+    {
+        const string pop = "RAFT.ONCE token BLPOP jobs 1";
+        Start();
+        SimulatedClient worker = _cluster[2].Connect();
+        worker.Pipeline($"HELLO {protocol}", "RPUSH jobs a b");
+        _cluster.Network.Cut(1, 2);
+        worker.Send(pop);
+        _cluster.RunFor(50);
+        _cluster.Network.Partition(2);
+        _cluster.RunFor(Outage);
+
+        Assert.That((worker.Available, worker.IsClosed), Is.EqualTo((0, false)));
+        Assert.That(_cluster[3].Connect().Pipeline("LLEN jobs", pop, "LLEN jobs"),
+            Is.EqualTo((string[])["1", "[jobs, a]", "1"]));
+        _cluster.Network.Heal();
+        Assert.That(worker.Read(), Is.EqualTo("[jobs, a]"));
+    }
+
+    [Test]
+    public void AClientThatIsSentAway_IsStillRead_SoThatNoResetDiscardsItsLastReply()
+    {
+        Start();
+        SimulatedClient client = _cluster[2].Connect();
+        _cluster.Network.Partition(2);
+        _cluster.RunFor(Outage);
+        client.PauseReading();
+        client.Send("SET k v", "CLIENT ID");
+        _cluster.RunUntil(() => client.Socket!.Peer.EndSentAt is not null);
+        _cluster.RunFor(100);
+        Assert.That(client.Socket!.Peer.IsClosed, Is.False);
+
+        client.PauseReading(false);
+        Assert.That(client.Read(), Does.StartWith("-CLUSTERDOWN"));
+    }
+
+    [Test]
+    public void ARelayedBlockingPopWithAToken_GetsItsOutcome([Values(2, 3)] int protocol)
+    {
+        StartShards();
+        SimulatedClient worker = _cluster[5].Connect();
+        worker.Pipeline($"HELLO {protocol}", "RPUSH jobs a");
+        _cluster[2].Pause();
+        _cluster[3].Pause();
+        worker.Send("RAFT.ONCE token BRPOP jobs 1");
+        _cluster.RunFor(Outage);
+        _cluster[2].Pause(false);
+        _cluster[3].Pause(false);
+
+        Assert.That(worker.Read(), Is.EqualTo("[jobs, a]"));
+    }
+
+    [Test]
     public void ANodeThatCannotCommit_SendsItsClientsAway_ExceptOperators(
         [Values("leader", "follower", "unheard", "no proxy")] string place)
     {

@@ -82,11 +82,11 @@ internal sealed class PayloadCommands(CommandTable table)
     }
 
     /// <summary>Whether the request is or contains a pop. With a token it is none: a retry gets its reply.</summary>
-    public bool Takes(ReadOnlySpan<byte> payload, bool includesScripts = true)
+    public bool Takes(ReadOnlySpan<byte> payload, bool includesScripts = true, bool ignoresToken = false)
     {
         bool takes = false;
         payload = FramesIn(payload);
-        while (TryTake(ref payload, out Command? command, out CommandArgs args, unwrapsOnce: false))
+        while (TryTake(ref payload, out Command? command, out CommandArgs args, unwrapsOnce: ignoresToken))
         {
             if (command == OnceCommand.Row)
                 return false;

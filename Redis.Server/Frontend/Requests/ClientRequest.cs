@@ -120,7 +120,7 @@ internal sealed class ClientRequest
     public OutagePolicy Policy { get; set; }
 
     /// <summary>Whether its reply may be the only copy of what it removes (<see cref="PopReplies"/>).</summary>
-    public bool Takes => Policy >= OutagePolicy.Script;
+    public bool Takes => Policy >= OutagePolicy.Script && !HasToken;
 
     /// <summary>Whether <see cref="OutageRules"/> lets it wait no longer, so that it goes to no new leader.</summary>
     public bool IsExpired { get; set; }

@@ -86,7 +86,7 @@ internal static class OutageRules
     public static OutageEvent EventAfter(long milliseconds, TimeSpan timeout) =>
         milliseconds >= TimeoutsUntilExpiry * timeout.TotalMilliseconds ? OutageEvent.Expiry : OutageEvent.Timeout;
 
-    /// <summary>The policy of a write without a token, unless it blocks.</summary>
+    /// <summary>The policy of a write. A token makes it plain instead, unless it blocks.</summary>
     public static OutagePolicy PolicyOf(Command command, in CommandArgs args) =>
         command.Takes(args) ? command is ScriptCommand ? OutagePolicy.Script : OutagePolicy.Pop
         : IsLock(command, args) ? OutagePolicy.NoError : OutagePolicy.Plain;

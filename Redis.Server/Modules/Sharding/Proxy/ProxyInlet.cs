@@ -127,13 +127,17 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
         ClientRequest staged = queue.Stage(kind, null, payload);
         staged.Watches = execWatches;
         staged.MayBlock = (request.Traits & ProxyTraits.MayBlock) != 0;
+        staged.HasToken = staged.MayBlock && kind == RequestKind.Write && _commands.HasToken(payload.Span);
         staged.Policy = kind == RequestKind.Write ? PolicyOf(payload.Span, staged.MayBlock) : OutagePolicy.Plain;
     }
 
     private OutagePolicy PolicyOf(ReadOnlySpan<byte> write, bool mayBlock)
     {
+        if (_commands.Takes(write, includesScripts: false, ignoresToken: mayBlock))
+            return OutagePolicy.Pop;
+
         if (_commands.Takes(write))
-            return _commands.Takes(write, includesScripts: false) ? OutagePolicy.Pop : OutagePolicy.Script;
+            return OutagePolicy.Script;
 
         return mayBlock || new Envelope(write).Request is [EntryPayload.Transaction, ..]
             ? OutagePolicy.NoError : OutagePolicy.Plain;
