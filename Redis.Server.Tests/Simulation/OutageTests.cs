@@ -208,6 +208,19 @@ internal sealed class OutageTests
     }
 
     [Test]
+    public void ASubscriptionThatIsGivenUp_DoesNotGetTheErrorOfTheNextOne()
+    {
+        Start();
+        SimulatedClient client = _cluster[2].Connect();
+        _cluster.Network.Partition(2);
+        _cluster.RunFor(Outage);
+        client.Send("SUBSCRIBE news", "SUBSCRIBE");
+        _cluster.RunFor(1000);
+
+        Assert.That((client.Available, client.IsClosed), Is.EqualTo((0, true)));
+    }
+
+    [Test]
     public void ARelayedBlockingPopWithAToken_GetsItsOutcome([Values(2, 3)] int protocol)
     {
         StartShards();

@@ -326,6 +326,7 @@ internal sealed class ClientConnection
         // ends at the request that has expired, so the requests before that one get their replies.
         bool OwesReply() => state != ConnectionState.Dismissed ? Requests.InFlight > 0
             : OutageRules.AnyWaits(OutageEvent.Dismissal, Requests) || (!Lifecycle.MayPropose
+                && Requests.Head?.State != RequestState.Deferred
                 && Requests.Any(static state => state is RequestState.Proposed or RequestState.Resolved));
     }
 

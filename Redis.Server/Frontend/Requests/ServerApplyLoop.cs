@@ -483,7 +483,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             if (queue.Find(number) is not { } write)
                 continue;
 
-            OutageAction action = OutageRules.Decide(OutageEvent.Snapshot, write.Policy, mayCommit: true);
+            // The snapshot brings no reply to a request with a token, so waiting for it would gain nothing.
+            OutageAction action = OutageRules.Decide(OutageEvent.Snapshot, write.Policy, mayCommit: !write.HasToken);
             write.IsExpired |= action == OutageAction.Close;
             if (action == OutageAction.Wait)
                 _discardedPops.Add(new MissedWrite(queue, number, work.Proposal, work.Entry.Id.Position, ordinal));
