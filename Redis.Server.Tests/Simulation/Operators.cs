@@ -55,7 +55,7 @@ internal sealed class Operators(SimulatedCluster cluster, RunHistory history)
     }
 
     /// <summary>Sends a command, and reports if it is answered with OK. No time passes.</summary>
-    /// <remarks>A lost member has to go even if the others lack memory, so the operator then takes the advice.</remarks>
+    /// <remarks>If a change of members is refused for lack of memory, the operator takes the reply's advice.</remarks>
     public void Send(SimulatedNode node, string line, Action succeeded)
     {
         int skipped = Logins.Length;
@@ -65,7 +65,20 @@ internal sealed class Operators(SimulatedCluster cluster, RunHistory history)
                 succeeded();
             else if (reply.AsString.EndsWith($"more memory first, or force it: {line} FORCE", StringComparison.Ordinal))
                 cluster.Scheduler.After(TimeSpan.Zero, null, () => Send(node, $"{line} FORCE", succeeded));
+            else if (reply.AsString.EndsWith("more memory first", StringComparison.Ordinal))
+                cluster.Scheduler.After(TimeSpan.Zero, null, EnlargeSmallestNode);
         };
+    }
+
+    private void EnlargeSmallestNode()
+    {
+        long most = cluster.Members.Max(node => node.Memory);
+        if (cluster.Members.MinBy(node => node.Memory) is { IsUp: true } smallest && smallest.Memory < most)
+        {
+            smallest.Memory = most;
+            history.Crashes.Add((smallest, cluster.Now));
+            smallest.Restart();
+        }
     }
 
     /// <summary>Looks a client up at its own node, and sends a command to another, with its id in place of #.</summary>

@@ -24,7 +24,8 @@ internal sealed class Races(Random random, ClusterSettings settings, Action<stri
     /// A follower's requests reach the leader, but what the leader sends arrives only as a snapshot. Meanwhile its client
     /// watches a key, pipelines reads between writes, or leaves more replies unread than the node buffers.
     /// </summary>
-    public void SnapshotUnderClient()
+    /// <param name="valueBytes">The length of each unread reply. The nodes must have the memory for it.</param>
+    public void SnapshotUnderClient(int valueBytes)
     {
         string follower = $"f{random.Next(settings.Nodes - 1) + 1}", key = $"p{++_counter}";
         bool readsSlowly = settings.WindowBytes > 64 * 1024 && random.Next(4) == 0;
@@ -33,7 +34,7 @@ internal sealed class Races(Random random, ClusterSettings settings, Action<stri
         Send(Client, $"WATCH {key}");
         if (readsSlowly)
         {
-            Send(Client, "SETRANGE big 900000 v");
+            Send(Client, $"SETRANGE big {valueBytes} v");
             add($"run {10 * RoundTrip}");
             add($"stop-reading {Client}");
             Send(Client, [.. Enumerable.Repeat("GET big", 42)]);

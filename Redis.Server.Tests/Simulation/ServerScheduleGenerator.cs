@@ -126,7 +126,7 @@ internal sealed class ServerScheduleGenerator
         Episode.Transfer => () => Add($"transfer {Follower()}"),
         Episode.JobsOfDepartingWorkers => _races.JobsOfDepartingWorkers,
         Episode.WritesBeforeExec => _races.WritesBeforeExec,
-        Episode.SnapshotUnderClient => _races.SnapshotUnderClient,
+        Episode.SnapshotUnderClient => () => _races.SnapshotUnderClient(Has(Features.LittleMemory) ? 9000 : 900_000),
         Episode.ReadThatNeedsAnEntry => _races.ReadThatNeedsAnEntry,
         Episode.WaitWithoutMajority => _races.WaitWithoutMajority,
         Episode.NearMisses => _races.NearMisses,
