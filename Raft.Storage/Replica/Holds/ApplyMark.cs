@@ -103,13 +103,22 @@ internal sealed class ApplyMark
     {
         string path = files.Directory.PathOf(FileName);
         byte[]? bytes = files.Directory.Disk is not PosixDisk ? Platform.Simulation?.MarkFile
-            : File.Exists(path) ? File.ReadAllBytes(path) : null;
+            : File.Exists(path) ? ReadShared(path) : null;
         ApplyMark mark = new();
         if (!MemoryMarshal.TryRead(bytes, out mark._page) || mark._page.StoreId != files.Identity.StoreId)
             mark._page = new Page { StoreId = files.Identity.StoreId }; // new, or left by an earlier member
 
         mark.CountDeath();
         return mark;
+
+        // Windows refuses File.ReadAllBytes while a running member has the file open.
+        static byte[] ReadShared(string path)
+        {
+            using FileStream file = new(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
+            byte[] bytes = new byte[file.Length];
+            file.ReadExactly(bytes);
+            return bytes;
+        }
     }
 
     public void Begin(long position)
