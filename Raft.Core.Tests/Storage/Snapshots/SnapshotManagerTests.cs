@@ -91,8 +91,8 @@ internal sealed class SnapshotManagerTests
         machine.Lead();
         machine.InBackground = () =>
         {
-            writer.SignalAndWait();
-            writer.SignalAndWait();
+            writer.SignalAndWait(TimeSpan.FromMinutes(1));
+            writer.SignalAndWait(TimeSpan.FromMinutes(1));
             throw new IOException("full");
         };
         SnapshotManager snapshots = machine.Node.Snapshots;

@@ -52,7 +52,7 @@ internal sealed class LogArchiveTests
     {
         Store.Put("file", file => file.Write(new byte[123]), _ => { });
         string missing = Path.Combine(_directory, "missing");
-        Assert.That((Store.SizeOf("file"), Store.FreeBytes > 0), Is.EqualTo((123L, true)));
+        Assert.That((Store.SizeOf("file"), Store.FreeBytes is null or > 0), Is.EqualTo((123L, true)));
         Assert.Throws<FormatException>(() => BackupStores.Open(missing, BackupStores.DefaultTimeout, default));
     }
 

@@ -1,6 +1,7 @@
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
 using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Statistics;
 using Redis.Server.Modules.Backups;
 using Redis.Server.Modules.Sharding;
 using Redis.Server.Tests.Simulation;
@@ -184,6 +185,7 @@ internal sealed class RestoreToolTests
     [Test]
     public void ABackupLargerThanTheDisk_IsRefused()
     {
+        Assume.That(DiskSpace.FreeBytes(AppContext.BaseDirectory), Is.Positive, "this volume reports no size");
         Start("n");
         RestorePreflight preflight = new(new([[_cluster[1].Address]], NodeAccess.Plain, Replaces: true), _ => { });
         _tools.Start(() => preflight.Check(new(SimulatedTime.Start, [new BackedUpGroup(IdOf('b'), [All], 1L << 60)]),
@@ -303,7 +305,7 @@ internal sealed class RestoreToolTests
     {
         string[] words = arguments.Split(' ');
         int? result = null;
-        _tools.Start(() => result = Execute(["restore", .. words.TakeWhile(IsNodes).Select(nodes =>
+        _tools.Start(() => result = Execute(["restore", "--password", "", .. words.TakeWhile(IsNodes).Select(nodes =>
             string.Join(',', nodes.Split(',').Select(id => _cluster[id[0] - '0'].Address))),
             .. words.SkipWhile(IsNodes)]));
         meanwhile?.Invoke();
