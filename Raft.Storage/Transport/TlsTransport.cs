@@ -24,7 +24,7 @@ internal sealed class TlsTransport(SocketTransport socket, SslStream stream) : T
 
     public override PipeReader Input { get; } = CreateInput(stream);
 
-    public override PipeWriter Output => field ??= CreateOutput(Stream);
+    public override PipeWriter Output => field ??= CreateOutput(new DelegateStream(Stream.ReadAsync, SendAsync));
 
     public override EndPoint? Remote => socket.Remote;
 
@@ -38,7 +38,10 @@ internal sealed class TlsTransport(SocketTransport socket, SslStream stream) : T
 
     private SslStream Stream { get; } = stream;
 
-    public override async ValueTask SendAsync(ReadOnlyMemory<byte> bytes)
+    public override ValueTask SendAsync(ReadOnlyMemory<byte> bytes) => SendAsync(bytes, CancellationToken.None);
+
+    /// <summary>Every write passes here, so that none overlaps or follows close_notify.</summary>
+    private async ValueTask SendAsync(ReadOnlyMemory<byte> bytes, CancellationToken cancellation)
     {
         lock (_lock)
         {
@@ -48,7 +51,7 @@ internal sealed class TlsTransport(SocketTransport socket, SslStream stream) : T
 
         try
         {
-            await Stream.WriteAsync(bytes).ConfigureAwait(false);
+            await Stream.WriteAsync(bytes, cancellation).ConfigureAwait(false);
         }
         finally
         {

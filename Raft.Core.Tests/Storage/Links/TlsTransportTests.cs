@@ -102,6 +102,17 @@ internal sealed class TlsTransportTests
         Assert.That(await receiving.WaitAsync(MaxWait), Is.Zero);
     }
 
+    [Test]
+    public async Task AWriteAfterTheClose_FailsAsOnAPlainSocket()
+    {
+        await using SslStream client = NewClient();
+        Transport server = await ShakeHandsAsync(client);
+
+        server.Close();
+
+        await Assert.ThrowsAsync<ObjectDisposedException>(() => server.Output.WriteAsync(new byte[1]).AsTask());
+    }
+
     private SslStream NewClient() =>
         new(new NetworkStream(_client), leaveInnerStreamOpen: false, (_, shown, _, _) => _certificate.Equals(shown));
 
