@@ -67,6 +67,27 @@ internal sealed class StoppedNodeTests : IDisposable
             Does.Contain(stays).And.Not.Contain(goes));
     }
 
+    /// <summary>A sole member that runs would move to this machine's address, and recover would keep that one.</summary>
+    [Test]
+    public async Task TheNodeThatRecoverOpens_KeepsItsAddress()
+    {
+        Run(ExitCode.Success, $"skip {_index}");
+        using IsolatedNode node = new(CommandLine.Parse(ModuleList.All, ["--dir", _directory.Path], TextReader.Null));
+        TaskCompletionSource hasLed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        long? leadsSince = null;
+        node.Replica.Ticked += () =>
+        {
+            // A leader checks the addresses at a tick, twice a second.
+            leadsSince ??= node.AppliedIndex > _index ? Environment.TickCount64 : null;
+            if (Environment.TickCount64 - leadsSince > 600)
+                hasLed.TrySetResult();
+        };
+        await node.OpenAsync();
+        await hasLed.Task.WaitAsync(TimeSpan.FromSeconds(30));
+
+        Assert.That(node.Status!.Configuration.Members.Single().Address, Is.EqualTo("10.0.0.1:6379"));
+    }
+
     [Test]
     public void Recover_WithoutConfirmation_ChangesNothing([Values("", "yes")] string typed)
     {

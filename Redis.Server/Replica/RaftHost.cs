@@ -22,6 +22,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     private readonly GroupUpgrade _upgrade;
     private readonly MemoryAnnouncer _memory;
     private readonly VoterMemoryCheck _memoryCheck;
+    private readonly bool _isOffline;
     private int _wasRemoved;
 
     public RaftHost(
@@ -30,6 +31,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     {
         _options = options;
         _context = context;
+        _isOffline = isOffline;
         _logger = loggers.CreateRaftLogger<RaftHost>();
         _coreOptions = new CoreOptions(options);
         options.Table.OnApply(
@@ -304,7 +306,8 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         {
             try
             {
-                return _options.AdvertisedAddress;
+                // A tool's node listens nowhere. With an address, a sole member would move there at some tick.
+                return _isOffline ? null : _options.AdvertisedAddress;
             }
             catch (IOException)
             {
