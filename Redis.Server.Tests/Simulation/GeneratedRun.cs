@@ -264,7 +264,6 @@ internal sealed class GeneratedRun : IDisposable
         node.Past.Note(Condition.Stopping, node.IsStopping);
         node.Past.Note(Condition.Overloaded, node.Server.Host.Consensus.Backpressure.IsOverdue);
         node.Past.Note(Condition.Held, node.Held is not null);
-        node.Past.Note(Condition.Busy, node.BusyAt == _cluster.Now);
         node.Past.Note(Condition.Stalled, _faults.IsStalled(node));
         node.Past.Note(Condition.TimeoutDue, _cluster.Now - _disturbedSince >= 0.8 * ResponseTimeout);
         OutageStage stage = node.Server.Host.Consensus.Group.Outage;

@@ -183,7 +183,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
                 Past.Note(Condition.Expired, what == OutageEvent.Expiry);
             };
             ScriptMonitor scripts = Scripts.Of(_server.Context).Monitor;
-            scripts.Host = new ObservedScriptHost(scripts.Host!, () => BusyAt = cluster.Now);
+            scripts.Host = new ObservedScriptHost(scripts.Host!, NoteBusy);
             _ = RunAsync(_server, process);
         }, "main");
     });
@@ -337,9 +337,16 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
         }
 
         if (Scripts.Of(Server.Context).Monitor.BusyError is not null)
-            BusyAt = cluster.Now;
+            NoteBusy();
 
         cluster.OnStepped(this);
+    }
+
+    /// <summary>A thread that resumes from a wait can answer BUSY outside an event, so this records it at once.</summary>
+    private void NoteBusy()
+    {
+        BusyAt = cluster.Now;
+        Past.Note(Condition.Busy);
     }
 
     private static bool IsInjected(Exception exception) =>
