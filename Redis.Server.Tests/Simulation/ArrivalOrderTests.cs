@@ -62,6 +62,28 @@ internal sealed class ArrivalOrderTests
             ["[message, news, 0]", "[unsubscribe, news, 0]", "[subscribe, news, 1]", "[message, news, 2]"]));
     }
 
+    /// <summary>A client may share one connection between its writes and its reads, which a full disk allows.</summary>
+    [Test]
+    public void ASubscriptionThatAFullDiskRefuses_HoldsUpNoWrite_AndIsMadeOnceThereIsSpace([Values(1, 2)] int node)
+    {
+        Start();
+        SimulatedClient subscriber = Connect(node), writer = Connect(node);
+        foreach (SimulatedNode member in _cluster.Nodes)
+            member.FillDisk(190_000); // too little even for entries that add no data
+
+        _cluster.RunFor(2000);
+        subscriber.Send("SUBSCRIBE news");
+        _cluster.RunFor(130);
+        TimeSpan sentAt = _cluster.Now;
+        Assert.That(writer.Call("DEL k"), Does.StartWith("-MISCONF"));
+        Assert.That(_cluster.Now - sentAt, Is.LessThan(TimeSpan.FromMilliseconds(10)));
+        foreach (SimulatedNode member in _cluster.Nodes)
+            member.FreeDisk();
+
+        Assert.That(subscriber.Read(), Is.EqualTo("[subscribe, news, 1]"));
+        Assert.That((writer.Call("PUBLISH news m"), subscriber.Read()), Is.EqualTo(("1", "[message, news, m]")));
+    }
+
     [Test]
     public void ASubscriptionAtANodeThatLoadsItsData_KeepsItsPlace()
     {
