@@ -133,11 +133,11 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
 
     private OutagePolicy PolicyOf(ReadOnlySpan<byte> write, bool mayBlock)
     {
-        if (_commands.Takes(write, includesScripts: false, ignoresToken: mayBlock))
-            return OutagePolicy.Pop;
-
-        if (_commands.Takes(write))
-            return OutagePolicy.Script;
+        if (_commands.Takes(write, ignoresToken: mayBlock))
+        {
+            return _commands.Takes(write, includesScripts: false, ignoresToken: mayBlock)
+                ? OutagePolicy.Pop : OutagePolicy.Script;
+        }
 
         return mayBlock || new Envelope(write).Request is [EntryPayload.Transaction, ..]
             ? OutagePolicy.NoError : OutagePolicy.Plain;
