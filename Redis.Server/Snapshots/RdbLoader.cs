@@ -68,14 +68,15 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
         {
             throw SnapshotRefusedException.ForTooLarge(store.Path, Progress.UsedMemory, exception);
         }
-        catch (ForeignFileException) when (HasWrongChecksum(store))
+        catch (ForeignFileException) when (MatchesChecksum(store) == false)
         {
             // The damage is in the fields that name the cluster.
             throw new SnapshotDamagedException(store.Path, "does not have the content that was written");
         }
         catch (Exception exception) when (exception is RdbFormatException or FormatException or EndOfStreamException)
         {
-            bool isUndamaged = IsUndamaged(store, exception);
+            // Without a checksum, the type of the exception decides.
+            bool isUndamaged = MatchesChecksum(store) ?? exception is RdbUnsupportedException;
 
             // If the file is undamaged, this release cannot read its format. An imported file is then reported as
             // unsupported. A snapshot of this cluster is reported as written by a newer release.
@@ -233,25 +234,15 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
         return BinaryPrimitives.ReadUInt64LittleEndian(footer);
     }
 
-    /// <summary>
-    /// Whether a file that failed to load is undamaged. If so, it failed because its format is unsupported. The
-    /// checksum shows whether the file is damaged. If the file has no checksum (rdbchecksum no), the type of the
-    /// exception decides.
-    /// </summary>
-    private static bool IsUndamaged(SnapshotStore store, Exception found)
+    /// <summary>Whether the file has the checksum that it ends with; null if it has none (rdbchecksum no).</summary>
+    private static bool? MatchesChecksum(SnapshotStore store)
     {
         using Stream file = store.OpenRead();
         if (file.Length < ChecksumLength)
             return false;
 
         ulong stored = ReadChecksum(file);
-        return stored == 0 ? found is RdbUnsupportedException : ComputeChecksum(file) == stored;
-    }
-
-    private static bool HasWrongChecksum(SnapshotStore store)
-    {
-        using Stream file = store.OpenRead();
-        return ReadChecksum(file) is not 0 and ulong stored && ComputeChecksum(file) != stored;
+        return stored == 0 ? null : ComputeChecksum(file) == stored;
     }
 
     private static ulong ComputeChecksum(Stream file)
