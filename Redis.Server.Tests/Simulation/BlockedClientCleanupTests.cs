@@ -136,6 +136,31 @@ internal sealed class BlockedClientCleanupTests
     }
 
     [Test]
+    public void A_client_whose_waiter_the_leader_has_removed_waits_for_two_timeouts(
+        [ValueSource(nameof(Jobs))] Job job, [Values] bool heals)
+    {
+        _cluster = SimulatedCluster.Start(new ClusterSettings { Options = "--raft.proxy-response-timeout 4000" });
+        _cluster[1].Call("XGROUP CREATE stream g $ MKSTREAM");
+        SimulatedClient worker = Block(2, job);
+        _cluster.Network.Cut(2, 1); // node 2 hears of the removal, but cannot repeat the command
+        _cluster.RunFor(7500);
+        Assert.That(worker.IsClosed, Is.False);
+
+        if (!heals)
+        {
+            _cluster.RunFor(3000);
+            Assert.That((worker.IsClosed, worker.Available), Is.EqualTo((true, 0)));
+        }
+
+        _cluster.Network.Heal();
+        _cluster[1].Call(job.Push);
+        if (heals)
+            Assert.That(worker.Read(), Does.Not.StartWith("-").And.Not.EqualTo("nil"));
+        else
+            AssertJobStays(job, at: 1);
+    }
+
+    [Test]
     public void A_waiter_that_arrives_in_a_snapshot_after_its_client_was_disconnected_is_removed()
     {
         Start();

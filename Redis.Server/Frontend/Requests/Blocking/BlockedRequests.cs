@@ -17,6 +17,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     private readonly ServerApplyLoop _loop;
     private readonly CommandContext _context;
     private readonly Responder _responder;
+    private readonly IGroupView _group;
     private readonly IReadBarrier _readBarrier;
     private readonly IRequestSubmitter _submitter;
     private readonly WaiterRights _rights;
@@ -35,7 +36,7 @@ internal sealed class BlockedRequests : IWaiterReplies
         _loop = loop;
         _context = context;
         _responder = responder;
-        (_readBarrier, _submitter) = (readBarrier, submitter);
+        (_group, _readBarrier, _submitter) = (group, readBarrier, submitter);
         Reconciler = new WaiterReconciler(loop, group, proposer, context, options);
         _rights = new WaiterRights(context, users, this, proposer);
         users.Changed += _rights.OnUserChanged;
@@ -316,7 +317,10 @@ internal sealed class BlockedRequests : IWaiterReplies
         byte[] payload = [.. header ?? [], .. ResumedPayload.Build(waiter, _context.Version)];
         request.MarkProposed();
         queue.Blocking.ForgetEntry(request.Number);
-        _readBarrier.BeginAcrossElections(isCaughtUp =>
+        int timeouts = 0;
+        _readBarrier.BeginAcrossElections(OnBarrierEnded);
+
+        void OnBarrierEnded(bool isCaughtUp)
         {
             if (isCaughtUp && !queue.Lifecycle.IsGone)
             {
@@ -324,9 +328,17 @@ internal sealed class BlockedRequests : IWaiterReplies
                 return;
             }
 
+            // A barrier fails after one timeout, whereas a blocked command waits until the outage has expired.
+            if (!queue.Lifecycle.IsGone && !queue.Blocking.IsWithdrawn && _group.Outage != OutageStage.Expired
+                && ++timeouts < OutageRules.TimeoutsUntilExpiry)
+            {
+                _readBarrier.BeginAcrossElections(OnBarrierEnded);
+                return;
+            }
+
             queue.Lifecycle.CloseIfGone();
             request.Resolve(queue.Lifecycle.IsGone ? queue.NullReply : Refusal.NoLeader.Reply);
             _responder.Advance(queue, isInline: false);
-        });
+        }
     }
 }
