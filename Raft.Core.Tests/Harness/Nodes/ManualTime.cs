@@ -1,3 +1,5 @@
+using Raft.Storage;
+
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>A clock that advances only when the test advances it.</summary>
@@ -26,6 +28,13 @@ internal sealed class ManualTime : TimeProvider
         timer.Change(dueTime, period);
         return timer;
     }
+
+    /// <summary>
+    /// Gives a node this clock. A change of members or of the leader waits for its peers in real time, for one or two
+    /// election timeouts, so those are long enough for a busy machine.
+    /// </summary>
+    public RaftNodeOptions Configure(RaftNodeOptions options) =>
+        options with { TimeProvider = this, Raft = options.Raft with { ElectionTimeout = TimeSpan.FromSeconds(5) } };
 
     public void Advance(TimeSpan by)
     {

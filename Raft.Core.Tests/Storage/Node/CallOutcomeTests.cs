@@ -74,7 +74,7 @@ public sealed class CallOutcomeTests
     public async Task A_removal_that_would_take_the_majority_is_refused([Values(0, 1)] int offset)
     {
         await using RaftTestCluster<byte[]> cluster = await RaftTestCluster.StartAsync(
-            3, _ => new ScriptedMachine(), options => options with { TimeProvider = new ManualTime() });
+            3, _ => new ScriptedMachine(), new ManualTime().Configure);
         int leader = await cluster.LeaderAsync();
         int down = cluster[(leader + 2) % 3].NodeId;
         await cluster.StopAsync((leader + 2) % 3);
@@ -107,7 +107,7 @@ public sealed class CallOutcomeTests
     {
         ManualTime time = new();
         await using RaftTestCluster<byte[]> cluster = await RaftTestCluster.StartAsync(
-            3, _ => new ScriptedMachine(), options => options with { TimeProvider = time });
+            3, _ => new ScriptedMachine(), time.Configure);
         int leader = await cluster.LeaderAsync();
         int removed = cluster[(leader + 1) % 3].NodeId;
         await cluster[leader].ProposeAsync(new byte[1]); // so the last membership change is committed

@@ -16,7 +16,7 @@ public sealed class ClusterEventTests
     public async Task A_node_reports_its_leader_role_and_members_until_it_stops(CancellationToken limit)
     {
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
-            3, _ => new TestCounters(), options => options with { TimeProvider = new ManualTime() });
+            3, _ => new TestCounters(), new ManualTime().Configure);
         int leader = await cluster.LeaderAsync(limit);
         RaftNode<long> node = cluster[(leader + 1) % 3];
         await node.ProposeAsync(TestCounters.Add(1, 1), limit);

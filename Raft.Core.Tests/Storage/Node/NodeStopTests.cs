@@ -144,5 +144,5 @@ public sealed class NodeStopTests
 
     /// <summary>Nothing times out and no leader changes, so only the end of the calls can end a wait.</summary>
     private static RaftNodeOptions Frozen(RaftNodeOptions options) =>
-        options with { TimeProvider = new ManualTime(), Timeout = TimeSpan.FromHours(1) };
+        new ManualTime().Configure(options) with { Timeout = TimeSpan.FromHours(1) };
 }

@@ -174,9 +174,9 @@ public sealed class RaftNodeTests
             Raft = cluster.Options.Raft with { KeptEntries = 10, MaxSnapshotChunkBytes = 100 },
         };
         await cluster.StartAsync(0, 1, 2);
+        int leader = await cluster.LeaderAsync(); // a snapshot could hide the results of a slow follower's proposals
         await Task.WhenAll(
-            Enumerable.Range(0, 1000).Select(i => cluster[i % 3].ProposeAsync(TestCounters.Add(i % 100, 1))));
-        int leader = await cluster.LeaderAsync();
+            Enumerable.Range(0, 1000).Select(i => cluster[leader].ProposeAsync(TestCounters.Add(i % 100, 1))));
         await TestCluster.UntilAsync(() => cluster[leader].Status!.Snapshot is not null); // nodes save one at a time
 
         await cluster.StartAsync(3);
@@ -276,6 +276,7 @@ public sealed class RaftNodeTests
         listener.Start();
         await cluster.StartAsync(0);
         await cluster[0].ProposeAsync(TestCounters.Add(1, 1));
+        await TestCluster.UntilAsync(() => cluster[0].Status!.Cursors.Applied > 0); // Raft learns it after the caller
         listener.RecordObservableInstruments();
         Assert.That(seen,
             Is.SupersetOf(
