@@ -1,6 +1,7 @@
 using System.Runtime.Versioning;
 using NUnit.Framework;
 using Redis.Server.Frontend.Configuration;
+using Redis.Server.Modules.Backups;
 
 namespace Redis.Server.Tests.Modules.Backups;
 
@@ -74,6 +75,16 @@ internal sealed class BackupProgramTests() : SharedCluster(1)
             await Tool.RunAsync(ExitCode.CommandFailed, "backup", One.Address, "--to", program, "--patience", maxWait),
             Does.Contain("backup failed: ").And.Contain(reason));
         Assert.That(Kept, Is.Empty);
+    }
+
+    [Test]
+    public async Task A_bad_backup_that_cannot_be_deleted_stays_marked()
+    {
+        string program = Write("program", $"file={_directory}/$2\ncase $1 in\nput) cat > $file ;;\nget) echo bad ;;\n"
+            + $"list) ls {_directory} ;;\ndelete) [ ${{2##*.}} != tar ] && rm $file ;;\nesac");
+        await Tool.RunAsync(ExitCode.CommandFailed, "backup", One.Address, "--to", program);
+
+        Assert.That(Path.Combine(_directory, Kept.Single() + BackupName.Unfinished), Does.Exist);
     }
 
     [TestCase("exit 1", "there is no backup in")]

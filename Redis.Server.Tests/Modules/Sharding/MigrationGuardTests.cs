@@ -202,6 +202,32 @@ internal sealed class MigrationGuardTests
     }
 
     [Test]
+    public void ABackup_NoticesAMigrationThatIsStillRunning()
+    {
+        using SimulatedShards shards = SimulatedShards.Start(new() { Nodes = 1, LargeValueBytes = 1 });
+        using SimulatedTools backup = new(shards.Cluster);
+        (SimulatedNode source, SimulatedNode target) = (shards[1].Nodes[0], shards[0].Nodes[0]);
+        source.Call("RPUSH k a");
+        shards.Reshard([Slot], to: 0, isInterrupted: () => shards[1].State.Guard.IsMigrating(Key));
+        List<bool> isConsistent = [];
+        backup.Start(() =>
+        {
+            using SlotHold hold = new(NodeAccess.Plain, ClusterMap.Discover(NodeAccess.Plain, [target.Address]));
+            isConsistent.Add(hold.TryBegin() is not null);
+            Platform.Sleep(2 * KeyMigration.HoldTime);
+            isConsistent.Add(hold.VerifyNothingMoved());
+        });
+        shards.Cluster.RunUntil(() => isConsistent.Count > 0);
+        shards.Cluster.RunFor((2 * KeyMigration.HoldTime) - TimeSpan.FromMilliseconds(100));
+        shards.Cluster.Network.Delay(target.Id, source.Id, TimeSpan.FromMilliseconds(200));
+        SimulatedClient mover = source.Connect();
+        mover.Send(Migrate);
+
+        Assert.That((backup.Wait(), mover.Available), Is.EqualTo((true, 0)));
+        Assert.That(isConsistent, Is.EqualTo(new[] { true, false }));
+    }
+
+    [Test]
     public void ATruncatedChunk_IsRefused()
     {
         Ask(_target, "SET k a");

@@ -226,6 +226,18 @@ internal sealed class MigrationSourceTests
             Is.EqualTo(("OK", "-ERR SELECT is not allowed in cluster mode")));
     }
 
+    /// <summary>The key b has slot 3300, so its session is the first.</summary>
+    [Test]
+    public void SlotsOfTwoSessions_AreMigratedOneSessionAtATime()
+    {
+        Start(Small, "SET b old");
+        Assert.That(Assign("0 4999 3 7,5000 9999 3 8"), Is.EqualTo("OK"));
+
+        Assert.That((Source.Call(MigrateSlots), Source.Call(MigrateSlots)), Is.EqualTo(("1", "0")));
+        Assert.That(Source.Call("RAFT.SHARDGROUP MIGRATE 5000-9999"), Is.EqualTo("1"));
+        Assert.That(_imports.Select(words => $"{words[2]} {words[3]}"), Is.EqualTo(["7 b", "8 k"]));
+    }
+
     private void Start(params string[] lines) => Start(nodes: 1, lines);
 
     private void Start(int nodes, params string[] lines)
