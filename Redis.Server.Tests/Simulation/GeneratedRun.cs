@@ -256,7 +256,7 @@ internal sealed class GeneratedRun : IDisposable
 
     private void ObserveConditions(SimulatedNode node)
     {
-        _majority.SampleIfNodesFailed();
+        _majority.SampleIfNodesChanged();
         _history.LogLimit = Math.Min(_history.LogLimit, node.LogLimit);
         node.Past.Note(
             node.IsLeader ? Condition.Leading : node.KnowsLeader ? Condition.Following : Condition.Leaderless);

@@ -13,13 +13,14 @@ internal sealed class HealthyMajority(SimulatedCluster cluster, RunHistory histo
     private readonly Dictionary<(int, int), TimeSpan> _faultyUntil = [];
     private long _committed;
     private bool _hasNoMemory;
-    private (int Crashes, int Running, int Stopping, bool HasFatalEntry) _sampled;
+    private (int Crashes, int Running, int Stopping, bool HasFatalEntry, SimulatedNode? Leader) _sampled;
 
-    /// <summary>Procedures, clean stops, fatal entries and power cuts end nodes between the steps of a schedule.</summary>
-    public void SampleIfNodesFailed()
+    /// <summary>Between the steps of a schedule, nodes can end, and a node with a fault can be elected.</summary>
+    public void SampleIfNodesChanged()
     {
-        (int, int, int, bool) state = (history.Crashes.Count, cluster.Nodes.Count(static node => node.IsUp),
-            cluster.Nodes.Count(static node => node.IsStopping), faults.HasFatalEntry);
+        (int, int, int, bool, SimulatedNode?) state = (history.Crashes.Count,
+            cluster.Nodes.Count(static node => node.IsUp), cluster.Nodes.Count(static node => node.IsStopping),
+            faults.HasFatalEntry, cluster.CurrentLeader);
         if (state != _sampled && history.Clients.Count > 0)
             Sample();
 
