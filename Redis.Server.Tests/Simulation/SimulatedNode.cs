@@ -342,7 +342,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
         cluster.OnStepped(this);
     }
 
-    /// <summary>A thread that resumes from a wait can answer BUSY outside an event, so this records it at once.</summary>
+    /// <summary>A thread that resumes from a wait can answer BUSY outside an event, so it is noted here.</summary>
     private void NoteBusy()
     {
         BusyAt = cluster.Now;
