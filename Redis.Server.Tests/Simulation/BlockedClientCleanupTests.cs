@@ -137,18 +137,23 @@ internal sealed class BlockedClientCleanupTests
 
     [Test]
     public void A_client_whose_waiter_the_leader_has_removed_waits_for_two_timeouts(
-        [ValueSource(nameof(Jobs))] Job job, [Values] bool heals)
+        [ValueSource(nameof(Jobs))] Job job, [Values] bool losesLeader, [Values] bool heals)
     {
         _cluster = SimulatedCluster.Start(new ClusterSettings { Options = "--raft.proxy-response-timeout 4000" });
         _cluster[1].Call("XGROUP CREATE stream g $ MKSTREAM");
         SimulatedClient worker = Block(2, job);
         _cluster.Network.Cut(2, 1); // node 2 hears of the removal, but cannot repeat the command
-        _cluster.RunFor(7500);
+        _cluster.RunFor(2000);
+        Assert.That(Waiters(2), Is.Zero);
+        if (losesLeader)
+            _cluster.Network.Partition(2);
+
+        _cluster.RunFor(5500);
         Assert.That(worker.IsClosed, Is.False);
 
         if (!heals)
         {
-            _cluster.RunFor(3000);
+            _cluster.RunFor(3500);
             Assert.That((worker.IsClosed, worker.Available), Is.EqualTo((true, 0)));
         }
 

@@ -317,7 +317,6 @@ internal sealed class BlockedRequests : IWaiterReplies
         byte[] payload = [.. header ?? [], .. ResumedPayload.Build(waiter, _context.Version)];
         request.MarkProposed();
         queue.Blocking.ForgetEntry(request.Number);
-        int timeouts = 0;
         _readBarrier.BeginAcrossElections(OnBarrierEnded);
 
         void OnBarrierEnded(bool isCaughtUp)
@@ -328,9 +327,10 @@ internal sealed class BlockedRequests : IWaiterReplies
                 return;
             }
 
-            // A barrier fails after one timeout, whereas a blocked command waits until the outage has expired.
-            if (!queue.Lifecycle.IsGone && !queue.Blocking.IsWithdrawn && _group.Outage != OutageStage.Expired
-                && ++timeouts < OutageRules.TimeoutsUntilExpiry)
+            // A barrier fails after one timeout, whereas a blocked command waits until the outage has expired. A node
+            // that has relayed it can try another member instead.
+            if (!queue.Lifecycle.IsGone && !queue.Blocking.IsWithdrawn && !queue.Client.IsProxied
+                && _group.ForwardsRequests && _group.Outage != OutageStage.Expired)
             {
                 _readBarrier.BeginAcrossElections(OnBarrierEnded);
                 return;
