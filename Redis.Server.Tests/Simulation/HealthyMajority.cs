@@ -9,20 +9,24 @@ namespace Redis.Server.Tests.Simulation;
 /// </summary>
 internal sealed class HealthyMajority(SimulatedCluster cluster, RunHistory history, Faults faults)
 {
+    private static readonly TimeSpan Election = 2 * GeneratedRun.ElectionTimeout;
+
     // A link between two nodes, or a node itself if both are the same.
     private readonly Dictionary<(int, int), TimeSpan> _faultyUntil = [];
     private long _committed;
     private bool _hasNoMemory;
-    private (int Crashes, int Running, int Stopping, bool HasFatalEntry, SimulatedNode? Leader) _sampled;
+    private SimulatedNode? _leader;
+    private (int Crashes, int Running, int Stopping, bool HasFatalEntry) _sampled;
 
     /// <summary>Between the steps of a schedule, nodes can end, and a node with a fault can be elected.</summary>
     public void SampleIfNodesChanged()
     {
-        (int, int, int, bool, SimulatedNode?) state = (history.Crashes.Count,
-            cluster.Nodes.Count(static node => node.IsUp), cluster.Nodes.Count(static node => node.IsStopping),
-            faults.HasFatalEntry, cluster.CurrentLeader);
+        (int, int, int, bool) state = (history.Crashes.Count, cluster.Nodes.Count(static node => node.IsUp),
+            cluster.Nodes.Count(static node => node.IsStopping), faults.HasFatalEntry);
         if (state != _sampled && history.Clients.Count > 0)
             Sample();
+        else if (cluster.CurrentLeader is { } leader && leader != _leader && history.Clients.Count > 0)
+            NoteConditions();
 
         _sampled = state;
     }
@@ -43,25 +47,31 @@ internal sealed class HealthyMajority(SimulatedCluster cluster, RunHistory histo
             {
                 _faultyUntil[(node.Id, node.Id)] = recovered;
             }
+
+            node.Past.Note(Condition.SilentGroup, faults.IsOtherGroupFaulty, recovered + Election - cluster.Now);
         }
 
         _committed = history.Log.Count;
-        SimulatedNode? leader = cluster.CurrentLeader;
+        NoteConditions();
+    }
+
+    private void NoteConditions()
+    {
+        ClusterConfiguration members = history.Configuration;
+        SimulatedNode? leader = _leader = cluster.CurrentLeader;
         SimulatedNode? center = cluster.Nodes.OrderBy(node => node != leader)
             .FirstOrDefault(node => IsMajority(other => Reaches(node, other)));
         bool isLeaderSlow = leader is { IsPaused: false } && leader != center && IsMajority(node => node == leader
             || !(cluster.Network.IsCut(leader.Id, node.Id) || cluster.Network.IsCut(node.Id, leader.Id)));
-        TimeSpan election = 2 * GeneratedRun.ElectionTimeout;
         _hasNoMemory = cluster.Nodes.Any(node => node.HasNoMemory)
             || (_hasNoMemory && (leader is null || leader != center));
         foreach (SimulatedNode node in cluster.Nodes)
         {
-            node.Past.Note(Condition.NoMemory, _hasNoMemory, election);
-            node.Past.Note(Condition.Unhealthy, center is null || !Reaches(center, node), election);
-            node.Past.Note(Condition.SlowLeader, isLeaderSlow, election);
-            node.Past.Note(Condition.SilentGroup, faults.IsOtherGroupFaulty, recovered + election - cluster.Now);
+            node.Past.Note(Condition.NoMemory, _hasNoMemory, Election);
+            node.Past.Note(Condition.Unhealthy, center is null || !Reaches(center, node), Election);
+            node.Past.Note(Condition.SlowLeader, isLeaderSlow, Election);
             node.Past.Note(Condition.SilentPeer, members.Members.Any(member => NodeOf(member) is not { } peer
-                || !Reaches(node, peer)), election);
+                || !Reaches(node, peer)), Election);
         }
 
         bool IsMajority(Predicate<SimulatedNode> counts) =>

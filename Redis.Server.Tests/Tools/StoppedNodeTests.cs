@@ -67,7 +67,7 @@ internal sealed class StoppedNodeTests : IDisposable
             Does.Contain(stays).And.Not.Contain(goes));
     }
 
-    /// <summary>A sole member that runs would move to this machine's address, and recover would keep that one.</summary>
+    /// <summary>A sole member would move to this machine's address, and recover would keep that one.</summary>
     [Test]
     public async Task TheNodeThatRecoverOpens_KeepsItsAddress()
     {
