@@ -15,7 +15,8 @@ internal sealed class RollingRestartTests() : Failovers(kills: 3)
     {
         ["Sidekiq"] = Script("ruby", "sentinel.rb", "sidekiq"),
         // With ack emulation, Celery drops a job that it has received if its next write meets a closing connection.
-        ["Celery"] = Script("python3", "queue-celery.py", "no-ack-emulation"),
+        // With remote control, it discards the reply to its pop if that other connection ends, as it does with Redis.
+        ["Celery"] = Script("python3", "queue-celery.py", "no-ack-emulation", "no-remote-control"),
         ["BullMQ"] = Script("node", "queue.js", "bullmq"),
         ["Socket.IO"] = Script("node", "socket-io.js", "createAdapter", "redis-adapter"),
         ["SignalR"] = (_, port) => FrameworkProgram.StartAsync("SignalR", $"127.0.0.1:{port}"),
