@@ -55,6 +55,26 @@ internal sealed class DamageRecoveryTests
         Assert.That(ended.Exception!.InnerException, Is.TypeOf<SnapshotDamagedException>());
     }
 
+    [Test]
+    public void ASnapshotThatIsDamagedDuringAFullSync_IsNotDelivered(
+        [Values("PSYNC ? -1", "REPLCONF rdb-only 1\r\nSYNC")] string request, [Values("REDIS", "value")] string text)
+    {
+        Damaged.Compact();
+        byte[] earlier = Damaged.ReadSnapshot();
+        Damaged.Call("SET key value");
+        _cluster.Stepped += _ =>
+        {
+            if (!Damaged.Damage.HasOccurred && Damaged.ReadSnapshot() is var file && !file.SequenceEqual(earlier))
+                Damaged.Damage.Flip(DamagedFile.Snapshot, file.AsSpan().LastIndexOf(Encoding.ASCII.GetBytes(text)));
+        };
+        SimulatedClient replica = Damaged.Connect();
+        replica.SendBytes(Encoding.ASCII.GetBytes($"{request}\r\n"));
+        _cluster.RunUntil(() => replica.IsClosed);
+
+        Assert.That(replica.Socket!.Peer.BytesSent, Is.LessThan(earlier.Length));
+        Assert.That(Damaged.Warnings, Has.One.Contains("the snapshot for it is damaged"));
+    }
+
     [TestCase("log", ExpectedResult = true)]
     [TestCase("snapshot", ExpectedResult = true)]
     [TestCase("foreign", ExpectedResult = false)]

@@ -58,6 +58,10 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
         {
             // The replica has disconnected.
         }
+        catch (Exception exception) when (exception is RdbFormatException or FormatException)
+        {
+            replicas.OnSnapshotDamaged(this, exception.Message);
+        }
         finally
         {
             replicas.Remove(this);
@@ -126,10 +130,10 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
 
         using Stream snapshot = await TakeSnapshotAsync(transport, cancellation).ConfigureAwait(false);
         _description.State = ReplicaState.Copying;
+        RdbReader preamble = new(snapshot, new DataOptions());
+        preamble.ReadPreamble(); // also rejects a zero-filled file, whose checksum matches
         if (_description.Content != CopyContent.Everything)
         {
-            RdbReader preamble = new(snapshot, new DataOptions());
-            preamble.ReadPreamble();
             await SendFileAsync(transport, WithoutKeys(preamble.Extras), cancellation).ConfigureAwait(false);
         }
         else if (_description.SupportsEofMarker && replicas.RdbIncludesFieldExpiries && await AwaitWithKeepaliveAsync(
@@ -207,12 +211,14 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
             AwaitWithKeepaliveAsync(OnPoolAsync(parse, cancellation), transport, cancellation);
     }
 
+    /// <summary>Withholds the end of a damaged file, because redis-cli --rdb does not verify what it saves.</summary>
     private static async Task SendFileAsync(Transport transport, Stream file, CancellationToken cancellation)
     {
         await SendAsync(transport, string.Create(CultureInfo.InvariantCulture, $"${file.Length}\r\n"))
             .ConfigureAwait(false);
         file.Position = 0;
         byte[] buffer = new byte[ChunkSize];
+        ulong residue = 0; // the CRC of a message followed by its own CRC is zero
         while (true)
         {
             await Platform.Yield(); // a network thread must not wait for the disk
@@ -220,6 +226,10 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
             int count = file.Read(buffer);
             if (count == 0)
                 return;
+
+            residue = Crc64.Update(residue, buffer.AsSpan(0, count));
+            if (residue != 0 && file.Position == file.Length)
+                throw new RdbFormatException("its checksum does not match");
 
             await transport.SendAsync(buffer.AsMemory(0, count)).ConfigureAwait(false);
         }

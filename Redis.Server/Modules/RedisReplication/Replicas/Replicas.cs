@@ -95,6 +95,10 @@ internal sealed class Replicas : IDisposable
             replica.Client.Session.Address, offset);
     }
 
+    public void OnSnapshotDamaged(ReplicaConnection replica, string reason) => _logger.LogWarning(
+        "Replica {Address} is disconnected, because the snapshot for it is damaged: {Reason}. Check the disk",
+        replica.Client.Session.Address, reason);
+
     public void OnPartialSync(ReplicaConnection replica, long offset)
     {
         Interlocked.Increment(ref _partialSyncs);
