@@ -19,9 +19,11 @@ internal sealed class StoppedNodeTests : IDisposable
     [SetUp]
     public void CopyFiles()
     {
-        using SimulatedCluster cluster =
-            SimulatedCluster.Start(new ClusterSettings { Nodes = 1, Options = FatalEntries.Options });
+        // The node ran years ago, so that its keys have expired by the real clock.
+        using SimulatedCluster cluster = SimulatedCluster.Start(
+            new ClusterSettings { Nodes = 1, Options = $"{FatalEntries.Options} --raft.clock-offset -500000000000" });
         SimulatedNode node = cluster[1];
+        node.Call("EVAL 'for i = 1, 500 do redis.call(\"SET\", i, 1, \"PX\", 100) end' 0");
         node.Call("SET kept 1");
         (_index, _aside) = (node.LastIndex + 1, _directory[$"before-recovery-{node.Server.Host.Self.ClusterId[..8]}"]);
         node.Connect().Send("SET fatal:throw x");
@@ -67,9 +69,9 @@ internal sealed class StoppedNodeTests : IDisposable
             Does.Contain(stays).And.Not.Contain(goes));
     }
 
-    /// <summary>A sole member would move to this machine's address, and recover would keep that one.</summary>
+    /// <summary>A running node would move to this machine's address, and remove the keys that have expired.</summary>
     [Test]
-    public async Task TheNodeThatRecoverOpens_KeepsItsAddress()
+    public async Task TheNodeThatRecoverOpens_ProposesNothing()
     {
         Run(ExitCode.Success, $"skip {_index}");
         using IsolatedNode node = new(CommandLine.Parse(ModuleList.All, ["--dir", _directory.Path], TextReader.Null));
@@ -86,6 +88,7 @@ internal sealed class StoppedNodeTests : IDisposable
         await hasLed.Task.WaitAsync(TimeSpan.FromSeconds(30));
 
         Assert.That(node.Status!.Configuration.Members.Single().Address, Is.EqualTo("10.0.0.1:6379"));
+        Assert.That(node.AppliedIndex, Is.EqualTo(_index + 1), "only the no-op of its term");
     }
 
     [Test]

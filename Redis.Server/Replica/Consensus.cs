@@ -82,6 +82,9 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
 
     public long Session => Replica.Session;
 
+    /// <summary>A tool's node proposes no ticks, because its result must not depend on how long it runs.</summary>
+    private long NextDueTime => _nodeStatus.IsOffline ? long.MaxValue : ApplyLoop.NextDueTime;
+
     /// <summary>
     /// Completes the construction. This is a second step because the snapshot format and the digests need the
     /// <see cref="ApplyLoop"/>.
@@ -253,7 +256,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     /// </summary>
     private void TickIfDue(int count = 1)
     {
-        if (State.Role == RaftRole.Leader && ApplyLoop.NextDueTime < Clock.Now
+        if (State.Role == RaftRole.Leader && NextDueTime < Clock.Now
             && Interlocked.Exchange(ref _ticking, 1) == 0
             && !ProposeTicks(count))
         {
@@ -301,7 +304,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     TimeSpan IReplicaHost.TickInterval => State.Role != RaftRole.Leader
         ? _options.PeriodicInterval
         : TimeSpan.FromMilliseconds(
-            Math.Clamp(ApplyLoop.NextDueTime - Clock.Now + 1, 0, (long)_options.PeriodicInterval.TotalMilliseconds));
+            Math.Clamp(NextDueTime - Clock.Now + 1, 0, (long)_options.PeriodicInterval.TotalMilliseconds));
 
     long IReplicaHost.EntryTime => Clock.Now;
 

@@ -8,7 +8,7 @@ namespace Redis.Server.Replica;
 internal sealed class HoldHost(
     Consensus consensus, NodeStatus nodeStatus, CommandTable table, Action restart, ILogger logger) : IHoldHost
 {
-    public bool IsOffline { get; init; }
+    public bool IsOffline => nodeStatus.IsOffline;
 
     public byte SkipEntryKind => EntryPayload.Skip;
 

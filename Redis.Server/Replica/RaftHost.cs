@@ -22,7 +22,6 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     private readonly GroupUpgrade _upgrade;
     private readonly MemoryAnnouncer _memory;
     private readonly VoterMemoryCheck _memoryCheck;
-    private readonly bool _isOffline;
     private int _wasRemoved;
 
     public RaftHost(
@@ -31,7 +30,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     {
         _options = options;
         _context = context;
-        _isOffline = isOffline;
+        Status = new NodeStatus { IsOffline = isOffline };
         _logger = loggers.CreateRaftLogger<RaftHost>();
         _coreOptions = new CoreOptions(options);
         options.Table.OnApply(
@@ -57,7 +56,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
             SnapshotFormat.ReleaseView();
         });
         Capacity.Heap.Add(() => reply.Length > Responder.MaxInlineReply, reply.DropForMemory);
-        HoldHost holdHost = new(Consensus, Status, context.Table, RestartSoon, _logger) { IsOffline = isOffline };
+        HoldHost holdHost = new(Consensus, Status, context.Table, RestartSoon, _logger);
         ReplicaOptions settings = new()
         {
             HoldHost = holdHost,
@@ -140,7 +139,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
 
     public ClusterMembership Membership { get; }
 
-    public NodeStatus Status { get; } = new();
+    public NodeStatus Status { get; }
 
     public SnapshotManager Snapshots => Replica.Snapshots;
 
@@ -307,7 +306,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
             try
             {
                 // A tool's node listens nowhere. With an address, a sole member would move there at some tick.
-                return _isOffline ? null : _options.AdvertisedAddress;
+                return Status.IsOffline ? null : _options.AdvertisedAddress;
             }
             catch (IOException)
             {

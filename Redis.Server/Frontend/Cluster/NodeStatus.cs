@@ -27,6 +27,9 @@ internal sealed class NodeStatus
     private volatile bool _isDiverged;
     private volatile StuckEntry? _held;
 
+    /// <summary>Whether a tool has opened the node's files. It then has no address, peers or clients.</summary>
+    public bool IsOffline { get; init; }
+
     /// <summary>The current stage. Thread-safe.</summary>
     public NodeState State
     {
