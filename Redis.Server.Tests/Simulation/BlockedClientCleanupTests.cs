@@ -139,8 +139,7 @@ internal sealed class BlockedClientCleanupTests
     public void A_client_whose_waiter_the_leader_has_removed_waits_for_two_timeouts(
         [ValueSource(nameof(Jobs))] Job job, [Values] bool losesLeader, [Values] bool heals)
     {
-        _cluster = SimulatedCluster.Start(new ClusterSettings { Options = "--raft.proxy-response-timeout 4000" });
-        _cluster[1].Call("XGROUP CREATE stream g $ MKSTREAM");
+        Start("--raft.proxy-response-timeout 4000");
         SimulatedClient worker = Block(2, job);
         _cluster.Network.Cut(2, 1); // node 2 hears of the removal, but cannot repeat the command
         _cluster.RunFor(2000);

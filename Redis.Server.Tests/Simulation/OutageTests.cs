@@ -365,6 +365,23 @@ internal sealed class OutageTests
     }
 
     [Test]
+    public void ARelayedPop_WhoseWaiterTheLeaderHasRemoved_GoesToAnotherMemberAfterOneTimeout()
+    {
+        StartShards(LongTimeout);
+        SimulatedClient worker = SendEach(5, "BLPOP jobs 0")[0];
+        _cluster.RunUntil(() => _cluster[1].Server.Host.ApplyLoop.Blocked.Count == 1);
+        Assert.That(_cluster[1].Call($"RAFT.TRANSFER_LEADER {_cluster[2].MemberId}"), Is.EqualTo("OK"));
+        _cluster.RunFor(500);
+        _cluster.Network.Cut(1, 2); // node 1 learns of the removal, but gets no read index
+        _cluster.RunUntil(() => _cluster[1].Server.Host.ApplyLoop.Blocked.Count == 0);
+        Assert.That(_cluster[2].Call("RPUSH jobs a"), Is.EqualTo("1"));
+        _cluster.RunFor(4000);
+        Assert.That((worker.Available, worker.IsClosed), Is.EqualTo((0, false)));
+
+        Assert.That(worker.Read(TimeSpan.FromSeconds(5)), Is.EqualTo("[jobs, a]"));
+    }
+
+    [Test]
     public void ALongRelayedScript_KeepsItsClient_WhileItsNodeAnswersOthers()
     {
         StartShards($"{ShortTimeout} --busy-reply-threshold 100");

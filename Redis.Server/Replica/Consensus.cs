@@ -436,9 +436,9 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     private Action BindReadFailure(RaftWaiter reader) => () =>
     {
         RequestQueue queue = reader.Queue!;
-        bool waits = queue.Find(reader.Number) is { State: RequestState.Confirming } last && Group.ForwardsRequests
-            && !queue.Lifecycle.IsGone && !queue.Blocking.IsWithdrawn && Group.Outage != OutageStage.Expired
-            && OutageRules.Waits(OutageEvent.Timeout, last.Policy) && Replica.TryRead(reader);
+        bool waits = queue.Find(reader.Number) is { State: RequestState.Confirming } last
+            && OutageRules.Waits(OutageEvent.Timeout, last.Policy) && OutageRules.MayRepeatRead(queue, Group)
+            && Replica.TryRead(reader);
         queue.FailUnconfirmedReads(waits ? reader.Number - 1 : reader.Number);
     };
 

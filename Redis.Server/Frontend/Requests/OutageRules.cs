@@ -82,6 +82,10 @@ internal static class OutageRules
         return false;
     }
 
+    /// <summary>Whether a request that outlasts a timeout may ask for another read index.</summary>
+    public static bool MayRepeatRead(RequestQueue queue, IGroupView group) => group.ForwardsRequests
+        && group.Outage != OutageStage.Expired && !queue.Lifecycle.IsGone && !queue.Blocking.IsWithdrawn;
+
     /// <summary>The event for a wait that has timed out.</summary>
     public static OutageEvent EventAfter(long milliseconds, TimeSpan timeout) =>
         milliseconds >= TimeoutsUntilExpiry * timeout.TotalMilliseconds ? OutageEvent.Expiry : OutageEvent.Timeout;

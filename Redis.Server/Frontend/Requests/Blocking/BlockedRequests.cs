@@ -329,8 +329,7 @@ internal sealed class BlockedRequests : IWaiterReplies
 
             // A barrier fails after one timeout, whereas a blocked command waits until the outage has expired. A node
             // that has relayed it can try another member instead.
-            if (!queue.Lifecycle.IsGone && !queue.Blocking.IsWithdrawn && !queue.Client.IsProxied
-                && _group.ForwardsRequests && _group.Outage != OutageStage.Expired)
+            if (!queue.Client.IsProxied && OutageRules.MayRepeatRead(queue, _group))
             {
                 _readBarrier.BeginAcrossElections(OnBarrierEnded);
                 return;
