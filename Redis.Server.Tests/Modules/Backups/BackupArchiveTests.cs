@@ -114,6 +114,16 @@ internal sealed class BackupArchiveTests
         AssertRefused(archive.ToArray(), reason);
     }
 
+    [Test]
+    public void AnEmptyOrHugeManifest_IsRefusedUnread([Values(0, 16 << 20)] int size)
+    {
+        using MemoryStream manifest = new(new byte[size]), archive = new();
+        using (TarWriter tar = new(archive, leaveOpen: true))
+            tar.WriteEntry(new PaxTarEntry(TarEntryType.RegularFile, "backup.json") { DataStream = manifest });
+
+        AssertRefused(archive.ToArray(), "this is not a backup, or it is empty");
+    }
+
     /// <summary>A reader of format 1 would drop the keys that have arrived.</summary>
     [Test]
     public void AMigratingSlot_NeedsTheSecondFormat()

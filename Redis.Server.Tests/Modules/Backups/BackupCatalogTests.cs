@@ -134,9 +134,10 @@ internal sealed class BackupCatalogTests(bool isAtomic)
     }
 
     [Test]
-    public void Only_the_clusters_own_old_markers_are_deleted()
+    public void Only_the_clusters_own_old_markers_are_deleted([Values] bool isWrittenListed)
     {
         string[] names = [Add("a"), Add("f"), Add("a"), Add("a")];
+        _store.Unlisted = isWrittenListed ? null : names[2];
         foreach (string upload in names.Except([names[2]]))
         {
             _store.Files.Remove(upload);
@@ -303,12 +304,15 @@ internal sealed class BackupCatalogTests(bool isAtomic)
 
         public string? Undeletable { get; set; }
 
+        /// <summary>A file that listings lack, as in an eventually consistent store.</summary>
+        public string? Unlisted { get; set; }
+
         public int FailingListings { get; set; }
 
         public bool IsAtomic => isAtomic;
 
-        public IReadOnlyList<string> List() =>
-            FailingListings-- > 0 ? throw new TransferException("connection reset") : [.. Files.Keys];
+        public IReadOnlyList<string> List() => FailingListings-- > 0
+            ? throw new TransferException("connection reset") : [.. Files.Keys.Where(name => name != Unlisted)];
 
         public void Put(string name, Action<Stream> write, Action<Stream> check) => throw new NotSupportedException();
 

@@ -65,6 +65,22 @@ internal sealed class GroupReplayTests
     }
 
     [Test]
+    public void ABackupWithAnUnreadablePosition_IsReported_AndAnOlderOneServes()
+    {
+        byte[] file = Snapshot('a', 5);
+        file[file.AsSpan().IndexOf("raft-last-index"u8)] ^= 1;
+        SimulatedStore store = new();
+        string older = PutBackup(store, 3, ('a', RestoreRun.AllSlots, Snapshot('a', 3)));
+        string damaged = PutBackup(store, 5, ('a', RestoreRun.AllSlots, file));
+        List<string> lines = [];
+        using StoreHistory source = new(store, default) { Output = lines.Add };
+        _ = source.ListRanges();
+
+        Assert.That(source.FindBases("aaaaaaaa", RecoveryTarget.Latest).Single().Name, Is.EqualTo(older));
+        Assert.That(lines.Single(), Is.EqualTo($"skipping {damaged}: the snapshot cannot be read: no node wrote it"));
+    }
+
+    [Test]
     public void ALogOfManyBatches_IsAppliedWhole()
     {
         byte[] large = RespClient.Request("SET", "large", new string('x', 1 << 20));

@@ -65,6 +65,24 @@ internal sealed class RestoreGuardTests : FreshSimulation
         Assert.That(Piece(id, 15, [0]), Does.StartWith("-ERR"));
     }
 
+    /// <summary>The backlog bypasses the log, which would take long for so many bytes.</summary>
+    [Test]
+    public void APiece_SignalsBackpressure_OnceTheLoaderLags()
+    {
+        byte[] file = FileWith();
+        Cluster[1].HeldThreads.Add(IncomingCopy.ThreadName);
+        string id = Restore("BEGIN REPLACE");
+        Cluster.RunUntil(() => Cluster[1].HasThread(IncomingCopy.ThreadName));
+        Assert.That(Piece(id, 0, file[..5]), Is.EqualTo("0"));
+
+        IncomingCopy copy = DataReplacement.Of(Cluster[1].Server.Context).Copy!;
+        byte[] backlog = new byte[256 * 1024];
+        while (!copy.IsFull)
+            copy.Add(backlog);
+
+        Assert.That(Piece(id, 5, file[5..]), Is.EqualTo("1"));
+    }
+
     /// <summary>The piece at a high offset stands for a large file that is admitted, but not applied yet.</summary>
     [Test]
     public void AnEnd_WaitsWhileTheFileMayNotFit([Values] bool isLoaded)

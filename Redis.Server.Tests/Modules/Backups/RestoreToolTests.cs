@@ -1,3 +1,4 @@
+using System.Text;
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
 using Redis.Server.Frontend.Configuration;
@@ -5,6 +6,7 @@ using Redis.Server.Frontend.Statistics;
 using Redis.Server.Modules.Backups;
 using Redis.Server.Modules.Sharding;
 using Redis.Server.Tests.Simulation;
+using Redis.Server.Tools;
 using Redis.Server.Tools.Subcommands;
 using static Redis.Server.Tests.Modules.Backups.RestoreInputs;
 
@@ -106,6 +108,50 @@ internal sealed class RestoreToolTests
         PutWhole('b');
         Assert.That(Restore("1"), Does.Contain($"{_cluster[3].Address} are not checked"));
         Assert.That(_cluster[1].Call("GET k"), Is.EqualTo("b"));
+    }
+
+    [Test]
+    public void AMemberThatRefusesInfo_AndIsNotNamed_IsOnlyReported()
+    {
+        Start("fff");
+        RestartWithoutInfo(_cluster[3]);
+        PutWhole('b');
+        string node = _cluster[3].Address;
+        Assert.That(Restore("1"), Does.Contain($"{node} are not checked: {node} answers: ERR unknown command"));
+        Assert.That(_cluster[1].Call("GET k"), Is.EqualTo("b"));
+    }
+
+    [Test]
+    public void ANamedNodeThatRefusesInfoAfterTheSurvey_FailsTheChecks()
+    {
+        Start("n");
+        RestorePreflight preflight = new(new([[_cluster[1].Address]], NodeAccess.Plain, Replaces: true), _ => { });
+        _tools.Start(() => _ = preflight.GroupIds); // surveys the nodes
+        Assert.That(_tools.Wait(), Is.True, _tools.Failure);
+        RestartWithoutInfo(_cluster[1]);
+
+        _tools.Start(() => preflight.Check(new(SimulatedTime.Start, [new BackedUpGroup(IdOf('b'), [All], 1)]),
+            new Dictionary<string, long> { [IdOf('b')] = 0 }));
+        _tools.Wait();
+        Assert.That(_tools.Failure, Does.StartWith($"{_cluster[1].Address} answers: ERR unknown command"));
+    }
+
+    [TestCase(":0\r\n", 0)]
+    [TestCase(":1\r\n", 50)]
+    public void TheReplyToAPiece_DecidesWhetherTheToolPauses(string reply, int milliseconds)
+    {
+        SimulatedNode leader = _cluster.AddOutsider();
+        _cluster.Network.Listen(new SimulatedProcess(_cluster, leader) { IsServer = false },
+            socket => _ = socket.SendAsync(Encoding.ASCII.GetBytes(reply)).AsTask());
+        TimeSpan start = _cluster.Now;
+        _tools.Start(() =>
+        {
+            using RestoreTarget target = new(NodeAccess.Plain, new MappedGroup(IdOf('a'), [("", leader.Address)], []));
+            target.Send(Snapshot('b', 3));
+        });
+
+        Assert.That(_tools.Wait(), Is.True, _tools.Failure);
+        Assert.That((_cluster.Now - start).TotalMilliseconds, Is.InRange(milliseconds, milliseconds + 10));
     }
 
     [Test]
@@ -293,6 +339,13 @@ internal sealed class RestoreToolTests
             node.Call(node == founder ? $"RAFT.CLUSTER INIT {IdOf(kind)}" : $"RAFT.CLUSTER JOIN {founder.Address}");
             _cluster.RunFor(1000);
         }
+    }
+
+    private void RestartWithoutInfo(SimulatedNode node)
+    {
+        node.Options += " --rename-command INFO hidden";
+        node.Restart();
+        _cluster.RunFor(1000);
     }
 
     private string Run(string line, int exitCode)

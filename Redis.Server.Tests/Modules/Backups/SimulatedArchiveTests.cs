@@ -300,6 +300,42 @@ internal sealed class SimulatedArchiveTests
         Assert.That(reads.Zip(reads.Skip(1), (before, after) => after - before).Max(), Is.InRange(2, 5));
     }
 
+    [Test]
+    public void ABacklogThatFillsASegment_ContinuesInTheNext()
+    {
+        const int segmentBytes = 16 << 20;
+        _cluster.Dispose();
+        _cluster = SimulatedCluster.Start(_cluster.Settings with { Nodes = 1 });
+        _cluster[1].HeldThreads.Add(LogArchiver.ThreadName);
+        using SimulatedClient client = _cluster[1].Connect();
+        client.Send(new Request(["SET"u8.ToArray(), "key"u8.ToArray(), new byte[segmentBytes]]));
+        Assert.That(client.Read(), Is.EqualTo("OK"));
+        Write(1);
+        long last = _cluster[1].LastIndex;
+
+        _cluster[1].HeldThreads.Clear();
+        _cluster.RunFor(3000);
+        Assert.That(Store.Files.Values.Max(file => file.Length), Is.InRange(segmentBytes, segmentBytes + WriteBytes));
+        Assert.That(ArchiveCatalog.Ranges(Store.Archive).Single().Last, Is.AtLeast(last));
+    }
+
+    [Test]
+    public void ANewDestination_DoesNotWaitForTheSnapshotThatTheBudgetBegan()
+    {
+        Write(2);
+        _cluster[1].StallSnapshotWriting();
+        _cluster[1].Configure("backup-archive-max-size", $"{WriteBytes}");
+        _cluster.RunUntil(() => _cluster[1].Server.Host.Snapshots.IsInProgress);
+        _cluster[1].Configure("backup-archive-every", "100"); // the longest wait for that snapshot
+        Write(1);
+        long last = _cluster[1].LastIndex;
+        Assert.That(Store.Archive.Max(file => file.Last), Is.LessThan(last));
+
+        _cluster[1].Configure("backup-to", "other");
+        _cluster.RunFor(1000);
+        Assert.That(Store.Archive.Max(file => file.Last), Is.AtLeast(last));
+    }
+
     private void LowerFirstVersion()
     {
         string name = $"{Store.Archive.Single(file => file.First == 1)}";
