@@ -106,6 +106,22 @@ internal sealed class EvictionGuardTests()
         Assert.That(Cluster[3].Call("OBJECT FREQ b"), Is.EqualTo("6"));
     }
 
+    /// <summary>Of 200 reports of 5,400 bytes, one is in flight, and 195 fill the queue of 1 MiB.</summary>
+    [Test]
+    public void ReportsBeyondAFullQueue_AreDropped_OnlyForTheSlowMember()
+    {
+        string keys = WriteManyKeys();
+        ReadAtNode2(keys, 200);
+        Cluster.Network.Cut(3, 2);
+        for (int report = 0; report < 200; report++)
+            ReadAtNode2(keys, 0);
+
+        Cluster.Network.Heal();
+        Cluster.RunFor(1000);
+
+        Assert.That(Cluster.Nodes.Select(node => node.Call("OBJECT FREQ 0")), Is.EqualTo(["206", "206", "202"]));
+    }
+
     [Test]
     public void ALongReport_DoesNotWaitForATick()
     {

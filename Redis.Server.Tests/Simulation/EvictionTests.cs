@@ -5,6 +5,7 @@ using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Store;
 using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Requests;
 using Redis.Server.Modules.Backups;
 using Redis.Server.Tests.Modules.Sharding;
 using Redis.Server.Tools.Subcommands;
@@ -241,6 +242,42 @@ internal sealed class EvictionTests
 
         Assert.That(client.Call("MGET key next"),
             Is.EqualTo(request == "PERSIST key" ? "[value, nil]" : "[value, value]"));
+    }
+
+    /// <summary>The data ends just below the limit, where an eviction would still delete keys.</summary>
+    [Test]
+    public void ADeletionBeforeTheChoice_CancelsTheEviction()
+    {
+        using SimulatedCluster cluster = Start("allkeys-random");
+        using SimulatedClient client = cluster[1].Connect();
+        client.Call($"SETRANGE kept {Limit / 2} x");
+        client.Call($"CONFIG SET maxmemory {cluster[1].Server.Context.Budget.UsedBytes + 100}");
+        cluster[1].WithholdEntries();
+        client.Send($"SET extra {Value}", "DEL extra");
+        cluster.RunFor(200);
+        long index = cluster[1].LastIndex;
+
+        cluster[1].WithholdEntries(false);
+        cluster.RunFor(500);
+
+        Assert.That((client.Read(), client.Read(), client.Call("KEYS *")), Is.EqualTo(("OK", "1", "[kept]")));
+        Assert.That(cluster[1].LastIndex, Is.EqualTo(index));
+    }
+
+    [Test]
+    public void ALeaderWhoseStateBecomesIncomplete_ChoosesNoVictimsMeanwhile()
+    {
+        using SimulatedCluster cluster = Start("allkeys-random");
+        ServerApplyLoop loop = cluster[1].Server.Host.ApplyLoop;
+        loop.Observers.EvictionDue += () => loop.DiscardsEntries = true; // just after the choice is queued
+        cluster[1].Call($"SETRANGE filler {Limit} x");
+        cluster.RunFor(500);
+        Assert.That(cluster[2].Server.Context.Databases.EvictedKeys, Is.Zero);
+
+        loop.DiscardsEntries = false;
+        cluster.RunFor(500);
+
+        Assert.That(cluster[2].Server.Context.Databases.EvictedKeys, Is.EqualTo(1));
     }
 
     [Test]

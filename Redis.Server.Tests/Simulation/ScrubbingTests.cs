@@ -97,6 +97,21 @@ public sealed class ScrubbingTests
     }
 
     [Test]
+    public void ARepairThatFailsWhileNoPassRuns_IsRepeated()
+    {
+        using SimulatedCluster cluster = StartWithData("--raft.scrub-interval 0", nodes: 1);
+        cluster.RunFor(2000); // the log's background work must not meet the fault
+        cluster[1].Damage.Flip(DamagedFile.Metadata, place: 41);
+        cluster[1].Disk.FailAt = cluster[1].Disk.Steps + 1;
+        cluster[1].Post(cluster[1].Server.Host.Replica.Files!.MetadataFile.Scrub);
+
+        cluster.RunFor(5000);
+
+        Assert.That(cluster[1].Warnings, Has.One.Contains("Scrubbing is interrupted"));
+        AssertSurvivesPowerFailure(cluster);
+    }
+
+    [Test]
     public void ALeaderReplacesTheDamagedSnapshotThatItSends()
     {
         using SimulatedCluster cluster = StartWithData(NoScrubbing);

@@ -75,6 +75,17 @@ internal sealed class SnapshotLoadingTests : FreshSimulation
         Assert.That(copy.Complete(), isOld ? Does.Contain("keys in database 16") : Is.Null);
     }
 
+    /// <summary>Without options, reading a set throws as a bug would. Other nodes may load the same file.</summary>
+    [Test]
+    public void ACopyWhoseLoaderFails_IsNeitherAcceptedNorRefused()
+    {
+        using IncomingCopy copy = new(options: null!, now: 0, GroupVersion.Newest);
+        copy.Add([.. "REDIS0009"u8, (byte)RdbType.Set, 1, (byte)'k', 1]);
+
+        Assert.That(() => copy.Complete(),
+            Throws.InvalidOperationException.With.InnerException.TypeOf<NullReferenceException>());
+    }
+
     private static byte[] CreateFile(params string[] traits)
     {
         using RdbOutput output = new(compress: false);

@@ -14,7 +14,7 @@ internal sealed class OwnDigestTests : IDigestSource, IDisposable
 
     bool IDigestSource.IsSupportedByAll => true;
 
-    TimeSpan IDigestSource.Interval => TimeSpan.Zero;
+    TimeSpan IDigestSource.Interval => TimeSpan.FromSeconds(1);
 
     [SetUp]
     public void Lead() => _node.Lead();
@@ -67,6 +67,65 @@ internal sealed class OwnDigestTests : IDigestSource, IDisposable
     }
 
     [Test]
+    public void ADivergedVoter_DefersTheNextRepair_UnlessItWasRemoved([Values] bool isRemoved)
+    {
+        long index = _node.Applied;
+        _ = AgreeWithMajority().CompareAsync();
+        _node.RunApplyLoop();
+        _computing[^1](LoneMember.DigestAt(index));
+        _node.Receive(3, queue => DigestCodec.WriteReply(queue, index, null, isConfirmed: true));
+        _node.Receive(3, queue => DigestCodec.WriteEmpty(queue, PeerFrame.ReloadWanted));
+        if (isRemoved)
+            _node.Member.Step(server => server.RemoveMember(3, out _));
+
+        _node.Receive(2, queue => DigestCodec.WriteReply(queue, index, LoneMember.DigestAt(0), isConfirmed: false));
+
+        byte[] toNode2 = _node.Sent.First(frame => PeerCodec.Kind(frame) == PeerFrame.DigestVerdict);
+        ByteReader reader = new(toNode2.AsSpan(), PeerCodec.HeaderSize);
+        DigestVerdict verdict = DigestCodec.ReadVerdict(ref reader);
+        ComputedDigest? binding = isRemoved ? LoneMember.DigestAt(index) : null;
+        Assert.That((verdict.Comparison.Differing.Single(), verdict.Majority), Is.EqualTo((2, binding)));
+    }
+
+    [Test]
+    public void UntilRaftKnowsTheStoredSnapshot_ADivergedMemberGetsNoOlderOne()
+    {
+        AgreeWithMajority();
+        SnapshotId older = StoreSnapshot(new EntryId(1, 1));
+        _node.Member.Step(server => server.SnapshotTaken(older));
+        SnapshotId newer = StoreSnapshot(_node.Member.Replica.Loop.LastApplied);
+        Assert.That(RequestSnapshot().SnapshotSize, Is.Null);
+
+        _node.Member.Step(server => server.SnapshotTaken(newer));
+        Assert.That(RequestSnapshot().SnapshotSize, Is.EqualTo(newer.Size));
+
+        PeerStatus RequestSnapshot()
+        {
+            _node.Receive(2, queue => DigestCodec.WriteEmpty(queue, PeerFrame.ReloadWanted));
+            return _node.Member.Inspect(server => server.Status().Peers, []).Single(peer => peer.Id == 2);
+        }
+    }
+
+    [TestCase(2, ExpectedResult = true)]
+    [TestCase(3, ExpectedResult = false)]
+    public bool ARequestForASnapshot_CausesAComparison_UnlessItsMemberWasRemoved(int member)
+    {
+        _node.Member.Step(server => server.RemoveMember(3, out _));
+        _node.Commit();
+        _node.RunApplyLoop();
+        StateDigests digests = AgreeWithMajority();
+        DigestCoordinator coordinator = new(_node.Member.Replica, digests, this, _node);
+        coordinator.OnVerdict(new DigestVerdict(digests.Latest!, null, TimeSpan.Zero));
+        SnapshotId snapshot = StoreSnapshot(_node.Member.Replica.Loop.LastApplied);
+        _node.Member.Step(server => server.SnapshotTaken(snapshot));
+
+        _node.Member.Step(server => coordinator.OnSnapshotRequested(server, member));
+        _node.Time.Advance(TimeSpan.FromSeconds(2));
+        _node.Member.Step(coordinator.OnTick);
+        return _node.Sent.Exists(frame => PeerCodec.Kind(frame) == PeerFrame.DigestRequest);
+    }
+
+    [Test]
     public void AStop_EndsTheCopying_AndLeavesTheFolderIncomplete()
     {
         LoneMember node = new();
@@ -86,6 +145,22 @@ internal sealed class OwnDigestTests : IDigestSource, IDisposable
         _node.Receive(2, queue => DigestCodec.WriteRequest(queue, _node.Member.State.Term, _node.Applied));
         _node.RunApplyLoop();
         return digests;
+    }
+
+    private StateDigests AgreeWithMajority()
+    {
+        StateDigests digests = Request(this);
+        _computing.Single()(LoneMember.DigestAt(_node.Applied));
+        ReceiveVerdict();
+        return digests;
+    }
+
+    /// <summary>Replaces the snapshot file, but does not notify Raft. The file has one byte for each entry.</summary>
+    private SnapshotId StoreSnapshot(EntryId last)
+    {
+        using SnapshotStream file = _node.Member.Replica.Files!.Snapshots.Create(last);
+        file.Write(new byte[last.Index]);
+        return file.Commit(checksum: 1)!.Value;
     }
 
     private void Deliver(StateDigests digests)

@@ -1,4 +1,5 @@
 using NUnit.Framework;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Frontend.Peers;
@@ -75,6 +76,44 @@ internal sealed class BusyNodeLinkTests
 
         // After its link is closed, node 3 logs in again with requirepass.
         Assert.That(link.ConnectionsMade - before, Is.EqualTo(isRevoked ? 1 : 0));
+    }
+
+    [Test]
+    public void ALoginWithoutALeader_IsCheckedAgain_OnlyIfItsLinkIsStillOpen()
+    {
+        Assert.That(CountReadRounds(isOpen: true), Is.EqualTo(CountReadRounds(isOpen: false) + 1));
+
+        static long CountReadRounds(bool isOpen)
+        {
+            using SimulatedCluster cluster = StartWithOldPassword();
+            cluster.Network.Partition(2);
+            cluster.RunUntil(() => !cluster[2].KnowsLeader);
+            SimulatedClient link = LinkWithOldPassword(cluster[2]);
+            if (!isOpen)
+                link.Dispose();
+
+            cluster.RunFor(100);
+            cluster.Network.Heal();
+            cluster.RunFor(4000);
+            return cluster[2].Server.Host.Consensus.Replica.Counters.ReadRounds;
+        }
+    }
+
+    /// <summary>A diverged node passes a read barrier, although its users may be wrong until it has reloaded.</summary>
+    [Test]
+    public void ALoginAtADivergedNode_IsCheckedAgainstTheUsersAfterTheReload()
+    {
+        using SimulatedCluster cluster = StartWithOldPassword();
+        cluster[2].Server.Host.Status.IsDiverged = true;
+        SimulatedClient link = LinkWithOldPassword(cluster[2]);
+        cluster.RunFor(1500);
+        Assert.That(LogIn(cluster[1]).Call("ACL SETUSER default <old"), Is.EqualTo("OK"));
+        cluster.Converge();
+        Assert.That(link.IsClosed, Is.False);
+
+        cluster[2].Server.Host.Status.IsDiverged = false;
+        cluster.RunFor(1500);
+        Assert.That(link.IsClosed);
     }
 
     [Test]
@@ -186,6 +225,24 @@ internal sealed class BusyNodeLinkTests
         SimulatedClient client = node.Connect();
         Assert.That(client.Call("AUTH default secret"), Is.EqualTo("OK"));
         return client;
+    }
+
+    private static SimulatedCluster StartWithOldPassword()
+    {
+        SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Options = Password });
+        Assert.That(LogIn(cluster[1]).Call("ACL SETUSER default >old"), Is.EqualTo("OK"));
+        cluster.Converge();
+        return cluster;
+    }
+
+    private static SimulatedClient LinkWithOldPassword(SimulatedNode node)
+    {
+        SimulatedClient link = node.Connect();
+        string id = node.Server.Host.Self.ClusterId;
+        Assert.That(
+            link.Pipeline("AUTH default old", $"RAFT.PEER {GroupVersion.Newest} {id} 9 {node.MemberId} 10.0.0.9:6379"),
+            Is.All.StartsWith("OK"));
+        return link;
     }
 
     private static void AssertReconnects(SimulatedCluster cluster, int to, int from = 1)

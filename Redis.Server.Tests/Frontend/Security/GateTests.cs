@@ -38,22 +38,27 @@ internal sealed class GateTests() : FreshSimulation("--raft.ignored-commands str
         Assert.That(client.Read(), Does.StartWith(reply));
     }
 
-    [Test]
-    public void WithoutALeader_CommandsAreQueued_AndOnlyExecWaits()
+    [TestCase("SET k v", "EXEC", "[OK]", true)]
+    [TestCase("GET k", "EXEC", "[nil]", true)]
+    [TestCase("SCRIPT FLUSH", "EXEC", "[OK]", true)]
+    [TestCase("ECHO a", "EXEC NX k", "[a]", true)]
+    [TestCase("ECHO a", "EXEC", "[a]", false)]
+    public void WithoutALeader_CommandsAreQueued_AndOnlyExecWaits(string queued, string exec, string reply, bool isHeld)
     {
         SimulatedClient client = Cluster[2].Connect();
         client.Call("MULTI");
         Cluster.Network.Partition(2);
         Cluster.RunUntil(() => !Cluster[2].KnowsLeader);
         Cluster.RunFor(200);
-        client.Send("SET k v", "EXEC");
+        client.Send(queued, exec);
         SimulatedClient waiter = Cluster[2].Connect();
         waiter.Send("WAIT 0 0");
         Cluster.RunFor(200);
 
         Assert.That((client.Available, waiter.Available), Is.EqualTo((1, 1)));
+        Assert.That(Cluster[2].Call("INFO clients"), Does.Contain($"blocked_clients:{(isHeld ? 1 : 0)}\r"));
         Cluster.Network.Heal();
-        Assert.That((client.Read(), client.Read()), Is.EqualTo(("QUEUED", "[OK]")));
+        Assert.That((client.Read(), client.Read()), Is.EqualTo(("QUEUED", reply)));
     }
 
     [Test]

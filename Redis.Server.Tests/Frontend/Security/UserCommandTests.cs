@@ -116,6 +116,24 @@ internal sealed class UserCommandTests() : FreshSimulation("--user own on >pw %R
         Assert.That(Cluster[1].Call("MGET k n"), Is.EqualTo("[v, nil]"));
     }
 
+    [Test]
+    public void ARevocationBetweenAReservationAndItsClaim_Succeeds_AndTheElementIsDelivered()
+    {
+        SimulatedClient ann = Cluster[2].Connect(), admin = Cluster[2].Connect();
+        admin.Call("ACL SETUSER ann on nopass ~* +@all");
+        Assert.That(ann.Call("AUTH ann x"), Is.EqualTo("OK"));
+        ann.Send("BLPOP list 0");
+        WaitForBlocked(Cluster[2], 1);
+        Cluster[2].WithholdEntries();
+        Cluster[1].Call("RPUSH list job");
+        admin.Send("ACL SETUSER ann -blpop");
+        Cluster.RunFor(100);
+        Cluster[2].WithholdEntries(false);
+
+        Assert.That((admin.Read(), ann.Read(), Cluster[1].Call("LLEN list")), Is.EqualTo(("OK", "[list, job]", "0")));
+        Assert.That(ann.Call("BLPOP list 0"), Does.StartWith("-NOPERM"));
+    }
+
     [TestCase("ann", "-NOPERM User ann has been deleted", "1")]
     [TestCase("own", "2", "2")]
     public void ARequestFromALaggingGroup_IsRefused_OnlyIfItsUserWasDeleted(string user, string reply, string value)

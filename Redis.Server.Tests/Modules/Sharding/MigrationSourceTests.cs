@@ -152,6 +152,18 @@ internal sealed class MigrationSourceTests
         Assert.That(_imports, Has.Count.EqualTo(2));
     }
 
+    /// <summary>A group that is alone and has all slots keeps no table at all.</summary>
+    [Test]
+    public void ATargetThatLeavesTheTableBeforeARetry_EndsTheMigration_AndTheKeyStays([Values(9999, 16383)] int last)
+    {
+        Start(Small);
+        _target.Script("RAFT.IMPORT", "");
+        using SimulatedClient client = MigrateUntil("RAFT.IMPORT");
+        Assert.That(Source.Call($"RAFT.SHARDGROUP REPLACE 1 {Source.Id} 1 0 0 {last} 1 0"), Is.EqualTo("OK"));
+
+        Assert.That((client.Read(), Source.Call("APPEND k er")), Is.EqualTo((NotMigrating, "5")));
+    }
+
     [Test]
     public void WhileAMigrationRuns_AnotherIsRefused_WithTheLastFailure([Values] bool hasFailed)
     {
