@@ -122,6 +122,19 @@ internal sealed class DiskFailureTests
         TestNode leader = await StartOnSmallDiskAsync();
         await JoinAndLeadAsync(leader, _others);
         int acknowledged = await WriteUntilItFailsAsync(leader);
+
+        // The disk is not full while it has room for small values, and a late snapshot may free more.
+        long taken = 0;
+        await Eventually.TrueAsync("the full node to hand over", async () =>
+        {
+            if (await leader.TryInfoAsync() is not { IsLeader: true })
+                return true;
+
+            if (await leader.AskAsync("SET", "small", "1") == "+OK")
+                _disk!.Take(taken += 32 * 1024);
+
+            return false;
+        });
         await AssertOthersGoOnAsync(_others, acknowledged);
 
         // The others' further writes do not fit on this disk.
