@@ -149,11 +149,7 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
         using Process process = Start([verb, .. name.Length > 0 ? (string[])[name] : []]);
         Task<string> errorOutput = Task.Run(() => ReadLastLines(process.StandardError));
         bool hasTimedOut = false;
-        using Timer watchdog = new(_ =>
-        {
-            hasTimedOut = true;
-            Kill(process);
-        }, null, timeout, Timeout.InfiniteTimeSpan);
+        using Timer watchdog = new(_ => OnTimeout(), null, timeout, Timeout.InfiniteTimeSpan);
         using CancellationTokenRegistration stopping = stop.Register(() => Kill(process));
         Exception? failure = null;
         try
@@ -167,7 +163,9 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
                 Kill(process);
         }
 
-        process.WaitForExit(timeout + ExitTimeout);
+        if (!process.WaitForExit(timeout + ExitTimeout))
+            OnTimeout(); // the watchdog is late while the thread pool is busy
+
         stop.ThrowIfCancellationRequested();
         if (hasTimedOut)
         {
@@ -183,6 +181,12 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
             // Wait with a timeout, because a child of the program may keep standard error open.
             string reason = errorOutput.Wait(ExitTimeout) ? errorOutput.Result : "";
             throw new TransferException($"'{commandLine}' ended with exit code {process.ExitCode}{reason}", failure);
+        }
+
+        void OnTimeout()
+        {
+            hasTimedOut = true;
+            Kill(process);
         }
     }
 
