@@ -147,7 +147,8 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
     {
         string commandLine = $"{Path.GetFileName(program)} {verb} {name}".TrimEnd();
         using Process process = Start([verb, .. name.Length > 0 ? (string[])[name] : []]);
-        Task<string> errorOutput = Task.Run(() => ReadLastLines(process.StandardError));
+        Task<string> errorOutput = Task.Factory.StartNew(() => ReadLastLines(process.StandardError),
+            CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
         bool hasTimedOut = false;
         using Timer watchdog = new(_ => OnTimeout(), null, timeout, Timeout.InfiniteTimeSpan);
         using CancellationTokenRegistration stopping = stop.Register(() => Kill(process));
