@@ -301,6 +301,6 @@ internal static class GroupVersion
     /// <summary>A lexicographic range over unequal scores does not depend on how the sorted set was built.</summary>
     public const int LexicalSearchByRank = 7;
 
-    /// <summary>The highest version that this release (0.6.0) supports.</summary>
-    public const int Newest = 7;
+    /// <summary>The highest version that this release (0.7.0) supports.</summary>
+    public const int Newest = 8;
 }
