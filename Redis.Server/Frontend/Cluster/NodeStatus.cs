@@ -25,6 +25,7 @@ internal sealed class NodeStatus
     private volatile int _state;
     private volatile bool _isInstalling;
     private volatile bool _isDiverged;
+    private volatile bool _hasClosedPorts;
     private volatile StuckEntry? _held;
 
     /// <summary>Whether a tool has opened the node's files. It then has no address, peers or clients.</summary>
@@ -56,6 +57,13 @@ internal sealed class NodeStatus
     {
         get => _isDiverged;
         set => _isDiverged = value;
+    }
+
+    /// <summary>Whether the node is stopping, and accepts no more connections. Thread-safe.</summary>
+    public bool HasClosedPorts
+    {
+        get => _hasClosedPorts;
+        set => _hasClosedPorts = value;
     }
 
     /// <summary>The entry at which this node is held; null if it is not. Thread-safe.</summary>

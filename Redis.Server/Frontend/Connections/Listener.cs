@@ -19,13 +19,13 @@ internal sealed class Listener : IDisposable
     private readonly ILogger _logger;
     private readonly List<BoundAddress> _bound = [];
     private readonly ClientAcceptor _acceptor;
-    private volatile bool _stopped;
+    private readonly NodeStatus _status;
 
-    public Listener(ServerOptions options, INodeControl control, ModuleHooks hooks, ILogger logger,
+    public Listener(ServerOptions options, INodeControl control, NodeStatus status, ModuleHooks hooks, ILogger logger,
         ClientAcceptor acceptor)
     {
         (_options, _control, _hooks, _logger) = (options, control, hooks, logger);
-        _acceptor = acceptor;
+        (_status, _acceptor) = (status, acceptor);
         options.Table.OnApply(option => option.Name is "port" or "tls-port" or "bind", Rebind);
     }
 
@@ -66,7 +66,7 @@ internal sealed class Listener : IDisposable
 
     public void Dispose()
     {
-        _stopped = true;
+        _status.HasClosedPorts = true;
         foreach (BoundAddress bound in _bound.ToArray())
             bound.Socket?.Dispose();
     }
@@ -78,7 +78,7 @@ internal sealed class Listener : IDisposable
     /// </summary>
     private string? Rebind(IReadOnlyList<Option> changed)
     {
-        if (_bound.Count == 0 || _stopped)
+        if (_bound.Count == 0 || _status.HasClosedPorts)
             return null;
 
         (string Address, int Port, bool WithTls)[] wanted = [.. Configured];

@@ -139,7 +139,8 @@ internal sealed class NodeFrontend : IDisposable
         PipelineContext connections = new(
             new(options, commands, handlers, context, applyLoop, users, clients, meter, hooks, group, _logger),
             readBarrier, submitter, control, nodeStatus, capacity, userEntries, logins, peers);
-        Listener = new Listener(options, control, hooks, _logger, new ClientAcceptor(connections, tls, health.Reply));
+        Listener = new Listener(
+            options, control, nodeStatus, hooks, _logger, new ClientAcceptor(connections, tls, health.Reply));
     }
 
     /// <summary>The commands that the client's node handles itself.</summary>

@@ -8,11 +8,12 @@ namespace Redis.Server.Modules.Monitoring;
 internal sealed record HttpResource(string Type, byte[] Body);
 
 /// <summary>
-/// The HTTP server on metrics-port: GET /metrics for Prometheus, and GET / for a web page with the cluster's status. It
-/// serves one request per connection. Protected mode applies as it does to Redis clients.
+/// The HTTP server on metrics-port: GET /metrics for Prometheus, GET /ready for load balancers, and GET / for a web
+/// page with the cluster's status. It serves one request per connection. Protected mode applies as it does to Redis
+/// clients.
 /// </summary>
-internal sealed class MetricsEndpoint(
-    PrometheusText metrics, ClusterPage page, ProtectedMode protection, ILogger logger) : IDisposable
+internal sealed class MetricsEndpoint(PrometheusText metrics, ClusterPage page, Func<NodeReadiness> readiness,
+    ProtectedMode protection, ILogger logger) : IDisposable
 {
     /// <summary>Connections beyond this limit are closed, so they cannot exhaust the node's file descriptors.</summary>
     public const int MaxConnections = 16;
@@ -55,6 +56,14 @@ internal sealed class MetricsEndpoint(
         foreach (Socket socket in _sockets)
             socket.Dispose();
     }
+
+    /// <summary>
+    /// The response to /ready, whose body is the reply of RAFT.HEALTH. A member that was ready until recently passes,
+    /// because an election would otherwise take all nodes out of the balancer at once.
+    /// </summary>
+    public static (string Status, HttpResource Answer) Verdict(NodeReadiness node) =>
+        (node is { Role: not null } and ({ NotReadyReason: null } or { WasRecentlyReady: true })
+            ? "200 OK" : "503 Service Unavailable", Text($"{HealthCommand.Describe(node)}\n"));
 
     private void OnAccepted(Socket client)
     {
@@ -100,8 +109,9 @@ internal sealed class MetricsEndpoint(
 
     private async ValueTask<(string Status, HttpResource Answer)> RouteAsync(string method, string path) =>
         method is not ("GET" or "HEAD") ? ("405 Method Not Allowed", Text("Only GET and HEAD are supported\n"))
+        : path == "/ready" ? Verdict(readiness())
         : await FindAsync(path).ConfigureAwait(false) is { } found ? ("200 OK", found)
-        : ("404 Not Found", Text("Metrics are at /metrics, and the cluster page is at /\n"));
+        : ("404 Not Found", Text("Metrics are at /metrics, readiness is at /ready, and the cluster page is at /\n"));
 
     private async ValueTask<HttpResource?> FindAsync(string path) => path == "/metrics"
         ? new HttpResource("text/plain; version=0.0.4; charset=utf-8", Encoding.UTF8.GetBytes(metrics.Scrape()))

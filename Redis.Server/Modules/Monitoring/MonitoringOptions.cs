@@ -5,7 +5,7 @@ internal sealed class MonitoringOptions(OptionTable table)
 {
     private readonly IntegerOption _metricsPort = table.BeginSection(OptionSection.Diagnostics).Add(new IntegerOption(
         "metrics-port", 0, 0, 65535, "", OptionFlags.Immutable | OptionFlags.NotInRedis,
-        "Port for Prometheus and for a page about the cluster; protected-mode applies to it. 0: none."));
+        "Port for Prometheus, /ready and a page about the cluster; protected-mode applies to it. 0: none."));
 
     /// <summary>The port of the metrics endpoint; 0 disables it.</summary>
     public int MetricsPort => (int)_metricsPort.Value;

@@ -21,7 +21,7 @@ internal sealed class MonitoringService : IModuleService
         NodeMetrics.Register(node);
         _prometheus = new PrometheusText(node.Hooks.Metrics.Meter);
         MemberReportCache reports = new(node, slowLog => NodeReport.Of(node, _history, slowLog));
-        _endpoint = new MetricsEndpoint(_prometheus, new ClusterPage(reports),
+        _endpoint = new MetricsEndpoint(_prometheus, new ClusterPage(reports), Readiness,
             new ProtectedMode(node.Options, node.Users),
             node.Loggers.CreateLogger<MetricsEndpoint>());
         node.Meter.Sampler.Sampled += OnSampled;
@@ -41,6 +41,11 @@ internal sealed class MonitoringService : IModuleService
         _endpoint.Dispose();
         _prometheus.Dispose();
     }
+
+    /// <summary>A check of the clients' port fails once that port is closed, and so must a check of this one.</summary>
+    private NodeReadiness Readiness() => _node.Status.HasClosedPorts
+        ? _node.Membership.Readiness with { NotReadyReason = "stopping", WasRecentlyReady = false }
+        : _node.Membership.Readiness;
 
     private void OnSampled()
     {
