@@ -40,7 +40,7 @@ public sealed class ClusterProtocolTests
         NodeAnswer answer =
             await cluster[0].Member.HandleRequestAsync(new(MembershipChange.Join, cluster.Addresses[3], 0));
         Assert.That(answer.Reply, Is.EqualTo(NodeReply.Refused));
-        Assert.That(answer.Text, Does.Contain("requires protocol 6"));
+        Assert.That(answer.Text, Does.Contain($"requires protocol {NodeCodec.Version}"));
     }
 
     /// <summary>Release 0.1.0 would pass the headers of proposal ids and tokens to its state machine.</summary>

@@ -64,8 +64,8 @@ internal sealed class ClusterProtocol(int offered, INodeNetwork network, ILogger
         || members.Members.Any(member => network.ProtocolOf(member.Id) is > 0 and int spoken && spoken < version);
 
     /// <summary>
-    /// Whether the cluster may be about to adopt the newest version, so that a proposal should wait for it. Once the
-    /// cluster accepts proposals, that is so for at most a second in the life of a node.
+    /// Whether the cluster may be about to adopt the newest form of commands, so that a proposal should wait for it.
+    /// Once the cluster accepts proposals, that is so for at most a second in the life of a node.
     /// </summary>
     /// <param name="server">This node's server.</param>
     /// <param name="isBootstrapping">Whether this node waits for the cluster's initial members.</param>
@@ -73,8 +73,11 @@ internal sealed class ClusterProtocol(int offered, INodeNetwork network, ILogger
     public bool IsUpgradeImminent(RaftServer server, bool isBootstrapping, int initialVoters)
     {
         Member[] others = [.. server.Configuration.Members.Where(member => member.Id != server.NodeId)];
-        if (offered < NodeCodec.Version || others.Any(member => LastSpoken(member.Id) is > 0 and < NodeCodec.Version))
+        if (offered < NodeCodec.ContentVersion
+            || others.Any(member => LastSpoken(member.Id) is > 0 and < NodeCodec.ContentVersion))
+        {
             return false;
+        }
 
         if (server.Leader == 0 || isBootstrapping
             || (_required == 0 && server.Configuration.Members.Count(member => member.IsVoter) < initialVoters))

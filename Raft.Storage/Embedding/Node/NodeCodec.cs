@@ -67,7 +67,7 @@ internal static class NodeCodec
     /// The protocol version of this release. Release 0.1.0 announces none, which reads as 0.
     /// <see cref="ClusterProtocol"/> decides which versions are accepted.
     /// </summary>
-    public const int Version = ContentVersion;
+    public const int Version = ApplicationVersionsVersion;
 
     /// <summary>
     /// Release 0.2.0: entry headers (proposal ids and tokens), extra connections for long frames, and
@@ -99,10 +99,13 @@ internal static class NodeCodec
     public const int ImagesVersion = 5;
 
     /// <summary>
-    /// Images hold the elements of F# collections, the JSON of classes from packages, and the content of nested static
-    /// instances.
+    /// Release 0.6.0: images hold the elements of F# collections, the JSON of classes from packages, and the content of
+    /// nested static instances.
     /// </summary>
     public const int ContentVersion = 6;
+
+    /// <summary>Release 0.7.0: the application version in handshakes, entries and snapshots.</summary>
+    public const int ApplicationVersionsVersion = 7;
 
     // The magic number "RFNODE01", which tells this protocol from others.
     private const long Magic = 0x3130_4544_4F4E_4652;
