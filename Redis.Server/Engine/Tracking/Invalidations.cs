@@ -1,13 +1,12 @@
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.PubSub;
 using Redis.Server.Engine.Store;
-using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Tracking;
 
 /// <summary>
-/// The tracking table for client-side caching. It records which of this node's clients have read which keys, and sends
-/// an invalidation when a key changes, expires or is deleted.
+/// Client-side caching. Records which of this node's clients have read which keys, and sends an invalidation when a key
+/// changes, expires or is deleted, or has to leave the table.
 /// </summary>
 /// <remarks>
 /// The table is node-local, not replicated. It is used by a single thread, which both applies log entries and runs
@@ -16,7 +15,9 @@ namespace Redis.Server.Engine.Tracking;
 /// </remarks>
 internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
 {
-    private readonly Dict<HashSet<TrackingSession>> _readers = new();
+    private const int KeptCapacity = 1024;
+
+    private readonly TrackingTable _table = new();
     private readonly BroadcastPrefixes _prefixes = new();
     private readonly HashSet<TrackingSession> _sessions = [];
     private readonly List<KeyPosition> _positions = [];
@@ -24,10 +25,20 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     // Invalidations that wait for the end of the running client's reply. A null key invalidates everything.
     private readonly List<(TrackingSession Session, byte[]? Key)> _ownChanges = [];
 
-    private long _maxKeys;
+    private long _maxKeys = long.MaxValue;
+    private long _maxBytes = long.MaxValue;
 
     /// <summary>The reusable buffer for outgoing messages.</summary>
     private RespWriter Message { get; } = new();
+
+    private Action<TrackingSession, byte[]> OnChanged => field ??= (session, key) =>
+    {
+        if (!(session.Has(TrackingModes.NoLoop) && session.Client == RunningClient))
+            SendOrDefer(session, key);
+    };
+
+    // NOLOOP does not apply: the client did not change the key, and cannot know that it is no longer tracked.
+    private Action<TrackingSession, byte[]> OnEvicted => field ??= SendOrDefer;
 
     /// <summary>Looks up a REDIRECT target by client id; null if the client is gone.</summary>
     public Func<long, ISubscriber?> FindClient { get; set; } = static _ => null;
@@ -55,10 +66,13 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     public bool IsActive => _sessions.Count > 0;
 
     /// <summary>The number of tracked keys.</summary>
-    public int KeyCount => _readers.Count;
+    public int KeyCount => _table.KeyCount;
 
     /// <summary>The number of tracked (key, client) pairs.</summary>
-    public long ItemCount { get; private set; }
+    public long ItemCount => _table.ItemCount;
+
+    /// <inheritdoc cref="TrackingTable.Bytes"/>
+    public long Bytes => _table.Bytes;
 
     /// <summary>The number of BCAST prefixes.</summary>
     public int PrefixCount => _prefixes.Count;
@@ -81,12 +95,15 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
 
     public void Disable(TrackingSession session)
     {
-        session.IsEnabled = false;
         _prefixes.Remove(session);
         if (_sessions.Remove(session) && _sessions.Count == 0)
         {
             databases.RemoveObserver(this);
-            ClearKeys();
+            _table.Clear([session]);
+        }
+        else
+        {
+            _table.Remove(session);
         }
     }
 
@@ -96,18 +113,19 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         if (!session.TracksReads || command.Has(CommandFlags.PubSub))
             return;
 
-        _positions.Clear();
         KeyFinder.TryFind(command, args, _positions);
         foreach (KeyPosition position in _positions)
         {
-            ref HashSet<TrackingSession> readers = ref _readers.GetOrAdd(args[position.Position], out bool existed);
-            if (!existed)
-                readers = [];
+            ReadOnlySpan<byte> key = args[position.Position];
+            if (TrackingTable.BytesOf(key.Length) > _maxBytes)
+                SendOrDefer(session, key.ToArray()); // it would displace all other keys, and still not fit
+            else
+                _table.Add(key, session);
 
-            ItemCount += readers.Add(session) ? 1 : 0;
+            EvictExcess();
         }
 
-        EnforceLimit(_maxKeys);
+        Empty(_positions);
     }
 
     /// <summary>
@@ -117,21 +135,21 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     /// </summary>
     public void OnRemoteCommand(TrackingSession session, Command command, CommandArgs args)
     {
-        _positions.Clear();
         KeyFinder.TryFind(command, args, _positions);
         foreach (KeyPosition position in _positions)
             _ownChanges.Add((session, args[position.Position].ToArray()));
+
+        Empty(_positions);
     }
 
     /// <summary>
-    /// Sets tracking-table-max-keys (0 means no limit) and evicts the excess. An evicted key is invalidated, because
-    /// its next change could not be reported.
+    /// Limits the table's keys (0 means no limit) and its bytes, and evicts the excess. An evicted key is invalidated,
+    /// because its next change could not be reported.
     /// </summary>
-    public void EnforceLimit(long maxKeys)
+    public void SetLimits(long maxKeys, long maxBytes)
     {
-        _maxKeys = maxKeys;
-        while (maxKeys > 0 && _readers.Count > maxKeys)
-            Invalidate(_readers.KeyAt(_readers.Count - 1));
+        (_maxKeys, _maxBytes) = (maxKeys > 0 ? maxKeys : long.MaxValue, maxBytes);
+        EvictExcess();
     }
 
     public void OnModified(ReadOnlySpan<byte> key)
@@ -139,8 +157,8 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         if (_prefixes.Count > 0)
             _prefixes.OnKeyChanged(key, RunningClient);
 
-        if (_readers.Count > 0)
-            Invalidate(key);
+        if (_table.KeyCount > 0)
+            _table.Remove(key, OnChanged);
     }
 
     public void OnFlushed() => InvalidateAll();
@@ -158,7 +176,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         foreach (TrackingSession session in _sessions)
             SendOrDefer(session, null);
 
-        ClearKeys();
+        _table.Clear(_sessions);
     }
 
     /// <summary>Flushes one session's cache, ahead of the reply to a command of its client that still runs.</summary>
@@ -183,7 +201,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         foreach ((TrackingSession session, byte[]? key) in _ownChanges)
             Send(session, key is null ? null : [key], beforeReply);
 
-        _ownChanges.Clear();
+        Empty(_ownChanges);
     }
 
     /// <summary>Sends the batched BCAST invalidations.</summary>
@@ -204,21 +222,18 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         SendRedirectBroken(session);
     }
 
-    private void Invalidate(ReadOnlySpan<byte> key)
+    /// <summary>Clears a list, and gives back the capacity that one large command has needed.</summary>
+    private static void Empty<T>(List<T> list)
     {
-        int index = _readers.IndexOf(key);
-        if (index < 0)
-            return;
+        list.Clear();
+        if (list.Capacity > KeptCapacity)
+            list.Capacity = KeptCapacity;
+    }
 
-        HashSet<TrackingSession> readers = _readers.ValueAt(index);
-        byte[] name = _readers.KeyArrayAt(index);
-        _readers.RemoveAt(index);
-        ItemCount -= readers.Count;
-        foreach (TrackingSession session in readers)
-        {
-            if (session.IsEnabled && !(session.Has(TrackingModes.NoLoop) && session.Client == RunningClient))
-                SendOrDefer(session, name);
-        }
+    private void EvictExcess()
+    {
+        while (_table.KeyCount > _maxKeys || _table.Bytes > _maxBytes)
+            _table.Evict(OnEvicted);
     }
 
     private void SendOrDefer(TrackingSession session, byte[]? key)
@@ -289,11 +304,5 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
             Message.Integer(session.Redirect);
             session.Client.Push(Message.Written);
         }
-    }
-
-    private void ClearKeys()
-    {
-        _readers.Clear();
-        ItemCount = 0;
     }
 }

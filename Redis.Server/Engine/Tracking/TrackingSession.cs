@@ -43,16 +43,16 @@ internal sealed class TrackingSession(ISubscriber client)
     /// <summary>Whether the client has sent CLIENT CACHING, which applies to its next command.</summary>
     public bool HasCachingCommand { get; set; }
 
-    /// <summary>
-    /// Whether tracking is still enabled. Disabled sessions are removed from the tracking table lazily.
-    /// </summary>
-    public bool IsEnabled { get; set; } = true;
+    /// <summary>The keys that the client may have cached: the <see cref="TrackingTable"/>'s own arrays.</summary>
+    public HashSet<byte[]> Keys { get; private set; } = [];
 
     /// <summary>The key prefixes registered with BCAST.</summary>
     public SortedSet<byte[]> Prefixes { get; } = new(ByteOrder.Instance);
 
     /// <summary>The approximate memory used by the prefixes. May be read from any thread.</summary>
     public long PrefixBytes { get; set; }
+
+    public void ForgetKeys() => Keys = [];
 
     public bool Has(TrackingModes modes) => (Modes & modes) == modes;
 

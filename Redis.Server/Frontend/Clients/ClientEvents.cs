@@ -40,8 +40,8 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
                 client.ApplySide.OnScriptOverdue(what);
         };
         invalidations.FindClient = id => clients.Find(id)?.ApplySide;
-        invalidations.EnforceLimit(options.TrackingTableMaxKeys);
-        options.Table.Changed += _ => applyLoop.Post(() => invalidations.EnforceLimit(options.TrackingTableMaxKeys));
+        LimitTracking();
+        options.Table.Changed += _ => applyLoop.Post(LimitTracking);
         NotifyAsConfigured();
         group.StateChanged += change => OnLeaderChanged(change);
     }
@@ -131,6 +131,9 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
 
     private static bool GetsOnlyReplies(ClientConnection client) =>
         !client.IsReplica && !client.ApplySide.ReceivesPushes;
+
+    private void LimitTracking() => invalidations.SetLimits(options.TrackingTableMaxKeys,
+        (options.HeapLimit > 0 ? options.HeapLimit : HeapBudget.Memory) / HeapBudget.TrackingDivisor);
 
     private void Hold(PauseKind kind, long milliseconds)
     {

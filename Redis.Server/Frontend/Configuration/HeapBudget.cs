@@ -6,6 +6,9 @@ namespace Redis.Server.Frontend.Configuration;
 /// </summary>
 internal static class HeapBudget
 {
+    /// <summary>The table of keys that clients have cached gets at most 1/32 of the heap.</summary>
+    public const int TrackingDivisor = 32;
+
     private const long WorkingMemory = 64 << 20;
 
     // By default, the cache of log entries gets at most 1/24 of the heap.
