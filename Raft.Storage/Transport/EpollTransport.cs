@@ -65,20 +65,8 @@ internal sealed partial class EpollTransport : SocketTransport
     {
         while (true)
         {
-            if (!buffer.IsEmpty && _readable.TryReset())
-            {
-                int received = Receive(buffer.Span);
-                if (received >= 0)
-                {
-                    // After a short read the socket is empty, and epoll reports the next data. But if this read filled
-                    // the buffer, more data may be waiting. And if the stream has ended, epoll does not report the end
-                    // again. In both cases, the next call must read without waiting.
-                    if (received == buffer.Length || _hasEnded)
-                        _readable.Set();
-
-                    return received;
-                }
-            }
+            if (!buffer.IsEmpty && TryReceive(buffer.Span, out int received))
+                return received;
 
             using (_readable.SetOn(cancellation))
                 await _readable.WaitAsync().ConfigureAwait(false);
@@ -87,6 +75,23 @@ internal sealed partial class EpollTransport : SocketTransport
             if (buffer.IsEmpty)
                 return 0;
         }
+    }
+
+    /// <summary>Waits until <see cref="TryReceive"/> may succeed.</summary>
+    public ValueTask WaitUntilReadableAsync() => _readable.WaitAsync();
+
+    /// <summary>Receives without waiting. Returns false if no bytes have arrived and the stream has not ended.</summary>
+    public bool TryReceive(Span<byte> buffer, out int received)
+    {
+        received = _readable.TryReset() ? Receive(buffer) : -1;
+
+        // After a short read the socket is empty, and epoll reports the next data. But if this read filled the buffer,
+        // more data may be waiting. And if the stream has ended, epoll does not report the end again. In both cases,
+        // the next call must read without waiting.
+        if (received == buffer.Length || (received >= 0 && _hasEnded))
+            _readable.Set();
+
+        return received >= 0;
     }
 
     public override ValueTask SendAsync(ReadOnlyMemory<byte> bytes, CancellationToken cancellation)

@@ -36,10 +36,11 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
     /// </summary>
     public const int BlockSize = 256 * 1024;
 
+    // Larger buffers return to the pool after use, so that a connection with nothing to send holds little memory.
     private const int InitialCapacity = 1024;
 
-    // Larger buffers return to the pool after use.
-    private const int MaxIdleCapacity = 64 * 1024;
+    // A new buffer has the size of the previous send, up to this limit, so that it seldom has to grow.
+    private const int MaxPredictedCapacity = 64 * 1024;
 
     // The send loop yields its thread after this many bytes, because that thread also serves other connections.
     private const int MaxBytesWithoutYield = 1024 * 1024;
@@ -341,7 +342,8 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
             needed = length;
         }
 
-        int capacity = Math.Min(BlockSize, Math.Max(InitialCapacity, _filling.Length * 2));
+        int predicted = Math.Clamp(_toSend, InitialCapacity, MaxPredictedCapacity);
+        int capacity = Math.Min(BlockSize, Math.Max(predicted, _filling.Length * 2));
         byte[] larger = BufferPool.Rent((int)Math.Max(needed, capacity));
         _capacity += larger.Length;
         _filling.AsSpan(0, _filled).CopyTo(larger);
@@ -359,7 +361,7 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
 
     private void ReleaseLargeSendBufferLocked()
     {
-        if (_sending.Length > MaxIdleCapacity)
+        if (_sending.Length > InitialCapacity)
         {
             ReleaseLocked(_sending);
             _sending = [];

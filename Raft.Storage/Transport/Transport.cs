@@ -19,7 +19,10 @@ public abstract class Transport : IDuplexPipe, ISendTarget
     /// <summary>The size of the segments that the pipe of a socket receives into.</summary>
     internal const int SegmentSize = 16 * 1024;
 
-    private static readonly StreamPipeReaderOptions ReaderOptions = new(bufferSize: SegmentSize, leaveOpen: true);
+    // With zero-byte reads, an idle connection holds no buffer, neither in the pipe nor in SslStream.
+    private static readonly StreamPipeReaderOptions ReaderOptions =
+        new(bufferSize: SegmentSize, leaveOpen: true, useZeroByteReads: true);
+
     private static readonly StreamPipeWriterOptions WriterOptions = new(leaveOpen: true);
 
     /// <summary>The incoming bytes. Use either this or <see cref="Reader"/> on a connection, not both.</summary>

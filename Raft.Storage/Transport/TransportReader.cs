@@ -19,6 +19,10 @@ namespace Raft.Storage.LowLevel;
 /// <c>EpollTransport</c> bypasses the pipe and receives directly into the buffer.
 /// </para>
 /// <para>
+/// Between messages, a client's connection keeps at most a kilobyte. It rents a larger buffer only once bytes have
+/// arrived, so memory follows the number of active connections, not of open ones.
+/// </para>
+/// <para>
 /// A read has two steps: <see cref="ReceiveAsync"/> waits for bytes, and <see cref="Accept"/> adds them to
 /// <see cref="Unread"/>. A read that completes in the background (<see cref="ReadAhead"/>) therefore never changes
 /// <see cref="Unread"/> while the caller is parsing it.
@@ -36,12 +40,15 @@ public sealed class TransportReader
     // While reads fill the buffer, it grows up to this size, so that a pipeline takes one system call and one batch.
     private const int MaxAdaptiveCapacity = 16 * 1024;
 
+    private const int InitialCapacity = 1024;
+
     private readonly Transport _transport;
     private readonly EpollTransport? _epoll;
-    private int _minCapacity = 1024;
-    private int _maxIdleCapacity = 64 * 1024;
+    private int _minCapacity = InitialCapacity;
+    private int _maxReusedCapacity = 64 * 1024;
     private bool _areLengthsExact; // whether _needed is a message's full length, not just a lower bound
     private byte[] _buffer = [];
+    private byte[]? _filled; // the buffer that a read has rented, until Accept
 
     // The unread bytes are _window[_start.._end]. The window is the pipe's segment while _segmentEnd is set, and
     // otherwise the buffer.
@@ -64,7 +71,7 @@ public sealed class TransportReader
     public int Length => _end - _start;
 
     /// <summary>The memory held for input, in bytes. Other threads may read it as an estimate.</summary>
-    public int Capacity => _buffer.Length + (_epoll is null ? Transport.SegmentSize : 0);
+    public int Capacity => _buffer.Length + (_segmentEnd is null ? 0 : Transport.SegmentSize);
 
     /// <summary>
     /// Whether a <see cref="ReadAhead"/> has been started, and no <see cref="ReceiveAsync"/> has returned it yet.
@@ -105,6 +112,12 @@ public sealed class TransportReader
     /// <param name="received">The result of <see cref="ReceiveAsync"/>.</param>
     public bool Accept(int received)
     {
+        if (_filled is not null)
+        {
+            ReplaceBuffer(_filled);
+            _filled = null;
+        }
+
         if (_epoll is not null)
             _end += received;
         else if (received > 0)
@@ -144,8 +157,8 @@ public sealed class TransportReader
     /// Tunes the buffer for a peer connection. There are few of those, they carry large batches, and each frame's
     /// header gives its exact length.
     /// </summary>
-    internal void ExpectFrames(int minCapacity, int maxIdleCapacity) =>
-        (_minCapacity, _maxIdleCapacity, _areLengthsExact) = (minCapacity, maxIdleCapacity, true);
+    internal void ExpectFrames(int minCapacity, int maxReusedCapacity) =>
+        (_minCapacity, _maxReusedCapacity, _areLengthsExact) = (minCapacity, maxReusedCapacity, true);
 
     /// <summary>
     /// Stops reusing the current buffer, so that the caller may keep the bytes that it consumed last. Does nothing and
@@ -173,11 +186,17 @@ public sealed class TransportReader
             MoveUnreadToBuffer();
             _transport.Input.AdvanceTo(segmentEnd);
         }
-        else if (_start == _end)
+
+        if (_start == _end)
         {
             _start = _end = 0;
-            if (_buffer.Length > _maxIdleCapacity || _buffer.Length < _minCapacity)
+            int capacity = _buffer.Length > _maxReusedCapacity ? _minCapacity : Math.Max(_buffer.Length, _minCapacity);
+            bool keepsBuffer = _areLengthsExact || (_epoll is not null && capacity == InitialCapacity);
+            if (!keepsBuffer || _buffer.Length != capacity)
                 ReplaceBuffer([]);
+
+            if (!keepsBuffer && _epoll is not null)
+                return RentAndReceiveAsync(_epoll, capacity);
         }
 
         if (_epoll is null)
@@ -185,6 +204,23 @@ public sealed class TransportReader
 
         Reserve(1);
         return _epoll.ReceiveAsync(_buffer.AsMemory(_end));
+    }
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<int> RentAndReceiveAsync(EpollTransport epoll, int capacity)
+    {
+        while (true)
+        {
+            await epoll.WaitUntilReadableAsync().ConfigureAwait(false);
+            byte[] buffer = BufferPool.Rent(capacity);
+            if (epoll.TryReceive(buffer, out int received))
+            {
+                _filled = buffer;
+                return received;
+            }
+
+            BufferPool.Return(buffer);
+        }
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]

@@ -25,7 +25,10 @@ internal sealed class RequestParser
     /// <summary>The longest inline request and the longest length line.</summary>
     public const int MaxLineLength = 64 * 1024;
 
-    private ArgRange[] _ranges = new ArgRange[8];
+    private const int InitialArguments = 8;
+    private const int MaxIdleArguments = 1024;
+
+    private ArgRange[] _ranges = new ArgRange[InitialArguments];
     private int _count;
     private int _expected; // the number of arguments that the request's header announced
     private int _position; // the bytes of the current request that are already parsed
@@ -105,7 +108,7 @@ internal sealed class RequestParser
             _count = 0;
             _inlineLength = 0;
             if (input.IsEmpty)
-                return NeedAtLeast(1);
+                return BecomeIdle();
             if (input[0] != '*')
                 return ParseInline(input, out consumed);
             ParseStatus header = ParseHeader(input);
@@ -126,6 +129,16 @@ internal sealed class RequestParser
         consumed = _position;
         Reset();
         return ParseStatus.Complete;
+    }
+
+    /// <summary>An idle connection must not keep the memory of its largest request.</summary>
+    private ParseStatus BecomeIdle()
+    {
+        _inlineFrame = null;
+        if (_ranges.Length > MaxIdleArguments)
+            _ranges = new ArgRange[InitialArguments];
+
+        return NeedAtLeast(1);
     }
 
     private ParseStatus ParseHeader(ReadOnlySpan<byte> input)

@@ -80,7 +80,7 @@ internal sealed class TransportReaderTests
         Assert.That(moved, Is.LessThan(2L * length));
         Reader.Consume(Reader.Length);
         _ = Reader.ReadAhead(1);
-        Assert.That(Reader.Capacity, Is.LessThanOrEqualTo(Transport.SegmentSize), "the buffer is released");
+        Assert.That(Reader.Capacity, Is.Zero, "the buffer is released");
     }
 
     [Test]
@@ -111,7 +111,7 @@ internal sealed class TransportReaderTests
     }
 
     [Test]
-    public async Task ARepeatedBurst_ComesToFitIntoOneRead()
+    public async Task ARepeatedBurst_ComesToFitIntoOneRead_WhoseBufferIsThenReturned()
     {
         TimeSpan limit = TimeSpan.FromSeconds(30);
         using Socket listener = new(SocketType.Stream, ProtocolType.Tcp);
@@ -131,6 +131,12 @@ internal sealed class TransportReaderTests
         }
 
         Assert.That(near.Reader.Capacity, Is.InRange(burst.Length, Math.Max(4096, Transport.SegmentSize)));
+        Task idle = near.Reader.ReadAhead(1);
+        Assert.That(near.Reader.Capacity, Is.Zero, "it waits without a buffer");
+        await far.SendAsync("x"u8.ToArray());
+        await idle.WaitAsync(limit);
+        Assert.That(await near.Reader.ReadAsync());
+        Assert.That(near.Reader.Unread.ToArray(), Is.EqualTo("x"u8.ToArray()));
         near.Close();
     }
 

@@ -13,8 +13,11 @@ internal sealed class PortableSocketTests
         await cluster.AddAsync(3);
         await cluster.FormAsync();
         using TestClient client = await (await cluster.FollowerAsync()).ConnectAsync();
-        string info = (await client.CallAsync("CLIENT", "INFO")).AsString;
-        Assert.That(info, Does.Contain(" qbuf-free=16"), "only a pipe has a whole segment");
+        using TestClient idle = await (await cluster.FollowerAsync()).ConnectAsync();
+        string id = (await idle.CallAsync("CLIENT", "ID")).AsString;
+        await Eventually.TrueAsync("no input buffer, as only with a pipe", async () =>
+            (await client.CallAsync("CLIENT", "LIST", "ID", id)).AsString
+                .Contains(" qbuf-free=0 ", StringComparison.Ordinal));
 
         // Large enough for the second connection between nodes, in both directions.
         string large = string.Concat(Enumerable.Range(0, 900_000));

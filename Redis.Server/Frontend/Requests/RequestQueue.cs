@@ -208,7 +208,8 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
     {
         lock (_lock)
         {
-            if (_ring.Length > KeptCapacity && _peak <= _ring.Length / 8 && _lastStaged == LastAnswered)
+            int kept = _peak == 0 ? InitialCapacity : KeptCapacity;
+            if (_ring.Length > kept && _peak <= _ring.Length / 8 && _lastStaged == LastAnswered)
                 _ring = new ClientRequest?[InitialCapacity];
 
             _peak = 0;

@@ -7,6 +7,8 @@ internal sealed class TransactionQueue(Action<long> onBytesChanged)
     // The memory of a queued command besides its bytes.
     private const int Overhead = 64;
 
+    private const int KeptCapacity = 256;
+
     private readonly List<(Command Command, byte[] Frame)> _frames = [];
 
     /// <summary>Whether the client is between MULTI and EXEC.</summary>
@@ -100,6 +102,7 @@ internal sealed class TransactionQueue(Action<long> onBytesChanged)
         Policy = OutagePolicy.Plain;
         Rights = null;
         _frames.Clear();
+        _frames.Capacity = Math.Min(_frames.Capacity, KeptCapacity);
         Bytes = 0;
     }
 }
