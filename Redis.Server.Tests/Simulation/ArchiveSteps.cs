@@ -1,7 +1,7 @@
 using System.Globalization;
 using Raft.Core;
-using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Memory;
 using Redis.Server.Modules.Backups;
 
 namespace Redis.Server.Tests.Simulation;

@@ -1,6 +1,7 @@
 using NUnit.Framework;
-using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Memory;
+using Redis.Server.Frontend.Memory;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -186,7 +187,7 @@ internal sealed class SimulatedMemoryTests
         cluster.RunFor(300);
 
         Assert.That(cluster[1].Call("SETRANGE a 2000000 x"), Does.StartWith("-OOM"));
-        Assert.That(cluster[1].Call("INFO memory"), Does.Contain($"maxmemory:{MemoryBudget.MaxMemoryFor(Small)}\r"));
+        Assert.That(cluster[1].Call("INFO memory"), Does.Contain($"maxmemory:{HeapBudget.MaxMemoryFor(Small)}\r"));
         Assert.That(cluster[1].Warnings, Has.Some.Contains("maxmemory is lowered from 1024 MB to 1 MB"));
 
         // The limit holds while that member is down, through a snapshot, a restart and a change of leader.

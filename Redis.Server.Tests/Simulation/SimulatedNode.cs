@@ -8,6 +8,7 @@ using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
 using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Memory;
 using Redis.Server.Frontend.Requests;
 using Redis.Server.Modules.Sharding;
 using Redis.Server.Replica;

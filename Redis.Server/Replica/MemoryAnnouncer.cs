@@ -54,8 +54,8 @@ internal sealed class MemoryAnnouncer(
         foreach ((int node, long recorded) in records)
         {
             long memory = node == self.NodeId ? options.ProcessMemory : recorded;
-            long capacity = MemoryBudget.MaxMemoryFor(memory);
-            if (Members.Exceeds(memory) && capacity < limit)
+            long capacity = context.Budget.Rules.MaxMemory(memory);
+            if (Members.IsTooSmall(memory) && capacity < limit)
             {
                 small.Add($"node {node} has memory for {capacity >> 20} MB of data, but the group accepts "
                     + $"{limit >> 20} MB, so that node may stop. Give it more memory, or lower maxmemory");

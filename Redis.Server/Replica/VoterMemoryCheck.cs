@@ -34,7 +34,7 @@ internal sealed class VoterMemoryCheck(CommandContext context, NodeClient client
             return;
 
         long memory = await MemoryOfAsync(member).ConfigureAwait(false);
-        if (Members.Exceeds(memory) && Members.Differs(member.Id, memory))
+        if (Members.IsTooSmall(memory) && Members.Differs(member.Id, memory))
         {
             consensus.ProposeAsLeader(
                 [EntryPayload.MemberMemory, .. GroupMemory.Encode(member.Id, memory)], static _ => { });
@@ -51,8 +51,8 @@ internal sealed class VoterMemoryCheck(CommandContext context, NodeClient client
     private string? Judge(long[] voters)
     {
         long memory = GroupMemory.MajorityOf(voters);
-        long limit = MemoryBudget.MaxMemoryFor(memory), used = context.Budget.UsedBytes;
-        return !Members.Exceeds(memory) || used <= limit ? null
+        long limit = context.Budget.Rules.MaxMemory(memory), used = context.Budget.UsedBytes;
+        return !Members.IsTooSmall(memory) || used <= limit ? null
             : $"a majority of the voters would then have memory for only {InfoText.HumanBytes(limit)} of data, and the "
                 + $"group holds {InfoText.HumanBytes(used)}. Give the smaller nodes more memory first";
     }

@@ -195,7 +195,7 @@ internal sealed class NodeProcess(
 
     private void LogMemoryLimit(ILogger logger) => logger.LogInformation(
         "The memory of this process is limited: {Limit} MB of heap, {MaxMemory} MB of data (maxmemory)",
-        options.HeapLimit >> 20, Math.Min(MemoryBudget.MaxMemoryFor(options.HeapLimit),
+        options.HeapLimit >> 20, Math.Min(HeapBudget.MaxMemoryFor(options.HeapLimit),
             options.Data.MaxMemory > 0 ? options.Data.MaxMemory : long.MaxValue) >> 20);
 
     private void LogStartup(ILogger logger)

@@ -2,7 +2,6 @@ using System.Runtime.CompilerServices;
 using System.Runtime.ExceptionServices;
 using Microsoft.Extensions.Logging;
 using Redis.Server.Engine.Scripting;
-using Redis.Server.Frontend.Configuration;
 
 namespace Redis.Server.Runtime;
 

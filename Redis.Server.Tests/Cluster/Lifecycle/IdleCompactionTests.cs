@@ -1,5 +1,5 @@
 using NUnit.Framework;
-using Redis.Server.Runtime;
+using Redis.Server.Frontend.Memory;
 
 namespace Redis.Server.Tests.Cluster.Lifecycle;
 

@@ -3,6 +3,7 @@ using NUnit.Framework;
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Memory;
 
 namespace Redis.Server.Tests.Engine.Scripting;
 

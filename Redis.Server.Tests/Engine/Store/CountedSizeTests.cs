@@ -3,7 +3,7 @@ using FsCheck;
 using FsCheck.Fluent;
 using NUnit.Framework;
 using Redis.Server.Engine.Store;
-using Redis.Server.Tests.Engine.Commands;
+using Redis.Server.Tests.Engine.Memory;
 
 namespace Redis.Server.Tests.Engine.Store;
 

@@ -1,5 +1,6 @@
 using NUnit.Framework;
 using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Memory;
 
 namespace Redis.Server.Tests.Frontend.Configuration;
 

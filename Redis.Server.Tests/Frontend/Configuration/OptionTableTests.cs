@@ -2,6 +2,7 @@ using NUnit.Framework;
 using Redis.Server.Engine.Values;
 using Redis.Server.Engine.Store;
 using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Memory;
 using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Frontend.Configuration;

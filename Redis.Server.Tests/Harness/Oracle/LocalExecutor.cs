@@ -5,6 +5,7 @@ using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Execution;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Memory;
 using Redis.Server.Engine.Scripting;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;

@@ -1,4 +1,5 @@
 using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Memory;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
 

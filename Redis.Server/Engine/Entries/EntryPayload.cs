@@ -41,7 +41,7 @@ internal static class EntryPayload
     public const byte GroupOptions = 46;
 
     /// <summary>
-    /// A member's memory (<see cref="Commands.GroupMemory"/>), from <see cref="Formats.GroupVersion.MemoryBudget"/>.
+    /// A member's memory (<see cref="Memory.GroupMemory"/>), from <see cref="Formats.GroupVersion.MemoryBudget"/>.
     /// </summary>
     public const byte MemberMemory = 60;
 

@@ -1,5 +1,6 @@
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Memory;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
 

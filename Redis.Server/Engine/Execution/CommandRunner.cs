@@ -2,6 +2,7 @@ using Redis.Server.Engine.Acl;
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Memory;
 using Redis.Server.Engine.Once;
 using Redis.Server.Engine.Rdb;
 using Redis.Server.Engine.Scripting;

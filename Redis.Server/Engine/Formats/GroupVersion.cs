@@ -277,7 +277,7 @@ internal static class GroupVersion
     /// <summary>The handshake names a connection for large frames. The link's version decides.</summary>
     public const int NamedLanes = 6;
 
-    /// <summary>Memory is judged when an entry is applied (<see cref="Commands.MemoryBudget"/>).</summary>
+    /// <summary>Memory is judged when an entry is applied (<see cref="Memory.MemoryBudget"/>).</summary>
     public const int MemoryBudget = 6;
 
     /// <summary>The leader evicts keys (<see cref="Entries.EvictionPayload"/>), and nodes share their reads.</summary>

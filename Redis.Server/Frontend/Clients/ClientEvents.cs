@@ -1,6 +1,7 @@
 using Raft.Core;
 using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Memory;
 using Redis.Server.Frontend.Requests;
 using Redis.Server.Frontend.Security;
 

@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Memory;
 using Redis.Server.Frontend.Requests;
 
 namespace Redis.Server.Frontend.Clients;

@@ -224,7 +224,7 @@ internal sealed class ServerOptions(OptionTable table)
     public long HeapLimit { get; set; }
 
     /// <summary>The memory that this node announces to its group. The simulator lowers it.</summary>
-    public long ProcessMemory { get; set; } = HeapBudget.Memory;
+    public long ProcessMemory { get; set; } = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
 
     /// <summary>
     /// The paths from loadmodule directives. This server cannot load Redis modules, so it only logs the paths.

@@ -1,3 +1,5 @@
+using Redis.Server.Frontend.Memory;
+
 namespace Redis.Server.Frontend.Loading;
 
 /// <summary>

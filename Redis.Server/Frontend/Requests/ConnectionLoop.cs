@@ -2,7 +2,7 @@ using System.Net.Sockets;
 using System.Runtime.CompilerServices;
 using Microsoft.Extensions.Logging;
 using Redis.Server.Frontend.Clients;
-using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Memory;
 
 namespace Redis.Server.Frontend.Requests;
 

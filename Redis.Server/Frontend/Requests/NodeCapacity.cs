@@ -1,5 +1,6 @@
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Loading;
+using Redis.Server.Frontend.Memory;
 
 namespace Redis.Server.Frontend.Requests;
 

@@ -1,8 +1,9 @@
 using System.Globalization;
 using System.Text;
+using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Store;
 
-namespace Redis.Server.Engine.Commands;
+namespace Redis.Server.Engine.Memory;
 
 /// <summary>
 /// Builds the OOM error. The server stores the replies to RAFT.ONCE (idempotent) requests for retries, and deleting

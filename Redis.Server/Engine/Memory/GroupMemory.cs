@@ -1,7 +1,8 @@
 using System.Buffers.Binary;
+using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
 
-namespace Redis.Server.Engine.Commands;
+namespace Redis.Server.Engine.Memory;
 
 /// <summary>
 /// The memory of each member's process, as replicated state. What a majority of the voters has decides the
@@ -36,7 +37,7 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
         voters.OrderDescending().ElementAtOrDefault(voters.Count / 2);
 
     /// <summary>Whether a node has clearly less memory than the group's limits assume. Thread-safe.</summary>
-    public bool Exceeds(long memory) => memory < Effective - (Effective / ToleranceShare);
+    public bool IsTooSmall(long memory) => memory < Effective - (Effective / ToleranceShare);
 
     /// <summary>The part of an entry that gives a member's memory.</summary>
     public static byte[] Encode(int node, long bytes)

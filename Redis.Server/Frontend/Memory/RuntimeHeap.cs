@@ -1,6 +1,6 @@
 using System.Diagnostics;
 
-namespace Redis.Server.Runtime;
+namespace Redis.Server.Frontend.Memory;
 
 /// <summary>Implements <see cref="IManagedHeap"/> with the .NET garbage collector of this process.</summary>
 internal sealed class RuntimeHeap : IManagedHeap

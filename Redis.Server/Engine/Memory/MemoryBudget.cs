@@ -1,16 +1,19 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
+using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
+using static Redis.Server.Engine.Memory.MemoryRules;
 
-namespace Redis.Server.Engine.Commands;
+namespace Redis.Server.Engine.Memory;
 
 /// <summary>
 /// Decides in log order whether a command fits into memory. Without it, one small request could exhaust the heap of
 /// every node, and again at each replay. Its inputs are replicated state (<see cref="CountedSize"/>,
 /// <see cref="GroupMemory"/>, <see cref="DataOptions.MaxMemory"/>), so all nodes refuse the same commands.
+/// <see cref="MemoryRules"/> has the arithmetic.
 /// </summary>
 /// <remarks>
 /// <para>
@@ -28,37 +31,8 @@ internal sealed class MemoryBudget(CommandContext context)
 {
     public const long Unlimited = long.MaxValue;
 
-    // The memory of a process without any data.
-    private const long BaselineBytes = 48 << 20;
-
-    // An argument is in memory as input, in the entry and in the value. In a table it also needs an entry.
-    private const int ArgumentCopies = 3;
-    private const int BytesPerArgument = CountedSize.PendingEntry;
-    private const int BytesPerListArgument = 24;
-
-    // The most that a byte of a request is charged. The shortest argument has six.
-    private const int MaxChargePerByte = ArgumentCopies + (BytesPerArgument / 6);
-
-    // The part of BaselineBytes that a collection cannot free.
-    private const long PermanentBytes = 16 << 20;
-
-    // What any write may add: a dense HyperLogLog, or the conversion of a listpack to a table.
-    private const int BytesPerWrite = 32 * 1024;
-
-    // A command that adds no data gets this share of the hard limit, however full the node is.
-    private const int WorkingShare = 16;
-    private const int BufferCopies = 4;
-
-    // The cache of EVAL holds a few hundred scripts. Short ones may enter it on a full node, to delete keys.
-    private const int MaxUnchargedScript = 4096;
-
     private const int ReportIntervalBytes = 1 << 20;
     private const int MaxUncheckedEntry = 1 << 20;
-    private const int EvictionSlackShare = 128;
-    private const int MaxEvictionSlack = 256 * 1024;
-
-    // A cache keeps this share of maxmemory free below the hard limit, for what a short request may build.
-    private const int CacheReserveShare = 10;
 
     private readonly Databases _databases = context.Databases;
 
@@ -70,6 +44,9 @@ internal sealed class MemoryBudget(CommandContext context)
 
     public GroupMemory Members { get; } = new(context);
 
+    /// <summary>The rules of the group's version. Thread-safe.</summary>
+    public MemoryRules Rules => Of(context.Version);
+
     public NextStringBuffer NextString { get; } = new();
 
     /// <summary>The bytes of cached scripts and function libraries.</summary>
@@ -79,7 +56,7 @@ internal sealed class MemoryBudget(CommandContext context)
     public long UsedBytes => _databases.UsedMemory + ScriptBytes();
 
     /// <summary>The limit of a command's result; <see cref="Unlimited"/> in older groups. Thread-safe.</summary>
-    public long HardLimit => Members.Effective is > 0 and long memory ? HardLimitFor(memory) : Unlimited;
+    public long HardLimit => Members.Effective is > 0 and long memory ? Rules.HardLimit(memory) : Unlimited;
 
     /// <summary>The group's maxmemory, lowered to what a majority of the voters can hold. Thread-safe.</summary>
     public long MaxMemory => Lower(context.Options.MaxMemory);
@@ -95,27 +72,19 @@ internal sealed class MemoryBudget(CommandContext context)
     public long Available => Math.Min(_heapLeft, _dataLeft);
 
     /// <summary>Beyond this, data and buffers would exhaust the heap. Thread-safe.</summary>
-    public long UsableHeap => Members.Effective / 8 * 7;
-
-    /// <summary>The most data for a process with this much memory. The rest is for garbage and buffers.</summary>
-    public static long MaxMemoryFor(long memory) => Math.Max(memory / 8, (memory - BaselineBytes) / 3 * 2);
-
-    public static long HardLimitFor(long memory) => MaxMemoryFor(memory) / 8 * 9;
+    public long UsableHeap => MemoryRules.UsableHeap(Members.Effective);
 
     /// <summary>The limit that is in effect for a value of maxmemory. Thread-safe.</summary>
     public long Lower(long maxMemory) => Math.Min(maxMemory > 0 ? maxMemory : Unlimited,
-        Members.Effective is > 0 and long memory ? MaxMemoryFor(memory) : Unlimited);
+        Members.Effective is > 0 and long memory ? Rules.MaxMemory(memory) : Unlimited);
+
+    /// <summary>The limit that is in effect for a value of script-max-memory.</summary>
+    public long LowerScriptMemory(long limit) =>
+        Members.Effective is > 0 and long memory ? Math.Min(limit, ScriptMemory(memory, UsedBytes)) : limit;
 
     /// <summary>
-    /// The limit that is in effect for a value of script-max-memory. Lua's memory is outside the managed heap, but in
-    /// the same container, and its garbage and the growth of a table come on top.
-    /// </summary>
-    public long LowerScriptMemory(long limit) => Members.Effective is > 0 and long memory
-        ? Math.Min(limit, Math.Max(memory / 8, (memory - UsedBytes) / 3)) : limit;
-
-    /// <summary>
-    /// The longest reply or request that every node may build now, for a script or a token. A buffer that doubles
-    /// and is then copied twice takes four times its length. Call it only between commands.
+    /// The longest reply or request that every node may build now, for a script or a token. Call it only between
+    /// commands.
     /// </summary>
     public long MeasureBufferLimit()
     {
@@ -144,18 +113,7 @@ internal sealed class MemoryBudget(CommandContext context)
         && context.Version >= GroupVersion.EvictionForWrites && HardLimit != Unlimited;
 
     /// <summary>The most data beside which a cache has space for a request. Thread-safe.</summary>
-    public long MaxUsedFor(RequestSize request)
-    {
-        long limit = MaxMemory, hardLimit = HardLimit;
-        long usual = Math.Max(limit, hardLimit - (limit / CacheReserveShare) - (2 * BytesPerWrite));
-
-        // A script passes its arguments on through a buffer.
-        long charge = (request.Length * BufferCopies) + (request.Arguments * BytesPerArgument) + BytesPerWrite;
-        long fitting = Math.Max(hardLimit - charge, Math.Min(UsableHeap - charge, (FreeHeap(0) - charge) / 5 * 4));
-
-        // No request is worth half of the cache.
-        return fitting < limit / 2 ? usual : Math.Min(usual, fitting);
-    }
+    public long MaxUsedFor(RequestSize request) => Rules.MaxUsedFor(request, Members.Effective, MaxMemory);
 
     /// <summary>
     /// The bytes that eviction should free now. It goes a little below maxmemory, so that one entry serves many writes.
@@ -165,8 +123,7 @@ internal sealed class MemoryBudget(CommandContext context)
     {
         Settle();
         long limit = Math.Min(MaxMemory, target);
-        return CanEvict(context.Options.Eviction)
-            ? UsedBytes - limit + Math.Min(limit / EvictionSlackShare, MaxEvictionSlack) : 0;
+        return CanEvict(context.Options.Eviction) ? UsedBytes - limit + EvictionSlack(limit) : 0;
     }
 
     /// <summary>
@@ -185,7 +142,7 @@ internal sealed class MemoryBudget(CommandContext context)
     public bool TryAdmit(ReadOnlySpan<byte> payload, PayloadCommands commands, out long admittedBytes)
     {
         admittedBytes = 0;
-        if (HardLimit == Unlimited || context.Version < GroupVersion.TemporaryMemory)
+        if (HardLimit == Unlimited || !Rules.AdmitsTransactionsWhole)
             return true;
 
         Settle();
@@ -381,7 +338,7 @@ internal sealed class MemoryBudget(CommandContext context)
 
     private int BytesPerArgumentOf(Command command) =>
         (command.Categories & (AclCategories.List | AclCategories.HyperLogLog)) != 0
-        && context.Version >= GroupVersion.TemporaryMemory ? BytesPerListArgument : BytesPerArgument;
+            ? Rules.BytesPerListArgument : BytesPerArgument;
 
     private long RequestBytes(Command command, in CommandArgs args) =>
         ((long)args.TotalLength * ArgumentCopies) + ((long)args.Count * BytesPerArgumentOf(command));
@@ -407,8 +364,7 @@ internal sealed class MemoryBudget(CommandContext context)
         return (data, largest, tables.Bytes);
     }
 
-    /// <summary>The heap beside the collector's reserve and the data, which may take more than it counts.</summary>
-    private long FreeHeap(long usedBytes) => (Members.Effective / 16 * 15) - PermanentBytes - (usedBytes / 4 * 5);
+    private long FreeHeap(long usedBytes) => Rules.FreeHeap(Members.Effective, usedBytes);
 
     /// <summary>What a command may allocate now, and how much of that may remain as data.</summary>
     private (long Heap, long Data) MeasureSpace(bool addsData)
@@ -416,16 +372,9 @@ internal sealed class MemoryBudget(CommandContext context)
         // A refusal ends the replication from an upstream Redis, whose commands the leader has checked already. They
         // fail only where the heap would.
         long limit = context.Request.IsFromSource ? UsableHeap : HardLimit;
-        long used = UsedBytes, captured = BufferCopies * context.State.Once.CapturedBytes;
-        long data = limit - used - captured, heap = data;
-        if (context.Version >= GroupVersion.TemporaryMemory)
-        {
-            heap = Math.Max(data, Math.Min(FreeHeap(used), limit) - captured);
-            data = Math.Min(heap, limit - used - (captured / BufferCopies));
-        }
-
+        (long heap, long data) = Rules.Space(Members.Effective, UsedBytes, limit, context.State.Once.CapturedBytes);
         return addsData ? (heap - BytesPerWrite, data - BytesPerWrite)
-            : (Math.Max(heap, limit / WorkingShare), Unlimited);
+            : (Math.Max(heap, WorkingMemory(limit)), Unlimited);
     }
 
     [SuppressMessage("Design", "CA1064", Justification = "It never leaves Run.")]

@@ -1,6 +1,6 @@
 using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Engine.Commands;
+namespace Redis.Server.Engine.Memory;
 
 /// <summary>The length of a request, and an estimate of the number of its arguments.</summary>
 internal readonly record struct RequestSize(long Length, long Arguments)

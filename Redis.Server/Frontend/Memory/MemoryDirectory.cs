@@ -1,4 +1,6 @@
-namespace Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Configuration;
+
+namespace Redis.Server.Frontend.Memory;
 
 /// <summary>
 /// Derives defaults for a data directory on a tmpfs. Its files count against a container's memory limit, so a log of

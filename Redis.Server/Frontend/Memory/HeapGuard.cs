@@ -1,7 +1,6 @@
-using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Statistics;
 
-namespace Redis.Server.Frontend.Loading;
+namespace Redis.Server.Frontend.Memory;
 
 /// <summary>
 /// Ends a load shortly before it exhausts the heap. Catching the runtime's exception is not enough: it may hit any

@@ -1,7 +1,8 @@
+using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Engine.Commands;
+namespace Redis.Server.Engine.Memory;
 
 /// <summary>
 /// Estimates the fixed cost of the tables that a transaction creates, which can be many times its length. It counts

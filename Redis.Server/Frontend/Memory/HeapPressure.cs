@@ -1,6 +1,4 @@
-using Redis.Server.Frontend.Configuration;
-
-namespace Redis.Server.Frontend.Loading;
+namespace Redis.Server.Frontend.Memory;
 
 /// <summary>
 /// Frees memory that only this node holds, before an entry needs it. The <see cref="MemoryBudget"/> cannot count such

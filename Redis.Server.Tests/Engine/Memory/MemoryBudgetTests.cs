@@ -7,6 +7,7 @@ using Redis.Server.Engine.Effects;
 using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Execution;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Memory;
 using Redis.Server.Engine.Rdb;
 using Redis.Server.Engine.Scripting;
 using Redis.Server.Engine.Store;
@@ -14,7 +15,7 @@ using Redis.Server.Engine.Values;
 using Redis.Server.Frontend.Cluster;
 using Redis.Server.Snapshots;
 
-namespace Redis.Server.Tests.Engine.Commands;
+namespace Redis.Server.Tests.Engine.Memory;
 
 internal sealed class MemoryBudgetTests
 {

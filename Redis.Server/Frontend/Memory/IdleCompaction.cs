@@ -1,4 +1,4 @@
-namespace Redis.Server.Runtime;
+namespace Redis.Server.Frontend.Memory;
 
 /// <summary>
 /// Returns memory to the system after a burst of load. Only allocation triggers the garbage collector, so an idle

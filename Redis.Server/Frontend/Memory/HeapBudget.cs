@@ -1,4 +1,6 @@
-namespace Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Configuration;
+
+namespace Redis.Server.Frontend.Memory;
 
 /// <summary>
 /// Derives memory defaults from the GC heap limit, which is set when the process runs in a container. A process that
@@ -31,13 +33,16 @@ internal static class HeapBudget
     /// </summary>
     public static long DataCapacity(long memory) => memory - Math.Max(memory / 4, Math.Min(memory / 2, WorkingMemory));
 
+    /// <summary>The most data for a heap, once the group has the version of this release.</summary>
+    public static long MaxMemoryFor(long heap) => MemoryRules.Of(GroupVersion.Newest).MaxMemory(heap);
+
     /// <summary>The smallest limit of a container, in steps of 16 MB, whose maxmemory exceeds this much data.</summary>
     public static long ContainerMegabytesFor(long dataBytes)
     {
         const long step = 16, largest = 1 << 24;
         long megabytes = step;
         // The runtime gives the heap three quarters of a container's limit.
-        while (megabytes < largest && MemoryBudget.MaxMemoryFor((megabytes << 20) / 4 * 3) <= dataBytes)
+        while (megabytes < largest && MaxMemoryFor((megabytes << 20) / 4 * 3) <= dataBytes)
             megabytes += step;
 
         return megabytes;
@@ -50,7 +55,7 @@ internal static class HeapBudget
             return;
 
         options.HeapLimit = limit;
-        options.Data.SetDefaultMaxMemory(MemoryBudget.MaxMemoryFor(limit));
+        options.Data.SetDefaultMaxMemory(MaxMemoryFor(limit));
         options.Raft.CapDefaultLogMaxCacheSize(limit / LogCacheDivisor);
     }
 }

@@ -1,4 +1,4 @@
-namespace Redis.Server.Runtime;
+namespace Redis.Server.Frontend.Memory;
 
 /// <summary>
 /// Starts a background collection whenever the heap has grown by a tenth. By itself, the runtime lets old garbage grow

@@ -1,4 +1,4 @@
-namespace Redis.Server.Runtime;
+namespace Redis.Server.Frontend.Memory;
 
 /// <summary>The garbage-collected heap, as <see cref="IdleCompaction"/> observes and compacts it.</summary>
 internal interface IManagedHeap

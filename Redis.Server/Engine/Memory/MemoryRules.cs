@@ -1,0 +1,148 @@
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Memory;
+
+/// <summary>
+/// The arithmetic of the <see cref="MemoryBudget"/>: pure functions of the group's heap and the counted data, in bytes.
+/// This class has the rules of <see cref="GroupVersion.MemoryBudget"/>, and each subclass the changes of a version.
+/// </summary>
+/// <remarks>
+/// These rules and <see cref="CountedSize"/> decide whether a logged write runs, so they are a format. Never change a
+/// released number, or the order in which it is rounded: add a subclass. <c>PinnedVerdictTests</c> guards that.
+/// </remarks>
+internal class MemoryRules
+{
+    /// <summary>What any write may add: a dense HyperLogLog, or the conversion of a listpack to a table.</summary>
+    public const int BytesPerWrite = 32 * 1024;
+
+    /// <summary>An argument is in memory as input, in the entry and in the value.</summary>
+    public const int ArgumentCopies = 3;
+
+    /// <summary>In a table, an argument also needs an entry.</summary>
+    public const int BytesPerArgument = CountedSize.PendingEntry;
+
+    /// <summary>The most that a byte of a request is charged. The shortest argument has six.</summary>
+    public const int MaxChargePerByte = ArgumentCopies + (BytesPerArgument / 6);
+
+    /// <summary>A buffer that doubles and is then copied twice takes four times its length.</summary>
+    public const int BufferCopies = 4;
+
+    /// <summary>EVAL caches a few hundred scripts. Short ones may enter on a full node, to delete keys.</summary>
+    public const int MaxUnchargedScript = 4096;
+
+    // The heap of a process without any data, and the part of it that a collection cannot free.
+    private const long BaselineBytes = 48 << 20;
+    private const long PermanentBytes = 16 << 20;
+
+    // A command that adds no data gets this part of the hard limit, however full the node is.
+    private const int WorkingDivisor = 16;
+
+    // A cache keeps this part of maxmemory free below the hard limit, for what a short request may build.
+    private const int CacheReserveDivisor = 10;
+
+    // Eviction goes this far below its target, so that one entry serves many writes.
+    private const int EvictionSlackDivisor = 128;
+    private const int MaxEvictionSlack = 256 * 1024;
+
+    // The data gets two thirds of the heap above the baseline, and an eighth of the smallest heaps.
+    private static readonly Share Data = new(2, 3);
+    private static readonly Share LeastData = new(1, 8);
+
+    // Of maxmemory: a request that has begun may pass it by an eighth.
+    private static readonly Share Overshoot = new(9, 8);
+
+    // Of the counted size: the memory that data is assumed to take.
+    private static readonly Share RealSize = new(5, 4);
+
+    // Of the heap: what data and buffers may fill for long, and for one command. The collector needs the rest.
+    private static readonly Share Usable = new(7, 8);
+    private static readonly Share UsableBriefly = new(15, 16);
+
+    // A script gets a third of the heap that the data leaves, and at least an eighth of the heap.
+    private static readonly Share Script = new(1, 3);
+    private static readonly Share LeastScript = new(1, 8);
+
+    private static readonly MemoryRules OfVersion6 = new(), OfVersion7 = new Version7();
+
+    /// <summary>The charge for an element of a list or a HyperLogLog, beside its bytes.</summary>
+    public virtual int BytesPerListArgument => BytesPerArgument;
+
+    /// <summary>Whether the arguments of a transaction are judged together, before its first command.</summary>
+    public virtual bool AdmitsTransactionsWhole => false;
+
+    /// <summary>The rules of a group version.</summary>
+    public static MemoryRules Of(int version) => version >= GroupVersion.TemporaryMemory ? OfVersion7 : OfVersion6;
+
+    /// <summary>Beyond this, data and buffers would exhaust the heap.</summary>
+    public static long UsableHeap(long heap) => Usable.Of(heap);
+
+    /// <summary>
+    /// The most memory for a script. Lua's memory is outside the managed heap, but in the same container, and its
+    /// garbage and the growth of a table come on top.
+    /// </summary>
+    public static long ScriptMemory(long heap, long used) => Math.Max(LeastScript.Of(heap), Script.Of(heap - used));
+
+    /// <summary>The memory for a command that adds no data, however little is free below its limit.</summary>
+    public static long WorkingMemory(long limit) => limit / WorkingDivisor;
+
+    /// <summary>How far eviction goes below a limit.</summary>
+    public static long EvictionSlack(long limit) => Math.Min(limit / EvictionSlackDivisor, MaxEvictionSlack);
+
+    /// <summary>The most data for a heap: the highest maxmemory. The rest is for garbage and buffers.</summary>
+    public virtual long MaxMemory(long heap) => Math.Max(LeastData.Of(heap), Data.Of(heap - BaselineBytes));
+
+    /// <summary>The limit of the results that commands store.</summary>
+    public virtual long HardLimit(long heap) => Overshoot.Of(MaxMemory(heap));
+
+    /// <summary>The heap beside the collector's reserve and the data, which may take more than it counts.</summary>
+    public virtual long FreeHeap(long heap, long used) => UsableBriefly.Of(heap) - PermanentBytes - RealSize.Of(used);
+
+    /// <summary>What a command may allocate, and how much of that may remain as data.</summary>
+    /// <param name="heap">The group's heap.</param>
+    /// <param name="used">The counted data.</param>
+    /// <param name="limit">The limit of the data.</param>
+    /// <param name="captured">The length of the reply that is being recorded for a token.</param>
+    public virtual (long Heap, long Data) Space(long heap, long used, long limit, long captured)
+    {
+        long data = limit - used - (BufferCopies * captured);
+        return (data, data);
+    }
+
+    /// <summary>The most data beside which a cache with this maxmemory has space for a request.</summary>
+    public long MaxUsedFor(RequestSize request, long heap, long maxMemory)
+    {
+        long hardLimit = HardLimit(heap);
+        long usual = Math.Max(maxMemory, hardLimit - (maxMemory / CacheReserveDivisor) - (2 * BytesPerWrite));
+
+        // A script passes its arguments on through a buffer.
+        long charge = (request.Length * BufferCopies) + (request.Arguments * BytesPerArgument) + BytesPerWrite;
+        long fitting = Math.Max(hardLimit - charge,
+            Math.Min(UsableHeap(heap) - charge, RealSize.Inverse.Of(FreeHeap(heap, 0) - charge)));
+
+        // No request is worth half of the cache.
+        return fitting < maxMemory / 2 ? usual : Math.Min(usual, fitting);
+    }
+
+    /// <summary>A fraction. It divides first, so it cannot overflow.</summary>
+    private readonly record struct Share(int Numerator, int Denominator)
+    {
+        public Share Inverse => new(Denominator, Numerator);
+
+        public long Of(long bytes) => bytes / Denominator * Numerator;
+    }
+
+    /// <summary><see cref="GroupVersion.TemporaryMemory"/>: only what remains counts towards the limit.</summary>
+    private class Version7 : MemoryRules
+    {
+        public override int BytesPerListArgument => 24;
+
+        public override bool AdmitsTransactionsWhole => true;
+
+        public override (long Heap, long Data) Space(long heap, long used, long limit, long captured)
+        {
+            long free = Math.Max(limit - used, Math.Min(FreeHeap(heap, used), limit)) - (BufferCopies * captured);
+            return (free, Math.Min(free, limit - used - captured));
+        }
+    }
+}
