@@ -7,7 +7,8 @@ namespace Redis.Server.Tests.Releases;
 /// <summary>A clean stop loses no job even while older members keep the group on their version.</summary>
 [TestFixture("b567e63b", Category = "Nightly")]
 [TestFixture("3c98f16b", Category = "Nightly")]
-[TestFixture("1fcecc38")]
+[TestFixture("1fcecc38", Category = "Nightly")]
+[TestFixture("e2c6eb50")]
 [Category("Long")]
 internal sealed class MixedClusterStopTests(string release) : RollingUpgrade(release)
 {

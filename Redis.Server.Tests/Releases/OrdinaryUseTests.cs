@@ -11,9 +11,9 @@ namespace Redis.Server.Tests.Releases;
 [Category("Long")]
 internal sealed class OrdinaryUseTests
 {
-    private const string Previous = "1fcecc38";
+    private const string Previous = "e2c6eb50";
 
-    // The most that a container of 128 MB holds.
+    // The most that the previous release holds in a container of 128 MB.
     private const int MaxMemory = 32 << 20;
     private const int Heap = 96 << 20;
     private const int PageBytes = 20_000;

@@ -15,6 +15,7 @@ internal sealed class ReleaseTests() : FreshCluster(0, "--enable-debug-command",
     private const int FirstPort = 10_971; // members know each other by their addresses
     private const string DigestOf040 = "+6498bf30aa0a6f5354afdf1bfb94445c519e2b0f"; // as that release computes it
     private const string DigestOf050 = "+5888a62685cdd201995409b68be2922b0e2f402a";
+    private const string DigestOf060 = "+17b72ac696e84abd4bffaf3d0e09651098e12fad";
     private const string Known = "7b0b00926452febb629166835c95133343f15b42";
 
     private static readonly (string Command, string Reply)[] Reads =
@@ -88,6 +89,19 @@ internal sealed class ReleaseTests() : FreshCluster(0, "--enable-debug-command",
         ("AUTH v6 six", "+OK"),
     ];
 
+    private static readonly (string Command, string Reply)[] ReadsOf060 =
+    [
+        ("DBSIZE", ":669"),
+        ("EVAL return#redis.call('keys','v7:log:cache*') 0", ":47"),
+        ("KEYS v7:snap:cache*", "[]"),
+        ("ZCARD v7:snap:lex", ":11"),
+        ("ZCARD v7:log:lex", ":14"),
+        ("CONFIG GET maxmemory", "[$maxmemory, $0]"),
+        ("CONFIG GET maxmemory-policy", "[$maxmemory-policy, $volatile-ttl]"),
+        ("RAFT.ONCE seven-snap INCR v7:visits", ":1"),
+        ("RAFT.ONCE seven-log INCR v7:visits", ":2"),
+    ];
+
     [TestCase("5397305", "af96c09d26cc103ca4e8dfd65b3ba69e7df7b6a2", false, Category = "Long")]
     [TestCase("9b962ff", "9a54c48c06a105a469f109b567095ffa61a85a5e", true, Category = "Long")]
     [TestCase("238df452", "edd10ecfba75eddcbee1b9fcecd8d3d156ad3e0d", true, Category = "Long")]
@@ -153,8 +167,17 @@ internal sealed class ReleaseTests() : FreshCluster(0, "--enable-debug-command",
     public Task TheLogOfRelease050_ReplaysToTheSameResults() =>
         AssertReplayAsync("1fcecc38", DigestOf050, ReadsOf050, "v6:waiting");
 
+    /// <summary>
+    /// Upgraded once more. The log ran at maxmemory: about half of its writes were refused, and others evicted keys.
+    /// </summary>
+    [Test]
+    [Category("Long")]
+    public Task TheLogOfRelease060_ReplaysToTheSameResults() =>
+        AssertReplayAsync("e2c6eb50", DigestOf060, ReadsOf060, "v7:none");
+
     [TestCase("3c98f16b", DigestOf040, "630", 61, "v5:last")]
     [TestCase("1fcecc38", DigestOf050, "857", 78, "v6:last")]
+    [TestCase("e2c6eb50", DigestOf060, "2067", 673, "v7:log:lex")]
     [Category("Long")]
     public async Task TheArchiveOfARelease_IsRestoredToTheSameData(
         string commit, string digest, string lastWrite, int keysBefore, string lastKey)

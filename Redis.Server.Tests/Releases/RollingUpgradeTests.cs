@@ -11,7 +11,8 @@ namespace Redis.Server.Tests.Releases;
 [Category("Long")]
 [TestFixture("b567e63b", 4, Category = "Nightly")]
 [TestFixture("3c98f16b", 5, Category = "Nightly")]
-[TestFixture("1fcecc38", 6)]
+[TestFixture("1fcecc38", 6, Category = "Nightly")]
+[TestFixture("e2c6eb50", 7)]
 internal sealed class RollingUpgradeTests(string release, int version) : RollingUpgrade(release)
 {
     private int _round;
