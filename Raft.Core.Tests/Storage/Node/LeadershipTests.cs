@@ -23,6 +23,37 @@ public sealed class LeadershipTests
     }
 
     [Test]
+    public async Task Leadership_begins_when_the_writes_of_the_former_leader_are_applied([Values] bool isDeposedFirst)
+    {
+        ScriptedMachine[] machines = [new(), new(), new()];
+        await using RaftTestCluster<byte[]> cluster = await RaftTestCluster.StartAsync(
+            3, node => machines[node % 3], options => options with { TimeProvider = new ManualTime() });
+        using ManualResetEventSlim mayApply = new();
+        int old = await cluster.LeaderAsync();
+        RaftNode<byte[]> next = cluster[(old + 1) % 3];
+        bool hasApplied = false;
+        machines[(old + 1) % 3].OnApply = _ =>
+        {
+            hasApplied = mayApply.Wait(TimeSpan.FromSeconds(30));
+            return [];
+        };
+        await cluster[old].ProposeAsync(new byte[] { 1 });
+        Task<RaftLeadership> leading = next.LeadAsync();
+        await cluster[old].HandOverToAsync(next.NodeId);
+        await cluster[old].ProposeAsync(new byte[] { 2 }); // the new leader commits, but does not apply
+        if (isDeposedFirst)
+            await cluster[old].HandOverToAsync(cluster[old].NodeId);
+
+        Assert.That(leading.IsCompleted, Is.False);
+        mayApply.Set();
+        await cluster[old].HandOverToAsync(next.NodeId);
+        RaftLeadership leadership = await leading.WaitAsync(TimeSpan.FromSeconds(30));
+        Assert.That(hasApplied);
+        Assert.That(leadership.Term, Is.EqualTo(next.Status!.Term));
+        Assert.That(next.LeadAsync().IsCompletedSuccessfully, "it waits only once in a term");
+    }
+
+    [Test]
     public async Task Leadership_ends_when_the_node_stops()
     {
         await using TestCluster cluster = new(1);

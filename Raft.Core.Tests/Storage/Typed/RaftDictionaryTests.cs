@@ -93,6 +93,37 @@ public sealed class RaftDictionaryTests
     }
 
     [Test]
+    public async Task A_watch_after_a_view_has_exactly_the_later_changes([Values] bool local)
+    {
+        await using RaftTestCluster<long> cluster = await StartAsync(3);
+        using CancellationTokenSource limit = new(TimeSpan.FromSeconds(20));
+        RaftDictionary<int> map = _maps[1];
+        RaftDictionaryView<int> empty = await map.ViewAsync("x/", local);
+        Assert.That((empty.Items.Count, empty.Version), Is.EqualTo((0, 0L)));
+        await Task.WhenAll(map.SetAsync("x/b", 1), map.SetAsync("x/a", 2), map.SetAsync("y", 3));
+
+        RaftDictionaryView<int> view = await map.ViewAsync("x/", local);
+        Assert.That(view.Items, Is.EqualTo(new Item[] { new("x/a", 2, 2), new("x/b", 1, 1) }));
+        Assert.That(view.Version, Is.EqualTo(3), "the version of the dictionary, not of the prefix");
+        await Task.WhenAll(map.RemoveAsync("x/a"), map.SetAsync("x/c", 4));
+        Assert.That(await _maps[2].WatchAsync("x/", view.Version).Take(2).ToListAsync(limit.Token),
+            Is.EqualTo(new Item[] { new("x/a", 0, 4, IsRemoved: true), new("x/c", 4, 5) }));
+    }
+
+    [Test]
+    public async Task Only_a_local_view_needs_no_majority()
+    {
+        await using RaftTestCluster<long> cluster = await StartAsync(3);
+        await _maps[1].SetAsync("a", 1);
+        await cluster.StopAsync(0);
+        await cluster.StopAsync(2);
+        Task<RaftDictionaryView<int>> confirmed = _maps[1].ViewAsync();
+        Assert.That((await _maps[1].ViewAsync(local: true)).Items, Is.EqualTo(new Item[] { new("a", 1, 1) }));
+        await cluster.StopAsync(1);
+        Assert.That(() => confirmed, Throws.InstanceOf<RaftUnavailableException>());
+    }
+
+    [Test]
     public void A_snapshot_keeps_items_versions_and_the_bounded_history()
     {
         byte[] large = new byte[(DictionaryState.MaxHistoryBytes / 2) + 1];

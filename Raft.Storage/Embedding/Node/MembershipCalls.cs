@@ -3,12 +3,31 @@ using Raft.Storage.Membership;
 
 namespace Raft.Storage.Node;
 
-/// <summary>Runs the calls of a <see cref="RaftNode{TResult}"/> that change the members or the leader.</summary>
+/// <summary>Runs the calls of a <see cref="RaftNode{TResult}"/> that concern the members or the leader.</summary>
 internal sealed class MembershipCalls<TResult>(
     RaftNode<TResult> node, RaftNodeOptions options, NodeMember member, ClusterMembership cluster,
     RequestQueue requests, CallDrain drain, CallFailures<TResult> failures, CancellationToken stopping)
 {
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(10);
+
+    public async Task<RaftLeadership> LeadAsync(CancellationToken cancellationToken)
+    {
+        node.EnsureRunning();
+        while (true)
+        {
+            Task<RaftLeadership> elected = member.Leadership.Leadership;
+            await Task.WhenAny(elected, node.Completion).WaitAsync(cancellationToken).ConfigureAwait(false);
+            RaftLeadership leadership =
+                node.Completion.IsCompleted ? throw failures.Stopped() : await elected.ConfigureAwait(false);
+
+            // The entries of earlier leaders precede the first one of this term (Raft paper, section 8).
+            if (member.Replica.Loop.LastApplied.Term >= leadership.Term
+                || await TryCatchUpAsync(leadership, cancellationToken).ConfigureAwait(false))
+            {
+                return leadership;
+            }
+        }
+    }
 
     public async Task HandOverAsync(CancellationToken cancellationToken)
     {
@@ -99,7 +118,10 @@ internal sealed class MembershipCalls<TResult>(
     /// <summary>
     /// Sends a request to the leader until it succeeds, is refused for good, or the timeout has passed.
     /// </summary>
-    public async Task ChangeAsync(MembershipRequest request, string subject, CancellationToken cancellationToken)
+    public Task ChangeAsync(MembershipRequest request, string subject, CancellationToken cancellationToken) =>
+        SendAsync(request, subject, cancellationToken).OnThreadPool(); // the reply arrives on the socket loop
+
+    private async Task SendAsync(MembershipRequest request, string subject, CancellationToken cancellationToken)
     {
         using CallDrain.Scope call = drain.Enter();
         node.EnsureRunning();
@@ -140,6 +162,22 @@ internal sealed class MembershipCalls<TResult>(
             throw client.MayTakeEffect ? failures.OutcomeUnknown(subject) : failures.Unavailable(reason);
 
         throw new RaftUnavailableException($"{subject} is refused: {reply.Text}.") { IsTransient = reply.IsTransient };
+    }
+
+    /// <summary>Waits for a read barrier; false if it has timed out, or the leadership has ended first.</summary>
+    private async Task<bool> TryCatchUpAsync(RaftLeadership leadership, CancellationToken cancellationToken)
+    {
+        using CancellationTokenSource ended =
+            CancellationTokenSource.CreateLinkedTokenSource(leadership.Ended, cancellationToken);
+        try
+        {
+            return await requests.ReadAsync(static _ => true, 0, isLocal: false, ended.Token).ConfigureAwait(false);
+        }
+        catch (Exception exception) when (exception is OperationCanceledException or RaftUnavailableException)
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            return false;
+        }
     }
 
     /// <summary>Waits before another attempt; false if the deadline has passed or the node has stopped.</summary>

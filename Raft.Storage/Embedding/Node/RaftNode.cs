@@ -74,7 +74,8 @@ public static class RaftNode
 
 /// <summary>
 /// A member of a Raft cluster that replicates a state machine. A proposal is acknowledged once a majority has synced it
-/// to disk. Leader and followers both accept proposals and reads. All methods and properties are thread-safe.
+/// to disk. Leader and followers both accept proposals and reads. All methods and properties are thread-safe. Tasks and
+/// streams never continue on a thread of the node, so their callers may block.
 /// </summary>
 /// <typeparam name="TResult">The type of the state machine's results.</typeparam>
 public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
@@ -283,17 +284,15 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         return _member.Events.ReadAllAsync(cancellationToken);
     }
 
-    /// <summary>Waits until this node is the leader.</summary>
+    /// <summary>
+    /// Waits until this node is the leader, and has applied all entries of earlier leaders. Even a local read then sees
+    /// every write that they acknowledged.
+    /// </summary>
     /// <param name="cancellationToken">Cancels the wait.</param>
     /// <returns>The leadership, which may already have ended.</returns>
     /// <exception cref="RaftUnavailableException">This node has stopped.</exception>
-    public async Task<RaftLeadership> LeadAsync(CancellationToken cancellationToken = default)
-    {
-        EnsureRunning();
-        Task<RaftLeadership> elected = _member.Leadership.Leadership;
-        await Task.WhenAny(elected, Completion).WaitAsync(cancellationToken).ConfigureAwait(false);
-        return Completion.IsCompleted ? throw _failures.Stopped() : await elected.ConfigureAwait(false);
-    }
+    public Task<RaftLeadership> LeadAsync(CancellationToken cancellationToken = default) =>
+        _calls.LeadAsync(cancellationToken).OnThreadPool();
 
     /// <summary>Transfers leadership to another member. Returns once this node is not the leader.</summary>
     /// <param name="cancellationToken">Cancels the wait, but not a transfer that has begun.</param>
@@ -428,7 +427,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         // The read waits while the state is being recovered or replaced.
         await ReadLocalAsync(static () => true, cancellationToken).ConfigureAwait(false);
         Task<string?> taking = _member.Replica.Snapshots.TakeAsync(keepsTail: true, waits: true);
-        await Task.WhenAny(taking, Completion).WaitAsync(cancellationToken).ConfigureAwait(false);
+        await Task.WhenAny(taking, Completion).WaitAsync(cancellationToken).OnThreadPool().ConfigureAwait(false);
         if (Completion.IsCompleted)
             throw _failures.Stopped();
 
@@ -447,7 +446,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     {
         using CallDrain.Scope inFlight = _drain.Enter();
         EnsureHasState();
-        return await _member.Replica.Digests.CompareAsync().WaitAsync(cancellationToken).ConfigureAwait(false);
+        return await _member.Replica.Digests.CompareAsync().WaitAsync(cancellationToken).OnThreadPool()
+            .ConfigureAwait(false);
     }
 
     /// <summary>

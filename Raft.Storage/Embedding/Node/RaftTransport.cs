@@ -48,6 +48,7 @@ public abstract class RaftTransport
             transport.Close();
             transport.Reader.Complete();
             await transport.Released.ConfigureAwait(false);
+            await Platform.Yield(); // the pipe may have continued this method on the thread of another node
         }
     }
 
@@ -72,9 +73,13 @@ public abstract class RaftTransport
 
         public async Task<Transport> ConnectAsync(string address, CancellationToken cancellation)
         {
+            // The node connects and cancels on its own threads, and under its locks. The program's code may block.
+            CancellationTokenSource relay = new();
+            using CancellationTokenRegistration relaying = cancellation.Register(() => _ = relay.CancelAsync());
+            await Platform.Yield();
             try
             {
-                return new PipeTransport(await owner.ConnectAsync(address, cancellation).ConfigureAwait(false));
+                return new PipeTransport(await owner.ConnectAsync(address, relay.Token).ConfigureAwait(false));
             }
             catch (Exception exception) when (!LinkFailures.IsExpected(exception))
             {

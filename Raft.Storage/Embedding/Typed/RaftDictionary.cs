@@ -10,9 +10,9 @@ namespace Raft.Storage;
 
 /// <summary>
 /// A replicated dictionary with versions, compare-and-set and watches. It is a state machine: give it to
-/// <see cref="RaftNode.StartAsync{TResult}"/>, then call it on any node and thread. All operations are linearizable,
-/// and fail like <see cref="RaftNode{TResult}.ProposeAsync(ReadOnlyMemory{byte}, CancellationToken)"/> and
-/// <see cref="RaftNode{TResult}.ReadAsync"/>. Keys are compared ordinally, and all data is in memory.
+/// <see cref="RaftNode.StartAsync{TResult}"/>, then call it on any node and thread. All operations but a local view are
+/// linearizable. They fail like <see cref="RaftNode{TResult}.ProposeAsync(ReadOnlyMemory{byte}, CancellationToken)"/>
+/// and <see cref="RaftNode{TResult}.ReadAsync"/>. Keys are compared ordinally, and all data is in memory.
 /// </summary>
 /// <typeparam name="TValue">The type of the values. They are stored serialized, so each read returns a
 /// copy.</typeparam>
@@ -67,10 +67,25 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     /// <param name="prefix">Empty for all items.</param>
     /// <param name="cancellationToken">Cancels the wait.</param>
     public async Task<IReadOnlyList<RaftDictionaryItem<TValue>>> ListAsync(
-        string prefix = "", CancellationToken cancellationToken = default)
+        string prefix = "", CancellationToken cancellationToken = default) =>
+        (await ViewAsync(prefix, local: false, cancellationToken).ConfigureAwait(false)).Items;
+
+    /// <summary>
+    /// Like <see cref="ListAsync"/>, but also gets the dictionary's version. To keep a copy of the items current, pass
+    /// that version to <see cref="WatchAsync"/>, on any node.
+    /// </summary>
+    /// <param name="prefix">Empty for all items.</param>
+    /// <param name="local">Whether to read this node's state, which needs no majority, but may be stale
+    /// (<see cref="RaftNode{TResult}.ReadLocalAsync"/>).</param>
+    /// <param name="cancellationToken">Cancels the wait.</param>
+    public async Task<RaftDictionaryView<TValue>> ViewAsync(
+        string prefix = "", bool local = false, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(prefix);
-        return [.. (await ReadAsync(cancellationToken).ConfigureAwait(false)).StartingWith(prefix).Select(Decode)];
+        DictionaryState state = await (local
+            ? Node.ReadLocalAsync(() => _state, cancellationToken) : ReadAsync(cancellationToken))
+            .ConfigureAwait(false);
+        return new([.. state.StartingWith(prefix).Select(Decode)], state.Version);
     }
 
     /// <summary>Adds or replaces a value.</summary>
@@ -120,7 +135,8 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     /// items.</param>
     /// <param name="cancellationToken">Ends the stream with an <see cref="OperationCanceledException"/>.</param>
     /// <exception cref="RaftWatchEndedException">The node has stopped or is cut off from the majority: resume on
-    /// another. Or the version is no longer kept, or was lost in a restore: watch again without a version.</exception>
+    /// another. Or the version is no longer kept, or was lost in a restore: begin again with
+    /// <see cref="ViewAsync"/>.</exception>
     public async IAsyncEnumerable<RaftDictionaryItem<TValue>> WatchAsync(
         string prefix = "", long? afterVersion = null,
         [EnumeratorCancellation] CancellationToken cancellationToken = default)
@@ -231,7 +247,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
             if (Node.Completion.IsCompleted)
                 throw new RaftWatchEndedException("the node has stopped");
 
-            await changed.WaitAsync(Node.WatchTimeout, Node.TimeProvider, cancellation)
+            await changed.WaitAsync(Node.WatchTimeout, Node.TimeProvider, cancellation).OnThreadPool()
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             cancellation.ThrowIfCancellationRequested();
             if (!changed.IsCompleted)

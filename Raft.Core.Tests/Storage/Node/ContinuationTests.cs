@@ -1,0 +1,388 @@
+using System.Collections.Concurrent;
+using System.Diagnostics.CodeAnalysis;
+using System.IO.Pipelines;
+using System.Reflection;
+using System.Text.Json;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using NUnit.Framework;
+using Raft.Storage;
+using Raft.Storage.Testing;
+using Counter = Raft.Core.Tests.Harness.TypedMachine<long, long, long>;
+
+namespace Raft.Core.Tests.Storage.Node;
+
+/// <summary>
+/// No task, stream or token of the stable API continues the program on a thread of a node, where blocking would make
+/// that node deaf. The members are found by reflection, so a new one fails until it has a row here.
+/// </summary>
+public sealed class ContinuationTests
+{
+    private static readonly TimeSpan Limit = TimeSpan.FromSeconds(60);
+
+    /// <summary>Calls that wait for a leader. They run in this order on one cluster.</summary>
+    private static readonly OrderedDictionary<string, Func<Member, CancellationToken, Task>> ClusterCalls = new()
+    {
+        ["RaftNode.ProposeAsync(payload)"] = (m, c) => m.Node.ProposeAsync(TestCounters.Add(1, 1), c),
+        ["RaftNode.ProposeAsync(payload, token)"] =
+            (m, c) => m.Node.ProposeAsync(TestCounters.Add(1, 1), Guid.NewGuid(), c),
+        ["RaftNodeExtensions.ProposeEach(node, payloads)"] =
+            (m, c) => m.Node.ProposeEach([TestCounters.Add(1, 1)], c)[0],
+        ["RaftNode.ReadAsync(read)"] = (m, c) => m.Node.ReadAsync(() => 0, c),
+        ["RaftNode.ReadValueAsync(read, argument)"] = (m, c) => m.Node.ReadValueAsync(one => one, 1, c).AsTask(),
+        ["RaftNode.ReadLocalAsync(read)"] = (m, c) => m.Node.ReadLocalAsync(() => 0, c),
+        ["RaftNode.Watch()"] = (m, c) => NextAsync(m.Node.Watch(c), () => m.Node.ProposeAsync(TestCounters.Add(1, 1))),
+        ["RaftNode.BackupAsync(destination)"] = (m, c) => m.Node.BackupAsync(Stream.Null, c),
+        ["RaftNode.TakeSnapshotAsync()"] = (m, c) => m.Node.TakeSnapshotAsync(c),
+        ["RaftNode.CompareStatesAsync()"] = (m, c) => m.Node.CompareStatesAsync(c),
+        ["RaftHealthCheck.CheckHealthAsync(context)"] = (m, c) => CheckHealthAsync(m.Node, c),
+        ["RaftStateMachine.ProposeAsync(command)"] = (m, c) => m.Typed.ProposeAsync(1, c),
+        ["RaftStateMachine.ProposeAsync(command, token)"] = (m, c) => m.Typed.ProposeAsync(1, Guid.NewGuid(), c),
+        ["RaftStateMachine.ReadAsync(read)"] = (m, c) => m.Typed.ReadAsync(sum => sum, c),
+        ["RaftStateMachine.ReadLocalAsync(read)"] = (m, c) => m.Typed.ReadLocalAsync(sum => sum, c),
+        ["RaftStateMachine.WatchAsync()"] = (m, c) => NextAsync(m.Typed.WatchAsync(c), () => m.Typed.ProposeAsync(1)),
+        ["RaftDictionary.WatchAsync(prefix, afterVersion)"] = (m, c) => NextAsync(
+            m.Map.WatchAsync("w", null, c), () => m.Map.ListAsync().ContinueWith(_ => m.Map.SetAsync("w", 1))),
+        ["RaftDictionary.SetAsync(key, value)"] = (m, c) => m.Map.SetAsync("a", 1, c),
+        ["RaftDictionary.TrySetAsync(key, value, expectedVersion)"] = (m, c) => m.Map.TrySetAsync("b", 1, 0, c),
+        ["RaftDictionary.GetAsync(key)"] = (m, c) => m.Map.GetAsync("a", c),
+        ["RaftDictionary.ListAsync(prefix)"] = (m, c) => m.Map.ListAsync("", c),
+        ["RaftDictionary.ViewAsync(prefix, local)"] = (m, c) => m.Map.ViewAsync("", local: true, c),
+        ["RaftDictionary.RemoveAsync(key, expectedVersion)"] = (m, c) => m.Map.RemoveAsync("a", null, c),
+        ["RaftNode.LeadAsync()"] = (m, c) => After(m.Node.LeadAsync(c), () => m.Node.HandOverToAsync(m.Node.NodeId)),
+        ["RaftNode.HandOverAsync()"] = (m, c) => m.Node.HandOverAsync(c),
+        ["RaftNode.HandOverToAsync(nodeId)"] = (m, c) => m.Node.HandOverToAsync(m.Other, c),
+        ["RaftNode.WatchClusterAsync()"] = (m, c) => NextAsync(
+            m.Node.WatchClusterAsync(c).Skip(1), () => m.Node.HandOverToAsync(m.Node.NodeId)),
+        ["RaftNode.ChangeRoleAsync(nodeId, role)"] = (m, c) => m.Node.ChangeRoleAsync(m.Other, MemberRole.Learner, c),
+        ["RaftNode.RemoveAsync(nodeId)"] = (m, c) => m.Node.RemoveAsync(m.Other, c),
+        ["RaftNode.LeaveAsync()"] = (m, c) => m.Node.LeaveAsync(c),
+    };
+
+    /// <summary>Calls that make their own nodes. Each passes what it observes to the probe.</summary>
+    private static readonly Dictionary<string, Func<Probe, Task>> OtherCalls = new()
+    {
+        ["RaftNode.StartAsync(options)"] = async p => await (await p.Await(RaftNode.StartAsync(Lone()))).DisposeAsync(),
+        ["RaftNode.StartAsync(options, stateMachine)"] =
+            async p => await (await p.Await(RaftNode.StartAsync(Lone(), new TestCounters()))).DisposeAsync(),
+        ["RaftNode.DisposeAsync()"] = p => WithNodeAsync(node => p.Await(node.DisposeAsync().AsTask())),
+        ["RaftNode.Completion"] = p => WithNodeAsync(node => After(p.Await(node.Completion), () => FailAsync(node))),
+        ["RaftNode.RecoverAloneAsync()"] = p => WithNodeAsync(node => p.Await(node.RecoverAloneAsync())),
+        ["RaftLeadership.Ended"] = p => WithNodeAsync(
+            async node => await After(p.Await((await node.LeadAsync()).Ended), () => FailAsync(node))),
+        ["RaftNode.RestoreAsync(options, backup)"] =
+            async p => await p.Await(RaftNode.RestoreAsync(Lone(), await BackUpAsync())),
+        ["RaftServiceCollectionExtensions.RestoreRaftNodeAsync(services, backup, name)"] = RestoreHostedAsync,
+        ["RaftLeaderService.LeadAsync(term)"] = p => WithNodeAsync(node => LeadAsync(node, p)),
+        ["RaftTransport.ConnectAsync(address)"] = ConnectAsync,
+        ["RaftTransport.AcceptAsync(connection)"] = AcceptAsync,
+        ["RaftTestCluster.StartAsync(nodes, stateMachine, settings)"] =
+            async p => await (await p.Await(RaftTestCluster.StartAsync(1, _ => new TestCounters()))).DisposeAsync(),
+        ["RaftTestCluster.StopAsync(node)"] = p => WithTestClusterAsync(cluster => p.Await(cluster.StopAsync(0))),
+        ["RaftTestCluster.StartAsync(node)"] = p => WithTestClusterAsync(async cluster =>
+        {
+            await cluster.StopAsync(0);
+            await p.Await(cluster.StartAsync(0));
+        }),
+        ["RaftTestCluster.LeaderAsync()"] = p => WithTestClusterAsync(async cluster =>
+        {
+            await cluster.StopAsync(0);
+            await After(p.Await(cluster.LeaderAsync()), () => cluster.StartAsync(0));
+        }),
+        ["RaftTestCluster.DisposeAsync()"] =
+            p => WithTestClusterAsync(cluster => p.Await(cluster.DisposeAsync().AsTask())),
+    };
+
+    /// <summary>Functions that are called and waited for, and continue nothing.</summary>
+    private static readonly string[] Synchronous =
+    [
+        "IStateMachine.Capture()", "IStateMachine.CaptureDigest()", "RaftStateMachine.CaptureDigest()",
+        "RaftStateMachine.CaptureJsonDigest()", "RaftHostOptions.Adjust(change)",
+
+        // The log of a host of Raft.Core reports from its own thread, as its documentation says.
+        "RaftLog.Synced", "RaftLog.Failed", "SyncStatistics.Measured",
+    ];
+
+    private static IEnumerable<string> OtherNames => OtherCalls.Keys;
+
+    [Test]
+    public void Every_task_stream_token_and_callback_of_the_API_has_a_row()
+    {
+        const BindingFlags declared = BindingFlags.Public | BindingFlags.NonPublic | BindingFlags.Instance
+            | BindingFlags.Static | BindingFlags.DeclaredOnly;
+        IEnumerable<string> members =
+            from type in typeof(RaftNode).Assembly.GetExportedTypes()
+            where !IsExperimental(type)
+            from method in type.GetMethods(declared)
+            where method.IsPublic || ((method.IsFamily || method.IsFamilyOrAssembly) && !method.IsFinal)
+            where !method.IsDefined(typeof(ExperimentalAttribute))
+            where MayContinue(method.ReturnType) || method.GetParameters().Any(one => IsDelegate(one.ParameterType))
+            select NameOf(method);
+
+        Assert.That(members.Distinct(), Is.EquivalentTo(ClusterCalls.Keys.Concat(OtherNames).Concat(Synchronous)));
+    }
+
+    [Test]
+    [Category("Long")]
+    public async Task A_call_that_succeeds_continues_on_the_thread_pool()
+    {
+        await using Clusters clusters = new();
+        Member[] members = [await clusters.StartAsync(0), await clusters.StartAsync(1), await clusters.StartAsync(2)];
+        await TestCluster.UntilAsync(() => members[1].Node.Members.Count(member => member.IsVoter) == 3, seconds: 60);
+        Member caller = members[1] with { Other = members[2].Node.NodeId };
+        foreach ((string name, Func<Member, CancellationToken, Task> call) in ClusterCalls)
+            await Task.Run(() => new Probe(name).Await(call(caller, CancellationToken.None)));
+    }
+
+    [Test]
+    [Category("Long")]
+    public async Task A_call_that_is_cut_short_continues_on_the_thread_pool([Values] bool isCancelled)
+    {
+        await using Clusters clusters = new();
+        Member waiting = await clusters.StartAsync(0); // for the other two members
+        using CancellationTokenSource cancellation = new();
+        Task<string?>[] threads = await Task.Run(() => ClusterCalls.Values
+            .Select(call => Probe.ThreadAfter(call(waiting, cancellation.Token))).ToArray());
+
+        // As if the state machine cancelled the token, or the log's thread stopped the nodes.
+        RunAsNode(isCancelled ? cancellation.Cancel : clusters.Fail);
+        string?[] names = await Task.WhenAll(threads);
+        Assert.That(ClusterCalls.Keys.Zip(names).Where(call => call.Second is not null), Is.Empty);
+    }
+
+    [TestCaseSource(nameof(OtherNames))]
+    [Category("Long")]
+    public Task Another_member_continues_on_the_thread_pool(string name) =>
+        Task.Run(() => OtherCalls[name](new Probe(name)));
+
+    [Test]
+    [Category("Long")]
+    public async Task The_state_machine_runs_on_no_thread_that_carries_heartbeats()
+    {
+        ConcurrentDictionary<string, bool> threads = [];
+        await using TestCluster cluster = new(3);
+        await cluster.StartAsync(1, 2);
+        ScriptedMachine machine = new() { OnApply = _ => Note(), OnSave = _ => Note() };
+        await using RaftNode<byte[]> node = await RaftNode.StartAsync(cluster.OptionsOf(0), machine);
+        foreach (bool captures in (bool[])[false, true])
+        {
+            machine.Captures = captures;
+            await node.ProposeAsync(TestCounters.Add(1, 1));
+            await node.ReadAsync(Note);
+            await node.ReadLocalAsync(Note);
+            await node.TakeSnapshotAsync();
+        }
+
+        Assert.That(threads.Keys, Has.Member("raft state machine").And.None.AnyOf("sockets", "raft clock", "raft log"));
+
+        byte[] Note()
+        {
+            threads[Thread.CurrentThread.Name ?? ""] = true;
+            return [];
+        }
+    }
+
+    private static bool IsExperimental(Type? type) =>
+        type is not null && (type.IsDefined(typeof(ExperimentalAttribute)) || IsExperimental(type.DeclaringType));
+
+    private static bool IsDelegate(Type type) => type.IsAssignableTo(typeof(Delegate));
+
+    private static bool MayContinue(Type type) => IsDelegate(type) || type == typeof(CancellationToken)
+        || type.GetMethod("GetAwaiter") is not null || type.GetMethod("GetAsyncEnumerator") is not null
+        || (type.HasElementType && MayContinue(type.GetElementType()!)) || type.GenericTypeArguments.Any(MayContinue);
+
+    /// <summary>A member of IRaftNode is named like its implementation.</summary>
+    private static string NameOf(MethodInfo method)
+    {
+        string type = method.DeclaringType!.Name.Split('`')[0].Replace("IRaftNode", "RaftNode");
+        IEnumerable<string?> parameters = method.GetParameters()
+            .Where(parameter => parameter.ParameterType != typeof(CancellationToken)).Select(one => one.Name);
+        return method.IsSpecialName
+            ? $"{type}.{method.Name.Split('_')[1]}" : $"{type}.{method.Name}({string.Join(", ", parameters)})";
+    }
+
+    private static void RunAsNode(Action action)
+    {
+        Thread thread = new(() => action()) { Name = "node" };
+        thread.Start();
+        thread.Join();
+    }
+
+    /// <summary>Starts what completes a task. A failure of the trigger shows as a timeout of that task.</summary>
+    private static Task After(Task task, Func<Task> trigger)
+    {
+        _ = Task.Run(trigger);
+        return task;
+    }
+
+    private static Task NextAsync<T>(IAsyncEnumerable<T> stream, Func<Task> trigger) =>
+        After(stream.GetAsyncEnumerator().MoveNextAsync().AsTask(), trigger);
+
+    private static Task<HealthCheckResult> CheckHealthAsync(RaftNode<long> node, CancellationToken cancellation)
+    {
+        RaftHealthCheck<long> check = new(node);
+        return check.CheckHealthAsync(new() { Registration = new("ready", check, null, null) }, cancellation);
+    }
+
+    private static RaftNodeOptions Lone() => new()
+    {
+        Directory = "/raft",
+        Address = "node:1",
+        Disk = new MemoryDisk(),
+        Transport = new MemoryNetwork().At("node:1"),
+    };
+
+    private static async Task WithNodeAsync(Func<RaftNode<long>, Task> use)
+    {
+        await using RaftNode<long> node = await RaftNode.StartAsync(Lone(), new TestCounters());
+        await node.ProposeAsync(TestCounters.Add(1, 1));
+        await use(node);
+    }
+
+    private static async Task WithTestClusterAsync(Func<RaftTestCluster<long>, Task> use)
+    {
+        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(1, _ => new TestCounters());
+        await use(cluster);
+    }
+
+    /// <summary>Stops the node from the thread of its state machine.</summary>
+    private static Task FailAsync(RaftNode<long> node)
+    {
+        node.Member.Replica.Loop.Post(() => node.Member.Fail(null));
+        return Task.CompletedTask;
+    }
+
+    private static async Task<Stream> BackUpAsync()
+    {
+        MemoryStream backup = new();
+        await WithNodeAsync(node => node.BackupAsync(backup));
+        return backup;
+    }
+
+    private static async Task RestoreHostedAsync(Probe probe)
+    {
+        ServiceCollection services = new();
+        services.AddLogging().AddRaftNode<TestCounters, long>().Configure(options =>
+        {
+            (options.Directory, options.Address, options.Members) = ("/raft", "node:1", ["node:1"]);
+            options.Adjust(_ => Lone());
+        });
+        await using ServiceProvider provider = services.BuildServiceProvider();
+        await probe.Await(provider.RestoreRaftNodeAsync(await BackUpAsync()));
+    }
+
+    private static async Task LeadAsync(RaftNode<long> node, Probe probe)
+    {
+        using Service service = new(node);
+        Task<CancellationToken> called = probe.Await(service.Called.Task);
+        await service.StartAsync(CancellationToken.None);
+        await After(probe.Await(await called), () => FailAsync(node));
+    }
+
+    private static async Task ConnectAsync(Probe probe)
+    {
+        SilentTransport transport = new();
+        using CancellationTokenSource attempt = new();
+        Task<CancellationToken> called = probe.Await(transport.Called.Task);
+        RunAsNode(() => _ = transport.ForNode().ConnectAsync("other:1", attempt.Token));
+        Task cancelled = probe.Await(await called);
+        RunAsNode(attempt.Cancel);
+        await cancelled;
+    }
+
+    private static async Task AcceptAsync(Probe probe)
+    {
+        SilentTransport transport = new();
+        await using RaftNode<long> node =
+            await RaftNode.StartAsync(Lone() with { Transport = transport }, new TestCounters());
+        await After(probe.Await(transport.AcceptAsync(MemoryTransport.CreatePair().Far)), () => FailAsync(node));
+    }
+
+    /// <summary>One process of three clusters, which differ in their state machines.</summary>
+    private sealed record Member(RaftNode<long> Node, Counter Typed, RaftDictionary<int> Map, int Other = 2);
+
+    /// <summary>Fails if a task or a token continues anywhere but on the thread pool.</summary>
+    private sealed class Probe(string name)
+    {
+        /// <summary>The name of the thread that continues the task; null for the thread pool.</summary>
+        public static Task<string?> ThreadAfter(Task task) => task.ContinueWith(
+            _ => Thread.CurrentThread.IsThreadPoolThread ? null : Thread.CurrentThread.Name ?? "unnamed",
+            CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default)
+            .WaitAsync(Limit);
+
+        public async Task Await(Task task)
+        {
+            Assert.That(await ThreadAfter(task), Is.Null, name);
+            await task;
+        }
+
+        public async Task<T> Await<T>(Task<T> task)
+        {
+            await Await((Task)task);
+            return await task;
+        }
+
+        public Task Await(CancellationToken token)
+        {
+            TaskCompletionSource cancelled = new();
+            Task observed = Await(cancelled.Task);
+            token.Register(cancelled.SetResult);
+            return observed;
+        }
+    }
+
+    /// <summary>Uses real sockets, whose replies arrive on the socket loop.</summary>
+    private sealed class Clusters : IAsyncDisposable
+    {
+        private readonly string[][] _addresses = [.. TestCluster.FreeAddresses(9).Chunk(3)];
+        private readonly List<RaftNode<long>> _nodes = [];
+
+        public async Task<Member> StartAsync(int node)
+        {
+            Counter typed = new(0, (machine, amount) => machine.Current += amount);
+            RaftDictionary<int> map = new(JsonSerializerOptions.Default);
+            IStateMachine<long>[] machines = [new TestCounters(), typed, map];
+            foreach ((string[] members, IStateMachine<long> machine) in _addresses.Zip(machines))
+            {
+                RaftNodeOptions options =
+                    Lone() with { Transport = null, Address = members[node], Members = members, Timeout = Limit };
+                _nodes.Add(await RaftNode.StartAsync(options, machine));
+            }
+
+            return new Member(_nodes[^3], typed, map);
+        }
+
+        public void Fail() => _nodes.ForEach(node => node.Member.Fail(null));
+
+        public async ValueTask DisposeAsync()
+        {
+            foreach (RaftNode<long> node in _nodes)
+                await node.DisposeAsync();
+        }
+    }
+
+    private sealed class Service(RaftNode<long> node) : RaftLeaderService<long>(node)
+    {
+        /// <summary>Completes on the thread of the call, with its token.</summary>
+        public TaskCompletionSource<CancellationToken> Called { get; } = new();
+
+        protected override Task LeadAsync(long term, CancellationToken cancellationToken)
+        {
+            Called.SetResult(cancellationToken);
+            return Task.Delay(Timeout.Infinite, cancellationToken);
+        }
+    }
+
+    private sealed class SilentTransport : RaftTransport
+    {
+        /// <inheritdoc cref="Service.Called"/>
+        public TaskCompletionSource<CancellationToken> Called { get; } = new();
+
+        public override async ValueTask<IDuplexPipe> ConnectAsync(string address, CancellationToken cancellationToken)
+        {
+            Called.SetResult(cancellationToken);
+            await Task.Delay(Timeout.Infinite, cancellationToken);
+            throw new OperationCanceledException();
+        }
+    }
+}
