@@ -34,6 +34,15 @@ public sealed class NodeOptionsTests
         Throws.InstanceOf<ArgumentException>().With.Message.Contains(setting));
 
     [Test]
+    public void A_wildcard_address_is_refused_with_advice([Values("0.0.0.0:7", "[::]:7", "*:7", "+:7")] string address)
+    {
+        RaftNodeOptions options = Good with { Address = address, Disk = new MemoryDisk() };
+        Assert.That(() => RaftNode.StartAsync(options), Throws.ArgumentException.With.Message.Contains("set Listen"));
+        Assert.That((options with { Listen = new IPEndPoint(IPAddress.Loopback, 7) }).Validate, Throws.Nothing);
+        Assert.That((options with { Transport = new MemoryNetwork().At(address) }).Validate, Throws.Nothing);
+    }
+
+    [Test]
     public void Custom_Raft_options_keep_the_defaults_of_unset_limits()
     {
         Assert.That((Good with { Raft = new RaftOptions() }).Raft, Is.EqualTo(Good.Raft));

@@ -219,7 +219,7 @@ public sealed record RaftNodeOptions
         ArgumentNullException.ThrowIfNull(TimeProvider);
         ArgumentNullException.ThrowIfNull(ClusterName);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(ClusterName.Length, MaxClusterNameLength, nameof(ClusterName));
-        SplitAddress(Address, nameof(Address));
+        ValidateAddress();
         foreach (string member in Members)
             SplitAddress(member, nameof(Members));
 
@@ -246,6 +246,21 @@ public sealed record RaftNodeOptions
             throw new ArgumentException(
                 $"TLS needs {nameof(Certificate)}, with its private key, and {nameof(Authorities)}.",
                 nameof(Certificate));
+        }
+    }
+
+    /// <summary>Refuses a wildcard if the node would have to resolve it, which is impossible.</summary>
+    private void ValidateAddress()
+    {
+        (string host, int port) = SplitAddress(Address, nameof(Address));
+        bool isWildcard = host is "*" or "+" || (IPAddress.TryParse(host, out IPAddress? ip)
+            && (ip.Equals(IPAddress.Any) || ip.Equals(IPAddress.IPv6Any)));
+        if (isWildcard && Listen is null && Transport is null)
+        {
+            throw new ArgumentException(
+                $"Other nodes cannot connect to '{Address}'. Set {nameof(Address)} to this machine's name or IP "
+                + $"address. To listen on all interfaces, also set {nameof(Listen)} to 0.0.0.0:{port}.",
+                nameof(Address));
         }
     }
 
