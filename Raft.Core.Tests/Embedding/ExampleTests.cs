@@ -1,3 +1,5 @@
+using System.Net;
+using System.Net.Sockets;
 using Embedding;
 using NUnit.Framework;
 using Raft.Core.Tests.Packages;
@@ -70,6 +72,50 @@ public sealed class ExampleTests
         string[] command = ["dotnet", ProgramOf("ExplicitSchema"), .. TestCluster.FreeAddresses(1)];
         Assert.That(await DotNetCli.RunInSourcesAsync(directory.Path, command), Does.StartWith("5 bolts"));
         Assert.That(await DotNetCli.RunInSourcesAsync(directory.Path, command), Does.StartWith("10 bolts"));
+    }
+
+    [Test]
+    public void LockService_frees_a_lock_on_time_when_the_leader_is_killed() => Check((addresses, directory) =>
+    {
+        using ExampleProcess first = Start(0), second = Start(1), third = Start(2);
+        string fence = second.Ask("acquire door ann 3600", "held by ann with number ");
+        third.Ask("acquire door bob 1", $"held by ann with number {fence}");
+        third.Ask("release door 1", "held by ann");
+        second.Ask("acquire door ann 2", $"held by ann with number {fence}");
+        first.Terminate(); // the bootstrap node, which leads
+        third.AskUntil("show door", "free");
+        string next = third.Ask("acquire door bob 3600", "held by bob with number ");
+        Assert.That(long.Parse(next, provider: null), Is.GreaterThan(long.Parse(fence, provider: null)));
+        second.Ask($"release door {fence}", "held by bob");
+        second.Ask($"release door {next}", "free");
+
+        ExampleProcess Start(int node) => new(
+            ProgramOf("LockService"), [addresses[node], .. addresses.Where(one => one != addresses[node])], directory);
+    });
+
+    /// <summary>A start that fails, one that is ended by SIGTERM, and one that finds the data of that run.</summary>
+    [TestCaseSource(typeof(ExampleSession), nameof(ExampleSession.Names))]
+    public void An_example_survives_a_busy_port_and_a_restart(string name)
+    {
+        using TemporaryDirectory directory = new();
+        string[] addresses = TestCluster.FreeAddresses(3);
+        ExampleSession session = ExampleSession.Of(name, addresses);
+        foreach (string address in addresses[..session.Ports])
+        {
+            using TcpListener other = new(IPEndPoint.Parse(address));
+            other.Start();
+            using ExampleProcess refused = new(ProgramOf(name), session.Arguments, directory.Path);
+            Assert.That(refused.WaitForExit(), Is.EqualTo(1), refused.Output);
+            Assert.That(refused.Output, Does.Contain(address).And.Not.Contain("Unhandled"));
+        }
+
+        foreach (Action<ExampleProcess> use in (Action<ExampleProcess>[])[session.First, session.Again])
+        {
+            using ExampleProcess example = new(ProgramOf(name), session.Arguments, directory.Path);
+            use(example);
+            example.Terminate();
+            Assert.That(example.Output, Does.Contain(session.Hint).And.Not.Contain("Unhandled"));
+        }
     }
 
     private static string ProgramOf(string name) =>

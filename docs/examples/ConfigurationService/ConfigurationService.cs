@@ -1,3 +1,4 @@
+using System.Net.Sockets;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using Microsoft.AspNetCore.Builder;
@@ -17,7 +18,22 @@ internal sealed partial class SettingsJson : JsonSerializerContext;
 /// <summary>A configuration service: any node serves reads, conditional writes and a stream of all changes.</summary>
 public static class ConfigurationService
 {
-    public static async Task Main(string[] arguments)
+    /// <summary>Runs one node, with the settings in the section Raft of the configuration.</summary>
+    public static async Task<int> Main(string[] arguments)
+    {
+        try
+        {
+            await RunAsync(arguments);
+            return 0;
+        }
+        catch (Exception e) when (e is SocketException or IOException or StorageException or ArgumentException)
+        {
+            Console.Error.WriteLine(e.Message); // a port or the directory is in use, or a setting is wrong
+            return 1;
+        }
+    }
+
+    private static async Task RunAsync(string[] arguments)
     {
         Settings settings = new(SettingsJson.Default.Options);
         WebApplicationBuilder builder = WebApplication.CreateBuilder(arguments);
@@ -48,9 +64,18 @@ public static class ConfigurationService
             StateComparison comparison = await node.CompareStatesAsync();
             return comparison.Outcome == ComparisonOutcome.Equal ? Results.NoContent() : Results.Conflict(comparison);
         });
+        app.MapGet("/view", ViewAsync);
         app.MapGet("/changes", WatchAsync);
+        app.Lifetime.ApplicationStarted.Register(() => Console.WriteLine(
+            $"Type 'curl -X PUT -d blue {app.Urls.First()}/settings/color', and open {app.Urls.First()}/settings."));
         await app.RunAsync();
     }
+
+    /// <summary>
+    /// All settings, with the version from which a client follows the changes. A local view needs no majority.
+    /// </summary>
+    private static Task<RaftDictionaryView<string>> ViewAsync(Settings settings, bool local = false) =>
+        settings.ViewAsync(local: local);
 
     /// <summary>Server-sent events: a client reconnects automatically and sends the last version that it saw.</summary>
     private static async Task WatchAsync(
@@ -69,7 +94,7 @@ public static class ConfigurationService
         }
         catch (RaftWatchEndedException) when (!response.HasStarted)
         {
-            response.StatusCode = StatusCodes.Status410Gone; // the client must start again, without a version
+            response.StatusCode = StatusCodes.Status410Gone; // the client must start again, with a new view
         }
         catch (Exception exception) when (exception is OperationCanceledException or RaftWatchEndedException)
         {

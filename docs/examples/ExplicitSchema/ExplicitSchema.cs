@@ -1,3 +1,4 @@
+using System.Net.Sockets;
 using MessagePack;
 using Raft.Storage;
 
@@ -6,15 +7,30 @@ namespace Embedding;
 /// <summary>A state machine whose data has a MessagePack schema. Each run adds to what the last one stored.</summary>
 public static class ExplicitSchema
 {
-    public static async Task Main(string[] arguments)
+    /// <summary>Runs a single node, at the given address or on port 7001.</summary>
+    public static async Task<int> Main(string[] arguments)
     {
-        string address = arguments is [string given] ? given : "127.0.0.1:7001";
+        try
+        {
+            await RunAsync(arguments is [string given] ? given : "127.0.0.1:7001");
+            return 0;
+        }
+        catch (Exception e) when (e is SocketException or StorageException or ArgumentException)
+        {
+            Console.Error.WriteLine(e.Message); // the port or the directory is in use, or a setting is wrong
+            return 1;
+        }
+    }
+
+    private static async Task RunAsync(string address)
+    {
         Warehouse warehouse = new();
         await using RaftNode<long> node = await RaftNode.StartAsync(
             new RaftNodeOptions { Directory = "node-schema", Address = address, Members = [address] }, warehouse);
 
         Console.WriteLine($"{await warehouse.ProposeAsync(new Delivery("bolts", 5))} bolts");
         await node.TakeSnapshotAsync();
+        Console.Error.WriteLine("Run it again to add five more.");
     }
 }
 

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using System.IO.Compression;
+using System.Net.Sockets;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using Microsoft.Extensions.DependencyInjection;
@@ -88,10 +89,25 @@ internal sealed class JobSerializer : IRaftSerializer
     }
 }
 
-/// <summary>A job scheduler. On any node, "backup 10" runs the job "backup" in 10 s, and "backup" cancels it.</summary>
+/// <summary>A job scheduler. Any node takes commands from its console.</summary>
 public static class JobScheduler
 {
-    public static async Task Main(string[] arguments)
+    /// <summary>Runs one node, with the settings in the section Raft of the configuration.</summary>
+    public static async Task<int> Main(string[] arguments)
+    {
+        try
+        {
+            await RunAsync(arguments);
+            return 0;
+        }
+        catch (Exception e) when (e is SocketException or StorageException or ArgumentException)
+        {
+            Console.Error.WriteLine(e.Message); // the port or the directory is in use, or a setting is wrong
+            return 1;
+        }
+    }
+
+    private static async Task RunAsync(string[] arguments)
     {
         HostApplicationBuilder builder = Host.CreateApplicationBuilder(arguments);
         builder.Services.AddRaftNode<Jobs, string>().BindConfiguration("Raft");
@@ -105,18 +121,32 @@ public static class JobScheduler
 
         Jobs jobs = host.Services.GetRequiredService<Jobs>();
         await host.StartAsync();
+        Console.WriteLine("Type 'backup 10' to run the job 'backup' in 10 seconds, or 'backup' to cancel it.");
+        IRaftNode<string> node = host.Services.GetRequiredService<IRaftNode<string>>();
+        _ = ShowTimersAsync(node, jobs);
+        _ = ShowLeadersAsync(node);
         _ = Task.Run(() => ReadCommandsAsync(jobs));
-        _ = ShowTimersAsync(jobs);
-        _ = ShowLeadersAsync(host.Services.GetRequiredService<IRaftNode<string>>());
         await host.WaitForShutdownAsync();
     }
 
-    private static async Task ShowTimersAsync(Jobs jobs)
+    private static async Task ShowTimersAsync(IRaftNode<string> node, Jobs jobs)
     {
-        await foreach (AppliedCommand<JobCommand, string> applied in jobs.WatchAsync())
+        while (!node.Completion.IsCompleted)
         {
-            if (applied.Timer is not null)
-                Console.WriteLine($"{applied.Command.Job} is {applied.Result}");
+            try
+            {
+                // A node that starts applies its log again. A watch that begins within a read skips those old commands.
+                var commands = await jobs.ReadAsync(_ => jobs.WatchAsync());
+                await foreach (AppliedCommand<JobCommand, string> applied in commands)
+                {
+                    if (applied.Timer is not null)
+                        Console.WriteLine($"{applied.Command.Job} is {applied.Result}");
+                }
+            }
+            catch (Exception e) when (e is RaftUnavailableException { IsTransient: true } or RaftWatchEndedException)
+            {
+                // There is no leader yet, or a snapshot has replaced the state.
+            }
         }
     }
 

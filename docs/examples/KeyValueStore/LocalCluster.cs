@@ -13,31 +13,34 @@ internal sealed class LocalCluster(string[] addresses) : IDisposable
 
     private readonly Dictionary<int, Process> _nodes = [];
 
-    public async Task RunAsync()
+    /// <returns>The exit code.</returns>
+    public async Task<int> RunAsync()
     {
-        // This folder holds the disks of all nodes, so without it no earlier cluster can exist.
-        bool isNew = !Directory.Exists(Name);
-        for (int id = 1; id <= 3; id++)
-            Start(id);
+        // This folder holds the disks of all nodes, so while it is empty no earlier cluster can exist. The marker stays
+        // until the cluster has formed, so that the next start completes what a failed one has begun.
+        string marker = Path.Combine(Name, "forming");
+        if (Directory.CreateDirectory(Name).GetDirectories() is [])
+            File.Create(marker).Dispose();
 
-        if (isNew)
+        if (!Start(1) || !Start(2) || !Start(3) || (File.Exists(marker) && !await TryFormAsync()))
         {
-            await ExpectAsync("bootstrap", "OK");
-            await AskAsync($"add 2 {addresses[1]}", addresses[..1]);
-            await AskAsync($"add 3 {addresses[2]}", addresses[..1]);
-            await ExpectAsync("status", "voters 1 2 3");
+            Console.Error.WriteLine("The cluster has not started. Remove the cause, and run the same command again.");
+            return 1;
         }
 
+        File.Delete(marker);
         Console.WriteLine("Ready. Type set KEY VALUE, get KEY, status, kill ID or start ID.");
         while (Console.ReadLine() is { } line)
         {
             Console.WriteLine(line.Split(' ') switch
             {
                 ["kill", [>= '1' and <= '3' and char id]] => Kill(id - '0'),
-                ["start", [>= '1' and <= '3' and char id]] => Start(id - '0'),
+                ["start", [>= '1' and <= '3' and char id]] => Start(id - '0') ? "OK" : "ERROR it has not started",
                 _ => await AskAsync(line, addresses),
             });
         }
+
+        return 0;
     }
 
     public void Dispose()
@@ -46,12 +49,15 @@ internal sealed class LocalCluster(string[] addresses) : IDisposable
             Kill(id);
     }
 
-    private string Start(int id)
+    /// <summary>Waits until the node listens. Otherwise it has ended, and has printed why.</summary>
+    private bool Start(int id)
     {
         Kill(id);
-        string program = typeof(Node).Assembly.Location;
-        _nodes[id] = Process.Start("dotnet", [program, "node", Name, $"{id}", addresses[id - 1]]);
-        return "OK";
+        string[] arguments = [typeof(Node).Assembly.Location, "node", Name, $"{id}", addresses[id - 1], "child"];
+        _nodes[id] = Process.Start(
+            new ProcessStartInfo("dotnet", arguments) { RedirectStandardInput = true, RedirectStandardOutput = true })!;
+        Task<string?> greeting = _nodes[id].StandardOutput.ReadLineAsync();
+        return greeting.Wait(Timeout) && greeting.Result is not null;
     }
 
     private string Kill(int id)
@@ -63,11 +69,19 @@ internal sealed class LocalCluster(string[] addresses) : IDisposable
         return "OK";
     }
 
-    private async Task ExpectAsync(string command, string ending)
+    /// <summary>Node 1 refuses a step that was made before, so all of them can be repeated.</summary>
+    private async Task<bool> TryFormAsync()
     {
-        using CancellationTokenSource deadline = new(Timeout);
-        while (!(await AskAsync(command, addresses[..1])).EndsWith(ending, StringComparison.Ordinal))
-            await Task.Delay(50, deadline.Token);
+        for (Stopwatch waited = Stopwatch.StartNew(); waited.Elapsed < Timeout; await Task.Delay(50))
+        {
+            foreach (string step in (string[])["bootstrap", $"add 2 {addresses[1]}", $"add 3 {addresses[2]}"])
+                await AskAsync(step, addresses[..1]);
+
+            if ((await AskAsync("status", addresses[..1])).EndsWith("voters 1 2 3", StringComparison.Ordinal))
+                return true;
+        }
+
+        return false;
     }
 
     /// <summary>Retries only what was refused. Repeating an UNKNOWN write could apply it twice.</summary>

@@ -61,7 +61,11 @@ internal sealed class Node : IRaftCallbacks, IDisposable
     }
 
     /// <summary>Runs until the listener or the event loop fails.</summary>
-    public async Task RunAsync() => await await Task.WhenAny(_transport.ListenAsync(), LoopAsync());
+    public async Task RunAsync(Action onListening)
+    {
+        Task listening = _transport.ListenAsync(onListening);
+        await (listening.IsCompleted ? listening : await Task.WhenAny(listening, LoopAsync()));
+    }
 
     public void Dispose()
     {

@@ -43,10 +43,11 @@ internal sealed class TcpTransport(string cluster, int id, string address)
             link.Flush();
     }
 
-    public async Task ListenAsync()
+    public async Task ListenAsync(Action onListening)
     {
         using TcpListener listener = new(IPEndPoint.Parse(address));
         listener.Start();
+        onListening();
         while (true)
             _ = ServeAsync(await listener.AcceptSocketAsync());
     }

@@ -56,6 +56,7 @@ public sealed class ReplicaCounter
 
         await counter.AddAsync(2);
         Console.WriteLine(await counter.ReadAsync());
+        Console.Error.WriteLine("Run it again, without 'bootstrap', to add 7 more.");
         return 0;
     }
 

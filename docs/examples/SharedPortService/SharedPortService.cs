@@ -1,4 +1,5 @@
 using System.IO.Pipelines;
+using System.Net.Sockets;
 using System.Net.WebSockets;
 using System.Security.Cryptography;
 using System.Text;
@@ -77,11 +78,26 @@ public sealed class NameSet : IStateMachine<bool>
 /// <summary>A web service with two Raft groups. Its one port serves the HTTP API and the nodes of both.</summary>
 public static class SharedPortService
 {
-    public static async Task Main(string[] arguments)
+    /// <summary>Runs one node, with the settings in the section Raft of the configuration.</summary>
+    public static async Task<int> Main(string[] arguments)
+    {
+        try
+        {
+            await RunAsync(arguments);
+            return 0;
+        }
+        catch (Exception e) when (e is SocketException or IOException or StorageException or ArgumentException)
+        {
+            Console.Error.WriteLine(e.Message); // a port or the directory is in use, or a setting is wrong
+            return 1;
+        }
+    }
+
+    private static async Task RunAsync(string[] arguments)
     {
         WebApplicationBuilder builder = WebApplication.CreateBuilder(arguments);
         string secret = builder.Configuration["Secret"] is { Length: > 0 } configured
-            ? configured : throw new InvalidOperationException("Set Secret to the same value on all nodes.");
+            ? configured : throw new ArgumentException("Pass --Secret=TEXT, with the same text on all nodes.");
         Dictionary<string, WebSocketTransport> transports = [];
         foreach (string group in (string[])["orders", "customers"])
         {
@@ -104,6 +120,8 @@ public static class SharedPortService
             app.MapGet($"/{group}", () => node.ReadAsync(() => new { node.IsLeader, Names = set.Names.ToArray() }));
         }
 
+        app.Lifetime.ApplicationStarted.Register(() => Console.WriteLine(
+            $"Type 'curl -X PUT {app.Urls.First()}/orders/first', and open {app.Urls.First()}/orders."));
         await app.RunAsync();
     }
 }

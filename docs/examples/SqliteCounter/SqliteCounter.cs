@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Net.Sockets;
 using Microsoft.Data.Sqlite;
 using Raft.Core;
 using Raft.Storage;
@@ -63,11 +64,24 @@ public sealed class SqliteCounter : IDurableStateMachine<long>, IDisposable
 
     public void Dispose() => _database.Dispose();
 
-    /// <summary>Runs one node; its own address comes first. A number is added, and an empty line reads.</summary>
-    public static async Task Main(string[] arguments)
+    /// <summary>Runs one node; its own address comes first.</summary>
+    public static async Task<int> Main(string[] arguments)
     {
-        string[] addresses = arguments is [] ? ["127.0.0.1:7001"] : arguments;
-        string directory = Directory.CreateDirectory($"node-sqlite-{addresses[0].Split(':')[1]}").FullName;
+        try
+        {
+            await RunAsync(arguments is [] ? ["127.0.0.1:7001"] : arguments);
+            return 0;
+        }
+        catch (Exception e) when (e is SocketException or StorageException or ArgumentException)
+        {
+            Console.Error.WriteLine(e.Message); // the port or the directory is in use, or a setting is wrong
+            return 1;
+        }
+    }
+
+    private static async Task RunAsync(string[] addresses)
+    {
+        string directory = Directory.CreateDirectory($"node-sqlite-{addresses[0].Split(':')[^1]}").FullName;
         using SqliteCounter counter = new(Path.Combine(directory, "counter.db"));
         RaftNodeOptions options = new()
         {
@@ -77,6 +91,7 @@ public sealed class SqliteCounter : IDurableStateMachine<long>, IDisposable
             Members = addresses,
         };
         await using RaftNode<long> node = await RaftNode.StartAsync(options, counter);
+        Console.Error.WriteLine("Type a number to add it, or an empty line to read the sum.");
         while (await Console.In.ReadLineAsync() is { } line)
         {
             try
