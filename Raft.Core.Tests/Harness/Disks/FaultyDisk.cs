@@ -91,6 +91,9 @@ internal sealed class FaultyDisk : IDisk
         [.. _names.Keys.Where(path => Key(Path.GetDirectoryName(path)!) == Key(directory))
             .Select(path => Path.GetFileName(path)!)];
 
+    /// <summary>How many files were opened and not closed.</summary>
+    public int OpenFiles { get; private set; }
+
     public IDiskFile Open(string path, DiskOpen how)
     {
         string key = Key(path);
@@ -101,9 +104,11 @@ internal sealed class FaultyDisk : IDisk
             ChangeNames(names => names[key] = created);
         }
 
-        return _names.TryGetValue(key, out FaultyFile? file)
-            ? new Handle(this, path, file)
-            : throw new FileNotFoundException($"No such file : '{path}'", path);
+        if (!_names.TryGetValue(key, out FaultyFile? file))
+            throw new FileNotFoundException($"No such file : '{path}'", path);
+
+        OpenFiles++;
+        return new Handle(this, path, file);
     }
 
     public void Rename(string from, string to)
@@ -238,9 +243,7 @@ internal sealed class FaultyDisk : IDisk
             file.Sync();
         }
 
-        public void Dispose()
-        {
-        }
+        public void Dispose() => disk.OpenFiles--;
 
         private FaultyFile Alive() => disk._life == _life
             ? file

@@ -42,6 +42,19 @@ internal sealed class MetadataFileTests
     }
 
     [Test]
+    public void A_damaged_file_is_not_left_open()
+    {
+        FaultyDisk disk = new();
+        using DataDirectory directory = DataDirectory.Open("/data", disk);
+        MetadataFile.Open(directory).Dispose();
+        for (long offset = 25; offset < disk["/data/raft.meta"].Length; offset += 512)
+            disk["/data/raft.meta"].Corrupt(offset);
+
+        Assert.Throws<LogDamagedException>(() => MetadataFile.Open(directory));
+        Assert.That(disk.OpenFiles, Is.Zero);
+    }
+
+    [Test]
     public void A_cluster_id_that_does_not_fit_is_refused()
     {
         FaultyDisk disk = new();

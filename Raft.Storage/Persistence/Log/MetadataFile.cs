@@ -72,9 +72,18 @@ public sealed class MetadataFile : IDisposable
             if (!directory.Disk.Exists(path))
                 Create(directory, path);
 
-            MetadataFile file = new(directory, directory.Disk.Open(path, DiskOpen.ReadWrite));
-            file.Repair();
-            return file;
+            IDiskFile opened = directory.Disk.Open(path, DiskOpen.ReadWrite);
+            try
+            {
+                MetadataFile file = new(directory, opened);
+                file.Repair();
+                return file;
+            }
+            catch
+            {
+                opened.Dispose(); // Windows cannot move or delete a file that is open
+                throw;
+            }
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
