@@ -23,6 +23,7 @@ internal sealed class ProcessTests() : FreshCluster(0)
     }
 
     [Test]
+    [Category("Smoke")]
     public async Task APortInUse_IsReported()
     {
         TestNode node = await Cluster.AddAsync();
@@ -35,6 +36,7 @@ internal sealed class ProcessTests() : FreshCluster(0)
 
     [TestCase(true, TestName = "A node comes back with its data after SIGTERM")]
     [TestCase(false, TestName = "A node comes back with its data after kill -9")]
+    [Category("Smoke")]
     public async Task ANode_ComesBackWithItsData(bool terminated)
     {
         TestNode node = await SingleAsync();
@@ -58,6 +60,29 @@ internal sealed class ProcessTests() : FreshCluster(0)
             Assert.That(after.Number("raft_current_index"), Is.EqualTo(before.Number("raft_current_index") + 1),
                 "the new term's first entry");
         });
+    }
+
+    /// <summary>Threads get 1.5 MB of stack by default on Windows and macOS, and on Linux what ulimit allows.</summary>
+    [Test]
+    [Platform("Linux")]
+    [System.Runtime.Versioning.SupportedOSPlatform("linux")]
+    public async Task WithSmallStacks_ADeepRecursionInAScript_IsOnlyAnError()
+    {
+        TestNode node = Cluster.Place("node", LoopbackPorts.Next());
+        node.Program = Path.Combine(Cluster.Root, "small-stacks");
+        await File.WriteAllTextAsync(node.Program, $"#!/bin/sh\nulimit -s 1536\nexec '{ServerProcess.Program}' \"$@\"\n");
+        File.SetUnixFileMode(node.Program, UnixFileMode.UserRead | UnixFileMode.UserExecute);
+        node.Start();
+        await node.ReadyAsync();
+        await Cluster.FormAsync();
+
+        foreach (string script in (string[])[
+            "local t = {} t[1] = t cjson.encode_max_depth(2e9) return cjson.encode(t)",
+            "cjson.decode_max_depth(2e9) return cjson.decode(('['):rep(1e6))",
+            "local function f() string.gsub('a', 'a', f) end f()", "return cmsgpack.unpack(('\\145'):rep(1e6))"])
+        {
+            Assert.That(await node.AskAsync("EVAL", script, "0"), Does.StartWith("-ERR"), script);
+        }
     }
 
     [Test]
@@ -118,6 +143,7 @@ internal sealed class ProcessTests() : FreshCluster(0)
     }
 
     [Test]
+    [Category("Smoke")]
     public async Task DamageInTheMiddleOfTheLog_StopsTheStart()
     {
         TestNode node = await SingleAsync();
@@ -134,6 +160,7 @@ internal sealed class ProcessTests() : FreshCluster(0)
     }
 
     [Test]
+    [Category("Smoke")]
     public async Task ATornLastRecord_IsTruncated()
     {
         TestNode node = await SingleAsync();

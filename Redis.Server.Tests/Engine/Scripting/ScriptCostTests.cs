@@ -220,12 +220,20 @@ internal sealed class ScriptCostTests
     [TestCase("assert(loadstring('return ' .. ('('):rep(1e5)))", "too many syntax levels")]
     [TestCase("assert(loadstring(('do '):rep(1e5)))", "too many syntax levels")]
     [TestCase("assert(loadstring('return 1' .. ('%1'):rep(1e4)))", "overflow")]
-    public void ARecursion_EndsWithAnError(string script, string error)
+    public async Task ARecursion_EndsWithAnError(string script, string error)
     {
-        using LocalExecutor node = new() { ScriptInstructions = 40_000_000 };
-        Assert.That(node.Run("EVAL", "local t = {} " + script, "0").AsString, Does.Contain(error));
-        Assert.That(node.Run("EVAL", "return setmetatable({}, {__call = function() return 1 end})()", "0").AsString,
-            Is.EqualTo("1"));
+        const int serverStackBytes = 8 << 20; // as in Redis.Server.csproj; the test runner's threads may have less
+        Task<(string, string)> replies = new(() =>
+        {
+            using LocalExecutor node = new() { ScriptInstructions = 40_000_000 };
+            return (node.Run("EVAL", "local t = {} " + script, "0").AsString,
+                node.Run("EVAL", "return setmetatable({}, {__call = function() return 1 end})()", "0").AsString);
+        });
+        new Thread(() => replies.RunSynchronously(), serverStackBytes).Start();
+
+        (string failed, string next) = await replies;
+        Assert.That(failed, Does.Contain(error));
+        Assert.That(next, Is.EqualTo("1"));
     }
 
     [TestCase("for i = 1, 200 do local garbage = kept .. i end")]
