@@ -50,8 +50,15 @@ internal sealed class DotNetCli : IDisposable
         WorkingDirectory = directory,
         RedirectStandardOutput = true,
         RedirectStandardError = true,
-        // A build node that outlives the command would keep its output open.
-        Environment = { ["MSBUILDDISABLENODEREUSE"] = "1", ["DOTNET_CLI_USE_MSBUILD_SERVER"] = "0" },
+        Environment =
+        {
+            // A build node that outlives the command would keep its output open.
+            ["MSBUILDDISABLENODEREUSE"] = "1",
+            ["DOTNET_CLI_USE_MSBUILD_SERVER"] = "0",
+
+            // Earlier releases take a new advisory for an error.
+            ["NuGetAudit"] = "false",
+        },
     };
 
     private static async Task<string> WaitAsync(Process started, string[] command)
