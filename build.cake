@@ -161,7 +161,7 @@ Task("Soak")
     .Does(() => Simulator($"soak {Argument("minutes", "10")}"));
 
 Task("ServerSoak")
-    .Description("Simulates whole servers with generated clients and faults for --minutes=N (10) or until a seed fails.")
+    .Description("Simulates whole servers with generated clients and faults for --minutes=N (10) or until a seed fails; one percent may be late during faults.")
     .IsDependentOn("Build")
     .Does(() => DotNetRun("Redis.Server.Tests/Redis.Server.Tests.csproj", $"simulate {Argument("minutes", 10) * 60}",
         new DotNetRunSettings { Configuration = configuration, NoBuild = true }));
@@ -315,7 +315,7 @@ Task("ApiCompatibility")
     Call(directory, "tar", "-xf sources.tar");
     foreach (var project in new[] { "Raft.Core", "Raft.Storage" })
     {
-        Call(directory, "dotnet", $"pack {project} --output baseline -p:RunAnalyzers=false");
+        Call(directory, "dotnet", $"pack {project} --output baseline -p:RunAnalyzers=false -p:NuGetAudit=false");
         var baseline = GetFiles($"{directory}/baseline/{project}.*.nupkg").Single();
         Call(".", "dotnet", $"pack {project} --no-build --configuration {configuration} --output \"{directory}/current\""
             + $" -p:EnablePackageValidation=true \"-p:PackageValidationBaselinePath={baseline}\""

@@ -1,5 +1,7 @@
 using System.Globalization;
+using Raft.Core.Tests.Harness;
 using Redis.Server.Tests.Modules.Sharding;
+using Redis.Server.Tests.Releases;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests;
@@ -14,11 +16,13 @@ internal static class Program
             case ["simulate", string seconds, .. string[] rest] when rest.Length <= 2:
                 int first = rest.Length > 0 ? Number(rest[0]) : Random.Shared.Next(1_000_000_000);
                 int mostFailures = rest.Length > 1 ? Number(rest[1]) : 1;
-                return ServerSoak.Run(first, TimeSpan.FromSeconds(Number(seconds)), mostFailures, Console.Out) == 0
-                    ? 0 : 1;
+                return ServerSoak.Run(first, TimeSpan.FromSeconds(Number(seconds)), mostFailures, Console.Out) ? 0 : 1;
             case ["simulate-groups", string seconds, string seed]:
                 return ShardedScheduleTests.Soak(
                     Number(seed), TimeSpan.FromSeconds(Number(seconds)), Console.Out) ? 0 : 1;
+            case ["print", string seed]:
+                Console.WriteLine(ScheduleOf(seed));
+                return 0;
             case ["shrink", string source]:
                 Console.WriteLine(ServerSoak.Shrink(ScheduleOf(source)));
                 return 0;
@@ -29,10 +33,13 @@ internal static class Program
                     ShardedScheduleTests.FailureOf(ShardedSchedule.Parse(File.ReadAllText(file)), Console.WriteLine);
                 Console.WriteLine(failure is null ? "holds" : $"FAILS: {failure}");
                 return failure is null ? 0 : 1;
+            case ["build-release", string commit]:
+                Console.WriteLine(ReleaseBuild.ServerAsync(commit).GetAwaiter().GetResult());
+                return 0;
             default:
                 Console.Error.WriteLine(
-                    "usage: simulate SECONDS [FIRST-SEED [FAILURES]] | shrink SEED|FILE | replay SEED|FILE"
-                    + " | simulate-groups SECONDS FIRST-SEED | replay-groups FILE");
+                    "usage: simulate SECONDS [FIRST-SEED [FAILURES]] | print SEED | shrink SEED|FILE | replay SEED|FILE"
+                    + " | simulate-groups SECONDS FIRST-SEED | replay-groups FILE | build-release COMMIT");
                 return 2;
         }
     }
@@ -41,5 +48,5 @@ internal static class Program
 
     private static ServerSchedule ScheduleOf(string source) =>
         int.TryParse(source, CultureInfo.InvariantCulture, out int seed)
-        ? ServerScheduleGenerator.Generate(seed) : ServerSchedule.Parse(File.ReadAllText(source));
+        ? ServerScheduleGenerator.Generate(seed) : ServerSchedule.Parse(StoredSchedules.Read(source));
 }

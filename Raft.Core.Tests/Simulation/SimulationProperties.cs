@@ -28,10 +28,9 @@ public sealed class SimulationProperties
         Assert.That(StepsOfPart[part], Is.GreaterThan(LeastStepsPerSeed * PerPart));
     }
 
-    [Test]
-    public void SeedsThatOnceFailed_BreakNoRule(
-        [Values(123, 705091, 13509934, 15442215, 39267081, 56207291, 57558332, 58164958)] int seed) =>
-        Assert.That(ScheduleGenerator.Generate(seed).Run().Failure, Is.Null);
+    [TestCaseSource(typeof(StoredSchedules), nameof(StoredSchedules.OnceFailed), ["Raft.Core.Tests/Simulation"])]
+    public void SchedulesThatOnceFailed_BreakNoRule(string file) =>
+        Assert.That(Schedule.Parse(StoredSchedules.Read(file)).Run().Failure, Is.Null);
 
     [OneTimeTearDown]
     public void ReportSteps()

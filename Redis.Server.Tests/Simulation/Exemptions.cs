@@ -18,6 +18,7 @@ internal static class Exemptions
     private const Condition Outage = Condition.Unhealthy | Condition.SlowLeader;
 
     private static readonly TimeSpan Timeout = GeneratedRun.ResponseTimeout;
+    private static readonly TimeSpan SlowLeaderLimit = 5 * Timeout;
 
     // What a read draws at random, counts from the node's clock, or finds in a representation that a snapshot changes.
     private static readonly HashSet<string> NodeDependent =
@@ -58,8 +59,13 @@ internal static class Exemptions
     public static bool OutsideHealthyMajority(Operation request) =>
         Use(request.Met(Condition.Unhealthy | Condition.Stopping));
 
-    /// <summary>Known limit: a leader that is impaired, but still sends heartbeats, is not replaced at once.</summary>
-    public static bool SlowLeader(Operation request) => Use(request.Met(Condition.SlowLeader));
+    /// <summary>
+    /// Known limit: a leader that is impaired, but still sends heartbeats, is not replaced at once. That excuses only
+    /// the requests of its first <see cref="SlowLeaderLimit"/>.
+    /// </summary>
+    public static bool SlowLeader(Operation request) => Use(request.Met(Condition.SlowLeader)
+        && request.Sent.Time - request.Client.Node.Past.StartOf(Condition.SlowLeader, request.Sent.Time)
+            < SlowLeaderLimit);
 
     /// <summary>These commands ask every member about its clients.</summary>
     public static bool QuestionToSilentMember(Operation request, RunHistory history) =>
@@ -266,6 +272,9 @@ internal static class Exemptions
     /// <summary>Writes do not wait for an earlier subscription beyond the timeout.</summary>
     public static bool OverdueSubscription(Operation subscribe) =>
         Use(subscribe.Answered.Time - subscribe.Sent.Time >= Timeout * 0.8);
+
+    /// <summary>Known limit: a subscription that the log has no space for loses its place among the writes.</summary>
+    public static bool SubscriptionOnFullDisk(Operation subscribe) => Use(subscribe.Met(Condition.FullDisk));
 
     /// <summary>As in Redis, SWAPDB invalidates nothing. An EXEC whose commands are unknown may contain it.</summary>
     public static bool NoInvalidationForSwap(Operation?[] entry) =>

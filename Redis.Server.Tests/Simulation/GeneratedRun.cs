@@ -10,9 +10,11 @@ namespace Redis.Server.Tests.Simulation;
 
 /// <summary>What came of a schedule.</summary>
 /// <param name="Requests">How many the clients sent.</param>
-/// <param name="Failure">Null if every rule held.</param>
+/// <param name="Failure">Null if every rule held. Lateness during a fault comes after every other failure.</param>
 /// <param name="Unserved">How many got an error or no reply, whether or not a rule allows that.</param>
-internal sealed record RunResult(long Requests, SimulationException? Failure, int Unserved = 0);
+/// <param name="IsOnlyLate">Whether the failure is lateness during a fault, and so all other rules held.</param>
+internal sealed record RunResult(
+    long Requests, SimulationException? Failure, int Unserved = 0, bool IsOnlyLate = false);
 
 /// <summary>Runs a schedule on a simulated cluster, ends all faults, and checks what happened.</summary>
 internal sealed class GeneratedRun : IDisposable
@@ -107,8 +109,9 @@ internal sealed class GeneratedRun : IDisposable
         {
             run.Execute(schedule.Steps);
             HistoryChecker.Check(run._history);
-            return new RunResult(run._clients.RequestsSent, null,
-                run._history.Operations.Count(one => one.Reply is null or { Kind: '-' }));
+            return new RunResult(run._clients.RequestsSent, run._history.Lateness,
+                run._history.Operations.Count(one => one.Reply is null or { Kind: '-' }),
+                IsOnlyLate: run._history.Lateness is not null);
         }
         catch (Exception exception)
         {
@@ -250,7 +253,8 @@ internal sealed class GeneratedRun : IDisposable
         }
         else if (!_inContactAt.TryAdd(client, _cluster.Now) && _cluster.Now - _inContactAt[client] > LeaveDeadline)
         {
-            throw new SimulationException("outage", $"{client.Name} stays at n{node.Id}: {client.Pending}");
+            _history.ReportLateness(node, _cluster.Now - LeaveDeadline, _cluster.Now,
+                "outage", $"{client.Name} stays at n{node.Id}: {client.Pending}");
         }
     }
 
@@ -266,6 +270,9 @@ internal sealed class GeneratedRun : IDisposable
         node.Past.Note(Condition.Held, node.Held is not null);
         node.Past.Note(Condition.Stalled, _faults.IsStalled(node));
         node.Past.Note(Condition.TimeoutDue, _cluster.Now - _disturbedSince >= 0.8 * ResponseTimeout);
+        if (node is { IsLeader: true, MayFailOnDisk: true } && !node.Server.Host.Replica.Disk.HasSpaceForChanges(256))
+            _cluster.Nodes.ToList().ForEach(member => member.Past.Note(Condition.FullDisk));
+
         OutageStage stage = node.Server.Host.Consensus.Group.Outage;
         node.Past.Note(Condition.Overdue, stage != OutageStage.None);
         if (stage != OutageStage.Expired)
@@ -483,6 +490,9 @@ internal sealed class GeneratedRun : IDisposable
             _history.Checkpoints.Add((_history.Log.Count, now - CleanUpTime));
 
         _majority.Sample();
+        foreach (SimulatedNode node in _cluster.Nodes)
+            node.Past.Note(Condition.Fault, _procedures.Current is not null, 2 * ElectionTimeout);
+
         foreach (ClientHistory client in _clients.Open)
         {
             CheckContact(client);
@@ -495,12 +505,17 @@ internal sealed class GeneratedRun : IDisposable
 
             TimeSpan waited = now - (client.ProgressAt > pending.Sent.Time ? client.ProgressAt : pending.Sent.Time);
             if (waited > ServiceDeadline)
-                ServiceChecker.CheckUnserved(pending, _history);
+                ServiceChecker.CheckUnserved(pending, _history, now - ServiceDeadline, now);
 
             if (waited > ServiceDeadline && _disturbedAt == now && Exemptions.PopAwaitsOutcome(client))
+            {
                 client.ProgressAt = now;
+            }
             else if (waited > ReplyDeadline)
-                throw new SimulationException("no reply", $"{pending} at {now.TotalMilliseconds:0} ms");
+            {
+                _history.ReportLateness(client.Node, now - ServiceDeadline, now,
+                    "no reply", $"{pending} at {now.TotalMilliseconds:0} ms");
+            }
         }
 
         _cluster.Scheduler.After(MonitorInterval, null, Monitor);

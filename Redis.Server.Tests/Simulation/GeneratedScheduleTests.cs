@@ -23,13 +23,11 @@ public sealed class GeneratedScheduleTests
         }
     }
 
-    [Test]
+    [TestCaseSource(typeof(StoredSchedules), nameof(StoredSchedules.OnceFailed), ["Redis.Server.Tests/Simulation"])]
     [Category("Long")]
     [Category(ScheduleProperty.Category)]
-    public void SeedsThatOnceFailed_BreakNoRule(
-        [Values(507, 1099, 1126, 3897, 5079, 5091, 20100, 20137, 20145, 840004, 840033, 900076, 900113, 900132,
-            1200072, 1200170, 1200241, 1300224, 1400012, 1700003, 1800089, 2000076, 2400109)] int seed) =>
-        Assert.That(GeneratedRun.Run(ServerScheduleGenerator.Generate(seed)).Failure, Is.Null);
+    public void SchedulesThatOnceFailed_BreakNoRule(string file) =>
+        Assert.That(GeneratedRun.Run(ServerSchedule.Parse(StoredSchedules.Read(file))).Failure, Is.Null);
 
     [Test]
     [Category("Long")]

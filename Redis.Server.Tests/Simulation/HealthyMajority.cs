@@ -70,8 +70,9 @@ internal sealed class HealthyMajority(SimulatedCluster cluster, RunHistory histo
             node.Past.Note(Condition.NoMemory, _hasNoMemory, Election);
             node.Past.Note(Condition.Unhealthy, center is null || !Reaches(center, node), Election);
             node.Past.Note(Condition.SlowLeader, isLeaderSlow, Election);
-            node.Past.Note(Condition.SilentPeer, members.Members.Any(member => NodeOf(member) is not { } peer
-                || !Reaches(node, peer)), Election);
+            bool hasSilentPeer = members.Members.Any(member => NodeOf(member) is not { } peer || !Reaches(node, peer));
+            node.Past.Note(Condition.SilentPeer, hasSilentPeer, Election);
+            node.Past.Note(Condition.Fault, hasSilentPeer || faults.IsAnyActive, Election);
         }
 
         bool IsMajority(Predicate<SimulatedNode> counts) =>

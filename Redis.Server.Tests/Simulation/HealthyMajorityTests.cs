@@ -5,6 +5,9 @@ namespace Redis.Server.Tests.Simulation;
 /// <summary>Two nodes serve their clients, whatever the third does for longer than every timeout.</summary>
 public sealed class HealthyMajorityTests
 {
+    private const string RefusalDuringFault = "slow-disk 3 1\nconfig 2 raft.log-disable-apply yes";
+    private const string EndOfRefusal = "config 2 raft.log-disable-apply no\nheal";
+
     [Test]
     public void AMinority_CostsTheOthersNoRequest([Values(1, 3)] int node, [Values("shrink # 400000", "pause #",
         "stall-apply #", "isolate #", "slow-disk # 5000", "skew # 8000",
@@ -22,7 +25,22 @@ public sealed class HealthyMajorityTests
     [TestCase("config 2 raft.log-disable-apply yes", "config 2 raft.log-disable-apply no")]
     [TestCase("inspect 2 CONFIG SET maxmemory 1", "heal")]
     public void ARefusalWithoutAFault_BreaksTheRule(string step, string undo) =>
-        Assert.That(Run(step, minority: 3, undo: undo).Failure?.Rule, Is.EqualTo("not served"));
+        Assert.That(VerdictOf(Run(step, minority: 3, undo: undo)), Is.EqualTo(("not served", false)));
+
+    [Test]
+    public void DuringAFault_ThatRefusalIsOnlyLateness() =>
+        Assert.That(VerdictOf(Run(RefusalDuringFault, minority: 3, undo: EndOfRefusal)),
+            Is.EqualTo(("not served", true)));
+
+    [Test]
+    public void AScheduleWithLateness_IsStillCheckedForSafety()
+    {
+        RunResult result = Run(RefusalDuringFault, minority: 3,
+            undo: $"{EndOfRefusal}\nrun 1000000\ninspect 3 RAFT.DEBUG EXEC SET only here");
+
+        Assert.That(result.IsOnlyLate, Is.False);
+        Assert.That(result.Failure?.Rule, Is.AnyOf("replicas differ", "digests"));
+    }
 
     [Test]
     public void OutOfMemory_BreaksTheRule_WithLittleDataAndAfterTheLimitIsRestored([Values] bool wasLowered)
@@ -33,6 +51,8 @@ public sealed class HealthyMajorityTests
 
         Assert.That(result.Failure?.Message, Does.Contain("although a majority has the memory"));
     }
+
+    private static (string?, bool) VerdictOf(RunResult result) => (result.Failure?.Rule, result.IsOnlyLate);
 
     private static void AssertServed(RunResult result) =>
         Assert.That(result, Is.EqualTo(result with { Failure = null, Unserved = 0 }));

@@ -38,8 +38,8 @@ internal sealed class HistoryChecker
         SampleSnapshots(history);
         JobChecker jobs = new(history, engine);
         new HistoryChecker(history, engine).Run();
-        ServiceChecker.Check(history);
         jobs.Check();
+        ServiceChecker.Check(history);
     }
 
     /// <summary>Every snapshot has the state of the committed entry that it names.</summary>
@@ -242,7 +242,8 @@ internal sealed class HistoryChecker
     /// <summary>Whether a node owes a subscription the order of arrival before a write.</summary>
     private bool ArrivedAfter(Operation subscribe, Operation write) =>
         write.Client.Node == subscribe.Client.Node && write.ArrivedAt > subscribe.ArrivedAt && !write.SharesEntries
-        && !Exemptions.OverdueSubscription(subscribe) && !Precedes(subscribe, GroupVersion.SubscriberCounts);
+        && !Exemptions.OverdueSubscription(subscribe) && !Exemptions.SubscriptionOnFullDisk(subscribe)
+        && !Precedes(subscribe, GroupVersion.SubscriberCounts);
 
     /// <summary>
     /// A subscriber receives the published messages in log order, from its subscription on, without a gap.

@@ -106,6 +106,9 @@ internal sealed class RunHistory
     /// <summary>The connections that were open then.</summary>
     public List<ClientHistory> OpenWhenSettled { get; } = [];
 
+    /// <summary>The first request that was served late or not at all during a fault, without an exemption.</summary>
+    public SimulationException? Lateness { get; private set; }
+
     public IEnumerable<Operation> Operations => Clients.SelectMany(client => client.Operations);
 
     /// <summary>The last committed configuration.</summary>
@@ -118,6 +121,19 @@ internal sealed class RunHistory
     public long IndexOfVersion(int version) => version <= InheritedVersion ? 0
         : 1 + Log.FindIndex(entry => entry.Type == EntryType.Application
             && entry.Payload.Span is [EntryPayload.Version, byte raised, ..] && raised >= version);
+
+    /// <summary>
+    /// Reports that a node did not serve in time. During a fault the run continues, so that all other rules are still
+    /// checked.
+    /// </summary>
+    /// <exception cref="SimulationException">There was no fault in that period.</exception>
+    public void ReportLateness(SimulatedNode node, TimeSpan from, TimeSpan to, string rule, string detail)
+    {
+        if (!node.Past.Was(Condition.Fault, from, to))
+            throw new SimulationException(rule, $"{detail}, without a fault");
+
+        Lateness ??= new SimulationException(rule, detail);
+    }
 
     /// <summary>The cluster time of the last entry that was committed at a moment.</summary>
     public long TimeAt(Moment moment) => Log[(int)moment.Committed - 1].Time;

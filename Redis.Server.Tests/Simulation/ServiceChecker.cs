@@ -1,6 +1,9 @@
 namespace Redis.Server.Tests.Simulation;
 
-/// <summary>Every request is served and every connection stays open, apart from the <see cref="Exemptions"/>.</summary>
+/// <summary>
+/// Every request is served and every connection stays open, apart from the <see cref="Exemptions"/>. A timeout or a
+/// closed connection during a fault is only <see cref="RunHistory.Lateness"/>.
+/// </summary>
 internal static class ServiceChecker
 {
     public static void Check(RunHistory history)
@@ -13,20 +16,21 @@ internal static class ServiceChecker
     }
 
     /// <summary>A request that is refused or overdue must not be at a node of a healthy majority.</summary>
-    public static void CheckUnserved(Operation operation, RunHistory history)
+    public static void CheckUnserved(Operation operation, RunHistory history, TimeSpan from, TimeSpan to)
     {
         if (!(Exemptions.OutsideHealthyMajority(operation) || Exemptions.QuestionToSilentMember(operation, history)
             || Exemptions.NeedsSilentGroup(operation) || Exemptions.SnapshotAtHealthyFollower(operation, history)
             || Exemptions.SlowLeader(operation)))
         {
-            throw new SimulationException("not served", $"{operation} in a healthy majority ({operation.Conditions})");
+            history.ReportLateness(operation.Client.Node, from, to,
+                "not served", $"{operation} in a healthy majority ({operation.Conditions})");
         }
     }
 
     private static void CheckError(Operation operation, RunHistory history)
     {
         if (Replies.IsUnavailable(operation.Reply!.Raw) || operation.Got("NOCLUSTER") || operation.Got("NOTLEADER"))
-            CheckUnserved(operation, history);
+            CheckUnserved(operation, history, operation.Sent.Time, operation.EndedAt);
 
         if (operation.Got("BUSY ") && !operation.MetBusyNode)
             Fail("not served", "although no script has made its node busy");
@@ -78,9 +82,9 @@ internal static class ServiceChecker
             || Exemptions.ClosedForNewRole(client) || Exemptions.ClosedWithUser(client, history)
             || Exemptions.ResetAfterFailedLogin(client)))
         {
-            throw new SimulationException("connection closed", $"n{client.Node.Id} closed {client.Name} at "
-                + $"{client.EndedAt.TotalMilliseconds:0.000} ms, after {client.LastAnswered}; "
-                + $"pending: {client.Pending} ({client.Pending?.Conditions})");
+            history.ReportLateness(client.Node, client.EndedAt, client.EndedAt, "connection closed",
+                $"n{client.Node.Id} closed {client.Name} at {client.EndedAt.TotalMilliseconds:0.000} ms, after "
+                + $"{client.LastAnswered}; pending: {client.Pending} ({client.Pending?.Conditions})");
         }
     }
 }

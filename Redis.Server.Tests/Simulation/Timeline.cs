@@ -41,6 +41,12 @@ internal enum Condition
 
     /// <summary>Some node has a maxmemory of one byte, or no healthy leader has replaced that value yet.</summary>
     NoMemory = 1 << 17,
+
+    /// <summary>A fault or an operator's procedure affects some node, or the cluster still recovers from one.</summary>
+    Fault = 1 << 18,
+
+    /// <summary>The leader's disk has no space for any entry, not even for a deletion.</summary>
+    FullDisk = 1 << 19,
 }
 
 /// <summary>When a node was in which condition.</summary>
@@ -69,6 +75,10 @@ internal sealed class Timeline(SimulatedCluster cluster)
         .Aggregate(default(Condition), (all, pair) => all | pair.Key);
 
     public bool Was(Condition any, TimeSpan from, TimeSpan to) => (During(from, to) & any) != 0;
+
+    /// <summary>When the first period of a condition began that lasted until a moment or later.</summary>
+    public TimeSpan StartOf(Condition condition, TimeSpan until) =>
+        _periods[condition].First(period => period.To >= until).From;
 
     /// <summary>Whether one condition has held without a break from a moment until now.</summary>
     public bool HasHeldSince(Condition condition, TimeSpan from) =>

@@ -20,11 +20,12 @@ internal sealed class ShardedScheduleTests
     [Category(ScheduleProperty.Category)]
     public void GeneratedSchedulesBreakNoRule() => PropertyOf(ShardedSchedule.Arbitrary).Check(TestScale.Of(3));
 
-    [Test]
+    [TestCaseSource(
+        typeof(StoredSchedules), nameof(StoredSchedules.OnceFailed), ["Redis.Server.Tests/Modules/Sharding"])]
     [Category("Long")]
     [Category(ScheduleProperty.Category)]
-    public void SeedsThatOnceFailed_BreakNoRule([Values(6)] int seed) =>
-        Assert.That(() => ShardedRun.Run(ShardedSchedule.Of(seed)), Throws.Nothing);
+    public void SchedulesThatOnceFailed_BreakNoRule(string file) =>
+        Assert.That(FailureOf(ShardedSchedule.Parse(StoredSchedules.Read(file))), Is.Null);
 
     [Test]
     [Category("Long")]
