@@ -6,6 +6,7 @@ namespace Redis.Server.Tests.Chaos;
 
 /// <summary>Tests of the fault proxy itself.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class FaultProxyTests
 {
     private readonly FaultyNetwork _network = new();

@@ -14,6 +14,7 @@ internal sealed class HelmChartTests
     private static string Manifest => SourceTree.PathOf("docs", "deploy", "kubernetes.yml");
 
     [Test]
+    [Category("Long")]
     public async Task TheChart_PassesLint()
     {
         (int code, string output) = await HelmAsync("lint", "--strict", Chart);
@@ -22,6 +23,7 @@ internal sealed class HelmChartTests
 
     /// <summary>With REWRITE_DOCS=1 the file is regenerated below its opening comment, without the Secret.</summary>
     [Test]
+    [Category("Long")]
     public async Task KubernetesYml_IsTheChartWithItsDefaults()
     {
         string text = await File.ReadAllTextAsync(Manifest);
@@ -37,6 +39,7 @@ internal sealed class HelmChartTests
         Does.Contain($"image: redis-on-raft:{ServerVersion.Text}\n").And.Contain("imagePullPolicy: IfNotPresent\n"));
 
     [Test]
+    [Category("Long")]
     public async Task Values_BecomeOptionsThatTheServerAccepts()
     {
         string text = await RenderAsync("app", "--set-json", """extraArgs=["--maxmemory",200000000]""", "--set",
@@ -62,6 +65,7 @@ internal sealed class HelmChartTests
     [TestCase("redis-raft", "replicas=1", "bootstrapReplicas must be between 1 and replicas")]
     [TestCase("redis-raft", "backup.claim=a,backup.program=b", "only one of")]
     [TestCase("my.app", "replicas=3", "cannot name a StatefulSet")]
+    [Category("Long")]
     public async Task ValuesThatFormNoCluster_AreRefused(string release, string value, string message)
     {
         (int code, string output) = await HelmAsync("template", release, Chart, "--set", value);

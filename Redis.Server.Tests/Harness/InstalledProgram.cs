@@ -8,10 +8,13 @@ internal static class InstalledProgram
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(60);
 
     /// <summary>The program's path, or null.</summary>
-    public static string? Find(string name) => (Environment.GetEnvironmentVariable("PATH") ?? "")
-        .Split(Path.PathSeparator)
-        .Select(directory => Path.Combine(directory, name))
-        .FirstOrDefault(File.Exists);
+    public static string? Find(string name)
+    {
+        TestStage.RequireLong($"uses {name}");
+        return (Environment.GetEnvironmentVariable("PATH") ?? "").Split(Path.PathSeparator)
+            .Select(directory => Path.Combine(directory, name))
+            .FirstOrDefault(File.Exists);
+    }
 
     /// <summary>Runs a program to completion and returns its two output streams, concatenated.</summary>
     public static Task<(int Code, string Output)> RunAsync(string program, params string[] arguments) =>

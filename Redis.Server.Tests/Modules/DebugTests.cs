@@ -4,6 +4,7 @@ namespace Redis.Server.Tests.Modules;
 
 /// <summary>The harmless DEBUG subcommands, compared with redis-server's, and those that are refused.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local")
 {
     private static readonly string[] Types =

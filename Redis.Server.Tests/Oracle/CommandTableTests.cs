@@ -21,6 +21,7 @@ internal sealed class CommandTableTests
 
     [TestCase(2)]
     [TestCase(3)]
+    [Category("Long")]
     public void Every_row_is_the_same(int version)
     {
         using OracleConnection oracle = OracleServer.Connect(version);
@@ -39,6 +40,7 @@ internal sealed class CommandTableTests
 
     [TestCase(2)]
     [TestCase(3)]
+    [Category("Long")]
     public void Documentation_has_the_same_since_and_group(int version)
     {
         using OracleConnection oracle = OracleServer.Connect(version);
@@ -51,6 +53,7 @@ internal sealed class CommandTableTests
     }
 
     [Test]
+    [Category("Long")]
     public void Commands_missing_from_70_are_described_as_in_88()
     {
         using OracleConnection oracle = OracleServer.Connect(3, OracleRelease.Redis88);
@@ -102,6 +105,7 @@ internal sealed class CommandTableTests
     });
 
     [Test]
+    [Category("Long")]
     public void List_filters_by_category_and_pattern()
     {
         using OracleConnection oracle = OracleServer.Connect(2);

@@ -16,6 +16,7 @@ internal sealed class GeoPolygonTests
     ];
 
     [Test]
+    [Category("Long")]
     public async Task RandomPolygons_FindWhatValkeyFinds()
     {
         Random random = new(48);

@@ -8,6 +8,7 @@ using Redis.Server.Snapshots;
 namespace Redis.Server.Tests.Oracle;
 
 /// <summary>Files of a real redis-server are loaded by us, ours by it, and the data is the same, key by key.</summary>
+[Category("Long")]
 internal sealed class RdbInteropTests
 {
     private static readonly string[] Small = ["0", "1", "-1", "12", "13", "127", "128", "4095", "-4096", "32768",

@@ -10,6 +10,7 @@ namespace Redis.Server.Tests.Oracle;
 /// <summary>
 /// A stream's DUMP matches redis-server's byte for byte after any history, and so does the result of trimming.
 /// </summary>
+[Category("Long")]
 internal sealed class StreamPayloadTests
 {
     private static readonly string[] Fields = ["field", "other", "12"];
@@ -18,7 +19,6 @@ internal sealed class StreamPayloadTests
     [TestCase(7, 4096)]
     [TestCase(0, 200)]
     [TestCase(200, 0)]
-    [Category("Long")]
     public void The_same_history_makes_the_same_bytes(int maxEntries, int maxBytes)
     {
         using OracleConnection oracle = OracleServer.Connect(2);

@@ -10,6 +10,7 @@ namespace Redis.Server.Tests.Releases;
 /// the archives up to 0.2.0.
 /// </summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class ReleaseTests() : FreshCluster(0, "--enable-debug-command", "yes")
 {
     private const int FirstPort = 10_971; // members know each other by their addresses
@@ -102,9 +103,9 @@ internal sealed class ReleaseTests() : FreshCluster(0, "--enable-debug-command",
         ("RAFT.ONCE seven-log INCR v7:visits", ":2"),
     ];
 
-    [TestCase("5397305", "af96c09d26cc103ca4e8dfd65b3ba69e7df7b6a2", false, Category = "Long")]
-    [TestCase("9b962ff", "9a54c48c06a105a469f109b567095ffa61a85a5e", true, Category = "Long")]
-    [TestCase("238df452", "edd10ecfba75eddcbee1b9fcecd8d3d156ad3e0d", true, Category = "Long")]
+    [TestCase("5397305", "af96c09d26cc103ca4e8dfd65b3ba69e7df7b6a2", false)]
+    [TestCase("9b962ff", "9a54c48c06a105a469f109b567095ffa61a85a5e", true)]
+    [TestCase("238df452", "edd10ecfba75eddcbee1b9fcecd8d3d156ad3e0d", true)]
     public async Task DataOfAReleasedVersion_OpensWhole(string commit, string digest, bool hasMore)
     {
         await UnpackAsync(commit);
@@ -136,7 +137,6 @@ internal sealed class ReleaseTests() : FreshCluster(0, "--enable-debug-command",
     /// that stores random choices, iteration order and MEMORY USAGE.
     /// </summary>
     [Test]
-    [Category("Long")]
     public async Task TheLogOfRelease030_ReplaysToTheSameResults()
     {
         await StartUpgradedAsync("b567e63b");
@@ -155,7 +155,6 @@ internal sealed class ReleaseTests() : FreshCluster(0, "--enable-debug-command",
     /// has shared entries, a waiter whose client is gone, and a script that stores encodings and the count of PUBLISH.
     /// </summary>
     [Test]
-    [Category("Long")]
     public Task TheLogOfRelease040_ReplaysToTheSameResults() =>
         AssertReplayAsync("3c98f16b", DigestOf040, ReadsOf040, "v5:waiting");
 
@@ -171,14 +170,13 @@ internal sealed class ReleaseTests() : FreshCluster(0, "--enable-debug-command",
     /// Upgraded once more. The log ran at maxmemory: about half of its writes were refused, and others evicted keys.
     /// </summary>
     [Test]
-    [Category("Long")]
+    [Category("Smoke")]
     public Task TheLogOfRelease060_ReplaysToTheSameResults() =>
         AssertReplayAsync("e2c6eb50", DigestOf060, ReadsOf060, "v7:none");
 
     [TestCase("3c98f16b", DigestOf040, "630", 61, "v5:last")]
     [TestCase("1fcecc38", DigestOf050, "857", 78, "v6:last")]
     [TestCase("e2c6eb50", DigestOf060, "2067", 673, "v7:log:lex")]
-    [Category("Long")]
     public async Task TheArchiveOfARelease_IsRestoredToTheSameData(
         string commit, string digest, string lastWrite, int keysBefore, string lastKey)
     {

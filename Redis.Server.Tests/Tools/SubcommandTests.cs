@@ -6,6 +6,7 @@ namespace Redis.Server.Tests.Tools;
 
 /// <summary>The help of RAFT.*, and how subcommands report a refusal.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class SubcommandTests() : SharedCluster(1, "--raft.sharding", "yes")
 {
     [TestCase("RAFT.NODE", "ADD REMOVE MOVE ROLE REPLACE")]

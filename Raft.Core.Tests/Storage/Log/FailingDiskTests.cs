@@ -154,6 +154,7 @@ internal sealed class FailingDiskTests
     }
 
     [Test]
+    [Platform(Exclude = "Win", Reason = "Windows does not delete a directory with open files.")]
     public void A_deleted_directory_is_reported()
     {
         using TemporaryDirectory temporary = new();

@@ -174,7 +174,8 @@ internal sealed class SegmentReuseTests
         StorageNode restarted = new(disk);
         Assert.That(restarted.Log.Last.Index, Is.EqualTo(last - 1));
         Assert.That(restarted.Log.Warnings,
-            Has.Count.EqualTo(1).And.One.Contains(file).And.One.Contains($"offset {torn.Position.Offset}"));
+            Has.Count.EqualTo(1).And.One.Contains(Path.GetFullPath(file))
+                .And.One.Contains($"offset {torn.Position.Offset}"));
     }
 
     /// <summary>

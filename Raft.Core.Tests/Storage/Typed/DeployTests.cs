@@ -17,6 +17,7 @@ public sealed class DeployTests
     }
 
     [Test]
+    [Category("Smoke")]
     public void ASecondBuild_IsDeployedUnderLoad_AndRolledBack()
     {
         using TemporaryDirectory directory = new();

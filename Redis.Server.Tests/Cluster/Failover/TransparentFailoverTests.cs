@@ -15,6 +15,7 @@ internal sealed class TransparentFailoverTests()
     private volatile TestNode? _dying;
 
     [Test]
+    [Category("Smoke")]
     public async Task ClientsOfSurvivingNodes_SeeOnlyAPause()
     {
         int faults = TestContext.Parameters.Get("faults", TestScale.Of(3));

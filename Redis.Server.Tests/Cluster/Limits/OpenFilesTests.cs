@@ -5,6 +5,7 @@ using Redis.Server.Frontend.Connections;
 namespace Redis.Server.Tests.Cluster.Limits;
 
 [Platform("Linux")]
+[Category("Long")]
 internal sealed class OpenFilesTests
 {
     [Test]

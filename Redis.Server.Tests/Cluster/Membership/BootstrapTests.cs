@@ -67,6 +67,7 @@ internal sealed class BootstrapTests
     }
 
     [Test]
+    [Category("Smoke")]
     public async Task AWipedNode_ComesBackToTheSameCluster_EvenTheFirstOne()
     {
         foreach (TestNode node in _nodes)

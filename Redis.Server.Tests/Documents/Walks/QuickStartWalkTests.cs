@@ -40,8 +40,7 @@ internal sealed partial class QuickStartWalkTests
     [Test]
     public async Task TheStandaloneImage_ReplacesARedis_AndGrowsToThreeNodes()
     {
-        if (InstalledProgram.Find("redis-server") is null)
-            Assert.Ignore("redis-server is not installed.");
+        await RealRedis.RequireOnPathAsync();
         Page page = Page.Read("docs", "quick-start.md");
         string CommandOf(string beginning) =>
             Regex.Match(page.Block("Replace Redis in a compose file", beginning), "command: (.*)").Groups[1].Value;

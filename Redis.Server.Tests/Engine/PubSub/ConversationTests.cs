@@ -7,7 +7,8 @@ namespace Redis.Server.Tests.Engine.PubSub;
 /// connects to the next one.
 /// </summary>
 [TestFixture(1)]
-[TestFixture(3, Category = "Long")]
+[TestFixture(3)]
+[Category("Long")]
 internal sealed class ConversationTests(int nodes)
     : SharedCluster(nodes, "--raft.election-timeout", "5000", "--raft.client-scope", "group")
 {

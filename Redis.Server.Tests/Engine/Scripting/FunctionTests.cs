@@ -86,6 +86,7 @@ internal sealed class FunctionTests
     });
 
     [Test]
+    [Category("Long")]
     public void A_dump_goes_to_redis_server_and_comes_back()
     {
         using OracleConnection oracle = OracleServer.Connect(2);

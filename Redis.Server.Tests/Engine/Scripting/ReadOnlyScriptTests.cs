@@ -7,6 +7,7 @@ namespace Redis.Server.Tests.Engine.Scripting;
 
 /// <summary>A script whose text shows that it only reads runs on one node, as a read does, from its second call on.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class ReadOnlyScriptTests : SingleNode
 {
     private const string Reading = "return {redis.call('GET', KEYS[1]), redis.call('TIME')[1], math.random()}";

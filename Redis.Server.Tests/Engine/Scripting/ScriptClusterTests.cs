@@ -31,9 +31,10 @@ internal sealed class ScriptClusterTests() : FreshCluster(0)
 
     [Test]
     [Category("Nightly")]
+    [Category("Smoke")]
     public async Task Replicas_agree_and_caches_survive()
     {
-        using TestCluster cluster = await TestCluster.FormAsync(3);
+        using TestCluster cluster = await TestCluster.FormAsync(3, TestCluster.Steady);
         TestNode leader = await cluster.LeaderAsync();
         string sha =
             (await leader.AskAsync("SCRIPT", "LOAD",

@@ -5,6 +5,7 @@ namespace Redis.Server.Tests.Engine.Scripting;
 
 /// <summary>What redis.log writes, at which loglevel, as in the file of a real redis-server 7.0.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed partial class ScriptLogTests : SingleNode
 {
     private const string Script = """

@@ -27,6 +27,9 @@ internal sealed class WastefulScripts(Random random, int size)
 
     private static readonly string[] Fields = ["etag", "currency", "note", "owner", "city", "token", "items", "new"];
 
+    /// <summary>A table as a key, but a string where the order of such keys is not fixed.</summary>
+    public static string ObjectKey => OperatingSystem.IsLinux() ? "{}" : "'object'";
+
     /// <summary>A whole script, or the body of a function with the parameters KEYS and ARGV.</summary>
     public string Next() =>
         Start + string.Join('\n', Enumerable.Range(0, random.Next(1, 7)).Select(_ => Statement(2))) + End;
@@ -71,7 +74,8 @@ internal sealed class WastefulScripts(Random random, int size)
         "local x = nil .. s", "string.x = 1", "local t = {} setmetatable(t, {__call = t}) t()", "struct.pack('?')");
 
     private string Simple() => Pick(
-        $"doc[{Key()}] = nil", $"doc[{Key()}] = {random.Next(100)}", "doc[{}] = true", "doc[next(doc) or 1] = nil",
+        $"doc[{Key()}] = nil", $"doc[{Key()}] = {random.Next(100)}", $"doc[{ObjectKey}] = true",
+        "doc[next(doc) or 1] = nil",
         $"for i = 1, {Rounds() / 20} do doc['f' .. i] = i end for i = 1, {Rounds()}, 2 do doc['f' .. i] = nil end",
         $"for i = 1, {Rounds()} do kept[#kept + 1] = {Pick("i", "{}", "'kept' .. i", "s")} end",
         $"for i = 1, {Rounds()} do kept[i] = nil end note(#kept)",

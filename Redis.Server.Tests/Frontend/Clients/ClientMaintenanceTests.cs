@@ -6,6 +6,7 @@ namespace Redis.Server.Tests.Frontend.Clients;
 
 /// <summary>The node's own management of clients, and how it closes their connections.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class ClientMaintenanceTests : SingleNode
 {
     private const int Megabyte = 1024 * 1024;

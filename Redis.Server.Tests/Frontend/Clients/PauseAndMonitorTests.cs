@@ -4,6 +4,7 @@ namespace Redis.Server.Tests.Frontend.Clients;
 
 /// <summary>CLIENT PAUSE, MONITOR, and the idle time-out.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class PauseAndMonitorTests : SingleNode
 {
     [TestCase("WRITE", "SET k v", TestName = "A pause of writes holds back a write until it is ended")]

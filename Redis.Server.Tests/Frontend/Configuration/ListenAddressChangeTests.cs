@@ -9,6 +9,7 @@ namespace Redis.Server.Tests.Frontend.Configuration;
 /// refused.
 /// </summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class ListenAddressChangeTests : SingleNode
 {
     [Test]

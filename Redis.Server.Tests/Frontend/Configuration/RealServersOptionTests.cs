@@ -50,6 +50,7 @@ internal sealed partial class RealServersOptionTests
     }
 
     [Test]
+    [Category("Long")]
     public void TheShippedFileOfRedis_IsAccepted()
     {
         string server = Environment.GetEnvironmentVariable(RealRedis.Redis8) ?? "";

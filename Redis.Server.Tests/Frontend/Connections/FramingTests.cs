@@ -5,6 +5,7 @@ namespace Redis.Server.Tests.Frontend.Connections;
 
 /// <summary>Fragmented, numerous and very large requests are all answered, in order.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class FramingTests : SingleNode
 {
     [TestCase("*3\r\n$3\r\nSET\r\n$5\r\nsplit\r\n$12\r\n\r\n*1\r\n$4\r\nPI\r\n", "+OK")]
@@ -43,6 +44,7 @@ internal sealed class FramingTests : SingleNode
     }
 
     [Test]
+    [Category("Smoke")]
     public async Task ADeepPipeline_OfAllKinds_IsAnsweredInOrder()
     {
         const int Rounds = 3000;
@@ -81,6 +83,7 @@ internal sealed class FramingTests : SingleNode
     }
 
     [Test]
+    [Category("Smoke")]
     public async Task ManyClients_EachSeeTheirOwnReplies()
     {
         await Task.WhenAll(Enumerable.Range(0, 40).Select(async number =>
@@ -144,6 +147,7 @@ internal sealed class FramingTests : SingleNode
     }
 
     [Test]
+    [Category("Smoke")]
     public async Task RequestsBeforeAHalfClose_AreStillAnswered()
     {
         using TestClient client = await ConnectAsync();

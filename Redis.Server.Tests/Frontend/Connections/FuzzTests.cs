@@ -5,6 +5,7 @@ namespace Redis.Server.Tests.Frontend.Connections;
 
 /// <summary>No input makes the node crash, hang, or use more memory than it was sent.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class FuzzTests : SingleNode
 {
     private static readonly string[] Pieces =

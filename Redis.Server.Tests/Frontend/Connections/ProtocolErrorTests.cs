@@ -9,6 +9,7 @@ namespace Redis.Server.Tests.Frontend.Connections;
 /// same cases.
 /// </summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class ProtocolErrorTests : SingleNode
 {
     private const string Last = "the last request";

@@ -5,6 +5,7 @@ namespace Redis.Server.Tests.Frontend.Connections;
 
 /// <summary>RESP2, RESP3, and switching between them.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class ProtocolVersionTests : SingleNode
 {
     [Test]

@@ -7,6 +7,7 @@ namespace Redis.Server.Tests.Frontend.Info;
 
 /// <summary>INFO has redis-server 7.0's sections and fields, and its numbers are correct.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class InfoTests : SingleNode
 {
     [Test]

@@ -6,9 +6,11 @@ namespace Redis.Server.Tests.Frontend.Requests;
 /// Blocked clients: other clients keep running, and no element is lost when a blocked client disconnects.
 /// </summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class BlockedClientTests : SingleNode
 {
     [Test]
+    [Category("Smoke")]
     public async Task ABlockedClient_IsServed_AndItsPipelineContinuesInOrder()
     {
         using TestClient waiting = await ConnectAsync();
@@ -27,6 +29,9 @@ internal sealed class BlockedClientTests : SingleNode
     [TestCase(true, TestName = "Who asks first is served first, on connections that have just been made")]
     public async Task BlockedClients_AreServedInArrivalOrder(bool connectsAnew)
     {
+        if (!OperatingSystem.IsLinux() || Environment.GetEnvironmentVariable("RAFT_EPOLL") == "0")
+            Assert.Ignore("Only epoll reports connections in the order in which their input arrived.");
+
         using TestClient pusher = await ConnectAsync();
         TestClient[] waiting = [await ConnectAsync(), await ConnectAsync()];
         for (int round = 0; round < 100; round++)

@@ -8,6 +8,7 @@ namespace Redis.Server.Tests.Frontend.Requests;
 /// CLUSTER replies have the form of those of a redis-server in cluster mode, to the last byte: clients parse them.
 /// </summary>
 [TestFixture]
+[Category("Long")]
 internal sealed partial class ClusterReplyTests() : SharedCluster(1)
 {
     private static readonly string[] Questions =
@@ -24,12 +25,7 @@ internal sealed partial class ClusterReplyTests() : SharedCluster(1)
     [OneTimeSetUp]
     public async Task StartRedisAsync()
     {
-        if (InstalledProgram.Find("redis-server") is not { } program)
-        {
-            Assert.Ignore("redis-server is not installed: nothing to compare with.");
-            return;
-        }
-
+        string program = await RealRedis.RequireOnPathAsync();
         _port = LoopbackPorts.Next();
         _redis = Process.Start(new ProcessStartInfo(program, [
             "--port", $"{_port}", "--bind", "127.0.0.1", "--dir", _directory, "--save", "", "--logfile", "redis.log",

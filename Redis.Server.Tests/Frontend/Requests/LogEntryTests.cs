@@ -6,6 +6,7 @@ namespace Redis.Server.Tests.Frontend.Requests;
 /// What enters the log, observed through raft_current_index: one entry per write command, none for a read.
 /// </summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class LogEntryTests() : SharedCluster(1)
 {
     private TestClient _client = null!;

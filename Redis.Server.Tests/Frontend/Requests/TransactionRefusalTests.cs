@@ -6,6 +6,7 @@ namespace Redis.Server.Tests.Frontend.Requests;
 /// A command rejected between MULTI and EXEC aborts the transaction; one that fails only at run time does not.
 /// </summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class TransactionRefusalTests : SingleNode
 {
     [TestCase("DEBUG HELP")]

@@ -4,6 +4,7 @@ namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>WATCH over real connections: what aborts EXEC, what does not, and what ends a watch.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class WatchTests : SingleNode
 {
     private const string Aborted = "(nil)";
@@ -109,7 +110,7 @@ internal sealed class WatchTests : SingleNode
     /// lost.
     /// </summary>
     [Test]
-    [Category("Long")]
+    [Category("Smoke")]
     public async Task Increments_AreNotLost()
     {
         const int Clients = 8, Each = 60;

@@ -7,6 +7,7 @@ namespace Redis.Server.Tests.Frontend.Security;
 /// commands, keys and channels allowed to them. In a cluster of one, so users go through the log.
 /// </summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class AclDifferentialTests : SingleNode
 {
     private static readonly string[] Users = ["alice", "bob"];
@@ -22,7 +23,6 @@ internal sealed class AclDifferentialTests : SingleNode
     ];
 
     [Test]
-    [Category("Long")]
     public async Task GeneratedRules_BehaveAsInRedis([Values(2, 3)] int version)
     {
         using OracleConnection oracle = OracleServer.Connect(version);

@@ -6,6 +6,7 @@ namespace Redis.Server.Tests.Frontend.Security;
 /// ACL users over real connections: their permissions, their errors, and what happens to their connections.
 /// </summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class AclTests : SingleNode
 {
     private const string KeyDenied = "-NOPERM No permissions to access a key";

@@ -6,6 +6,7 @@ namespace Redis.Server.Tests.Frontend.Security;
 /// A node with a password allows nothing before authentication and everything after it, also within a pipeline.
 /// </summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class AuthenticationTests() : SingleNode("--requirepass", Password)
 {
     private const string Password = "a long enough secret";
@@ -31,6 +32,7 @@ internal sealed class AuthenticationTests() : SingleNode("--requirepass", Passwo
     [TestCase("RAFT.CLUSTER INIT")]
     [TestCase("RAFT.PEER 1 x 1 1 127.0.0.1:1")]
     [TestCase("SHUTDOWN")]
+    [Category("Smoke")]
     public async Task WithoutThePassword_NothingRuns(string line)
     {
         using TestClient client = await ConnectAsync();

@@ -4,6 +4,7 @@ namespace Redis.Server.Tests.Frontend.Security;
 
 /// <summary>rename-command: clients use the new names, while the log and the ACL use the original ones.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class RenamedCommandTests()
     : SingleNode("--rename-command", "FLUSHALL", "", "--rename-command", "SET", "put", "--rename-command", "CONFIG",
         "b840fc02")

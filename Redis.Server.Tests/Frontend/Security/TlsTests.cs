@@ -10,6 +10,7 @@ namespace Redis.Server.Tests.Frontend.Security;
 /// change.
 /// </summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class TlsTests
 {
     private readonly TestAuthority _authority = new("ours");
@@ -37,7 +38,8 @@ internal sealed class TlsTests
     public void Report() => _cluster.ReportIfFailed();
 
     [TestCase(SslProtocols.Tls12)]
-    [TestCase(SslProtocols.Tls13)]
+    [TestCase(SslProtocols.Tls13, ExcludePlatform = "MacOsX", Reason = ".NET has no TLS 1.3 server on macOS.")]
+    [Category("Smoke")]
     public async Task WithACertificate_AClientIsServed(SslProtocols version)
     {
         using TestClient client = await TestClient.ConnectAsync(_tlsPort,
@@ -55,6 +57,7 @@ internal sealed class TlsTests
     public Task WithoutACertificate_AClientIsRefused() => RefusedAsync(new ClientProfile(_authority, null));
 
     [Test]
+    [Category("Smoke")]
     public Task WithAForeignCertificate_AClientIsRefused() =>
         RefusedAsync(new ClientProfile(_authority, _foreign.Issue("stranger")));
 
@@ -166,6 +169,7 @@ internal sealed class TlsTests
     }
 
     [Test]
+    [Platform("Linux", Reason = "Windows cannot choose ciphers, and .NET has no TLS 1.3 server on macOS.")]
     public async Task Ciphers_AreThoseThatWereNamed()
     {
         using TestClient admin = await _cluster.Nodes[0].ConnectAsync();

@@ -4,6 +4,7 @@ namespace Redis.Server.Tests.Frontend.Statistics;
 
 /// <summary>SLOWLOG, LATENCY and MEMORY on a live node, and every HELP text compared with redis-server's.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class SlowLogTests() : SingleNode("--enable-debug-command", "yes")
 {
     [Test]

@@ -45,6 +45,20 @@ internal sealed class RealRedis : IDisposable
     /// <summary>The path of its RDB file.</summary>
     public string SavedFile => Path.Combine(_directory, "dump.rdb");
 
+    /// <summary>The redis-server on the PATH. The test is skipped unless that is Redis 7.0.</summary>
+    public static async Task<string> RequireOnPathAsync()
+    {
+        string? executable = InstalledProgram.Find(RedisServer);
+        if (executable is null)
+            Assert.Ignore("redis-server is not installed");
+
+        (_, string version) = await InstalledProgram.RunAsync(executable!, "--version");
+        if (!version.StartsWith("Redis server v=7.0.", StringComparison.Ordinal))
+            Assert.Ignore($"The test needs Redis 7.0, but the redis-server on the PATH is: {version.Trim()}");
+
+        return executable!;
+    }
+
     /// <summary>Starts a server. If none is installed the test is skipped.</summary>
     public static Task<RealRedis> StartAsync(params string[] options) => StartAsync(ClientProfile.Plain, options);
 
@@ -55,7 +69,8 @@ internal sealed class RealRedis : IDisposable
     /// <summary>Starts a compatible server such as <see cref="Valkey"/>.</summary>
     public static async Task<RealRedis> StartAsync(string program, ClientProfile profile, params string[] options)
     {
-        string? executable = InstalledProgram.Find(Environment.GetEnvironmentVariable(program) ?? program);
+        string? executable = program == RedisServer ? await RequireOnPathAsync()
+            : InstalledProgram.Find(Environment.GetEnvironmentVariable(program) ?? program);
         if (executable is null)
             Assert.Ignore($"{program} is not installed");
 

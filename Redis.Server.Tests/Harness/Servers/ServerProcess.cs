@@ -88,6 +88,7 @@ internal sealed class ServerProcess : IDisposable
         IReadOnlyDictionary<string, string> environment, IEnumerable<string> arguments, int openFiles = 0,
         string? program = null)
     {
+        TestStage.RequireLong("starts a server");
         string file = program ?? Executable;
         ProcessStartInfo start = new(
             openFiles == 0 ? file : "/bin/sh",

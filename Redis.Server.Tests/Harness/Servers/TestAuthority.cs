@@ -64,6 +64,14 @@ internal sealed class TestAuthority : IDisposable
         params X509Extension[] extensions)
     {
         using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        using X509Certificate2 issued = Certify(key, name, issuer, end, extensions);
+        using X509Certificate2 withKey = issued.CopyWithPrivateKey(key);
+        return X509CertificateLoader.LoadPkcs12(withKey.Export(X509ContentType.Pkcs12), null);
+    }
+
+    private X509Certificate2 Certify(ECDsa key, string name, X509Certificate2 issuer, DateTimeOffset end,
+        params X509Extension[] extensions)
+    {
         CertificateRequest request = new($"CN={name}", key, HashAlgorithmName.SHA256);
         request.CertificateExtensions.Add(new X509BasicConstraintsExtension(false, false, 0, critical: true));
         foreach (X509Extension extension in extensions)
@@ -72,16 +80,15 @@ internal sealed class TestAuthority : IDisposable
         names.AddDnsName("localhost");
         names.AddIpAddress(IPAddress.Loopback);
         request.CertificateExtensions.Add(names.Build());
-        using X509Certificate2 issued = request.Create(issuer, Start, end, [++_serial]);
-        using X509Certificate2 withKey = issued.CopyWithPrivateKey(key);
-        return X509CertificateLoader.LoadPkcs12(withKey.Export(X509ContentType.Pkcs12), null);
+        return request.Create(issuer, Start, end, [++_serial]);
     }
 
     /// <summary>Writes a certificate and its private key to files.</summary>
     public (string CertFile, string KeyFile) IssueFiles(string name, string? passphrase = null)
     {
-        using X509Certificate2 certificate = Issue(name);
-        using ECDsa key = certificate.GetECDsaPrivateKey()!;
+        // Only Linux exports the key of a certificate that was loaded, so this one is written directly.
+        using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        using X509Certificate2 certificate = Certify(key, name, _root, End.AddHours(-1));
         string pem = passphrase is null
             ? key.ExportPkcs8PrivateKeyPem()
             : key.ExportEncryptedPkcs8PrivateKeyPem(passphrase,

@@ -6,6 +6,7 @@ namespace Redis.Server.Tests.Modules.Backups;
 
 /// <summary>backup and restore of one group, and what may be in their way.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class BackupTests() : SharedCluster(1)
 {
     private string _directory = "";
@@ -23,6 +24,7 @@ internal sealed class BackupTests() : SharedCluster(1)
     public void DeleteDirectory() => Directory.Delete(_directory, recursive: true);
 
     [Test]
+    [Category("Smoke")]
     public async Task Data_are_lost_only_if_that_was_said_and_then_all_databases_are_as_they_were()
     {
         using TestClient client = await One.ConnectAsync();
@@ -63,6 +65,7 @@ internal sealed class BackupTests() : SharedCluster(1)
     }
 
     [Test]
+    [Category("Smoke")]
     public async Task A_damaged_backup_changes_nothing()
     {
         Assert.That(await One.AskAsync("SET", "key", new string('x', 5000)), Is.EqualTo("+OK"));
@@ -85,7 +88,6 @@ internal sealed class BackupTests() : SharedCluster(1)
         Assert.That(await One.AskAsync("STRLEN", "key"), Is.EqualTo(":5000"));
     }
 
-    [Category("Long")]
     [Test]
     public async Task A_backup_of_release_0_2_0_is_listed_restored_and_never_deleted_by_another_cluster()
     {

@@ -5,6 +5,7 @@ namespace Redis.Server.Tests.Modules.RedisReplication;
 
 /// <summary>Data that the replicated Redis has accepted is never rejected by this server's limits.</summary>
 [TestFixture]
+[Category("Long")]
 internal sealed class SourceLimitsTests() : FreshCluster(0)
 {
     [Test]
@@ -48,7 +49,6 @@ internal sealed class SourceLimitsTests() : FreshCluster(0)
     }
 
     [Test]
-    [Category("Long")]
     public async Task UnsupportedData_IsReported_BeforeAnythingHasChanged()
     {
         using FakeMaster old = new(output =>
