@@ -1,8 +1,12 @@
 #!/usr/bin/env bash
-# Installs the servers, clients and linters: Debian's packages system-wide, and the others into the directory $1.
-# A failure is only reported here. The tests that it makes skip then fail the run.
+# Installs what a stage of .ci/run needs: Debian's packages system-wide, and the others into DIRECTORY.
+#   install.sh linters DIRECTORY     for the first stage
+#   install.sh programs DIRECTORY    the servers and clients of the second stage
+# The distribution fixes the versions of its packages. The others are pinned here and in node/package-lock.json.
+# A failure is only reported here. The checks that lack a program then fail the run.
 set -uo pipefail
-tools=$1
+here=$(dirname "$0")
+tools=$2
 
 as_root() { if [ "$(id -u)" = 0 ]; then "$@"; else sudo -n "$@"; fi; }
 
@@ -28,19 +32,30 @@ from_conda() { # folder package...
     timeout 300 micromamba create -y -p "$tools/$1" -c conda-forge "${@:2}"
 }
 
-# Debian's redis-server is 7.0. The tests of the manual simulate machines with iproute2.
-{
-    retry from_debian redis-server redis-tools iproute2 openssl e2fsprogs shellcheck haproxy buildah mmdebstrap \
-        python3 python3-redis python3-celery python3-rq ruby-redis ruby-sidekiq
-    retry "$(dirname "$0")/image.sh" base "$tools/images"
-} &
-retry timeout 300 npm install --no-audit --no-fund --prefix "$tools/node" ioredis redis bull bullmq bee-queue kue \
-    socket.io socket.io-client @socket.io/redis-adapter @socket.io/redis-streams-adapter &
-# Debian 12 lacks these.
-[ -x "${REDIS6_SERVER:-}" ] || retry from_conda redis6 redis-server=6.2
-[ -x "${REDIS8_SERVER:-}" ] || retry from_conda redis8 redis-server=8.8
-command -v valkey-server >/dev/null || retry from_conda valkey valkey-server
-command -v helm >/dev/null || retry from_conda helm kubernetes-helm
-command -v actionlint >/dev/null || retry from_conda actionlint actionlint
-retry from_conda huey --no-deps huey
-wait
+from_npm() {
+    mkdir -p "$tools/node"
+    cp "$here"/node/package*.json "$tools/node"
+    timeout 300 npm ci --no-audit --no-fund --prefix "$tools/node"
+}
+
+case $1 in
+    linters)
+        retry from_debian shellcheck python3
+        retry from_conda actionlint actionlint=1.7.12 ;;
+    programs)
+        # Debian's redis-server is 7.0. The tests of the manual simulate machines with iproute2. Ubuntu needs Debian's
+        # keys to make the base of the image.
+        {
+            retry from_debian redis-server redis-tools iproute2 openssl e2fsprogs haproxy buildah mmdebstrap \
+                debian-archive-keyring python3-redis python3-celery python3-rq ruby-redis ruby-sidekiq
+            retry "$here/image.sh" base "$tools/images"
+        } &
+        retry from_npm &
+        # Debian 12 lacks these.
+        [ -x "${REDIS6_SERVER:-}" ] || retry from_conda redis6 redis-server=6.2.6
+        [ -x "${REDIS8_SERVER:-}" ] || retry from_conda redis8 redis-server=8.8.0
+        retry from_conda valkey valkey-server=9.1.0
+        retry from_conda helm kubernetes-helm=4.2.0
+        retry from_conda huey --no-deps huey=2.6.0
+        wait ;;
+esac

@@ -1,7 +1,7 @@
-"""Reads the NUnit results of .ci/run: the default tests with only the SDK, the rest, and the simulators' schedules.
+"""Reads the NUnit results of .ci/run, which has one directory for each run of tests.
 
-results.py remaining DEFAULT_DIR        prints the selection of tests for the second run
-results.py report DEFAULT_DIR DIR...    prints the summary, and fails on a failure or an unexpected skip
+results.py remaining DEFAULT_DIR    prints the selection of tests for the second stage
+results.py report DIR...            prints the summary, and fails on a failure or an unexpected skip
 """
 import sys
 from collections import Counter
@@ -26,18 +26,14 @@ def is_skipped(case):
 
 
 def repeated(cases):
-    """Selects the fixtures that compared only with a recording of Redis, and the methods that lacked a program."""
+    """Selects the fixtures that compared only with a recording of Redis."""
     recorded = {file.name.partition(".")[0] for file in (HERE.parent / "Redis.Server.Tests/Recordings").iterdir()}
-    for case in cases:
-        if fixture(case) in recorded:
-            yield f"class == {case.get('classname')}"
-        elif is_skipped(case):
-            yield f"(class == {case.get('classname')} and method == {case.get('methodname')})"
+    return {f"class == {case.get('classname')}" for case in cases if fixture(case) in recorded}
 
 
 def remaining(default):
-    wanted = " or ".join(["cat == Long", *sorted(set(repeated(read(default, ".//test-case"))))])
-    print(f"cat != Nightly and cat != Schedules and ({wanted})")  # .ci/run gives Schedules a run of their own
+    wanted = " or ".join(["cat == Long", *sorted(repeated(read(default, ".//test-case")))])
+    print(f"cat != Nightly and cat != Schedules and ({wanted})")  # the gate has run the schedules
 
 
 def merge(first, second):
@@ -49,9 +45,9 @@ def merge(first, second):
             + [case for case in second if case.get("fullname") not in failed])
 
 
-def report(default, *later):
+def report(*directories):
     problems, seconds = [], Counter()
-    for directory in (default, *later):
+    for directory in directories:
         assemblies = read(directory, ".//test-suite[@type='Assembly']")
         passed = {suite.get("name") for suite in assemblies if suite.get("passed") != "0"}
         problems += [f"No test of {project} passed in {directory}." for project in PROJECTS
@@ -63,7 +59,7 @@ def report(default, *later):
 
     lines = (HERE / "expected-skips.txt").read_text(encoding="utf-8-sig").splitlines()
     expected = {line.partition(":")[0] for line in lines if not line.startswith("#")}
-    cases = reduce(merge, (read(directory, ".//test-case") for directory in (default, *later)))
+    cases = reduce(merge, (read(directory, ".//test-case") for directory in directories))
     for case in cases:
         if case.get("result") == "Failed":
             problems.append(f"Failed: {case.get('fullname')}\n{case.findtext('failure/message', '')[:1000]}")

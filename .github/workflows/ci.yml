@@ -1,4 +1,4 @@
-# The same Cake targets that anybody can call; .ci/run is the gate that a change has to pass. A tag v1.2.3 is released.
+# The same scripts and Cake targets that anybody can call. Each push runs both stages of .ci/run. A tag v1.2.3 is released.
 name: CI
 
 on:
@@ -24,7 +24,7 @@ env:
 jobs:
   gate:
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 40 || 180 }}
+    timeout-minutes: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 60 || 180 }}
     steps:
       # With the history: a test upgrades a cluster of an earlier release, which it builds.
       - uses: actions/checkout@v5
@@ -37,7 +37,7 @@ jobs:
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: sudo git config --system --add safe.directory '*'
       - if: github.event_name == 'push' || github.event_name == 'pull_request'
-        run: sudo -H env "PATH=$PATH" "DOTNET_ROOT=$DOTNET_ROOT" .ci/run
+        run: sudo -H env "PATH=$PATH" "DOTNET_ROOT=$DOTNET_ROOT" .ci/run --full
       - if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
         run: sudo -H env "PATH=$PATH" "DOTNET_ROOT=$DOTNET_ROOT" TEST_SCALE=10 .ci/run --nightly
       - uses: actions/upload-artifact@v5
@@ -248,7 +248,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with: {init-shell: none}
       - run: |
-          micromamba create -y -p "$RUNNER_TEMP/redis8" -c conda-forge redis-server=8.8
+          micromamba create -y -p "$RUNNER_TEMP/redis8" -c conda-forge redis-server=8.8.0
           echo "REDIS8_SERVER=$RUNNER_TEMP/redis8/bin/redis-server" >> "$GITHUB_ENV"
       - run: dotnet tool restore
       - run: ${{ matrix.command }}
@@ -289,7 +289,7 @@ jobs:
         if: ${{ !cancelled() }}
         shell: bash
         run: |
-          micromamba create -y -p "$RUNNER_TEMP/redis8" -c conda-forge redis-server=8.8
+          micromamba create -y -p "$RUNNER_TEMP/redis8" -c conda-forge redis-server=8.8.0
           PATH="$RUNNER_TEMP/redis8/bin:$PATH" benchmarks/bin/Release/net10.0/benchmarks workloads --rounds=5 | tee "history/$(date -u +%F)-${GITHUB_SHA::8}-workloads.md"
       - uses: actions/upload-artifact@v5
         if: always()
