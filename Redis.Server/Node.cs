@@ -81,7 +81,7 @@ internal sealed class Node : INode
         CommandTable table = new(Commands);
         errors.Try(() => ConfiguredUsers.Load(new UserDirectory(table, options.Security), options));
         errors.Try(() => RenamedCommands.BuildTable(table, options.Security.RenamedCommands));
-        errors.Try(() => _ = new TlsEndpoint(options, NullLogger.Instance));
+        errors.Try(() => new TlsEndpoint(options, NullLogger.Instance).Dispose());
         if (options is { Port: 0, Tls.Port: 0, UnixSocket: "" })
         {
             errors.Add(new ConfigurationException("the configuration", 0, "port 0",

@@ -72,7 +72,7 @@ public static class TlsHandshake
         }
     }
 
-    private sealed class TlsStream(Stream inner) : SslStream(inner)
+    internal sealed class TlsStream(Stream inner) : SslStream(inner)
     {
         public string? RefusalReason { get; set; }
     }

@@ -70,14 +70,15 @@ public sealed class RaftHostOptions
 
     /// <summary>
     /// A PEM file with <see cref="RaftNodeOptions.Certificate"/>, followed by its intermediate certificates if it has
-    /// any. TLS needs all three files. Default: no TLS.
+    /// any. TLS needs all three files. The node loads a renewed certificate and key within ten seconds, unless the other
+    /// nodes would refuse them. Default: no TLS.
     /// </summary>
     public string? CertificateFile { get; set; }
 
     /// <summary>A PEM file with the certificate's private key.</summary>
     public string? KeyFile { get; set; }
 
-    /// <summary>A PEM file with <see cref="RaftNodeOptions.Authorities"/>.</summary>
+    /// <summary>A PEM file with <see cref="RaftNodeOptions.Authorities"/>. It is read only at the start.</summary>
     public string? AuthoritiesFile { get; set; }
 
     /// <summary>
@@ -146,14 +147,12 @@ public sealed class RaftHostOptions
         if (authorities.Count == 0)
             throw Invalid(nameof(AuthoritiesFile), $"there is no PEM certificate in '{authoritiesFile}'");
 
-        X509Certificate2 certificate = X509Certificate2.CreateFromPemFile(certificateFile, keyFile);
-        X509Certificate2Collection chain = [];
-        chain.ImportFromPemFile(certificateFile);
-        chain.RemoveAt(0); // the first certificate is the node's own, not an intermediate
+        RenewableCertificate files = new(certificateFile, keyFile, passphrase: "", authorities);
         return node with
         {
-            Certificate = TlsHandshake.PrepareCertificate(certificate),
-            CertificateChain = chain,
+            Certificate = files.Current.TargetCertificate,
+            CertificateChain = [.. files.Current.IntermediateCertificates],
+            CertificateFiles = files,
             Authorities = authorities,
         };
     }

@@ -153,6 +153,9 @@ public sealed record RaftNodeOptions
     /// </summary>
     public X509Certificate2Collection? Authorities { get; init; }
 
+    /// <summary>The files that <see cref="Certificate"/> came from, unless it was replaced since.</summary>
+    internal RenewableCertificate? CertificateFiles { get; init; }
+
     /// <summary>Receives the node's log messages. Default: none are written.</summary>
     public ILoggerFactory LoggerFactory { get; init; } = NullLoggerFactory.Instance;
 

@@ -1,7 +1,6 @@
 using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
-using System.Security.Cryptography.X509Certificates;
 using Microsoft.Extensions.Logging;
 using Raft.Storage.Links;
 
@@ -12,29 +11,20 @@ internal sealed class TcpNodeTransport(RaftNodeOptions options) : INodeTransport
 {
     private static readonly IPAddress DebianHostAddress = new([127, 0, 1, 1]);
 
-    private readonly SslStreamCertificateContext? _certificate = options.Certificate is { } certificate
-        ? SslStreamCertificateContext.Create(
-            certificate, [.. options.CertificateChain ?? [], .. options.Authorities!], offline: true)
-        : null;
+    private readonly NodeTls? _tls = options.Certificate is null ? null : new NodeTls(options);
 
     public IDisposable Listen(ConnectionHandler handler, ILogger logger)
     {
         Socket listener = Bind();
         _ = AcceptLoop.RunAsync(
             listener.AcceptAsync, socket => _ = Task.Run(() => ServeAsync(socket, handler)), logger);
-        return listener;
+        return new Listening(listener, _tls?.WatchFiles(logger));
     }
 
     public async Task<Transport> ConnectAsync(string address, CancellationToken cancellation)
     {
         (string host, int port) = RaftNodeOptions.SplitAddress(address, nameof(address));
-        SslClientAuthenticationOptions? tls = _certificate is null ? null : new SslClientAuthenticationOptions
-        {
-            TargetHost = host,
-            ClientCertificateContext = _certificate,
-            CertificateChainPolicy = Policy(),
-            RemoteCertificateValidationCallback = NodeCertificates.Validate,
-        };
+        SslClientAuthenticationOptions? tls = _tls?.ClientTo(host);
         return WithUserTimeout(await TcpDialer.ConnectAsync(
             host, port, NodeConnection.HandshakeTimeout(options), tls, cancellation).ConfigureAwait(false));
     }
@@ -95,15 +85,9 @@ internal sealed class TcpNodeTransport(RaftNodeOptions options) : INodeTransport
     private async Task<Transport> AcceptAsync(Socket socket, CancellationToken cancellation)
     {
         socket.NoDelay = true;
-        return WithUserTimeout(_certificate is null
+        return WithUserTimeout(_tls is null
             ? SocketLoop.Register(socket)
-            : await TlsHandshake.AcceptAsync(socket, new SslServerAuthenticationOptions
-            {
-                ServerCertificateContext = _certificate,
-                ClientCertificateRequired = true,
-                CertificateChainPolicy = Policy(),
-                RemoteCertificateValidationCallback = NodeCertificates.Validate,
-            }, cancellation).ConfigureAwait(false));
+            : await TlsHandshake.AcceptAsync(socket, _tls.Server(), cancellation).ConfigureAwait(false));
     }
 
     /// <summary>Sets TCP_USER_TIMEOUT, so that a dead peer is detected without minutes of retransmissions.</summary>
@@ -113,19 +97,12 @@ internal sealed class TcpNodeTransport(RaftNodeOptions options) : INodeTransport
         return transport;
     }
 
-    /// <summary>
-    /// Trusts only the configured authorities. Downloads are disabled, because fetching a certificate would delay the
-    /// handshake.
-    /// </summary>
-    private X509ChainPolicy Policy()
+    private sealed class Listening(Socket listener, IDisposable? watch) : IDisposable
     {
-        X509ChainPolicy policy = new()
+        public void Dispose()
         {
-            TrustMode = X509ChainTrustMode.CustomRootTrust,
-            RevocationMode = X509RevocationMode.NoCheck,
-            DisableCertificateDownloads = true,
-        };
-        policy.CustomTrustStore.AddRange(options.Authorities!);
-        return policy;
+            watch?.Dispose();
+            listener.Dispose();
+        }
     }
 }

@@ -23,6 +23,7 @@ internal sealed class NodeFrontend : IDisposable
     private readonly ServerOptions _options;
     private readonly ILogger _logger;
     private readonly AccessComparison _access;
+    private readonly TlsEndpoint _tls;
     private readonly CertificateExpiryMonitor _certificates;
     private readonly ClientMaintenance _maintenance;
     private readonly SlotIndexer _slotIndexer;
@@ -57,6 +58,7 @@ internal sealed class NodeFrontend : IDisposable
 
         _access = new AccessComparison(group, nodeStatus, nodeClient, users, options,
             loggers.CreateRaftLogger<AccessComparison>());
+        _tls = tls;
         _certificates = new CertificateExpiryMonitor(() => tls.CertificateExpiries,
             loggers.CreateLogger<CertificateExpiryMonitor>());
         Authenticator logins = new(group, nodeStatus, users, new NodeLogin(options.Raft, users), _access,
@@ -167,6 +169,7 @@ internal sealed class NodeFrontend : IDisposable
     public void Start()
     {
         _access.Start();
+        _tls.Start();
         _certificates.Start();
         _maintenance.Start();
         Array.ForEach(_modules, module => module.Start());
@@ -188,6 +191,7 @@ internal sealed class NodeFrontend : IDisposable
         Array.ForEach(_modules, module => module.Dispose());
         _metrics.Dispose();
         _access.Dispose();
+        _tls.Dispose();
         _certificates.Dispose();
         _maintenance.Dispose();
     }

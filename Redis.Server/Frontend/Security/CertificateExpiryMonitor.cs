@@ -51,5 +51,6 @@ internal sealed class CertificateExpiryMonitor(Func<IReadOnlyList<CertificateExp
     }
 
     private static string Advice(CertificateExpiry expiry) =>
-        $"write a new one and its key into files and CONFIG SET {expiry.Option} FILE {expiry.Option.Replace("cert", "key", StringComparison.Ordinal)} FILE";
+        $"replace the files of {expiry.Option} and {expiry.Option.Replace("cert", "key", StringComparison.Ordinal)}, "
+        + "which then load by themselves";
 }

@@ -1,3 +1,4 @@
+using System.Net.Security;
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
 using Redis.Server.Frontend.Configuration;
@@ -6,9 +7,9 @@ namespace Redis.Server.Frontend.Security;
 
 /// <summary>
 /// Establishes this node's inbound and outbound TLS connections. CONFIG SET tls-* applies from the next handshake, and
-/// is rejected as a whole if any file is invalid.
+/// is rejected as a whole if any file is invalid. Renewed certificates load by themselves, but authorities do not.
 /// </summary>
-internal sealed class TlsEndpoint
+internal sealed class TlsEndpoint : IDisposable
 {
     /// <summary>Time limit for a client's handshake.</summary>
     public static readonly TimeSpan HandshakeTimeout = TimeSpan.FromSeconds(10);
@@ -16,6 +17,10 @@ internal sealed class TlsEndpoint
     private readonly ServerOptions _options;
     private readonly ILogger _logger;
     private volatile TlsSettings? _settings;
+    private ITimer? _polling;
+
+    // Whether the last CONFIG SET was refused, so that the next call of Reconfigure restores the old values.
+    private bool _hasRefused;
 
     /// <exception cref="ConfigurationException">TLS is enabled, but its options or files are invalid.</exception>
     public TlsEndpoint(ServerOptions options, ILogger logger)
@@ -35,7 +40,7 @@ internal sealed class TlsEndpoint
         }
 
         options.Table.OnApply(option => option.Name.StartsWith("tls-", StringComparison.Ordinal)
-            || option.Name == "raft.tls-enabled", _ => Reconfigure());
+            || option.Name == "raft.tls-enabled", Reconfigure);
     }
 
     /// <summary>The expiry times of the certificates. The list instance changes only when they are reloaded.</summary>
@@ -45,13 +50,32 @@ internal sealed class TlsEndpoint
 
     private TlsSettings Settings => _settings ?? throw new IOException("TLS is not configured");
 
+    /// <summary>The options for a connection to another node, with the certificate that is loaded now.</summary>
+    public SslClientAuthenticationOptions ClientTo(string host) => Settings.ClientTo(host);
+
+    /// <summary>Begins to watch the certificates' files, now or once TLS is turned on.</summary>
+    public void Start()
+    {
+        _polling = Platform.Time.CreateTimer(_ => Poll(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        PollIfConfigured();
+    }
+
+    /// <summary>Loads renewed certificates.</summary>
+    public void Poll()
+    {
+        if (IsEnabled)
+            _settings?.PollFiles(_logger);
+    }
+
+    public void Dispose() => _polling?.Dispose();
+
     /// <summary>Performs the server side of the TLS handshake.</summary>
     /// <exception cref="CertificateRefusedException">The client's certificate is missing or not trusted.</exception>
     /// <exception cref="IOException">The client does not speak TLS.</exception>
     public async Task<Transport> AcceptAsync(Socket socket)
     {
         using CancellationTokenSource limit = Platform.NewTimeout(HandshakeTimeout);
-        return await TlsHandshake.AcceptAsync(socket, Settings.Server, limit.Token).ConfigureAwait(false);
+        return await TlsHandshake.AcceptAsync(socket, Settings.Server(), limit.Token).ConfigureAwait(false);
     }
 
     /// <summary>Connects to another server, optionally with TLS.</summary>
@@ -68,21 +92,41 @@ internal sealed class TlsEndpoint
                 .ConfigureAwait(false)
             : throw new IOException($"'{address}' is not an address of the form host:port");
 
-    /// <summary>Reloads the certificates after CONFIG SET. Returns null on success; otherwise the error text.</summary>
-    private string? Reconfigure()
+    private void PollIfConfigured()
     {
+        if (_settings is not null)
+            _polling?.Change(RenewableCertificate.PollInterval, RenewableCertificate.PollInterval);
+    }
+
+    /// <summary>
+    /// Reloads the files after CONFIG SET. Returns null on success; otherwise the error text. A command that names a
+    /// certificate or key loads it as it is. Any other must not bring in a pair that a renewal would refuse.
+    /// </summary>
+    private string? Reconfigure(IReadOnlyList<Option> changed)
+    {
+        (bool isRollback, _hasRefused) = (_hasRefused, false);
         if (!IsEnabled)
             return null;
 
         try
         {
-            _settings = TlsSettings.Load(_options);
+            TlsSettings? previous = changed.Any(NamesPair) && !isRollback ? null : _settings;
+            TlsSettings settings = TlsSettings.Load(_options, previous);
+            if (previous is not null)
+                settings.PollFiles(_logger, isImmediate: true);
+
+            _settings = settings;
+            PollIfConfigured();
             return null;
         }
         catch (FormatException exception)
         {
+            _hasRefused = true;
             _logger.LogWarning("Failed to configure TLS: {Reason}", exception.Message);
             return "Unable to update TLS configuration. Check server logs.";
         }
     }
+
+    private static bool NamesPair(Option option) => option.Name is "tls-cert-file" or "tls-key-file"
+        or "tls-key-file-pass" or "tls-client-cert-file" or "tls-client-key-file" or "tls-client-key-file-pass";
 }

@@ -2,34 +2,63 @@ using System.Net.Security;
 using System.Security.Authentication;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using Microsoft.Extensions.Logging;
 using Redis.Server.Frontend.Configuration;
 
 namespace Redis.Server.Frontend.Security;
 
 /// <summary>
-/// An immutable snapshot of the tls-* options and their files. Handshakes use it until the options change.
+/// A snapshot of the tls-* options and of the authorities. Handshakes use it until the options change. Only the node's
+/// own certificates change meanwhile, when their files are renewed.
 /// </summary>
+/// <remarks>
+/// A session is not resumed if the peer's certificate is verified. .NET verifies it again then, but a resumed session
+/// lacks the intermediate certificates, so a valid peer would be refused.
+/// </remarks>
 internal sealed class TlsSettings
 {
-    private TlsSettings(SslServerAuthenticationOptions server, SslClientAuthenticationOptions client,
-        IReadOnlyList<CertificateExpiry> expiries)
+    private static readonly Oid ServerUsage = new("1.3.6.1.5.5.7.3.1");
+    private static readonly Oid ClientUsage = new("1.3.6.1.5.5.7.3.2");
+
+    private readonly TlsClientAuthentication _authClients;
+    private readonly bool _peersUseTls;
+    private readonly bool _isUsedByModule;
+    private readonly string[] _pairOptions;
+    private readonly SslProtocols _protocols;
+    private readonly CipherSuitesPolicy? _ciphers;
+    private readonly X509ChainPolicy _trust;
+    private readonly RenewableCertificate _identity;
+    private readonly RenewableCertificate _clientIdentity;
+    private volatile CertificateExpiry[] _expiries;
+
+    private TlsSettings(ServerOptions options, TlsSettings? previous)
     {
-        CertificateExpiries = expiries;
-        Server = server;
-        Client = client;
+        TlsSection tls = options.Tls;
+        (_authClients, _peersUseTls) = (tls.AuthClients, options.PeersUseTls);
+        _isUsedByModule = tls.IsUsedByModule;
+        _pairOptions =
+            [tls.CertFile, tls.KeyFile, tls.KeyFilePass, tls.ClientCertFile, tls.ClientKeyFile, tls.ClientKeyFilePass];
+        if (previous?._pairOptions.SequenceEqual(_pairOptions) != true)
+            previous = null;
+
+        _protocols = Protocols(tls.Protocols);
+        _ciphers = TlsCiphers.Policy(tls.Ciphers, tls.CipherSuites);
+        _trust = LoadTrustPolicy(options);
+        _identity = previous?._identity ?? LoadIdentity(options, tls.CertFile, tls.KeyFile, tls.KeyFilePass, _trust);
+        _clientIdentity = previous?._clientIdentity ?? (tls.ClientCertFile.Length == 0
+            ? _identity
+            : LoadIdentity(options, tls.ClientCertFile,
+                tls.ClientKeyFile.Length > 0 ? tls.ClientKeyFile : tls.ClientCertFile, tls.ClientKeyFilePass, _trust));
+        _expiries = ComputeExpiries();
     }
 
-    /// <summary>The options for inbound connections.</summary>
-    public SslServerAuthenticationOptions Server { get; }
+    /// <summary>When the certificates expire. The list instance changes only when they do.</summary>
+    public IReadOnlyList<CertificateExpiry> CertificateExpiries => _expiries;
 
-    /// <summary>When the certificates expire.</summary>
-    public IReadOnlyList<CertificateExpiry> CertificateExpiries { get; }
-
-    /// <summary>The template for outbound connections; <see cref="ClientTo"/> adds the target host.</summary>
-    private SslClientAuthenticationOptions Client { get; }
-
+    /// <param name="options">The options.</param>
+    /// <param name="previous">Settings whose certificates stay in use if they come from the same files.</param>
     /// <exception cref="FormatException">An option or file is missing, unreadable or invalid.</exception>
-    public static TlsSettings Load(ServerOptions options)
+    public static TlsSettings Load(ServerOptions options, TlsSettings? previous = null)
     {
         TlsSection tls = options.Tls;
         if (tls.CertFile.Length == 0)
@@ -45,50 +74,7 @@ internal sealed class TlsSettings
                 "Either tls-ca-cert-file or tls-ca-cert-dir must be specified when tls-cluster, tls-replication or tls-auth-clients are enabled!");
         }
 
-        SslProtocols protocols = Protocols(tls.Protocols);
-        CipherSuitesPolicy? ciphers = TlsCiphers.Policy(tls.Ciphers, tls.CipherSuites);
-        X509ChainPolicy trust = LoadTrustPolicy(options);
-        SslStreamCertificateContext identity = LoadIdentity(options, tls.CertFile, tls.KeyFile, tls.KeyFilePass);
-        SslStreamCertificateContext clientIdentity = tls.ClientCertFile.Length == 0
-            ? identity
-            : LoadIdentity(options, tls.ClientCertFile,
-                tls.ClientKeyFile.Length > 0 ? tls.ClientKeyFile : tls.ClientCertFile, tls.ClientKeyFilePass);
-        return new TlsSettings(
-            new SslServerAuthenticationOptions
-            {
-                ServerCertificateContext = identity,
-                ClientCertificateRequired = tls.AuthClients != TlsClientAuthentication.No,
-                CertificateChainPolicy = trust,
-                EnabledSslProtocols = protocols,
-                CipherSuitesPolicy = ciphers,
-                AllowRenegotiation = false,
-                // A client may omit its certificate unless tls-auth-clients is yes. A certificate that it does present
-                // must be valid.
-                RemoteCertificateValidationCallback = (stream, certificate, chain, errors) => certificate is null
-                    ? tls.AuthClients != TlsClientAuthentication.Yes
-                        || Reject(stream, "it showed no certificate, which tls-auth-clients asks for")
-                    : errors == SslPolicyErrors.None
-                        || Reject(stream, CertificateCheck.DescribeError(certificate, chain, errors)),
-            },
-            new SslClientAuthenticationOptions
-            {
-                ClientCertificateContext = clientIdentity,
-                CertificateChainPolicy = trust,
-                EnabledSslProtocols = protocols,
-                CipherSuitesPolicy = ciphers,
-                AllowRenegotiation = false,
-
-                // As in Redis, peers are verified by their CA and not by host name, because members' addresses change.
-                RemoteCertificateValidationCallback = (stream, certificate, chain, errors) =>
-                    IsTrusted(certificate, errors)
-                    || Reject(stream,
-                        CertificateCheck.DescribeError(certificate, chain,
-                            errors & ~SslPolicyErrors.RemoteCertificateNameMismatch)),
-            },
-            clientIdentity == identity
-                ? [CertificateExpiry.Of("tls-cert-file", identity, trust)]
-                : [CertificateExpiry.Of("tls-cert-file", identity, trust),
-                    CertificateExpiry.Of("tls-client-cert-file", clientIdentity, trust)]);
+        return new TlsSettings(options, previous);
     }
 
     /// <summary>
@@ -103,28 +89,116 @@ internal sealed class TlsSettings
         X509ChainPolicy trust = tls.CaCertFile.Length + tls.CaCertDir.Length > 0
             ? LoadTrustPolicy(options) : OfflinePolicy(X509ChainTrustMode.System);
         SslStreamCertificateContext? identity = tls.CertFile.Length > 0
-            ? LoadIdentity(options, tls.CertFile, tls.KeyFile, tls.KeyFilePass) : null;
+            ? LoadIdentity(options, tls.CertFile, tls.KeyFile, tls.KeyFilePass, trust).Current : null;
         return host => new SslClientAuthenticationOptions
         {
             TargetHost = host,
             ClientCertificateContext = identity,
             CertificateChainPolicy = trust,
             EnabledSslProtocols = SslProtocols.Tls12 | SslProtocols.Tls13,
+            AllowTlsResume = false,
             RemoteCertificateValidationCallback = (_, certificate, _, errors) => trustsAnyone
                 || IsTrusted(certificate, errors),
         };
     }
 
-    public SslClientAuthenticationOptions ClientTo(string host) => new()
+    /// <summary>The options for an inbound connection.</summary>
+    public SslServerAuthenticationOptions Server() => Server(_identity.Current, _authClients);
+
+    /// <summary>The options for an outbound connection.</summary>
+    public SslClientAuthenticationOptions ClientTo(string host) =>
+        Client(host, _clientIdentity.Current, verifies: true);
+
+    /// <summary>Loads renewed certificates (<see cref="RenewableCertificate.Poll"/>).</summary>
+    public void PollFiles(ILogger logger, bool isImmediate = false)
     {
-        TargetHost = host,
-        ClientCertificateContext = Client.ClientCertificateContext,
-        CertificateChainPolicy = Client.CertificateChainPolicy,
-        EnabledSslProtocols = Client.EnabledSslProtocols,
-        CipherSuitesPolicy = Client.CipherSuitesPolicy,
-        AllowRenegotiation = false,
-        RemoteCertificateValidationCallback = Client.RemoteCertificateValidationCallback,
-    };
+        bool isShared = _clientIdentity == _identity;
+        _identity.Poll(_trust.CustomTrustStore,
+            pair => FindServerFault(pair) ?? (isShared ? FindClientFault(pair) : null), logger, isImmediate);
+        if (!isShared)
+            _clientIdentity.Poll(_trust.CustomTrustStore, FindClientFault, logger, isImmediate);
+
+        if (ComputeExpiries() is var expiries && !expiries.SequenceEqual(_expiries))
+            _expiries = expiries;
+    }
+
+    /// <summary>
+    /// Why peers would refuse a pair as this node's server certificate. Without TLS between nodes, the authorities may
+    /// be only those of the clients, so they judge the new pair only if they have issued the present one.
+    /// </summary>
+    private string? FindServerFault(SslStreamCertificateContext pair)
+    {
+        bool verifies = _peersUseTls || IsIssuedByAuthority(_identity.Current, ServerUsage);
+        if (!verifies && _identity.Current.IntermediateCertificates.Count > 0
+            && pair.IntermediateCertificates.Count == 0 && !IsIssuedByAuthority(pair, ServerUsage))
+        {
+            return "its file lacks the intermediate certificates";
+        }
+
+        return Rehearse(Server(pair, TlsClientAuthentication.No), Client("", null, verifies));
+    }
+
+    /// <summary>Why the servers that this node connects to would refuse a pair.</summary>
+    private string? FindClientFault(SslStreamCertificateContext pair) =>
+        (_peersUseTls && _authClients != TlsClientAuthentication.No)
+        || (_isUsedByModule && IsIssuedByAuthority(_clientIdentity.Current, ClientUsage))
+            ? Rehearse(Server(_identity.Current, TlsClientAuthentication.Yes), Client("", pair, verifies: false))
+            : null;
+
+    private static string? Rehearse(SslServerAuthenticationOptions server, SslClientAuthenticationOptions client) =>
+        TlsRehearsal.FindFault(server, client) is { } fault
+            ? $"other nodes or clients would refuse this node: {fault}" : null;
+
+    /// <summary>Whether a pair passes this node's own verification, or did so before it expired.</summary>
+    private bool IsIssuedByAuthority(SslStreamCertificateContext pair, Oid usage)
+    {
+        using X509Chain chain = new() { ChainPolicy = _trust.Clone() };
+        chain.ChainPolicy.VerificationFlags = X509VerificationFlags.IgnoreNotTimeValid;
+        chain.ChainPolicy.ApplicationPolicy.Add(usage);
+        chain.ChainPolicy.ExtraStore.AddRange(pair.IntermediateCertificates.ToArray());
+        return chain.Build(pair.TargetCertificate);
+    }
+
+    private CertificateExpiry[] ComputeExpiries() => _clientIdentity == _identity
+        ? [CertificateExpiry.Of("tls-cert-file", _identity.Current, _trust)]
+        : [CertificateExpiry.Of("tls-cert-file", _identity.Current, _trust),
+            CertificateExpiry.Of("tls-client-cert-file", _clientIdentity.Current, _trust)];
+
+    private SslServerAuthenticationOptions Server(SslStreamCertificateContext pair, TlsClientAuthentication clients) =>
+        new()
+        {
+            ServerCertificateContext = pair,
+            ClientCertificateRequired = clients != TlsClientAuthentication.No,
+            CertificateChainPolicy = _trust,
+            EnabledSslProtocols = _protocols,
+            CipherSuitesPolicy = _ciphers,
+            AllowRenegotiation = false,
+            AllowTlsResume = clients == TlsClientAuthentication.No,
+
+            // A client may omit its certificate unless tls-auth-clients is yes. One that it does present must be valid.
+            RemoteCertificateValidationCallback = (stream, certificate, chain, errors) => certificate is null
+                ? clients != TlsClientAuthentication.Yes
+                    || Reject(stream, "it showed no certificate, which tls-auth-clients asks for")
+                : errors == SslPolicyErrors.None
+                    || Reject(stream, CertificateCheck.DescribeError(certificate, chain, errors)),
+        };
+
+    private SslClientAuthenticationOptions Client(string host, SslStreamCertificateContext? pair, bool verifies) =>
+        new()
+        {
+            TargetHost = host,
+            ClientCertificateContext = pair,
+            CertificateChainPolicy = _trust,
+            EnabledSslProtocols = _protocols,
+            CipherSuitesPolicy = _ciphers,
+            AllowRenegotiation = false,
+            AllowTlsResume = false,
+
+            // As in Redis, peers are verified by their CA and not by host name, because members' addresses change.
+            RemoteCertificateValidationCallback = (stream, certificate, chain, errors) =>
+                !verifies || IsTrusted(certificate, errors) || Reject(stream, CertificateCheck.DescribeError(
+                    certificate, chain, errors & ~SslPolicyErrors.RemoteCertificateNameMismatch)),
+        };
 
     private static bool IsTrusted(X509Certificate? certificate, SslPolicyErrors errors) =>
         certificate is not null && (errors & ~SslPolicyErrors.RemoteCertificateNameMismatch) == SslPolicyErrors.None;
@@ -209,21 +283,15 @@ internal sealed class TlsSettings
         return found.Count > 0 ? found : throw new FormatException($"{what}: there is no PEM certificate in '{path}'");
     }
 
-    private static SslStreamCertificateContext LoadIdentity(ServerOptions options, string certFile, string keyFile,
-        string passphrase)
+    private static RenewableCertificate LoadIdentity(ServerOptions options, string certFile, string keyFile,
+        string passphrase, X509ChainPolicy trust)
     {
         string certPath = options.ResolvePath(certFile);
         string keyPath = options.ResolvePath(keyFile);
-        X509Certificate2Collection chain = Read("tls-cert-file", certPath);
+        _ = Read("tls-cert-file", certPath); // so that any error below concerns the key
         try
         {
-            X509Certificate2 certificate = passphrase.Length > 0
-                ? X509Certificate2.CreateFromEncryptedPemFile(certPath, passphrase, keyPath)
-                : X509Certificate2.CreateFromPemFile(certPath, keyPath);
-            // The file's first certificate is this node's own. The rest are the intermediates.
-            chain.RemoveAt(0);
-            return SslStreamCertificateContext.Create(
-                TlsHandshake.PrepareCertificate(certificate), chain, offline: true);
+            return new RenewableCertificate(certPath, keyPath, passphrase, trust.CustomTrustStore);
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException
             or CryptographicException or ArgumentException)

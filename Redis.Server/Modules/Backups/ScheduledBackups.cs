@@ -132,7 +132,7 @@ internal sealed partial class ScheduledBackups(ModuleContext node, ILogger logge
     private NodeAccess Access()
     {
         (string user, string password) = Options.PeerCredentials ?? ("", "");
-        return new NodeAccess(user, password, Options.PeersUseTls ? TlsSettings.Load(Options).ClientTo : null);
+        return new NodeAccess(user, password, Options.PeersUseTls ? node.Tls.ClientTo : null);
     }
 
     /// <summary>Acquires or renews the backup lease. Returns false if the leader does not grant it.</summary>

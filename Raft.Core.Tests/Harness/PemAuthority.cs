@@ -1,0 +1,97 @@
+using System.Net;
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+
+namespace Raft.Core.Tests.Harness;
+
+/// <summary>The text of a certificate file and of its key file.</summary>
+internal sealed record PemPair(string Certificates, string Key)
+{
+    /// <summary>Writes NAME.crt and NAME.key. Their time is always the same, as after <c>cp -p</c>.</summary>
+    public void Write(string name)
+    {
+        foreach ((string file, string text) in new[] { ($"{name}.crt", Certificates), ($"{name}.key", Key) })
+        {
+            File.WriteAllText(file, text);
+            File.SetLastWriteTimeUtc(file, new DateTime(2020, 1, 1, 0, 0, 0, DateTimeKind.Utc));
+        }
+    }
+}
+
+/// <summary>A root and an intermediate authority, as companies have them, which issue PEM files for loopback.</summary>
+internal sealed class PemAuthority : IDisposable
+{
+    public const string ServerUsage = "1.3.6.1.5.5.7.3.1";
+    public const string ClientUsage = "1.3.6.1.5.5.7.3.2";
+
+    private static readonly DateTimeOffset Now = DateTimeOffset.UtcNow;
+
+    private readonly X509Certificate2 _issuer;
+
+    public PemAuthority()
+    {
+        using ECDsa rootKey = NewKey(), key = NewKey();
+        using X509Certificate2 root = Authority("root", rootKey).CreateSelfSigned(Now.AddDays(-9), Now.AddDays(900));
+        using X509Certificate2 issued = Authority("issuer", key).Create(root, Now.AddDays(-8), Now.AddDays(800), [1]);
+        (Root, _issuer) = (root.ExportCertificatePem() + "\n", issued.CopyWithPrivateKey(key));
+    }
+
+    public string Root { get; }
+
+    public string Intermediate => _issuer.ExportCertificatePem() + "\n";
+
+    /// <summary>A certificate that is valid between two days, counted from today, and then its issuer's.</summary>
+    public PemPair Issue(
+        string name, int from = -1, int to = 90, string? usage = null, bool hasChain = true, bool namesLoopback = true)
+    {
+        using ECDsa key = NewKey();
+        CertificateRequest request = new($"CN={name}", key, HashAlgorithmName.SHA256);
+        SubjectAlternativeNameBuilder names = new();
+        names.AddDnsName(namesLoopback ? "localhost" : "elsewhere.example");
+        if (namesLoopback)
+            names.AddIpAddress(IPAddress.Loopback);
+
+        request.CertificateExtensions.Add(names.Build());
+        if (usage is not null)
+            request.CertificateExtensions.Add(new X509EnhancedKeyUsageExtension([new Oid(usage)], critical: false));
+
+        using X509Certificate2 issued =
+            request.Create(_issuer, Now.AddDays(from), Now.AddDays(to), Guid.NewGuid().ToByteArray());
+        return new PemPair(
+            issued.ExportCertificatePem() + "\n" + (hasChain ? Intermediate : ""), key.ExportPkcs8PrivateKeyPem());
+    }
+
+    /// <summary>A pair with a fault that must keep it from replacing a working one.</summary>
+    public PemPair IssueFaulty(string fault)
+    {
+        PemPair good = Issue("new");
+        using PemAuthority other = new();
+        return fault switch
+        {
+            "empty" => new PemPair("", ""),
+            "cut certificate" => good with { Certificates = good.Certificates[..200] },
+            "cut chain" => good with { Certificates = good.Certificates[..^100] },
+            "cut key" => good with { Key = good.Key[..100] },
+            "other key" => good with { Key = Issue("other").Key },
+            "no chain" => Issue("new", hasChain: false),
+            "expired" => Issue("new", from: -3, to: -1),
+            "early" => Issue("new", from: 1),
+            "foreign" => other.Issue("new"),
+            "server only" => Issue("new", usage: ServerUsage),
+            "client only" => Issue("new", usage: ClientUsage),
+            "other host" => Issue("new", namesLoopback: false),
+            _ => throw new ArgumentOutOfRangeException(nameof(fault)),
+        };
+    }
+
+    public void Dispose() => _issuer.Dispose();
+
+    private static ECDsa NewKey() => ECDsa.Create(ECCurve.NamedCurves.nistP256);
+
+    private static CertificateRequest Authority(string name, ECDsa key)
+    {
+        CertificateRequest request = new($"CN={name} {Guid.NewGuid()}", key, HashAlgorithmName.SHA256);
+        request.CertificateExtensions.Add(new X509BasicConstraintsExtension(true, false, 0, critical: true));
+        return request;
+    }
+}

@@ -1,0 +1,120 @@
+using System.Security.Cryptography.X509Certificates;
+using NUnit.Framework;
+using Raft.Storage;
+using Raft.Storage.Node;
+
+namespace Raft.Core.Tests.Storage.Node;
+
+/// <summary>A hosted node follows its certificate's files, which come from an intermediate authority.</summary>
+[Category("Long")]
+[FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+public sealed class CertificateRenewalTests : IDisposable
+{
+    private readonly TemporaryDirectory _directory = new();
+    private readonly PemAuthority _authority = new();
+    private readonly LogLines _log = new();
+
+    public CertificateRenewalTests()
+    {
+        _authority.Issue("old").Write(_directory["node"]);
+        File.WriteAllText(_directory["ca.crt"], _authority.Root);
+    }
+
+    public void Dispose()
+    {
+        _log.Dispose();
+        _authority.Dispose();
+        _directory.Dispose();
+    }
+
+    [Test]
+    public async Task Running_nodes_load_a_renewal_and_admit_a_restarted_one()
+    {
+        await using TestCluster cluster = new(2);
+        cluster.Options = Host().ToNodeOptions(_log) with { Members = [], Timeout = cluster.Options.Timeout };
+        await cluster.StartAsync(0, 1);
+        Assert.That(await cluster[1].ProposeAsync(TestCounters.Add(1, 1)), Is.EqualTo(1));
+
+        _authority.Issue("new").Write(_directory["node"]);
+        await TestCluster.UntilAsync(
+            () => _log.Lines.Count(line => line.Contains("renewed certificate 'CN=new'", StringComparison.Ordinal)) == 2,
+            seconds: 60);
+        await cluster.StopAsync(1);
+        await cluster.StartAsync(1);
+        Assert.That(await TestCluster.OnceAvailableAsync(() => cluster[1].ReadAsync(() => cluster.CountersOf(1)[1])),
+            Is.EqualTo(1));
+    }
+
+    [TestCase("cut chain", "ends in the middle")]
+    [TestCase("other key", "is not its key")]
+    [TestCase("no chain", "lacks the intermediate")]
+    [TestCase("expired", "expired on")]
+    [TestCase("early", "not valid before")]
+    [TestCase("foreign", "not among this node's Authorities")]
+    [TestCase("server only", "serverAuth and clientAuth")]
+    [TestCase("client only", "serverAuth and clientAuth")]
+    [TestCase("other host", "does not name the host")]
+    public void A_faulty_pair_is_refused_with_one_warning_and_a_good_one_still_loads(string fault, string reason)
+    {
+        NodeTls tls = new(Host().ToNodeOptions(_log));
+        _authority.IssueFaulty(fault).Write(_directory["node"]);
+        Assert.That(PollThrice(tls), Is.EqualTo(("CN=old", "CN=old")));
+        Assert.That(_log.Lines, Has.Count.EqualTo(1).And.All.Contain(reason));
+
+        _authority.Issue("new").Write(_directory["node"]);
+        Assert.That(PollThrice(tls), Is.EqualTo(("CN=new", "CN=new")));
+    }
+
+    [Test]
+    public void A_certificate_that_code_has_set_is_not_replaced_by_the_files()
+    {
+        PemPair pair = _authority.Issue("own");
+        using X509Certificate2 own = X509Certificate2.CreateFromPem(pair.Certificates, pair.Key);
+        RaftHostOptions host = Host();
+        host.Adjust(node => node with { Certificate = own });
+        NodeTls tls = new(host.ToNodeOptions(_log));
+        _authority.Issue("new").Write(_directory["node"]);
+        Assert.That(PollThrice(tls), Is.EqualTo(("CN=own", "CN=own")));
+    }
+
+    /// <summary>.NET resumes a session only with a host name, and not with an IP address.</summary>
+    [Test]
+    public async Task Nodes_with_host_names_connect_again_and_again()
+    {
+        string address = TestCluster.FreeAddresses(1)[0];
+        TcpNodeTransport transport = new(Host().ToNodeOptions(_log) with { Address = address });
+        using IDisposable listening = transport.Listen(async (_, open) =>
+        {
+            Transport accepted = await open(CancellationToken.None);
+            await accepted.SendAsync("!"u8.ToArray());
+            await accepted.Input.ReadAsync();
+            accepted.Close();
+        }, _log);
+        using CancellationTokenSource limit = new(TimeSpan.FromSeconds(60));
+        for (int i = 0; i < 3; i++)
+        {
+            Transport link = await transport.ConnectAsync($"localhost:{HostPort.Parse(address).Port}", limit.Token);
+            Assert.That((await link.Input.ReadAsync(limit.Token)).Buffer.Length, Is.EqualTo(1));
+            link.Close();
+        }
+    }
+
+    private RaftHostOptions Host() => new()
+    {
+        Directory = "set by the cluster",
+        Address = "127.0.0.1:7000",
+        Members = ["127.0.0.1:7000"],
+        CertificateFile = _directory["node.crt"],
+        KeyFile = _directory["node.key"],
+        AuthoritiesFile = _directory["ca.crt"],
+    };
+
+    private (string Server, string Client) PollThrice(NodeTls tls)
+    {
+        for (int i = 0; i < 3; i++)
+            tls.Poll(_log);
+
+        return (tls.Server().ServerCertificateContext!.TargetCertificate.Subject,
+            tls.ClientTo("localhost").ClientCertificateContext!.TargetCertificate.Subject);
+    }
+}

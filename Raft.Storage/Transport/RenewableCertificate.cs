@@ -1,0 +1,202 @@
+using System.ComponentModel;
+using System.Diagnostics.CodeAnalysis;
+using System.Net.Security;
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+using System.Text;
+using Microsoft.Extensions.Logging;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// A certificate and its key from PEM files, which follows the renewals of those files. Thread-safe.
+/// </summary>
+/// <remarks>
+/// It compares the files' content, because renewals arrive through swapped links and with old modification times. A
+/// pair that cannot serve never replaces the loaded one. It is examined again at each poll, since it may become valid.
+/// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
+[Experimental(LowLevelApi.Id)]
+public sealed class RenewableCertificate
+{
+    private readonly Lock _lock = new();
+    private readonly string _certificateFile;
+    private readonly string _keyFile;
+    private readonly string _passphrase;
+    private volatile SslStreamCertificateContext _current;
+
+    // The digests of the content that is loaded, of what the previous poll found, and of what the last warning was for.
+    private string _loaded;
+    private string _seen;
+    private string _refused = "";
+
+    /// <summary>Loads a pair, whether it is valid at present or not.</summary>
+    /// <param name="certificateFile">The certificate, followed by its intermediate certificates if it has any.</param>
+    /// <param name="keyFile">The private key.</param>
+    /// <param name="passphrase">The key's passphrase; empty if it has none.</param>
+    /// <param name="authorities">Supplies the intermediate certificates if the file has none.</param>
+    /// <exception cref="IOException">A file cannot be read.</exception>
+    /// <exception cref="CryptographicException">A file is malformed, or the key is not the certificate's.</exception>
+    public RenewableCertificate(
+        string certificateFile, string keyFile, string passphrase, X509Certificate2Collection authorities)
+    {
+        (_certificateFile, _keyFile) = (Path.GetFullPath(certificateFile), Path.GetFullPath(keyFile));
+        _passphrase = passphrase;
+        Content content = Read();
+        _current = Parse(content, authorities);
+        _loaded = _seen = content.Digest;
+    }
+
+    /// <summary>A copy that is renewed independently, and begins with another context for the same files.</summary>
+    internal RenewableCertificate(RenewableCertificate origin, SslStreamCertificateContext current)
+    {
+        (_certificateFile, _keyFile, _passphrase) = (origin._certificateFile, origin._keyFile, origin._passphrase);
+        (_current, _loaded, _seen) = (current, origin._loaded, origin._loaded);
+    }
+
+    /// <summary>How often to call <see cref="Poll"/>. A renewal takes two polls.</summary>
+    public static TimeSpan PollInterval { get; } = TimeSpan.FromSeconds(4);
+
+    /// <summary>The pair for the next handshake.</summary>
+    public SslStreamCertificateContext Current => _current;
+
+    /// <summary>
+    /// Loads the files if they have changed, and have then stayed the same since the previous poll, so that their
+    /// writer has finished. Logs the renewal, or warns once of a pair that is refused.
+    /// </summary>
+    /// <param name="authorities">Supplies the intermediate certificates if the file has none.</param>
+    /// <param name="findFault">Returns why peers would refuse a pair, or null.</param>
+    /// <param name="logger">Receives the outcome.</param>
+    /// <param name="isImmediate">Whether to load the files now, even if they are unchanged or have just changed.</param>
+    public void Poll(X509Certificate2Collection authorities, Func<SslStreamCertificateContext, string?> findFault,
+        ILogger logger, bool isImmediate)
+    {
+        // A file system that hangs must not collect a thread for each poll.
+        if (!_lock.TryEnter(isImmediate ? PollInterval : TimeSpan.Zero))
+            return;
+
+        try
+        {
+            Examine(authorities, findFault, logger, isImmediate);
+        }
+        finally
+        {
+            _lock.Exit();
+        }
+    }
+
+    private void Examine(X509Certificate2Collection authorities, Func<SslStreamCertificateContext, string?> findFault,
+        ILogger logger, bool isImmediate)
+    {
+        Content? content = null;
+        string? fault = null;
+        try
+        {
+            content = Read();
+        }
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
+        {
+            fault = exception.Message;
+        }
+
+        string digest = content?.Digest ?? "unreadable";
+        bool isSettled = digest == _seen, isNew = digest != _loaded;
+        _seen = digest;
+        if (!isNew)
+            _refused = "";
+
+        if (!isImmediate && !(isNew && isSettled))
+            return;
+
+        if (content is not null)
+            fault = TryLoad(content, authorities, findFault);
+
+        if (isNew && fault is null)
+        {
+            X509Certificate2 loaded = _current.TargetCertificate;
+            logger.LogInformation("Loaded the renewed certificate '{Subject}' from {File}, valid until {End:u}",
+                loaded.Subject, _certificateFile, loaded.NotAfter.ToUniversalTime());
+        }
+        else if (isNew && _refused != digest + fault)
+        {
+            _refused = digest + fault;
+            logger.LogWarning("The certificate in {File} is not loaded, and the present one stays in use: {Reason}",
+                _certificateFile, fault);
+        }
+    }
+
+    /// <summary>Returns why the content cannot replace the present pair, or null if it has.</summary>
+    private string? TryLoad(
+        Content content, X509Certificate2Collection authorities, Func<SslStreamCertificateContext, string?> findFault)
+    {
+        if (content.IsCutShort)
+            return "the file ends in the middle of a certificate";
+
+        SslStreamCertificateContext candidate;
+        try
+        {
+            candidate = Parse(content, authorities);
+        }
+        catch (Exception exception) when (exception is CryptographicException or ArgumentException
+            or NotSupportedException)
+        {
+            return $"it is incomplete, or {_keyFile} is not its key: {exception.Message}";
+        }
+
+        if ((FindTimeFault(candidate) ?? findFault(candidate)) is { } fault)
+        {
+            candidate.TargetCertificate.Dispose();
+            return fault;
+        }
+
+        // Handshakes may still use the previous pair, so it is left to the garbage collector.
+        (_current, _loaded) = (candidate, content.Digest);
+        return null;
+    }
+
+    /// <summary>Checks the certificate and its issuer. Peers may have a way around an expired one further up.</summary>
+    private static string? FindTimeFault(SslStreamCertificateContext pair)
+    {
+        DateTime now = Platform.UtcNow.UtcDateTime;
+        foreach (X509Certificate2 certificate in pair.IntermediateCertificates.Take(1).Prepend(pair.TargetCertificate))
+        {
+            (DateTime from, DateTime to) =
+                (certificate.NotBefore.ToUniversalTime(), certificate.NotAfter.ToUniversalTime());
+            if (now < from || now > to)
+            {
+                return now < from ? $"'{certificate.Subject}' is not valid before {from:u}"
+                    : $"'{certificate.Subject}' expired on {to:u}";
+            }
+        }
+
+        return null;
+    }
+
+    private Content Read() => new(File.ReadAllText(_certificateFile), File.ReadAllText(_keyFile));
+
+    private SslStreamCertificateContext Parse(Content content, X509Certificate2Collection authorities)
+    {
+        X509Certificate2 certificate = _passphrase.Length > 0
+            ? X509Certificate2.CreateFromEncryptedPem(content.Certificates, content.Key, _passphrase)
+            : X509Certificate2.CreateFromPem(content.Certificates, content.Key);
+        X509Certificate2Collection chain = [];
+        chain.ImportFromPem(content.Certificates);
+        chain.RemoveAt(0); // the first certificate is the node's own
+
+        // As in OpenSSL, a chain that the file has is sent as it is.
+        return SslStreamCertificateContext.Create(
+            TlsHandshake.PrepareCertificate(certificate), chain.Count > 0 ? chain : authorities, offline: true);
+    }
+
+    private sealed class Content(string certificates, string key)
+    {
+        public string Certificates => certificates;
+
+        public string Key => key;
+
+        public string Digest => Convert.ToHexString(SHA256.HashData(Encoding.UTF8.GetBytes($"{certificates}\0{key}")));
+
+        /// <summary>The PEM reader skips an unfinished block in silence.</summary>
+        public bool IsCutShort => certificates.AsSpan().Count("-----BEGIN ") != certificates.AsSpan().Count("-----END ");
+    }
+}
