@@ -127,6 +127,12 @@ internal sealed class NodeStartup(
                 || (mayImport && files.Identity.IsFounding && loader.HasData(files.Snapshots));
             RaftSnapshot? snapshot =
                 hasData ? loader.Load(files.Snapshots, self.ClusterId, mayImport: mayImport) : null;
+            if (snapshot?.Id.Last.Index is { } covered && covered < log.Last.Index
+                && (covered < log.Base.Index || SnapshotStamp.IsCopiedBack(files, covered)))
+            {
+                WarnOfCopy();
+            }
+
             StartServer(snapshot);
             await membership.VerifyIdentityAsync().ConfigureAwait(false);
             bool isImport = hasData && snapshot is null; // the data was not a snapshot of this cluster
@@ -150,12 +156,22 @@ internal sealed class NodeStartup(
         }
         catch (Exception exception)
         {
+            if (exception is ForeignFileException foreign && foreign.File == Files!.Snapshots.Path)
+                WarnOfCopy();
+
             // If Raft could not start, the node may be able to join its cluster again as a new member.
             bool canRejoin = !consensus.Replica.IsStarted
                 && await membership.CanRejoinAsync(exception, options.Raft.ElectionTimeout).ConfigureAwait(false);
             fail(canRejoin ? new RejoinException(exception) : exception);
         }
     }
+
+    /// <summary>That is how a Redis is restored, so operators try it.</summary>
+    private void WarnOfCopy() => logger.LogWarning(
+        "{File} is not the file that this node wrote last. Copying a snapshot back restores nothing, because the log "
+        + "has the later writes, and the next snapshot replaces the copy. To return to its data, put the copy alone "
+        + "into an empty data directory and form a new cluster there, or load a backup with the subcommand restore",
+        Files!.Snapshots.Path);
 
     private void EnterCluster(string clusterId, int nodeId, bool isFounding)
     {
@@ -184,6 +200,8 @@ internal sealed class NodeStartup(
     {
         consensus.Start(core.Current, snapshot);
         options.Table.IsMember = true;
+        if (!nodeStatus.IsOffline)
+            SnapshotStamp.Maintain(Files!);
     }
 
     private async Task LoadForImportAsync()

@@ -52,6 +52,9 @@ public sealed class SnapshotStore : IDisposable
         Path = directory.PathOf(fileName);
     }
 
+    /// <summary>Raised when a new snapshot is in place, before another one can replace it.</summary>
+    internal event Action? Replaced;
+
     /// <summary>The snapshot file.</summary>
     public string Path { get; }
 
@@ -351,6 +354,7 @@ public sealed class SnapshotStore : IDisposable
                 }
 
                 former?.Dispose(); // outside _gate, so that the consensus thread does not wait
+                Replaced?.Invoke();
                 return true;
             }
             finally

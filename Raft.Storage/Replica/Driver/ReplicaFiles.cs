@@ -27,7 +27,7 @@ public sealed class ReplicaFiles : IDisposable
         MetadataFile.FileName, MetadataFile.FileName + ".tmp", ResultsName, ResultsName + ".tmp",
         StateDigests.MarkerFileName, StateConfirmation.FileName, RefusalsName, WitnessName,
         ApplyMark.FileName, HoldFile.FileName, HoldFile.FileName + ".tmp",
-        LeaseFile.FileName, LeaseFile.FileName + ".tmp",
+        LeaseFile.FileName, LeaseFile.FileName + ".tmp", SnapshotStamp.FileName,
     ];
 
     private readonly DataDirectory _directory;

@@ -1,0 +1,82 @@
+using System.ComponentModel;
+using System.Diagnostics.CodeAnalysis;
+using System.Globalization;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// A note of the snapshot file that a node has written last. It lets the node notice that an operator has copied
+/// another one back, and tells a tool the file's name. It is advice only: it is not synced, and may be missing or old.
+/// </summary>
+/// <remarks>It has four lines: the cluster id, and the snapshot's last index, time in ticks, and name.</remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
+[Experimental(LowLevelApi.Id)]
+public static class SnapshotStamp
+{
+    internal const string FileName = "raft.stamp";
+
+    /// <summary>The name of the snapshot file with which a node last ran in a directory; null if unknown.</summary>
+    public static string? SnapshotNameIn(string directory) => Read(directory)?.Name;
+
+    /// <summary>Whether the snapshot that was found at startup is a copy that someone else has put there.</summary>
+    /// <param name="files">The node's files.</param>
+    /// <param name="lastIndex">The last entry that the snapshot covers.</param>
+    public static bool IsCopiedBack(ReplicaFiles files, long lastIndex)
+    {
+        if (files.Directory.Disk is not PosixDisk || Read(files.Path) is not { } stamp
+            || stamp.ClusterId != files.Identity.ClusterId)
+        {
+            return false;
+        }
+
+        // A copy of the newest snapshot differs only in its time. The stamp was given the snapshot's time, so if its
+        // own has changed too, the whole directory was copied.
+        return lastIndex < stamp.Index || (lastIndex == stamp.Index
+            && File.GetLastWriteTimeUtc(Path.Combine(files.Path, FileName)).Ticks == stamp.Ticks
+            && File.GetLastWriteTimeUtc(files.Snapshots.Path).Ticks != stamp.Ticks);
+    }
+
+    /// <summary>Stamps the present snapshot and each later one. Call it once, when Raft has started.</summary>
+    public static void Maintain(ReplicaFiles files)
+    {
+        if (files.Directory.Disk is not PosixDisk)
+            return; // only the real file system has times
+
+        Write(files);
+        files.Snapshots.Replaced += () => Write(files);
+    }
+
+    private static void Write(ReplicaFiles files)
+    {
+        string path = Path.Combine(files.Path, FileName);
+        SnapshotStore store = files.Snapshots;
+        try
+        {
+            DateTime time = store.Exists ? File.GetLastWriteTimeUtc(store.Path) : DateTime.UnixEpoch;
+            File.WriteAllText(path, string.Create(CultureInfo.InvariantCulture,
+                $"{files.Identity.ClusterId}\n{store.Id.Last.Index}\n{time.Ticks}\n{Path.GetFileName(store.Path)}\n"));
+            if (store.Exists)
+                File.SetLastWriteTimeUtc(path, time);
+        }
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
+        {
+            // A full disk must not fail the snapshot that frees it.
+        }
+    }
+
+    private static (string ClusterId, long Index, long Ticks, string Name)? Read(string directory)
+    {
+        try
+        {
+            return File.ReadAllText(Path.Combine(directory, FileName)).Split('\n')
+                is [var cluster, var first, var second, { Length: > 0 } name, ""] && name == Path.GetFileName(name)
+                && long.TryParse(first, CultureInfo.InvariantCulture, out long index)
+                && long.TryParse(second, CultureInfo.InvariantCulture, out long ticks)
+                ? (cluster, index, ticks, name) : null;
+        }
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
+        {
+            return null;
+        }
+    }
+}
