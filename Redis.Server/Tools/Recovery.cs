@@ -15,6 +15,9 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
 
     private readonly string _scratch = Path.Combine(options.Directory, ScratchName);
 
+    // Set once the directory is locked.
+    private SurvivorFiles _files = null!;
+
     public static Subcommand Subcommand =>
         new("recover", "Makes a stopped node the only member of a new cluster, after the majority was lost.", Define);
 
@@ -72,29 +75,71 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
             return ExitCode.CommandFailed;
         }
 
-        CopyToScratch();
+        if (SurvivorFiles.Find(options, arguments, survivor.ClusterId, out string doubt) is not { } files)
+        {
+            Output.WriteLine($"{doubt} Give recover the node's configuration file, or that option.");
+            Output.WriteLine("Nothing was changed.");
+            return ExitCode.CommandFailed;
+        }
+
+        _files = files;
+        (string ClusterId, string Address)? rebuilt = null;
+        try
+        {
+            CopyToScratch();
+            rebuilt = await RebuildAsync(survivor, isConfirmed).ConfigureAwait(false);
+        }
+        finally
+        {
+            if (rebuilt is null && Directory.Exists(_scratch))
+                Directory.Delete(_scratch, recursive: true);
+        }
+
+        if (rebuilt is not var (clusterId, address))
+        {
+            Output.WriteLine("Nothing was changed.");
+            return ExitCode.CommandFailed;
+        }
+
+        string aside = Replace(survivor.ClusterId);
+        Output.WriteLine($"Recovered: cluster {clusterId}, of this node alone, at {address}.");
+        if (files.IsSnapshotNameGuessed)
+            Output.WriteLine($"Its snapshot is {files.Snapshot}. Rename that if the node has another dbfilename.");
+
+        Output.WriteLine(
+            $"The old files are in {aside}. Start the node as usual, then let nodes with empty directories JOIN it.");
+        return ExitCode.Success;
+    }
+
+    /// <summary>Turns the copy into a new cluster. Returns null if the operator does not confirm that.</summary>
+    private async Task<(string ClusterId, string Address)?> RebuildAsync(Metadata survivor, bool isConfirmed)
+    {
         string address;
-        using (IIsolatedNode node = await OpenAsync(arguments).ConfigureAwait(false))
+        int databases;
+        using (IIsolatedNode node = await OpenAsync([]).ConfigureAwait(false))
         {
             RaftStatus status = node.Status ?? throw new StorageException("The node's state could not be restored.");
             Describe(survivor, status);
             if (!isConfirmed && !Confirm())
-            {
-                Output.WriteLine("Nothing was changed.");
-                return ExitCode.CommandFailed;
-            }
+                return null;
 
             await node.RecoverAloneAsync().ConfigureAwait(false);
             address = options.Raft.Address.Length > 0 ? options.Raft.Address
                 : status.Configuration.Find(survivor.NodeId)?.Address ?? options.AdvertisedAddress;
+            databases = Math.Max(options.Data.Databases, DatabasesOf(node.State));
         }
 
-        string clusterId = await BootstrapAsync(address).ConfigureAwait(false);
-        string aside = Replace(survivor.ClusterId);
-        Output.WriteLine($"Recovered: cluster {clusterId}, of this node alone, at {address}.");
-        Output.WriteLine(
-            $"The old files are in {aside}. Start the node as usual, then let nodes with empty directories JOIN it.");
-        return ExitCode.Success;
+        return (await BootstrapAsync(address, databases).ConfigureAwait(false), address);
+    }
+
+    /// <summary>The group's number of databases. Data that came from a Redis may use more.</summary>
+    private static int DatabasesOf(CommandContext state)
+    {
+        int count = state.Options.Databases;
+        foreach (Keyspace keyspace in state.Databases.Used)
+            count = keyspace.Count > 0 ? Math.Max(count, keyspace.Number + 1) : count;
+
+        return count;
     }
 
     private void CopyToScratch()
@@ -102,7 +147,7 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
         if (Directory.Exists(_scratch))
             Directory.Delete(_scratch, recursive: true); // left by an interrupted recovery
         Directory.CreateDirectory(_scratch);
-        foreach (string file in NodeFilesIn(options.Directory))
+        foreach (string file in _files.In(options.Directory))
             File.Copy(file, Path.Combine(_scratch, Path.GetFileName(file)));
     }
 
@@ -140,10 +185,16 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
     }
 
     /// <summary>Loads the copy into an isolated node.</summary>
-    private async Task<IIsolatedNode> OpenAsync(IEnumerable<string> nodeArguments)
+    private async Task<IIsolatedNode> OpenAsync(string[] more)
     {
-        IIsolatedNode node = context.CreateIsolatedNode(
-            CommandLine.Parse(context.Modules, [.. nodeArguments, "--dir", _scratch], TextReader.Null));
+        // A relative path means the node's own directory, and not the copy's.
+        string[] users = options.Security.AclFile is { Length: > 0 } file
+            ? ["--aclfile", Path.GetFullPath(options.ResolvePath(file))] : [];
+        IIsolatedNode node = context.CreateIsolatedNode(CommandLine.Parse(context.Modules,
+        [
+            .. arguments, "--dir", _scratch, "--dbfilename", _files.Snapshot, "--raft.log-filename", _files.Log,
+            .. users, .. more,
+        ], TextReader.Null));
         try
         {
             await node.OpenAsync().ConfigureAwait(false);
@@ -157,15 +208,17 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
     }
 
     /// <summary>Bootstraps a new cluster from the snapshot alone, as from a Redis's RDB file.</summary>
-    private async Task<string> BootstrapAsync(string address)
+    private async Task<string> BootstrapAsync(string address, int databases)
     {
-        foreach (string file in NodeFilesIn(_scratch))
+        foreach (string file in _files.In(_scratch))
         {
-            if (Path.GetFileName(file) != options.DbFileName)
+            if (Path.GetFileName(file) != _files.Snapshot)
                 File.Delete(file);
         }
 
-        using IIsolatedNode node = await OpenAsync([.. arguments, "--raft.addr", address]).ConfigureAwait(false);
+        using IIsolatedNode node = await OpenAsync(
+            ["--raft.addr", address, "--databases", databases.ToString(CultureInfo.InvariantCulture)])
+            .ConfigureAwait(false);
         return await node.BootstrapAsync().ConfigureAwait(false);
     }
 
@@ -183,26 +236,15 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
 
         PosixDisk disk = new();
         disk.CreateDirectory(aside);
-        foreach (string file in NodeFilesIn(options.Directory))
+        foreach (string file in _files.In(options.Directory))
             File.Move(file, Path.Combine(aside, Path.GetFileName(file)));
         if (File.Exists(DivergenceFlagFile)) // otherwise the new cluster's only node would wait for a leader's snapshot
             File.Move(DivergenceFlagFile, Path.Combine(aside, StateDigests.MarkerFileName));
         disk.SyncDirectory(aside);
-        foreach (string file in NodeFilesIn(_scratch))
+        foreach (string file in _files.In(_scratch))
             File.Move(file, Path.Combine(options.Directory, Path.GetFileName(file)));
         disk.SyncDirectory(options.Directory);
         Directory.Delete(_scratch, recursive: true);
         return aside;
     }
-
-    /// <summary>The node's snapshot, metadata, skips and log files in a directory.</summary>
-    private string[] NodeFilesIn(string directory) =>
-    [
-        .. Directory.EnumerateFiles(directory).Where(file => Path.GetFileName(file) is var name
-            && (name == options.DbFileName || name == MetadataFile.FileName || name == EntryHolds.FileName
-                || name == options.DbFileName + SnapshotStore.DisplacedSuffix)),
-        .. LogTool.SegmentsIn(directory)
-            .Where(name => Path.GetFileNameWithoutExtension(name) == options.Raft.LogFileName)
-            .Select(name => Path.Combine(directory, name)),
-    ];
 }

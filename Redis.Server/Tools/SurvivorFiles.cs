@@ -1,0 +1,102 @@
+using Raft.Storage;
+
+namespace Redis.Server.Tools;
+
+/// <summary>
+/// The files that <c>recover</c> reads and replaces. Their names are options, which the operator may not have given.
+/// </summary>
+/// <param name="Snapshot">The node's dbfilename.</param>
+/// <param name="Log">Its raft.log-filename.</param>
+/// <param name="IsSnapshotNameGuessed">Whether the node has no snapshot yet, and its name is not known.</param>
+internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapshotNameGuessed)
+{
+    private const string SnapshotOption = "dbfilename";
+    private const string LogOption = "raft.log-filename";
+
+    /// <summary>Returns null, with the reason in <paramref name="doubt"/>, if the files cannot be identified.</summary>
+    public static SurvivorFiles? Find(ServerOptions options, string[] arguments, string clusterId, out string doubt)
+    {
+        string directory = options.Directory;
+        string[] logs = LogTool.LogsIn(directory);
+        string? log = Choose(LogOption, options.Raft.LogFileName, logs, usual: null);
+        Dictionary<string, long> snapshots = FindSnapshots(directory, clusterId);
+        string? stamped = SnapshotStamp.SnapshotNameIn(directory) is { } name
+            && (snapshots.Count == 0 || snapshots.ContainsKey(name) || File.Exists(Path.Combine(directory, name)))
+            ? name : null;
+
+        // Without a stamp, the default name counts unless another snapshot is newer. The others are then copies.
+        string? usual = stamped ?? (snapshots.TryGetValue(options.DbFileName, out long index)
+            && index == snapshots.Values.Max() ? options.DbFileName : null);
+        string? snapshot = Choose(SnapshotOption, options.DbFileName, [.. snapshots.Keys], usual);
+        doubt = log is null ? Doubt("log", LogOption, logs)
+            : snapshot is null ? Doubt("snapshot", SnapshotOption, snapshots.Keys) : "";
+        return log is null || snapshot is null ? null : new SurvivorFiles(snapshot, log,
+            snapshots.Count == 0 && stamped is null && options.ConfigFile is null && !IsGiven(SnapshotOption));
+
+        bool IsGiven(string option) => !options.Table.Find(option)!.IsDefault
+            || arguments.Any(argument => argument.Split(' ')[0] == $"--{option}");
+
+        string? Choose(string option, string configured, string[] found, string? usual)
+        {
+            // A file that exists may be damaged, and so not be found. Loading it then says so.
+            bool exists = found.Contains(configured) || File.Exists(Path.Combine(directory, configured));
+            if (IsGiven(option))
+                return exists || found.Length == 0 || configured == usual ? configured : null;
+
+            return usual ?? (options.ConfigFile is not null && found.Contains(configured) ? configured
+                : found switch { [] => configured, [var only] => only, _ => null });
+        }
+
+        string Doubt(string what, string option, IEnumerable<string> found) =>
+            $"It is not clear which {what} in {directory} is the node's ({option}): "
+            + $"{string.Join(", ", found.Order(StringComparer.Ordinal))}.";
+    }
+
+    /// <summary>The node's snapshot, metadata, skips and log files in a directory.</summary>
+    public string[] In(string directory) =>
+    [
+        .. Directory.EnumerateFiles(directory).Where(file => Path.GetFileName(file) is var name
+            && (name == Snapshot || name == MetadataFile.FileName || name == EntryHolds.FileName
+                || name == Snapshot + SnapshotStore.DisplacedSuffix)),
+        .. LogTool.SegmentsIn(directory)
+            .Where(name => Path.GetFileNameWithoutExtension(name) == Log)
+            .Select(name => Path.Combine(directory, name)),
+    ];
+
+    /// <summary>
+    /// The last index of each snapshot of this cluster, by name. Temporary files are left out, and so are those with a
+    /// suffix after ".rdb", which are copies.
+    /// </summary>
+    private static Dictionary<string, long> FindSnapshots(string directory, string clusterId)
+    {
+        Dictionary<string, long> found = [];
+        foreach (FileInfo file in new DirectoryInfo(directory).EnumerateFiles())
+        {
+            string name = file.Extension == SnapshotStore.DisplacedSuffix
+                ? Path.GetFileNameWithoutExtension(file.Name) : file.Name;
+            if (file.Length > 0 && file.Extension != ".tmp" && !name.Contains(".rdb.", StringComparison.Ordinal)
+                && ReadFields(file) is { } fields && fields.ClusterId == clusterId)
+            {
+                found[name] = Math.Max(fields.Last.Index, found.GetValueOrDefault(name));
+            }
+        }
+
+        return found;
+    }
+
+    private static SnapshotFields? ReadFields(FileInfo file)
+    {
+        try
+        {
+            using FileStream stream = file.OpenRead();
+            RdbReader reader = new(stream, new DataOptions());
+            reader.ReadFields();
+            return SnapshotFields.Read(reader.Extras);
+        }
+        catch (Exception exception) when (exception is RdbFormatException or FormatException or IOException
+            or UnauthorizedAccessException)
+        {
+            return null; // any other file
+        }
+    }
+}
