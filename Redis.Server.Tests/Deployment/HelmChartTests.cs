@@ -44,7 +44,7 @@ internal sealed class HelmChartTests
     {
         string text = await RenderAsync("app", "--set-json", """extraArgs=["--maxmemory",200000000]""", "--set",
             "replicas=5,bootstrapReplicas=2,clusterName=production,slots=,passwordSecret=login,stopWaitSeconds=0,"
-            + "clusterDomain=k8s.local,backup.claim=shared,backup.every=2592000,"
+            + "clusterDomain=k8s.local,backup.claim=shared,backup.every=2592000,serviceAccountName=backups,"
             + "updateStrategy=OnDelete,antiAffinity=false,storage.className=fast,imagePullSecrets[0].name=pull");
         string[] arguments = [.. Regex.Match(text, @"args:\n(?: +- (.*)\n)+").Groups[1].Captures
             .Select(argument => argument.Value.Trim('"').Replace("$(POD_NAMESPACE)", "ns", StringComparison.Ordinal))];
@@ -59,7 +59,7 @@ internal sealed class HelmChartTests
             Is.EquivalentTo(new[] { "/backup", "2592000" }));
         Assert.That(text, Does.Contain("replicas: 5\n").And.Contain("secretKeyRef: {name: \"login\"")
             .And.Contain("storageClassName: \"fast\"").And.Contain("terminationGracePeriodSeconds: 20\n")
-            .And.Not.Match("preStop|rollingUpdate|affinity"));
+            .And.Contain("\n      serviceAccountName: \"backups\"\n").And.Not.Match("preStop|rollingUpdate|affinity"));
     }
 
     [TestCase("redis-raft", "replicas=1", "bootstrapReplicas must be between 1 and replicas")]

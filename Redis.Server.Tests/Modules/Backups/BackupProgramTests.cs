@@ -101,6 +101,25 @@ internal sealed class BackupProgramTests() : SharedCluster(1)
             Does.Contain(reason));
     }
 
+    /// <summary>This aws caches credentials as the real one does for a role. Not even root can make that home.</summary>
+    [TestCase("/proc/sys/kernel/ostype/home", true)]
+    [TestCase(null, false)]
+    [Platform("Linux")]
+    public async Task Without_a_writable_home_aws_gets_one_and_keeps_its_configuration(string? home, bool isMoved)
+    {
+        home ??= _directory;
+        Write("aws", "mkdir -p $HOME/.aws/cli/cache && echo $HOME ${AWS_CONFIG_FILE:-$HOME/.aws/config}");
+        string program = Write("program", $"unset AWS_CONFIG_FILE; PATH={_directory}:$PATH HOME={home} "
+            + $"TMPDIR={_directory} exec {SourceTree.PathOf("docs", "deploy", "backup-s3.sh")} \"$@\"");
+        for (int run = 0; run < 2; run++)
+        {
+            (int code, string output) = await InstalledProgram.RunAsync(program, "get", "file");
+            Assert.That(code, Is.Zero, output);
+            Assert.That(output.Trim(),
+                Does.Match($"^{_directory}{(isMoved ? @"/redis-raft-aws-\d+" : "")} {home}/.aws/config$"));
+        }
+    }
+
     /// <summary>Whenever the process is killed, the marker is there for as long as a part may be.</summary>
     [Test]
     public async Task A_backup_is_marked_until_it_has_been_checked()

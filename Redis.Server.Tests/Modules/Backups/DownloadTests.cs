@@ -36,6 +36,38 @@ internal sealed class DownloadTests
         Assert.That(store.Reads, Has.Count.EqualTo(30).And.Unique);
     }
 
+    [TestCase(128, 1)]
+    [TestCase(384, 2)]
+    [TestCase(1024, 5)]
+    [TestCase(1536, 8)]
+    [TestCase(65536, 8)]
+    public void TheNumberOfPrograms_FollowsTheContainersLimit(long megabytes, int programs) =>
+        Assert.That(DownloadOptions.ConcurrentFor((megabytes << 20) / 4 * 3), Is.EqualTo(programs));
+
+    [Test]
+    public void SeveralReaders_ShareTheLimit()
+    {
+        const int limit = 2;
+        int running = 0, excess = 0;
+        UnreliableStore store = new(Archive(20))
+        {
+            OnRead = _ =>
+            {
+                if (Interlocked.Increment(ref running) > limit)
+                    Interlocked.Increment(ref excess);
+
+                Thread.SpinWait(20_000);
+                Interlocked.Decrement(ref running);
+            },
+        };
+        using StoreHistory source = new(store, default);
+        History history = new([source]) { MaxDownloads = limit };
+        IEnumerable<LogEntry> Reader() => history.ReadForward(Group, 0, long.MaxValue, []);
+
+        Assert.That(Reader().Zip(Reader(), Reader()).Count(), Is.EqualTo(20));
+        Assert.That(excess, Is.Zero);
+    }
+
     /// <summary>Files overlap, as after elections, and transfers fail or are cut short with the exit code 0.</summary>
     [Test]
     public void PassingFailures_ChangeNoResult([Range(1, 20)] int seed)

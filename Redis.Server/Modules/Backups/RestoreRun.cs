@@ -59,6 +59,7 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
             throw new IOException($"{name} was replaced while it was restored");
 
         _targets.ForEach(target => target.Check());
+        string[]? users = _targets[0].ListUsers(); // all groups have the same
         stop.ThrowIfCancellationRequested();
 
         // Assign the slots only after every group has verified its file. If the backup is corrupt, the groups keep
@@ -72,6 +73,9 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
         _isDone = true;
         foreach ((RestoreTarget target, string count) in _targets.Zip(keyCounts))
             Output($"  {target.Group.Id[..8]} ({target.Group.Addresses[0]}): {count} keys");
+
+        if (UserChanges.Describe(users, _targets[0].ListUsers()) is { } changes)
+            Output(changes);
 
         if (_plan?.Unfinished is [_, ..] moves)
             CompleteMigrations(moves);

@@ -10,6 +10,7 @@ namespace Redis.Server.Modules.Backups;
 internal sealed class RestoreTarget(NodeAccess access, MappedGroup group) : IDisposable
 {
     private static readonly TimeSpan BackpressureDelay = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan ListTimeout = TimeSpan.FromSeconds(5);
 
     private readonly LeaderLink _leader = new(access, group.Addresses);
     private readonly RespWriter _request = new();
@@ -53,6 +54,27 @@ internal sealed class RestoreTarget(NodeAccess access, MappedGroup group) : IDis
 
     /// <summary>Switches the group to the restored data, and returns the number of keys.</summary>
     public string End() => Execute(["RAFT.RESTORE", "END", _restoreId]);
+
+    /// <summary>The lines of ACL LIST; null if this login may not read them, or the group does not reply.</summary>
+    public string[]? ListUsers()
+    {
+        // A restored user may have lost its login, which no retry brings back.
+        TimeSpan usual = _leader.RetryTimeout;
+        _leader.RetryTimeout = ListTimeout;
+        try
+        {
+            return _leader.Call("ACL", "LIST") is { IsError: false } reply
+                ? [.. reply.Items.Select(line => line.Text)] : null;
+        }
+        catch (IOException)
+        {
+            return null;
+        }
+        finally
+        {
+            _leader.RetryTimeout = usual;
+        }
+    }
 
     /// <summary>Cancels the restore, if the group can be reached.</summary>
     public void Abort()

@@ -10,8 +10,14 @@ internal sealed class TransferException(string message, Exception? inner = null)
 /// <param name="Retries">How often a failed transfer is repeated.</param>
 internal sealed record DownloadOptions(TimeSpan Timeout, int Retries)
 {
-    /// <summary>A cloud's program takes a second to start, and tens of megabytes of memory.</summary>
+    /// <summary>A cloud's program takes a second to start, so several should run at once.</summary>
     public const int MaxConcurrent = 8;
+
+    /// <summary>
+    /// How many programs may run beside a process with this much memory. Each takes up to 64 MB, and together they get
+    /// a third of a container, whose limit is 4/3 of the heap's.
+    /// </summary>
+    public static int ConcurrentFor(long memory) => (int)Math.Clamp(memory / (144L << 20), 1, MaxConcurrent);
 
     /// <inheritdoc cref="BackupStores.Open"/>
     public IBackupStore Open(string path, CancellationToken stop) => Wrap(BackupStores.Open(path, Timeout, stop), stop);

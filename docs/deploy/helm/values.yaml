@@ -39,6 +39,9 @@ backup:
   every: 86400
   keep: 7
 
+# Name of the pods' ServiceAccount, for example one whose cloud role may store backups. Empty: the namespace's default.
+serviceAccountName: ""
+
 # More options for the server, such as ["--metrics-port", "9121"].
 extraArgs: []
 # More entries for the pod's env, volumes and volumeMounts.

@@ -16,6 +16,8 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     /// <summary>How many files may be fetched at a time.</summary>
     public int MaxDownloads { get; init; } = 1;
 
+    private DownloadSlots Slots => field ??= new DownloadSlots(MaxDownloads);
+
     /// <summary>All ranges, as of the last listing.</summary>
     public IReadOnlyList<LogRange> Ranges => _ranges;
 
@@ -85,7 +87,7 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     public string ReadGroupId(string group)
     {
         List<string> problems = [];
-        return Open(group, 1, [], new ReadAhead([], 1), problems)?.Excerpt.GroupId
+        return Open(group, 1, [], new ReadAhead([], Slots), problems)?.Excerpt.GroupId
             ?? throw new IOException(string.Join("; ", problems));
     }
 
@@ -97,7 +99,7 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     /// <param name="target">Files beyond it are not fetched ahead.</param>
     public IEnumerable<LogEntry> Read(
         string group, long index, LogPoint? expected, List<string> problems, RecoveryTarget? target = null) =>
-        Read(group, index, expected, new ReadAhead(Plan(group, index, target ?? RecoveryTarget.Latest), MaxDownloads),
+        Read(group, index, expected, new ReadAhead(Plan(group, index, target ?? RecoveryTarget.Latest), Slots),
             problems);
 
     /// <summary>The ranges that hold the entries after an index, in order, without those that others contain.</summary>
@@ -118,7 +120,7 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     public IEnumerable<LogEntry> ReadForward(string group, long since, long until, List<string> problems)
     {
         List<LogRange> plan = Plan(group, 0, RecoveryTarget.Until(until)).FindAll(range => range.To >= since);
-        ReadAhead files = new(plan, MaxDownloads);
+        ReadAhead files = new(plan, Slots);
         long returned = 0; // the highest index so far; ranges may overlap
         foreach (LogRange range in plan.Where(range => range.Last > returned))
         {
@@ -137,7 +139,7 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     {
         List<LogRange> plan = [.. _ranges.Where(range => range.Group == group && range.To >= since
             && range.From <= until).OrderByDescending(range => range.Last)];
-        ReadAhead files = new(plan, MaxDownloads);
+        ReadAhead files = new(plan, Slots);
         long returned = long.MaxValue; // the lowest index so far; ranges may overlap
         foreach (LogRange range in plan.Where(range => range.First < returned))
         {

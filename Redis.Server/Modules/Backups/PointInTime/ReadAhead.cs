@@ -3,16 +3,56 @@ using System.Runtime.ExceptionServices;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
+/// Limits the downloads of all readers together, including those that a reader has begun and no longer waits for.
+/// </summary>
+internal sealed class DownloadSlots(int count)
+{
+    private readonly object _gate = new();
+    private int _running;
+
+    public int Count => count;
+
+    /// <summary>Waits for a free slot. The store's timeout ends the downloads that hold them.</summary>
+    public void Take()
+    {
+        lock (_gate)
+        {
+            while (_running == count)
+                Platform.Wait(_gate, () => _running < count);
+
+            _running++;
+        }
+    }
+
+    /// <summary>Downloads a file in a slot that was taken, and frees the slot.</summary>
+    public LogExcerpt Read(LogRange range)
+    {
+        try
+        {
+            return range.Read();
+        }
+        finally
+        {
+            lock (_gate)
+            {
+                _running--;
+                Monitor.PulseAll(_gate);
+            }
+        }
+    }
+}
+
+/// <summary>
 /// Downloads the archive's files that a reader will need next, while it works on the current one. The window opens
 /// gradually, so that a reader of few files fetches few, and it is narrower for large files, which wait in memory.
 /// </summary>
 /// <param name="plan">The files in the order in which they are expected to be read.</param>
-/// <param name="maxDownloads">The widest window. With 1, nothing is fetched ahead.</param>
-internal sealed class ReadAhead(IEnumerable<LogRange> plan, int maxDownloads)
+/// <param name="slots">Their number is the widest window. With one, nothing is fetched ahead.</param>
+internal sealed class ReadAhead(IEnumerable<LogRange> plan, DownloadSlots slots)
 {
     private static readonly long MaxBytes = HeapBudget.Memory / 16;
 
-    private readonly List<LogRange> _plan = maxDownloads > 1 ? [.. plan.Where(range => !range.IsNodeLog)] : [];
+    private readonly List<LogRange> _plan = slots.Count > 1 ? [.. plan.Where(range => !range.IsNodeLog)] : [];
     private readonly Queue<Download> _downloads = new();
 
     // The position in the plan of the first of the downloads.
@@ -24,17 +64,23 @@ internal sealed class ReadAhead(IEnumerable<LogRange> plan, int maxDownloads)
     {
         int position = _plan.FindIndex(_position, planned => planned.Name == range.Name);
         if (position < 0)
-            return range.Read();
+        {
+            slots.Take();
+            return slots.Read(range);
+        }
 
         for (; _position < position; _position++)
             _downloads.TryDequeue(out _);
 
         while (_downloads.Count < _window && _position + _downloads.Count < _plan.Count)
-            _downloads.Enqueue(new Download(_plan[_position + _downloads.Count]));
+        {
+            slots.Take();
+            _downloads.Enqueue(new Download(_plan[_position + _downloads.Count], slots));
+        }
 
         _position++;
         LogExcerpt excerpt = _downloads.Dequeue().Wait();
-        _window = (int)Math.Clamp(MaxBytes / Math.Max(excerpt.Size, 1), 1, Math.Min(2 * _window, maxDownloads));
+        _window = (int)Math.Clamp(MaxBytes / Math.Max(excerpt.Size, 1), 1, Math.Min(2 * _window, slots.Count));
         return excerpt;
     }
 
@@ -45,11 +91,11 @@ internal sealed class ReadAhead(IEnumerable<LogRange> plan, int maxDownloads)
         private LogExcerpt? _excerpt;
         private ExceptionDispatchInfo? _failure;
 
-        public Download(LogRange range) => _thread = BackgroundThread.Start("download", () =>
+        public Download(LogRange range, DownloadSlots slots) => _thread = BackgroundThread.Start("download", () =>
         {
             try
             {
-                _excerpt = range.Read();
+                _excerpt = slots.Read(range);
             }
             catch (Exception exception)
             {

@@ -27,6 +27,9 @@ spec:
       labels: {app: {{ $name }}}
     spec:
       terminationGracePeriodSeconds: {{ if .Values.maintenance }}1{{ else }}{{ add $wait 20 }}{{ end }}
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ . | quote }}
+      {{- end }}
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets: {{ toJson . }}
       {{- end }}

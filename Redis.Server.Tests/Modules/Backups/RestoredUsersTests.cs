@@ -1,0 +1,41 @@
+using NUnit.Framework;
+using Raft.Core.Tests.Harness;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Modules.Backups;
+
+namespace Redis.Server.Tests.Modules.Backups;
+
+/// <summary>A restore brings back the backup's users, and says so.</summary>
+internal sealed class RestoredUsersTests
+{
+    [TestCase("user a on #1 +get", "user a on #1 +get", null)]
+    [TestCase("user a on #1 +get", "user a on #1 #2 +get", ". Other passwords: a")]
+    [TestCase("user a on #1 +get", "user a on nopass +get", ". Other passwords: a")]
+    [TestCase("user a off #1 +get", "user a on #1 +get", "revocation. Other permissions: a")]
+    [TestCase("user a on|user b on", "user a on|user d on|user c on", ". Added: c, d. Removed: b")]
+    [TestCase(null, "user a on", "cannot list them")]
+    [TestCase("user a on", null, "cannot list them any more")]
+    public void TheWarning_NamesWhatDiffers(string? before, string? after, string? end) => Assert.That(
+        UserChanges.Describe(before?.Split('|'), after?.Split('|')), end is null ? Is.Null : Does.EndWith(end));
+
+    [Test]
+    [Category("Long")]
+    public async Task ARevokedPassword_IsReported_AlsoToAUserThatTheRestoreRemoves()
+    {
+        using TemporaryDirectory backups = new();
+        using TestCluster cluster = await TestCluster.FormAsync(1);
+        TestNode node = cluster.Nodes[0];
+        Task<string> RestoreAsync(params string[] login) =>
+            Tool.RunAsync(ExitCode.Success, "restore", [node.Address, "--from", backups.Path, "--replace", .. login]);
+        await node.AskAsync("ACL", "SETUSER", "app", "on", ">leaked", "~*", "+@all");
+        await Tool.RunAsync(ExitCode.Success, "backup", node.Address, "--to", backups.Path);
+        Assert.That(await RestoreAsync(), Does.Not.Contain("users"));
+
+        await node.AskAsync("ACL", "SETUSER", "app", "resetpass", ">fresh");
+        Assert.That(await RestoreAsync(), Does.Contain("Other passwords: app").And.Not.Contain("#"));
+
+        await node.AskAsync("ACL", "SETUSER", "admin", "on", ">secret", "~*", "+@all");
+        Assert.That(await RestoreAsync("--user", "admin", "--password", "secret"),
+            Does.Contain("users are now as in the backup").And.Contain("restored in"));
+    }
+}
