@@ -97,6 +97,37 @@ internal sealed class PublishedProgramTests
         }
     }
 
+    /// <summary>The published file holds assemblies that the runtime would load only at their first use.</summary>
+    [Test]
+    [Category("Long")]
+    [Platform(Exclude = "Win", Reason = "Windows does not let a running program be replaced.")]
+    public async Task ANode_SurvivesTheReplacementOfItsProgram()
+    {
+        string folder = Path.GetDirectoryName(Path.GetFullPath(ServerProcess.Program))!;
+        string program = Path.Combine(folder, $"replaced-{Guid.NewGuid():N}");
+        File.Copy(ServerProcess.Program, program);
+        try
+        {
+            using TestCluster cluster = new() { Program = program };
+            TestNode node = await cluster.AddAsync();
+            File.Delete(program);
+            await File.WriteAllTextAsync(program, "another release");
+
+            await cluster.FormAsync();
+            foreach (string command in (string[])
+                ["COMMAND DOCS get", "RAFT.NODE REPORT", "INCRBYFLOAT f 0.1", "EVAL return(1) 0", "SAVE", "INFO all"])
+            {
+                Assert.That(await node.AskAsync(command.Split(' ')), Does.Not.StartWith("-"), command);
+            }
+
+            Assert.That(await node.TerminateAsync(), Is.Zero);
+        }
+        finally
+        {
+            File.Delete(program);
+        }
+    }
+
     /// <summary>Runs the program; the published file gets only the minimal environment of a service.</summary>
     private static ProcessStartInfo Bare(params string[] arguments)
     {

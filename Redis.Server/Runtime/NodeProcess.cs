@@ -62,6 +62,7 @@ internal sealed class NodeProcess(
             WatchStandardInput();
         try
         {
+            AssemblyPreload.Run();
             await using INode node = create(options, loggers, sink);
             TextFile.WarnOfInvalidUtf8(options.InvalidUtf8Locations, logger);
             await node.StartAsync().ConfigureAwait(false);

@@ -1,0 +1,40 @@
+using System.Diagnostics.CodeAnalysis;
+using System.Reflection;
+using System.Runtime.CompilerServices;
+
+namespace Redis.Server.Runtime;
+
+/// <summary>
+/// Lets a node survive the replacement of its program. The runtime loads each assembly of a single-file program at its
+/// first use, by the file's path and a fixed offset, where a new program has other bytes. An assembly that is loaded
+/// stays mapped to the old file. So the node loads all that it could need at its start.
+/// </summary>
+internal static class AssemblyPreload
+{
+    // The runtime loads this one by name, for the text of an exception.
+    private const string StackTraces = "System.Diagnostics.StackTrace";
+
+    [UnconditionalSuppressMessage("SingleFile", "IL3000", Justification = "An empty location marks a single file.")]
+    [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "What was trimmed away is never needed.")]
+    public static void Run()
+    {
+        Assembly program = typeof(AssemblyPreload).Assembly;
+        if (!RuntimeFeature.IsDynamicCodeSupported || program.Location.Length > 0)
+            return; // a native program has no assemblies, and the others do not have them in the program's file
+
+        HashSet<string?> seen = [];
+        Stack<AssemblyName> pending = new([program.GetName(), new AssemblyName(StackTraces)]);
+        while (pending.TryPop(out AssemblyName? name))
+        {
+            try
+            {
+                if (seen.Add(name.Name))
+                    Array.ForEach(Assembly.Load(name).GetReferencedAssemblies(), pending.Push);
+            }
+            catch (FileNotFoundException)
+            {
+                // The framework's facades refer to assemblies that it does not include.
+            }
+        }
+    }
+}
