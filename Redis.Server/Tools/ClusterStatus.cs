@@ -16,6 +16,10 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
 
     public static Subcommand Subcommand => new("status", "Shows all members of a cluster.", Define);
 
+    private string TlsAdvice => access.Tls is null ? "If it needs TLS, add --tls and --cacert"
+        : access.Arguments.Contains("--cert") ? "If it runs, check --cacert and --cert; its log names a refusal"
+        : "If it needs a client certificate, add --cert and --key. Check --cacert too";
+
     private static void Define(SubcommandSyntax syntax)
     {
         syntax.Describe("The exit code is 0 if it has a leader, and 6 if not.");
@@ -88,7 +92,7 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
                 ? new JsonObject { ["error"] = refusal.Length > 0 ? refusal : "no answer" }.ToJsonString(Indented)
                 : refusal.Length > 0
                     ? $"{host}:{port} answers: {refusal}. For a password set REDISCLI_AUTH, or add --user and --password"
-                : $"{host}:{port} does not answer. If it needs TLS, add --tls and --cacert");
+                : $"{host}:{port} does not answer. {TlsAdvice}");
         }
         return seed;
     }
@@ -176,6 +180,11 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         output.WriteLine(MemberStatus.Headings(width));
         foreach (MemberStatus member in members)
             output.WriteLine(member.ToLine(member.Id == leader, lastIndex, width));
+        RaftInfo link = members.Find(member => member.Id == leader)?.Info ?? seed;
+        if (link.Field("raft_source") is { Length: > 0 } source)
+            output.WriteLine($"source {source}");
+        if (link.Field("raft_source_warning") is { Length: > 0 } failure)
+            output.WriteLine($"WARNING: {failure}");
         foreach (MemberStatus member in members)
         {
             foreach (string field in (string[])

@@ -149,12 +149,10 @@ internal sealed class CompatibilityOptions
         YesNo("repl-rdb-channel", true, Hidden);
         Text("replica-announce-ip", "", Mutable, "slave-announce-ip");
         Number("replica-announce-port", 0, 0, 65535, Mutable, "slave-announce-port");
-        YesNo("replica-announced", true, Mutable);
         Bytes("replica-full-sync-buffer-limit", 0, Mutable);
         YesNo("replica-ignore-disk-write-errors", false, Mutable);
         YesNo("replica-ignore-maxmemory", true, Mutable, "slave-ignore-maxmemory");
         YesNo("replica-lazy-flush", false, Mutable, "slave-lazy-flush");
-        Number("replica-priority", 100, 0, int.MaxValue, Mutable, "slave-priority");
         YesNo("replica-read-only", true, Mutable, "slave-read-only");
         YesNo("replica-serve-stale-data", true, Mutable, "slave-serve-stale-data");
     }

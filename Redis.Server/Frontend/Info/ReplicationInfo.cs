@@ -95,11 +95,12 @@ internal sealed class ReplicationInfo(ServerOptions options, CommandContext cont
         reply.Integer(offset);
     }
 
-    /// <summary>Writes the constant fields that end a replica's part of INFO replication.</summary>
-    public static void WriteReplicaSettings(StringBuilder text) =>
-        InfoText.Fields(text, ("slave_priority", 100), ("slave_read_only", 1), ("replica_announced", 1));
+    /// <summary>Writes the fields that end a replica's part of INFO replication.</summary>
+    public static void WriteReplicaSettings(StringBuilder text, (int Priority, bool IsAnnounced) settings) =>
+        InfoText.Fields(text, ("slave_priority", settings.Priority), ("slave_read_only", 1),
+            ("replica_announced", settings.IsAnnounced ? 1 : 0));
 
-    private static void WriteLeader(StringBuilder text, RaftStatus? status, ReplicationOffsets offsets)
+    private void WriteLeader(StringBuilder text, RaftStatus? status, ReplicationOffsets offsets)
     {
         (string host, int port) = LeaderOf(status);
         bool isUp = status is { Leader: not 0 };
@@ -115,7 +116,7 @@ internal sealed class ReplicationInfo(ServerOptions options, CommandContext cont
         if (!isUp)
             InfoText.Fields(text, ("master_link_down_since_seconds", silence));
 
-        WriteReplicaSettings(text);
+        WriteReplicaSettings(text, hooks.ExternalReplication?.ReplicaSettings ?? (100, true));
     }
 
     private ReplicationOffsets OffsetsOf(RaftStatus? status) =>

@@ -27,6 +27,20 @@ internal sealed class ReplicationOptions(OptionTable table)
 
     public bool UsesTls => _usesTls.Value;
 
+    // Sentinels ask whichever node leads, so an election must not change these two.
+    private readonly IntegerOption _priority = table.Add(new IntegerOption(
+        "replica-priority", 100, 0, int.MaxValue, "", OptionFlags.Group,
+        "Rank for the Sentinels of the Redis that the cluster follows; 0: they never promote the cluster.")
+    { Alias = "slave-priority" });
+
+    public int Priority => (int)_priority.Value;
+
+    private readonly YesNoOption _isAnnounced = table.Add(new YesNoOption(
+        "replica-announced", true, OptionFlags.Group,
+        "Whether those Sentinels offer the cluster to their clients as a replica."));
+
+    public bool IsAnnounced => _isAnnounced.Value;
+
     private readonly IntegerOption _timeout = table.Add(new IntegerOption(
         "repl-timeout", 60, 1, int.MaxValue, "s", None,
         "Silence after which a replication connection is closed."));

@@ -12,6 +12,7 @@ namespace Redis.Server.Modules.RedisReplication;
 internal sealed class ReplicationService : IModuleService, IExternalReplication
 {
     private readonly IGroupView _group;
+    private readonly ReplicationOptions _options;
     private readonly SourceState _state;
     private readonly SourceConnector _connector;
     private readonly Replicas _replicas;
@@ -19,7 +20,7 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
     public ReplicationService(ModuleContext node)
     {
         ServerOptions options = node.Options;
-        _group = node.Group;
+        (_group, _options) = (node.Group, options.Replication);
         _state = SourceState.Of(node.Engine);
         _replicas = new Replicas(node);
         node.Hooks.CommandFamilies.Add(new ReplicaCommands(node.Engine, node.Group, node.Status, _replicas));
@@ -32,6 +33,7 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
         node.Hooks.CheckRequest = filter.Refusal;
         node.Hooks.ExternalReplication = this;
         node.Hooks.NodeSubcommands["replicas"] = RenewFeed;
+        node.Hooks.InfoRows.Add("raft_warnings", WriteSourceStatus);
         node.Hooks.InfoRows.Add("stats.sync", text => InfoText.Fields(text,
             ("sync_full", _replicas.FullSyncCount),
             ("sync_partial_ok", _replicas.PartialSyncCount),
@@ -53,6 +55,8 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
     public ReplicationOffsets? Offsets => _replicas.Backlog is { ReplicationId.Length: > 0 } backlog
         ? new(backlog.ReplicationId, backlog.First, backlog.End, backlog.End, backlog.Size(), _replicas.Feed.OffsetAt)
         : null;
+
+    public (int Priority, bool IsAnnounced) ReplicaSettings => (_options.Priority, _options.IsAnnounced);
 
     public int CountAcknowledged(long offset, bool isOnDisk) =>
         _replicas.All.Count(replica => replica.Description.HasAcknowledgedOffset(offset, isOnDisk));
@@ -92,7 +96,7 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
         if (source.StopReason.Length > 0)
             InfoText.Fields(text, ("master_refusal", source.StopReason.ReplaceLineEndings(" ")));
 
-        ReplicationInfo.WriteReplicaSettings(text);
+        ReplicationInfo.WriteReplicaSettings(text, ReplicaSettings);
     }
 
     public bool TryWriteUpstreamRole(RespWriter reply)
@@ -117,6 +121,36 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
     {
         _connector.Dispose();
         _replicas.Dispose();
+    }
+
+    /// <summary>The lines that <c>status</c> shows. Only the leader has the link, and knows how it fares.</summary>
+    private void WriteSourceStatus(StringBuilder text)
+    {
+        if (_state.Source is not { } source)
+            return;
+
+        bool leads = _group.State.Role == RaftRole.Leader;
+        SourceLink? link = _connector.Link;
+        string progress = link?.State switch
+        {
+            _ when source.StopReason.Length > 0 => "stopped",
+            _ when !leads => $"offset {source.Offset}",
+            SourceLinkState.Connected => $"following, offset {source.Offset}",
+            SourceLinkState.Copying => $"copying, {_connector.CopiedKeys} keys, {InfoText.HumanBytes(link.CopiedBytes)}"
+                + (link.CopySize > 0 ? $" of {InfoText.HumanBytes(link.CopySize)}" : ""),
+            _ => "connecting",
+        };
+        string address = $"{source.Host}:{source.Port}";
+        InfoText.Fields(text, ("raft_source", $"{address}: {progress}".ReplaceLineEndings(" ")));
+
+        // A copy that keeps failing spends most of its time in the next attempt.
+        string failure = source.StopReason.Length > 0 ? source.StopReason
+            : leads && link?.State != SourceLinkState.Connected ? _connector.LastFailure : "";
+        if (failure.Length > 0)
+        {
+            InfoText.Fields(text,
+                ("raft_source_warning", $"{address} is not followed: {failure}".ReplaceLineEndings(" ")));
+        }
     }
 
     /// <summary>

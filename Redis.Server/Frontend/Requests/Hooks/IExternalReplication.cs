@@ -33,6 +33,9 @@ internal interface IExternalReplication
     /// <summary>The offsets of the stream that the external replicas receive; null while there is no stream.</summary>
     ReplicationOffsets? Offsets { get; }
 
+    /// <summary>The options replica-priority and replica-announced.</summary>
+    (int Priority, bool IsAnnounced) ReplicaSettings { get; }
+
     /// <summary>
     /// How many external replicas have acknowledged an offset. With <paramref name="isOnDisk"/>, a replica counts only
     /// if it has also synced that offset to disk. Thread-safe.

@@ -23,6 +23,7 @@ internal sealed class SourceConnector : IDisposable
     // The id of the source being replicated from, which is the log index of its REPLICAOF entry; 0 for none.
     private long _currentSourceId;
     private volatile SourceLink? _link;
+    private volatile string _lastFailure = "";
 
     public SourceConnector(ModuleContext node, TransportDialer dial, ILogger logger)
     {
@@ -43,6 +44,9 @@ internal sealed class SourceConnector : IDisposable
 
     /// <summary>Keys loaded so far by the full sync in progress. Thread-safe.</summary>
     public long CopiedKeys => DataReplacement.Of(_context).Copy?.Keys ?? 0;
+
+    /// <summary>Why the last link to the present source ended; empty if none has. Thread-safe.</summary>
+    public string LastFailure => _lastFailure;
 
     /// <summary>When the last link closed (<see cref="Platform.TickCount"/>). Thread-safe.</summary>
     public long DisconnectedAt { get; private set; } = Platform.TickCount;
@@ -68,7 +72,7 @@ internal sealed class SourceConnector : IDisposable
                 return;
 
             Stop();
-            _currentSourceId = wanted;
+            (_currentSourceId, _lastFailure) = (wanted, "");
             if (wanted != 0)
             {
                 CancellationTokenSource stop = _stop = new CancellationTokenSource();
@@ -96,6 +100,9 @@ internal sealed class SourceConnector : IDisposable
                 _logger.LogWarning("No connection to the upstream Redis: {Reason}", reason);
 
             previousReason = reason;
+            lock (_lock)
+                _lastFailure = _currentSourceId == sourceId && !stop.IsCancellationRequested ? reason : _lastFailure;
+
             await Platform.Delay(RetryInterval, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }

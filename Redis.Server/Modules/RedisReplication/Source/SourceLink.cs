@@ -79,6 +79,12 @@ internal sealed class SourceLink : IDisposable
     /// <summary>Thread-safe.</summary>
     public SourceLinkState State { get; private set; }
 
+    /// <summary>The bytes of the full sync that have been proposed. Thread-safe.</summary>
+    public long CopiedBytes { get; private set; }
+
+    /// <summary>The size of the full sync; 0 unless the source has announced it. Thread-safe.</summary>
+    public long CopySize { get; private set; }
+
     /// <summary>Seconds since data last arrived from the source. Thread-safe.</summary>
     public long SilenceSeconds => (Platform.TickCount - _input.LastReceivedAt) / 1000;
 
@@ -183,6 +189,7 @@ internal sealed class SourceLink : IDisposable
         else if (announced[0] == '$'
             && long.TryParse(announced.AsSpan(1), NumberStyles.None, CultureInfo.InvariantCulture, out long length))
         {
+            CopySize = length;
             await CopyAsync(length).ConfigureAwait(false);
         }
         else
@@ -247,6 +254,7 @@ internal sealed class SourceLink : IDisposable
         {
             await _proposer.AddAsync(SourceStep.FullSyncChunk, 0, _input.Unread[..length]).ConfigureAwait(false);
             _input.Take(length);
+            CopiedBytes += length;
         }
     }
 
