@@ -67,7 +67,7 @@ public sealed class RenewableCertificate
     /// <param name="authorities">Supplies the intermediate certificates if the file has none.</param>
     /// <param name="findFault">Returns why peers would refuse a pair, or null.</param>
     /// <param name="logger">Receives the outcome.</param>
-    /// <param name="isImmediate">Whether to load the files now, even if they are unchanged or have just changed.</param>
+    /// <param name="isImmediate">Whether to load the files now, even if they are unchanged or not yet quiet.</param>
     public void Poll(X509Certificate2Collection authorities, Func<SslStreamCertificateContext, string?> findFault,
         ILogger logger, bool isImmediate)
     {
@@ -197,6 +197,7 @@ public sealed class RenewableCertificate
         public string Digest => Convert.ToHexString(SHA256.HashData(Encoding.UTF8.GetBytes($"{certificates}\0{key}")));
 
         /// <summary>The PEM reader skips an unfinished block in silence.</summary>
-        public bool IsCutShort => certificates.AsSpan().Count("-----BEGIN ") != certificates.AsSpan().Count("-----END ");
+        public bool IsCutShort =>
+            certificates.AsSpan().Count("-----BEGIN ") != certificates.AsSpan().Count("-----END ");
     }
 }

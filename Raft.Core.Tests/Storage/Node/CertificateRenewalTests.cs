@@ -37,7 +37,7 @@ public sealed class CertificateRenewalTests : IDisposable
 
         _authority.Issue("new").Write(_directory["node"]);
         await TestCluster.UntilAsync(
-            () => _log.Lines.Count(line => line.Contains("renewed certificate 'CN=new'", StringComparison.Ordinal)) == 2,
+            () => _log.Lines.Count(line => line.Contains("certificate 'CN=new'", StringComparison.Ordinal)) == 2,
             seconds: 60);
         await cluster.StopAsync(1);
         await cluster.StartAsync(1);

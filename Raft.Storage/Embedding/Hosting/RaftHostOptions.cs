@@ -70,7 +70,7 @@ public sealed class RaftHostOptions
 
     /// <summary>
     /// A PEM file with <see cref="RaftNodeOptions.Certificate"/>, followed by its intermediate certificates if it has
-    /// any. TLS needs all three files. The node loads a renewed certificate and key within ten seconds, unless the other
+    /// any. TLS needs all three files. The node loads a renewed certificate and key within 10 s, unless the other
     /// nodes would refuse them. Default: no TLS.
     /// </summary>
     public string? CertificateFile { get; set; }

@@ -192,7 +192,8 @@ internal sealed class CertificateRenewalTests : IDisposable, ILogger
         using TestAuthority authority = new("ours");
         string[] files = authority.ServerOptions("old");
         string backups = Directory.CreateDirectory(_directory["backups"]).FullName;
-        using TestCluster cluster = await TestCluster.FormAsync(2, new ClientProfile(authority, authority.Issue("admin")),
+        ClientProfile admin = new(authority, authority.Issue("admin"));
+        using TestCluster cluster = await TestCluster.FormAsync(2, admin,
             [.. files, .. TestCluster.Steady, "--tls-cluster", "yes", "--backup-to", backups]);
         (string certificate, string key) = authority.IssueFiles("new");
         File.Copy(certificate, files[1], overwrite: true);

@@ -101,7 +101,7 @@ internal sealed class BackupProgramTests() : SharedCluster(1)
             Does.Contain(reason));
     }
 
-    /// <summary>This aws caches credentials as the real one does for a role. Not even root can make that home.</summary>
+    /// <summary>This aws caches credentials as the real one does for a role. Nobody can make that home.</summary>
     [TestCase("/proc/sys/kernel/ostype/home", true)]
     [TestCase(null, false)]
     [Platform("Linux")]
