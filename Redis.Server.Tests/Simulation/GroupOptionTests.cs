@@ -199,6 +199,23 @@ internal sealed class GroupOptionTests
         AssertDatabases(cluster, 8);
     }
 
+    /// <summary>The nodes have announced databases before this upgrade, so none may withdraw that line.</summary>
+    [Test]
+    public void ALaterUpgrade_KeepsTheNumberOfDatabases()
+    {
+        using SimulatedCluster cluster = new(new ClusterSettings { Options = "--databases 32" });
+        cluster.VersionLimit = GroupVersion.StableOptions;
+        cluster.Form();
+        cluster.RunFor(1000);
+        RestartAll(cluster, "--databases 32");
+
+        cluster.VersionLimit = GroupVersion.Newest;
+        cluster.RunUntil(() => cluster.Nodes.All(node => node.Server.Context.Version == GroupVersion.Newest));
+        Assert.That(cluster.Leader.Call("CONFIG SET timeout 60"), Is.EqualTo("OK"));
+
+        AssertDatabases(cluster, 32);
+    }
+
     [Test]
     public void AThreshold_ReachesANewMemberThroughASnapshot()
     {

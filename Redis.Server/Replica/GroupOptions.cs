@@ -5,14 +5,6 @@ using OptionValues = System.Collections.Immutable.ImmutableSortedDictionary<stri
 
 namespace Redis.Server.Replica;
 
-/// <summary>How this run of a node has become a member.</summary>
-internal enum MemberOrigin
-{
-    Founded,
-    Joined,
-    Restarted,
-}
-
 /// <summary>
 /// Keeps this node's option table and the <see cref="GroupOptionState"/> in line. CONFIG SET changes the table first,
 /// so it also works without a majority, and the value is proposed as soon as that is possible. A node that has always
@@ -20,9 +12,6 @@ internal enum MemberOrigin
 /// </summary>
 internal sealed class GroupOptions
 {
-    // It cannot be set at run time, but has one value in the group like the others.
-    private const string Databases = "databases";
-
     private readonly ServerOptions _options;
     private readonly OptionTable _table;
     private readonly CommandContext _context;
@@ -33,34 +22,13 @@ internal sealed class GroupOptions
     private readonly NodeStatus _status;
     private readonly ILogger _logger;
 
-    // The values other than defaults that this node started with, and those that CONFIG REWRITE has left since. The
-    // group learns the second only after the first, because only the first can be an edit.
-    private readonly OptionValues _started;
-    private OptionValues _saved;
-    private bool _isStartAnnounced;
-
-    // Whether the group reached StableOptions during this run, so that no earlier run has announced databases.
-    private bool _isFirstToAnnounceDatabases;
-
     // The options that were set before the node became a member. A node that joins must not override its group.
     private readonly HashSet<string> _early = [];
-
-    // Values of CONFIG SET that are not known to be committed.
-    private OptionValues _pending = GroupOptionState.NoValues;
+    private OwnOptions _own;
     private int _proposalsInFlight;
 
-    // Written on the apply thread and read at each tick, so that an idle node does not wake its apply loop.
-    private volatile bool _isDueAsLeader;
-    private volatile bool _isDueAsFollower;
-    private volatile bool _hasState;
-    private volatile bool _hasInitial;
-    private volatile bool _withholdsDatabases;
-
-    // The number of databases that the last edit has set; 0 if there was none.
-    private volatile int _editedDatabases;
-
-    // The group version at the first configuration entry that names this node; 0 until then.
-    private volatile int _firstVersion;
+    // Replaced on the apply thread and read at each tick, so that an idle node does not wake its apply loop.
+    private volatile OptionAnnouncement _next;
 
     public GroupOptions(
         ServerOptions options, CommandContext context, Consensus consensus, SharedOptions dataOptions,
@@ -68,64 +36,39 @@ internal sealed class GroupOptions
     {
         (_table, _context, _consensus, _dataOptions) = (options.Table, context, consensus, dataOptions);
         (_options, _self, _status, _logger) = (options, self, status, logger);
-        dataOptions.IsStale = () => AwaitsDefaults;
-        dataOptions.Databases = ChooseDatabases;
-        context.State.VersionRaised += () => _isFirstToAnnounceDatabases |=
-            Origin == MemberOrigin.Restarted && context.Step.Entry.Index > consensus.Group.RecoveredIndex;
         _state = GroupOptionState.Of(context);
+        OptionValues started = ValuesOf(Options.Where(option => !option.IsDefault));
+        _own = new OwnOptions(started, started, GroupOptionState.NoValues);
+        _next = NextAnnouncement();
+        dataOptions.IsStale = () => _next.AwaitsDefaults;
+        dataOptions.Databases = ChooseDatabases;
+        context.State.VersionRaised += OnVersionRaised;
         _state.Changed += Reconcile;
-        _saved = _started = ValuesOf(Options.Where(option => !option.IsDefault));
-        UpdateDue();
     }
 
     /// <summary>Set before Raft runs.</summary>
     public MemberOrigin Origin { get; set; } = MemberOrigin.Restarted;
 
     /// <summary>Whether <see cref="ProposeIfDue"/> has something to propose. Thread-safe.</summary>
-    public bool IsDue =>
-        ((Leads ? _isDueAsLeader : _isDueAsFollower) || (_withholdsDatabases && AnnouncesDatabases)) && CanPropose;
+    public bool IsDue => _next is var next
+        && ((Leads ? next.IsDueAsLeader : next.IsDueAsFollower) || next.Version != _context.Version) && CanPropose;
 
     private bool Leads => _consensus.State.Role == RaftRole.Leader;
 
     private bool CanPropose => _context.Version >= GroupVersion.GroupOptions && _consensus.State.Leader != 0
         && IsShared;
 
-    private bool IsShared =>
-        _hasState || _consensus.Read(static (server, _) => server.Configuration.Members.Count > 1, false);
-
-    // Release 0.5.0 does not announce it, so an upgrade or a rollback would look like an edit.
-    private bool AnnouncesDatabases => _context.Version >= GroupVersion.StableOptions;
-
-    /// <summary>
-    /// Whether this node has brought a configuration of its own into a group that has announced none, and so has only
-    /// defaults. If it leads before the group has recorded that, it records it itself.
-    /// </summary>
-    private bool AwaitsDefaults => Origin == MemberOrigin.Joined && _firstVersion >= GroupVersion.StableOptions
-        && !_hasInitial && !_started.IsEmpty;
-
-    /// <summary>
-    /// A founder replaces the initial configuration that an imported snapshot may have brought. So does every leader
-    /// of a group in which edits take effect only in that way.
-    /// </summary>
-    private bool MaySetInitial => _context.Version < GroupVersion.OptionChanges || !_hasInitial
-        || (Origin == MemberOrigin.Founded && !_isStartAnnounced);
-
-    /// <summary>The configuration to announce next.</summary>
-    private OptionValues Configuration => _isStartAnnounced ? Saved
-        : AnnouncesDatabases && !_isFirstToAnnounceDatabases ? _started : _started.Remove(Databases);
-
-    private OptionValues Saved => AnnouncesDatabases ? _saved : _saved.Remove(Databases);
-
-    private bool IsRewriteWaiting => !Configuration.SequenceEqual(Saved);
+    private bool IsShared => _next.Group.HasState
+        || _consensus.Read(static (server, _) => server.Configuration.Members.Count > 1, false);
 
     private IEnumerable<Option> Options =>
-        _table.All.Where(option => option.Has(OptionFlags.Group) || option.Name == Databases);
+        _table.All.Where(option => option.Has(OptionFlags.Group) || option.Name == GroupDatabases.Name);
 
     /// <summary>Called for each configuration entry that is applied.</summary>
     public void OnConfigurationApplied(ClusterConfiguration configuration)
     {
-        if (_firstVersion == 0 && configuration.Find(_self.NodeId) is not null)
-            _firstVersion = _context.Version;
+        if (_own.FirstVersion == 0 && configuration.Find(_self.NodeId) is not null)
+            Update(_own with { FirstVersion = _context.Version });
 
         // The founder's options must be in the log before another member can lead.
         if (Origin == MemberOrigin.Founded && configuration.Members.Count > 1 && IsDue)
@@ -139,23 +82,22 @@ internal sealed class GroupOptions
         OptionValues values = ValuesOf(changed.Where(option => option.Has(OptionFlags.Group)));
         OptionValues saved = _options.Configured?.Rewritten is { } rewritten
             ? rewritten.RemoveRange(rewritten.Keys.Where(name => rewritten[name] == _table.Find(name)!.DefaultText))
-                .SetItems(_started.Where(pair => pair.Key == Databases))
-            : _saved;
-        if (values.IsEmpty && saved.SequenceEqual(_saved))
+                .SetItems(_own.Started.Where(pair => pair.Key == GroupDatabases.Name))
+            : _own.Saved;
+        if (values.IsEmpty && saved.SequenceEqual(_own.Saved))
             return false;
 
-        (_pending, _saved) = (_pending.SetItems(values), saved);
+        Update(_own with { Pending = _own.Pending.SetItems(values), Saved = saved });
         if (_table.IsMember)
             _early.ExceptWith(values.Keys);
         else
             _early.UnionWith(values.Keys);
 
-        UpdateDue();
         return _table.IsMember && CanPropose && Propose(OnResolved);
 
         void OnResolved(bool isCommitted)
         {
-            if (isCommitted && values.IsEmpty && !IsAnnouncedAs(_self.NodeId) && Propose(_ => done()))
+            if (isCommitted && values.IsEmpty && !_next.IsRecorded && Propose(_ => done()))
                 return; // the first entry had the start's configuration
 
             // The leader proposes the encoding thresholds too, but the client's next write could overtake it.
@@ -168,7 +110,7 @@ internal sealed class GroupOptions
     public void ProposeIfDue()
     {
         Affinity.Require(ThreadRole.Apply);
-        UpdateDue();
+        Update(_own);
         if (IsDue && _proposalsInFlight == 0)
             Propose(static _ => { });
     }
@@ -176,45 +118,57 @@ internal sealed class GroupOptions
     private static OptionValues ValuesOf(IEnumerable<Option> options) =>
         GroupOptionState.NoValues.SetItems(options.Select(option => KeyValuePair.Create(option.Name, option.FullText)));
 
+    private OptionAnnouncement NextAnnouncement() => new(_own, Origin,
+        new RecordedOptions(!_state.IsEmpty, _state.ConfigurationOf(GroupOptionState.Initial),
+            _state.ConfigurationOf(_self.NodeId), GroupDatabases.Edited(_state, _table)), _context.Version);
+
+    private void Update(OwnOptions own)
+    {
+        _own = own;
+        _next = NextAnnouncement();
+    }
+
+    private void OnVersionRaised(int former)
+    {
+        bool isFirstWithDatabases = !GroupDatabases.IsAnnouncedIn(former) && Origin == MemberOrigin.Restarted
+            && _own.Start == StartAnnouncement.Pending && _context.Step.Entry.Index > _consensus.Group.RecoveredIndex;
+        Update(isFirstWithDatabases ? _own with { Start = StartAnnouncement.PendingWithoutDatabases } : _own);
+    }
+
     /// <summary>The number of databases that this node proposes as the leader. Thread-safe.</summary>
     private int ChooseDatabases()
     {
         int own = _options.Data.Databases, present = _context.Options.Databases;
-        if (_editedDatabases is > 0 and int edited)
-            return edited;
-        if (own == present || Origin == MemberOrigin.Founded || !IsShared)
-            return own;
-
-        // During an upgrade, an edit cannot be told from a stale file. Only a lower number could hide keys.
-        return AnnouncesDatabases ? present : Math.Max(own, present);
+        return _next.Group.EditedDatabases is > 0 and int edited ? edited
+            : own == present || Origin == MemberOrigin.Founded || !IsShared ? own
+            : GroupDatabases.Choose(own, present, _context.Version);
     }
 
     private bool Propose(Action<bool> done)
     {
-        if (Leads && AwaitsDefaults)
+        bool keepsEarly = Leads && Origin != MemberOrigin.Joined;
+        Update(keepsEarly ? _own : _own with { Pending = _own.Pending.RemoveRange(_early) });
+        _early.Clear();
+        (OptionAnnouncement next, OptionValues proposed) = (_next, _own.Pending);
+        if (Leads && next.AwaitsDefaults)
         {
             OptionValues none = GroupOptionState.NoValues;
             _consensus.ProposeViaLeader(
                 GroupOptionState.BuildEntry(GroupOptionState.Initial, true, none, none, false), static _ => { });
         }
 
-        if (!Leads || Origin == MemberOrigin.Joined)
-            _pending = _pending.RemoveRange(_early);
-
-        _early.Clear();
-        OptionValues proposed = _pending;
         byte[] entry = _context.Version >= GroupVersion.OptionChanges
-            ? GroupOptionState.BuildEntry(_self.NodeId, Leads && MaySetInitial && !AwaitsDefaults, Configuration,
-                proposed, Origin == MemberOrigin.Restarted && !_isStartAnnounced)
-            : GroupOptionState.BuildLegacyEntry(_self.NodeId, Leads, Configuration, proposed,
+            ? GroupOptionState.BuildEntry(
+                _self.NodeId, Leads && next.SetsInitialAsLeader, next.Configuration, proposed, next.IsRestart)
+            : GroupOptionState.BuildLegacyEntry(_self.NodeId, Leads, next.Configuration, proposed,
                 GroupOptionState.NoValues.SetItems(Options.Select(o => KeyValuePair.Create(o.Name, o.DefaultText))));
         bool isProposed = _consensus.ProposeViaLeader(entry, fate =>
         {
             _proposalsInFlight--;
             if (fate == ProposalFate.Committed)
             {
-                _pending = _pending.RemoveRange(proposed.Where(_pending.Contains).Select(pair => pair.Key));
-                _isStartAnnounced = true;
+                IEnumerable<string> committed = proposed.Where(_own.Pending.Contains).Select(pair => pair.Key);
+                _own = _own with { Pending = _own.Pending.RemoveRange(committed), Start = StartAnnouncement.Committed };
                 Reconcile();
             }
 
@@ -226,22 +180,24 @@ internal sealed class GroupOptions
 
     private void Reconcile()
     {
-        _hasState = !_state.IsEmpty;
-        _editedDatabases = _state.Overrides.GetValueOrDefault(Databases) is not { } edited ? 0 : int.Parse(
-            edited == GroupOptionState.OwnDefault ? _table.Find(Databases)!.DefaultText : edited,
-            CultureInfo.InvariantCulture);
-        if (!_hasState)
-            return;
+        if (!_state.IsEmpty)
+            AdoptGroupValues();
 
+        // Only now, because the clock's thread may then propose the table's values.
+        Update(_own);
+    }
+
+    private void AdoptGroupValues()
+    {
         List<string> differences = [];
         foreach (Option option in Options)
         {
             string before = option.FullText, value = ValueOf(option.Name) ?? option.DefaultText;
-            string configured = _saved.GetValueOrDefault(option.Name, option.DefaultText);
+            string configured = _own.Saved.GetValueOrDefault(option.Name, option.DefaultText);
             if (configured != value)
                 differences.Add($"{option.Name} '{configured}' (the group has '{value}')");
 
-            if (value == before || option.Name == Databases)
+            if (value == before || option.Name == GroupDatabases.Name)
                 continue;
 
             if (_table.Set([(option.Name, value)]) is { } refusal)
@@ -257,45 +213,31 @@ internal sealed class GroupOptions
         _status.OptionsWarning = differences.Count == 0 ? ""
             : $"its configuration has {string.Join(", ", differences)}. CONFIG SET changes the group's value, and "
                 + "CONFIG REWRITE this node's file";
-
-        // Only now, because the clock's thread may then propose the table's values.
-        _hasInitial = _state.ConfigurationOf(GroupOptionState.Initial) is not null;
-        UpdateDue();
     }
-
-    private void UpdateDue()
-    {
-        _withholdsDatabases = !AnnouncesDatabases && _saved.ContainsKey(Databases);
-        _isDueAsFollower = !_pending.IsEmpty || IsRewriteWaiting || !IsAnnouncedAs(_self.NodeId);
-        _isDueAsLeader = _isDueAsFollower || (MaySetInitial && !IsAnnouncedAs(GroupOptionState.Initial));
-    }
-
-    /// <summary>A group in which everybody has only defaults needs no announcements.</summary>
-    private bool IsAnnouncedAs(int node) =>
-        _hasState ? _state.ConfigurationOf(node)?.SequenceEqual(Configuration) == true : Configuration.IsEmpty;
 
     /// <summary>The value in effect; null for the default.</summary>
     private string? ValueOf(string name)
     {
-        if (name == Databases)
+        if (name == GroupDatabases.Name)
         {
-            int databases = _editedDatabases > 0 ? _editedDatabases : _context.Options.Databases;
+            int edited = GroupDatabases.Edited(_state, _table);
+            int databases = edited > 0 ? edited : _context.Options.Databases;
             return databases.ToString(CultureInfo.InvariantCulture);
         }
 
-        if (_pending.TryGetValue(name, out string? pending))
+        if (_own.Pending.TryGetValue(name, out string? pending))
             return pending;
 
         // An edit applies from the start: it may be what lets the node load its data.
-        string? own = _started.GetValueOrDefault(name);
-        if (!_isStartAnnounced && _state.ConfigurationOf(_self.NodeId) is { } announced
+        string? own = _own.Started.GetValueOrDefault(name);
+        if (_own.Start != StartAnnouncement.Committed && _state.ConfigurationOf(_self.NodeId) is { } announced
             && announced.GetValueOrDefault(name) != own)
         {
             return own;
         }
 
         string? value = _state.Overrides.GetValueOrDefault(name)
-            ?? (_state.ConfigurationOf(GroupOptionState.Initial) ?? _started).GetValueOrDefault(name);
+            ?? (_state.ConfigurationOf(GroupOptionState.Initial) ?? _own.Started).GetValueOrDefault(name);
         return value == GroupOptionState.OwnDefault ? null : value;
     }
 }

@@ -44,8 +44,8 @@ internal sealed class ReplicatedState(CommandContext context)
     /// <summary>Called while the first entry of a new term is applied.</summary>
     public Action? TermBegan { get; set; }
 
-    /// <summary>Called while an entry that raises <see cref="CommandContext.Version"/> is applied.</summary>
-    public Action? VersionRaised { get; set; }
+    /// <summary>Gets the former version while an entry that raises the group's is applied.</summary>
+    public Action<int>? VersionRaised { get; set; }
 
     /// <summary>Forwards each PUBLISH to the other shard groups.</summary>
     public Action<ReadOnlySpan<byte>, ReadOnlySpan<byte>>? Published { get; set; }

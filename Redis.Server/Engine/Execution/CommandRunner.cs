@@ -387,12 +387,12 @@ internal sealed class CommandRunner
                     if (_context.Version < GroupVersion.OrderedRights)
                         ReplicatedUsers.Of(_context).ResetRevision(); // earlier releases have no revision of the users
 
-                    bool isRaised = payload[1] > _context.Version;
+                    int former = _context.Version;
                     _context.Version = Math.Max(_context.Version, payload[1]);
-                    if (isRaised && payload.Length > 3)
+                    if (payload[1] > former && payload.Length > 3)
                         _context.Budget.Members.Apply(payload[3..]);
 
-                    _context.State.VersionRaised?.Invoke();
+                    _context.State.VersionRaised?.Invoke(former);
                     break;
                 case EntryPayload.MemberMemory:
                     _context.Budget.Members.Apply(payload[1..]);

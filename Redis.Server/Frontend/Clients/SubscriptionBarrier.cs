@@ -68,7 +68,7 @@ internal sealed class SubscriptionBarrier
         (_channels, _clients, _pause, _options) = (channels, clients, pause, options);
         Reporter = new SubscriberReporter(group, proposer, nodeStatus, _channels, SubscriberCounts.Of(context),
             options);
-        context.State.VersionRaised += SubmitSoon;
+        context.State.VersionRaised += _ => SubmitSoon();
         _channels.NodeId = () => group.Self.NodeId;
         _channels.Changed = topic =>
         {
