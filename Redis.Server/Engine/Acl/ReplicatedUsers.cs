@@ -82,6 +82,17 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         return found;
     }
 
+    /// <summary>The error for a command that the user may not run, or empty. Null if there is no such user.</summary>
+    public byte[]? DenialOf(string name, CommandArgs args, int version)
+    {
+        if (!TryFind(name, out AclRights? rights) || rights is null)
+            return null;
+
+        Command command = table.Find(args[0])!;
+        return rights.Check(command, args, version) is { IsDenied: true } denial
+            ? AclText.Bytes(denial.Reply(name, command)) : [];
+    }
+
     /// <summary>The names of all replicated users, including tombstones.</summary>
     public IReadOnlyList<string> Names => [.. _users.Keys];
 

@@ -1,4 +1,3 @@
-using Redis.Server.Engine.Acl;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
@@ -56,6 +55,9 @@ internal sealed class BlockingCommands
         _context = context;
         _clients = context.Databases.Blocked;
     }
+
+    /// <summary>Gives the error for a user's command, or empty if it is allowed. Null for an unknown user.</summary>
+    public Func<string, CommandArgs, byte[]?>? DenialOf { get; set; }
 
     /// <summary>
     /// Delivers the replies of commands that have blocked. If null, no command blocks. It must be set on all replicas
@@ -341,18 +343,8 @@ internal sealed class BlockingCommands
     }
 
     /// <summary>The error for a waiter whose user has lost the permission, as in Redis 7.2; otherwise empty.</summary>
-    private byte[] RefusalOf(BlockedClient client, CommandArgs args)
-    {
-        if (client.User.Length == 0 || !ReplicatedUsers.Of(_context).TryFind(client.User, out AclRights? rights)
-            || rights is null)
-        {
-            return client.PendingError;
-        }
-
-        Command command = _context.Table.Find(args[0])!;
-        return rights.Check(command, args, _context.Version) is { IsDenied: true } denial
-            ? AclText.Bytes(denial.Reply(client.User, command)) : [];
-    }
+    private byte[] RefusalOf(BlockedClient client, CommandArgs args) =>
+        (client.User.Length == 0 ? null : DenialOf?.Invoke(client.User, args)) ?? client.PendingError;
 
     /// <summary>Whether the waiter has a node that can claim, and its key stays in this group until then.</summary>
     private bool MayReserve(BlockedClient client, byte[] key) => _context.Version >= GroupVersion.Reservations

@@ -1,5 +1,6 @@
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Memory;
 
 namespace Redis.Server.Engine.Entries;
 
@@ -7,7 +8,7 @@ namespace Redis.Server.Engine.Entries;
 /// Inspects the client commands in a log entry's payload, which holds one command or a transaction, without running
 /// them. A command may be prefixed with "RAFT.ONCE token", which makes its retries idempotent. Not thread-safe.
 /// </summary>
-internal sealed class PayloadCommands(CommandTable table)
+internal sealed class PayloadCommands(CommandTable table) : ITransactionReader
 {
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     private readonly List<KeyPosition> _keys = [];
@@ -98,7 +99,8 @@ internal sealed class PayloadCommands(CommandTable table)
         return takes;
     }
 
-    /// <summary>Visits each command, with any RAFT.ONCE prefix removed.</summary>
+    int ITransactionReader.Count(ReadOnlySpan<byte> payload) => TransactionPayload.Read(payload).Count;
+
     public void ForEach(ReadOnlySpan<byte> payload, Action<Command, CommandArgs> visit)
     {
         payload = FramesIn(payload);

@@ -51,6 +51,8 @@ internal sealed class CommandRunner
         _deniesOom = command => command.DeniesOom(context.Version) && command is not ScriptCommand;
         _commands = new PayloadCommands(context.Table);
         _rights = new ApplyTimeAclCheck(context);
+        context.State.Waiting.DenialOf =
+            (user, args) => ReplicatedUsers.Of(context).DenialOf(user, args, context.Version);
         _decoder = new RequestDecoder(context, _rights);
         _transactions = new TransactionRunner(context, this, _decoder, meter);
         Prefetcher = new KeyPrefetcher(context);

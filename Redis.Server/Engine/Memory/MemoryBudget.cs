@@ -1,7 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
 using Redis.Server.Engine.Commands;
-using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
@@ -139,7 +138,7 @@ internal sealed class MemoryBudget(CommandContext context)
     /// <param name="payload">The transaction.</param>
     /// <param name="commands">Parses it.</param>
     /// <param name="admittedBytes">The data that its arguments may add, for <see cref="Run"/>.</param>
-    public bool TryAdmit(ReadOnlySpan<byte> payload, PayloadCommands commands, out long admittedBytes)
+    public bool TryAdmit(ReadOnlySpan<byte> payload, ITransactionReader commands, out long admittedBytes)
     {
         admittedBytes = 0;
         if (HardLimit == Unlimited || !Rules.AdmitsTransactionsWhole)
@@ -148,7 +147,7 @@ internal sealed class MemoryBudget(CommandContext context)
         Settle();
         (long heap, long data) = MeasureSpace(addsData: true);
         admittedBytes = payload.Length;
-        if ((admittedBytes * MaxChargePerByte) + ((long)TransactionPayload.Read(payload).Count * BytesPerWrite) <= data)
+        if ((admittedBytes * MaxChargePerByte) + ((long)commands.Count(payload) * BytesPerWrite) <= data)
             return true;
 
         // The entry stays in memory beside the data that it adds. Other copies last for one command.
@@ -348,7 +347,7 @@ internal sealed class MemoryBudget(CommandContext context)
     /// tables that it creates.
     /// </summary>
     private (long Data, long Largest, long Tables) MeasureArguments(
-        ReadOnlySpan<byte> payload, PayloadCommands commands)
+        ReadOnlySpan<byte> payload, ITransactionReader commands)
     {
         long data = 0, largest = 0;
         NewTables tables = new(context);
