@@ -40,7 +40,7 @@ internal sealed class Membership(RaftState state)
         byte[] payload = founders.Encode();
 
         // Is the log's first entry, not yet compacted, already this configuration?
-        if (state.Holds(first) && state.Log.Base == EntryId.None
+        if (state.Contains(first) && state.Log.Base == EntryId.None
             && state.Log.Slice(1, 1, long.MaxValue).Span[0].Payload.Span.SequenceEqual(payload))
         {
             return;

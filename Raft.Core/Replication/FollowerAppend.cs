@@ -43,7 +43,7 @@ internal sealed class FollowerAppend(RaftState state, long runId)
         // restored from an old copy of its data.
         state.DetectLostEntries(request.Acknowledged);
         EntryId previous = request.Previous;
-        if (previous.Index >= state.Log.Base.Index && !state.Holds(previous))
+        if (previous.Index >= state.Log.Base.Index && !state.Contains(previous))
         {
             Reject(from, previous.Index, ConflictHint.ForRejection(state.Log, previous));
             return;
@@ -126,7 +126,7 @@ internal sealed class FollowerAppend(RaftState state, long runId)
                 "entries of a message are consecutive");
             Check.That(entry.Index != state.Log.Base.Index || entry.Id == state.Log.Base,
                 "compacted entries are committed");
-            if (entry.Index <= state.Log.Base.Index || state.Holds(entry.Id))
+            if (entry.Index <= state.Log.Base.Index || state.Contains(entry.Id))
                 continue;
 
             if (entry.Index <= state.Log.Last.Index)

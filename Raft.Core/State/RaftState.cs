@@ -316,7 +316,7 @@ internal sealed class RaftState
     /// <returns>False if the report is stale: the entry was already synced, or has been truncated.</returns>
     public bool Sync(EntryId id)
     {
-        if (id.Index <= Synced || !Holds(id))
+        if (id.Index <= Synced || !Contains(id))
             return false;
 
         Synced = id.Index;
@@ -336,7 +336,7 @@ internal sealed class RaftState
     public void DetectLostEntries(EntryId acknowledged)
     {
         if (acknowledged.Index <= Log.Base.Index || acknowledged <= LostEntry
-            || (acknowledged.Index <= Synced && Holds(acknowledged)))
+            || (acknowledged.Index <= Synced && Contains(acknowledged)))
         {
             return;
         }
@@ -359,7 +359,7 @@ internal sealed class RaftState
     /// <summary>
     /// Whether the log has an entry with this index and term. Its base (the last compacted entry) counts.
     /// </summary>
-    public bool Holds(EntryId id) =>
+    public bool Contains(EntryId id) =>
         id.Index >= Log.Base.Index && id.Index <= Log.Last.Index && Log.TermAt(id.Index) == id.Term;
 
     /// <summary>
@@ -376,8 +376,8 @@ internal sealed class RaftState
         EntryId last = snapshot.Id.Last;
         Check.That(Delivered < last.Index || IsRepairedBy(last), "an installed snapshot is ahead of the state machine");
         NeedsSnapshot = false;
-        bool isHeld = Holds(last);
-        if (isHeld)
+        bool isInLog = Contains(last);
+        if (isInLog)
         {
             // Keep the later entries, which may already be acknowledged (Raft paper, figure 13, step 6).
             Log.CompactThrough(last);
@@ -388,10 +388,10 @@ internal sealed class RaftState
             Log.ResetTo(last);
         }
 
-        Configurations.RestartFrom(last.Index, snapshot.Configuration, keepLater: isHeld);
+        Configurations.RestartFrom(last.Index, snapshot.Configuration, keepLater: isInLog);
         ConfigurationTookEffect();
         Snapshot = snapshot;
-        Synced = Math.Max(isHeld ? Synced : 0, last.Index);
+        Synced = Math.Max(isInLog ? Synced : 0, last.Index);
         Committed = Math.Max(Committed, last.Index);
         Delivered = last.Index;
         Applied = last.Index;
@@ -447,7 +447,7 @@ internal sealed class RaftState
     {
         EntryId covered = snapshot?.Id.Last ?? EntryId.None;
         Check.That(Log.Base.Index <= covered.Index, "the log begins no later than the snapshot ends");
-        if (!Holds(covered))
+        if (!Contains(covered))
             Log.ResetTo(covered);
 
         Synced = Log.Last.Index;
