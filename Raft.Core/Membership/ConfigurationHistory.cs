@@ -40,7 +40,11 @@ internal sealed class ConfigurationHistory(long baseIndex, ClusterConfiguration 
     public ClusterConfiguration At(long index)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(index, BaseIndex);
-        return _entries.FindLast(entry => entry.Index <= index).Configuration;
+        int position = _entries.Count - 1;
+        while (_entries[position].Index > index)
+            position--;
+
+        return _entries[position].Configuration;
     }
 
     /// <summary>Discards the history before an index, keeping the configuration in effect at that index.</summary>

@@ -27,7 +27,7 @@ internal sealed class FollowerReads(RaftState state)
     private long _lastSent;
     private long _lastConfirmed;
     private TimeSpan _sentAt;
-    // Set when the leader replies that this follower's disk was wiped. The next tick then fails the reads.
+    // Set when this follower learns that its disk was wiped. The next tick then fails the reads.
     private bool _mustFail;
 
     /// <summary>Whether a request is outstanding.</summary>
@@ -38,6 +38,10 @@ internal sealed class FollowerReads(RaftState state)
 
     /// <summary>The id of the next request. It is positive, and differs between the runs of a server.</summary>
     public long NextRequestId => _requestId + 1;
+
+    /// <summary>Whether the delivered entries list this server as a voter with another disk.</summary>
+    private bool IsWiped => state.Configurations.At(state.Delivered).Find(state.NodeId) is { IsVoter: true } voter
+        && voter.StoreId != state.StoreId;
 
     private bool HasPending => _lastRegistered > _lastConfirmed || _confirmed.Count > 0;
 
@@ -105,7 +109,17 @@ internal sealed class FollowerReads(RaftState state)
     public void Release()
     {
         while (_confirmed.Count > 0 && _confirmed[0].Index <= state.Delivered)
+        {
+            // The leader may have counted this server's request as a voter's, without knowing that the voter's disk
+            // is gone. That disk may have helped to elect a later leader.
+            if (IsWiped)
+            {
+                _mustFail = true;
+                return;
+            }
+
             state.Callbacks.ReadReady(_confirmed.Take().ReadId);
+        }
     }
 
     /// <summary>Drops all pending reads, because the leader changed or will send no entries.</summary>

@@ -63,11 +63,12 @@ internal sealed class LeaderReads(RaftState state)
 
         peer.EndQuiescence(); // return to the normal heartbeat interval
         Batch batch = CreateBatch(from, request.ReadId);
-        if (leadership.IsMajorityWith(peer))
+        if (leadership.IsMajorityWith(peer) && IsVoterAt(batch.Index, peer))
         {
             // The follower sent this request in the current term after its reads arrived, and the follower and this
             // leader together are a majority. So no later leader can have committed anything before those reads, and no
-            // heartbeat round is needed.
+            // heartbeat round is needed. The request names no store id, so the follower itself checks that it is the
+            // voter. For that, the entries up to the read index must name its disk.
             Reply(batch);
             if (leadership.Announced > state.Committed)
                 _provisional.Add(batch);
@@ -144,6 +145,9 @@ internal sealed class LeaderReads(RaftState state)
     private long IndexOf(in Batch batch) =>
         batch.Index > state.Committed && FollowerCommit.IsCommitIndexCurrent(state, batch.NextRound)
             ? state.Committed : batch.Index;
+
+    private bool IsVoterAt(long index, Peer peer) =>
+        state.Configurations.At(index).Find(peer.Id) is { IsVoter: true } voter && voter.StoreId == peer.StoreId;
 
     private void Reply(in Batch batch)
     {
