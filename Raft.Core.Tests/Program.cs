@@ -16,6 +16,7 @@ internal static class Program
         ["show", string seed] => Replay(ScheduleGenerator.Generate(Number(seed))),
         ["replay", string file] => Replay(Schedule.Parse(File.ReadAllText(file))),
         ["replay-nodes", string file] => Show(NodeSchedule.Parse(File.ReadAllText(file)).Run(Console.Out)),
+        ["explore", string depth, .. string[] names] => Exploration.Run(depth, names),
         ["planted-list"] => PlantedBugRunner.CheckList(),
         ["planted", .. string[] numbers] => PlantedBugRunner.Run(numbers),
         ["deployed", string build, .. string[] addresses] =>
@@ -47,7 +48,7 @@ internal static class Program
     {
         Console.Error.WriteLine(
             "usage: soak MINUTES | seeds FIRST COUNT | nodes FIRST COUNT | node SEED | show SEED"
-            + " | replay[-nodes] FILE | planted [NUMBER…] | planted-list");
+            + " | replay[-nodes] FILE | explore gate|night [NAME…] | planted [searches] [NUMBER…] | planted-list");
         return 2;
     }
 }

@@ -1,10 +1,12 @@
 using System.Diagnostics;
+using Raft.Core.Tests.Soaking;
 
 namespace Raft.Core.Tests.Planted;
 
 /// <summary>
 /// Plants each bug in a copy of the source, builds the library, and swaps it into a copy of these tests. The simulation
-/// runs first, and the test suite if the simulation misses the bug.
+/// runs first, and the test suite if the simulation misses the bug. A bug that an exhaustive search names must
+/// also be found by that search.
 /// </summary>
 internal sealed class PlantedBugRunner
 {
@@ -26,15 +28,29 @@ internal sealed class PlantedBugRunner
 
     private readonly List<string> _table = [];
 
-    /// <param name="numbers">The bugs to plant; none for all.</param>
+    /// <param name="numbers">
+    /// The bugs to plant; none for all. With the word "searches", only the exhaustive searches look for them.
+    /// </param>
     public static int Run(IReadOnlyList<string> numbers)
     {
-        bool IsChosen(PlantedBug bug) => numbers.Count == 0 || numbers.Contains(bug.Number);
+        bool isOnlySearches = numbers.Contains("searches");
+        bool IsNamed(PlantedBug bug) => numbers.Count == (isOnlySearches ? 1 : 0) || numbers.Contains(bug.Number);
+        bool IsChosen(PlantedBug bug) => !isOnlySearches && IsNamed(bug);
 
         PlantedBugRunner runner = new();
         BugHunt inLibraries = new(runner.BuildLibraries);
         BugHunt inServer = new(runner.BuildServer);
         int survivors = 0;
+        foreach (Search search in Search.ReadAll().DistinctBy(search => search.Name))
+        {
+            Func<string?>[] checks = [() => Explore(search.Name)];
+            foreach (PlantedBug bug in PlantedBug.ReadAll(ListFile).Where(IsNamed))
+            {
+                if (search.Bugs.Contains(bug.Number))
+                    survivors += runner.Tell(bug, inLibraries.Run(bug, ["Raft.Core"], checks)) ? 0 : 1;
+            }
+        }
+
         foreach (PlantedBug bug in PlantedBug.ReadAll(ListFile).Where(IsChosen))
             survivors += runner.PlantInLibraries(inLibraries, bug) ? 0 : 1;
 
@@ -59,7 +75,7 @@ internal sealed class PlantedBugRunner
         return failure is null ? 0 : 1;
     }
 
-    private static string ListFile => Path.Combine(SourceTree.Root, "Raft.Core.Tests", "Planted", "planted-bugs.txt");
+    public static string ListFile => Path.Combine(SourceTree.Root, "Raft.Core.Tests", "Planted", "planted-bugs.txt");
 
     private static string ServerListFile => Path.Combine(SourceTree.Root, "Raft.Core.Tests", "Planted", "server-bugs.txt");
 
@@ -147,6 +163,16 @@ internal sealed class PlantedBugRunner
         }
 
         return null;
+    }
+
+    /// <summary>Only a broken rule counts. A search that crashes or grows too large has found nothing.</summary>
+    private static string? Explore(string configuration)
+    {
+        (_, string output) = ChildProcess.Run("dotnet", [Tests, "explore", "gate", configuration], SourceTree.Root);
+        Console.WriteLine(output);
+        return output.Split('\n').FirstOrDefault(l => l.StartsWith(Exploration.Violation, StringComparison.Ordinal))
+            ?.Replace(Exploration.Violation, "search, ", StringComparison.Ordinal)
+            .Replace(", after", "", StringComparison.Ordinal).Trim();
     }
 
     private static string? TestCore() =>

@@ -1,53 +1,51 @@
 using NUnit.Framework;
+using Raft.Core.Tests.Planted;
 
 namespace Raft.Core.Tests.Simulation;
 
-/// <summary>
-/// Follower commit is safe in every order of a few events (<see cref="ClusterExplorer"/>). An event is a verb, its node
-/// and possibly another node: <c>write 1 2</c> is a write that node 2 has forwarded to node 1.
-/// </summary>
+/// <summary>Raft is safe in every order of a few events (<see cref="ClusterExplorer"/> and searches.txt).</summary>
 public sealed class ExplorationTests
 {
-    [TestCase(1, "write 1 2, read 1")]
-    [TestCase(1, "write 1 2, read 3")]
-    [TestCase(0, "write 1 2, read 3, cut 1, cut 2")]
-    [TestCase(0, "write 1 2, read 1, remove 1 2")]
-    [TestCase(0, "write 1 2, read 1, campaign 3", Category = "Long")]
-    public void EveryOrder_KeepsCommitsDurableAndReadsLinearizable(int networkFaults, string events) =>
-        Explore(networkFaults, events);
+    private static readonly IReadOnlyList<Search> Searches = Search.ReadAll();
 
-    [TestCase(0, "write 1 2, write 1 3, read 1, read 2")]
-    [TestCase(0, "pipeline 1 2, write 1 2, write 1 2, read 3")]
-    [TestCase(2, "write 1 2, read 1, read 3")]
-    [TestCase(0, "write 1 2, read 3, campaign 3, cut 1")]
-    [TestCase(0, "write 1 2, read 1, transfer 1 3")]
-    [TestCase(0, "write 1 2, read 3, remove 1 1")]
-    [TestCase(0, "write 1 2, read 2, campaign 2")]
+    private static IEnumerable<string> Configurations => Searches.Select(search => search.Name).Distinct();
+
+    private static IEnumerable<string> QuickSearches =>
+        Searches.Where(search => search.Depth == "quick").Select(search => search.ToString());
+
+    [TestCaseSource(nameof(QuickSearches))]
+    public void EveryOrder_KeepsCommitsDurableAndReadsLinearizable(string search) =>
+        Assert.That(Explore(Searches.Single(each => each.ToString() == search)),
+            Does.Contain("follower-commit").And.Some.StartsWith("read-at-"));
+
+    [TestCaseSource(nameof(Configurations))]
     [Category("Long")]
-    [Category("Nightly")]
-    public void EveryOrderOfMoreEvents_KeepsCommitsDurableAndReadsLinearizable(int networkFaults, string events) =>
-        Explore(networkFaults, events);
-
-    private static void Explore(int networkFaults, string events)
+    public void AConfiguration_IsSafeInEveryState_AndReachesItsSubject(string name)
     {
-        ClusterExplorer explorer = new(networkFaults, [.. events.Split(", ").Select(Parse)]);
+        Search[] searches = [.. Searches.Where(search => search.Name == name && search.Depth == "gate")];
 
-        explorer.Run();
+        string[] milestones = [.. searches.SelectMany(Explore)];
 
-        TestContext.Out.WriteLine($"{explorer.States} states");
-        Assert.That(explorer.FollowerCommits, Is.Positive);
-        Assert.That(explorer.Reads, Is.Positive);
+        Assert.That(searches[0].Milestones, Is.Not.Empty);
+        Assert.That(milestones, Is.SupersetOf(searches[0].Milestones));
     }
 
-    private static ServerInput Parse(string text) => text.Split(' ') switch
+    [TestCaseSource(nameof(Configurations))]
+    public void AConfiguration_NamesPlantedBugs_AndItsEventsParse(string name)
     {
-        ["write", [char node], [char from]] => ServerInput.Write(node - '0', from - '0'),
-        ["read", [char node]] => ServerInput.Read(node - '0'),
-        ["campaign", [char node]] => ServerInput.Campaign(node - '0'),
-        ["cut", [char node]] => ServerInput.PowerCut(node - '0'),
-        ["transfer", [char node], [char to]] => ServerInput.Transfer(node - '0', to - '0'),
-        ["remove", [char node], [char member]] => ServerInput.Remove(node - '0', member - '0'),
-        ["pipeline", [char node], [char to]] => ServerInput.Pipeline(node - '0', to - '0'),
-        _ => throw new FormatException($"Not an event: {text}"),
-    };
+        IEnumerable<string> planted = PlantedBug.ReadAll(PlantedBugRunner.ListFile).Select(bug => bug.Number);
+        foreach (Search search in Searches.Where(search => search.Name == name))
+        {
+            Assert.That(search.Bugs, Is.Not.Empty.And.SubsetOf(planted));
+            Assert.That(() => new ClusterExplorer(search), Throws.Nothing);
+        }
+    }
+
+    private static HashSet<string> Explore(Search search)
+    {
+        ClusterExplorer explorer = new(search);
+        explorer.Run();
+        TestContext.Out.WriteLine($"{explorer.States:N0} states in {search}");
+        return explorer.Milestones;
+    }
 }

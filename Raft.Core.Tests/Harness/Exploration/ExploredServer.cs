@@ -1,130 +1,89 @@
-using System.Collections;
-using System.Collections.Concurrent;
-using System.Reflection;
+using System.Text;
 
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>Something that happens to one server. Inputs are compared by reference.</summary>
-internal sealed class ServerInput(int node, string name, Action<ExploredServer> run)
-{
-    public int Node => node;
-
-    public bool IsRead { get; private init; }
-
-    /// <summary>A proposal that a follower has forwarded, and may commit first.</summary>
-    public static ServerInput Write(int node, int from) => new(node, $"write of n{from}", host =>
-    {
-        host.Server.Propose(default, out _);
-        host.Server.AnnounceSync(from);
-    });
-
-    /// <summary>A node's only read.</summary>
-    public static ServerInput Read(int node) => new(node, "read", host => host.Server.RequestRead(1)) { IsRead = true };
-
-    public static ServerInput Campaign(int node) => new(node, "campaign", host => host.Server.Campaign());
-
-    public static ServerInput PowerCut(int node) => new(node, "power cut", host => host.Restart());
-
-    public static ServerInput Transfer(int node, int to) =>
-        new(node, $"transfer to n{to}", host => host.Server.TransferLeadership(to));
-
-    public static ServerInput Remove(int node, int member) =>
-        new(node, $"remove n{member}", host => host.Server.RemoveMember(member, out _));
-
-    public static ServerInput Pipeline(int node, int to) =>
-        new(node, $"pipeline to n{to}", host => host.Server.SetPipelineDepth(to, 2));
-
-    public void Run(ExploredServer host)
-    {
-        run(host);
-        host.Server.EntriesApplied(host.Server.State.Delivered);
-        host.Server.Replicate();
-    }
-
-    public override string ToString() => $"n{node}: {name}";
-}
-
-/// <summary>One of three voters, with a host that has no clock and no randomness.</summary>
+/// <summary>
+/// A real server with a deterministic host. A log is written as the terms of its entries, one digit each, which
+/// identifies them as long as each term has one leader. The state machine and its snapshots are such strings too.
+/// </summary>
 internal sealed class ExploredServer : IRaftCallbacks
 {
-    private static readonly ConcurrentDictionary<Type, FieldInfo[]> Fields = new();
+    private static readonly byte[] Command = [1];
 
-    private static readonly byte[] Members = Enumerable.Range(1, 3)
-        .Aggregate(ClusterConfiguration.Empty, (all, id) => all.With(new Member(id, true, "", id))).Encode();
-
-    private static readonly Random NoRandom = new ConstantRandom();
-
-    private readonly MemoryLog _log = new();
     private readonly int _id;
-    private RaftRestart _disk;
+    private readonly Search _search;
+    private MemoryLog _log = null!;
+    private RaftRestart _metadata = null!;
+    private string _snapshot = "";
+    private string _received = "";
+    private RaftSnapshot? _installing;
+    private Disk? _copy;
+    private int _runs;
+    private long _lastRead;
 
-    public ExploredServer(int id)
+    public ExploredServer(int id, Search search)
     {
-        (_id, _disk) = (id, new RaftRestart(id, 1, 0, null));
-        _log.Append(new LogEntry(new EntryId(1, 1), EntryType.Configuration, 0, Members));
-        Server = Start();
+        (_id, _search) = (id, search);
+        LogEntry first = new(new EntryId(1, 1), EntryType.Configuration, 0, search.EncodedMembers);
+        Start(new Disk(new RaftRestart(id, 1, 0, null), "", EntryId.None, [first]));
     }
 
-    public RaftServer Server { get; private set; }
+    public RaftServer Server { get; private set; } = null!;
 
-    public List<Envelope> Sent { get; } = [];
+    /// <summary>The state machine.</summary>
+    public string Applied { get; private set; } = "";
 
-    /// <summary>The last entry that a released read sees.</summary>
-    public long? ReadAt { get; set; }
+    /// <summary>The log, including its compacted entries.</summary>
+    public string Log => _snapshot[..(int)_log.Base.Index]
+        + string.Concat(EntriesOf(_log, _log.Last.Index).Select(entry => Digit(entry.Term)));
 
-    /// <summary>Hashes every private field, so that a new one cannot be forgotten. Skips reasons and options.</summary>
-    public static ulong Fingerprint(object root)
+    public bool IsReading { get; private set; }
+
+    public bool IsInstalling => _installing is not null;
+
+    public bool IsWitness => _search.Members.Find(_id)!.Role == MemberRole.Witness;
+
+    /// <summary>The effects of the input that is being handled; null between inputs.</summary>
+    private Effects? Output { get; set; }
+
+    public static char Digit(long term) => (char)('0' + term);
+
+    public static LogEntry[] EntriesOf(MemoryLog log, long last) => last > log.Base.Index
+        ? log.Slice(log.Base.Index + 1, (int)(last - log.Base.Index), long.MaxValue).ToArray() : [];
+
+    /// <summary>Runs one iteration of the event loop, with one input.</summary>
+    public Effects Handle(ServerInput input)
     {
-        Dictionary<object, int> seen = new(ReferenceEqualityComparer.Instance);
-        ulong hash = 0;
-        Visit(root);
-        return hash;
-
-        void Add(long number) => hash = SimulationRandom.Mix(hash + (ulong)number + 0x9E3779B97F4A7C15);
-
-        void Visit(object? value)
+        Effects effects = Output = new Effects();
+        input.Run(this);
+        FinishIteration();
+        while (_search.HasInstantDisk(_id) && Server.Cursors.Synced < _log.Last.Index)
         {
-            switch (value)
-            {
-                case null or string or IRaftCallbacks or RaftOptions or Random or TimeSpan[]:
-                    Add(-1);
-                    break;
-                case IConvertible number:
-                    Add(number is ulong bits ? (long)bits : number.ToInt64(null));
-                    break;
-                case not ValueType when !seen.TryAdd(value, seen.Count):
-                    Add(seen[value]);
-                    break;
-                case ClusterConfiguration members:
-                    Visit(members.Encode());
-                    break;
-                case byte[] bytes:
-                    Array.ForEach(bytes, each => Add(each));
-                    break;
-                case long[] numbers:
-                    Array.ForEach(numbers, Add);
-                    break;
-                case MemoryLog log:
-                    Visit(log.Slice(1, int.MaxValue, long.MaxValue).ToArray());
-                    break;
-                case IEnumerable items:
-                    foreach (object? item in items)
-                        Visit(item);
-
-                    Add(-2);
-                    break;
-                default:
-                    foreach (FieldInfo field in Fields.GetOrAdd(value.GetType(), FieldsOf))
-                        Visit(field.GetValue(value));
-
-                    break;
-            }
+            Server.LogSynced(_log.Last);
+            FinishIteration();
         }
+
+        Output = null;
+        return effects;
     }
 
-    /// <summary>The terms of the entries up to an index, one digit each. They identify these entries.</summary>
-    public string TermsThrough(long index) =>
-        string.Concat(Enumerable.Range(1, (int)index).Select(i => _log.TermAt(i)));
+    public void Write(int forwardedBy)
+    {
+        if (Server.Propose(Command, out _) == ProposeResult.Accepted)
+            Server.AnnounceSync(forwardedBy);
+    }
+
+    /// <summary>Begins a read, unless one is pending or the server would refuse it.</summary>
+    public void Read()
+    {
+        if (IsReading || Server.Leader == 0 || IsWitness)
+            return;
+
+        (IsReading, Output!.BeginsRead) = (true, true);
+        Rule.Holds(Server.RequestRead(++_lastRead), "a server that knows a leader refuses a read");
+        if (!IsReading && Server.Options.LeaseReads)
+            Output.Milestones.Add("lease-read");
+    }
 
     public void SyncOneEntry()
     {
@@ -132,45 +91,89 @@ internal sealed class ExploredServer : IRaftCallbacks
         Server.LogSynced(new EntryId(_log.TermAt(next), next));
     }
 
-    /// <summary>Loses the entries that are not synced.</summary>
-    public void Restart()
+    public void TakeSnapshot()
     {
-        if (Server.Cursors.Synced < _log.Last.Index)
-            _log.TruncateFrom(Server.Cursors.Synced + 1);
+        if (IsInstalling || Applied.Length <= _snapshot.Length)
+            return;
 
-        Server = Start();
+        SnapshotId id = new(new EntryId(Applied[^1] - '0', Applied.Length), Applied.Length, Checksum: 0);
+        _metadata = _metadata with { Snapshot = new RaftSnapshot(id, 0, Server.ConfigurationAt(Applied.Length)) };
+        _snapshot = Applied;
+        Server.SnapshotTaken(id);
     }
 
-    public void PersistTermAndVote(long term, int votedFor) => _disk = _disk with { Term = term, VotedFor = votedFor };
+    /// <summary>Makes the received snapshot durable, or else loads it. The power may fail between the two.</summary>
+    public void ContinueInstalling()
+    {
+        SnapshotId id = _installing!.Id;
+        if (_metadata.Snapshot?.Id != id)
+        {
+            (_metadata, _snapshot) = (_metadata with { Snapshot = _installing }, _received);
+            return;
+        }
 
-    public void Send(int to, in VoteRequest message) => Sent.Add(new VoteRequestEnvelope(_id, to, message));
+        if (id.Last.Index < _log.Last.Index && _log.TermAt(id.Last.Index) != id.Last.Term)
+            Output!.Milestones.Add("conflicting-snapshot");
 
-    public void Send(int to, in VoteReply message) => Sent.Add(new VoteReplyEnvelope(_id, to, message));
+        (Applied, _received, _installing) = (_snapshot, "", null);
+        Server.SnapshotInstalled(id);
+    }
+
+    /// <summary>Restarts without the entries that are not synced.</summary>
+    public void CutPower() => Start(DurableState());
+
+    public void CopyDisk() => _copy = DurableState();
+
+    public void RestoreDisk() => Start(_copy ?? throw new InvalidOperationException("There is no backup."));
+
+    public void WipeDisk() => Start(new Disk(new RaftRestart(_metadata.StoreId + 100, 0, 0, null), "", default, []));
+
+    public void PersistTermAndVote(long term, int votedFor) =>
+        _metadata = _metadata with { Term = term, VotedFor = votedFor };
+
+    public void Send(int to, in VoteRequest message) => Send(new VoteRequestEnvelope(_id, to, message));
+
+    public void Send(int to, in VoteReply message) => Send(new VoteReplyEnvelope(_id, to, message));
 
     public void Send(int to, in AppendRequest message) =>
-        Sent.Add(new AppendRequestEnvelope(_id, to, message with { Entries = message.Entries.ToArray() }));
+        Send(new AppendRequestEnvelope(_id, to, message with { Entries = message.Entries.ToArray() }));
 
-    public void Send(int to, in AppendReply message) => Sent.Add(new AppendReplyEnvelope(_id, to, message));
+    public void Send(int to, in AppendReply message) => Send(new AppendReplyEnvelope(_id, to, message));
 
-    public void Send(int to, in SnapshotRequest message) => throw NoSnapshots();
+    public void Send(int to, in SnapshotRequest message) => Send(new SnapshotRequestEnvelope(_id, to, message));
 
-    public void Send(int to, in SnapshotReply message) => throw NoSnapshots();
+    public void Send(int to, in SnapshotReply message) => Send(new SnapshotReplyEnvelope(_id, to, message));
 
-    public void Send(int to, in TimeoutNow message) => Sent.Add(new TimeoutNowEnvelope(_id, to, message));
+    public void Send(int to, in TimeoutNow message) => Send(new TimeoutNowEnvelope(_id, to, message));
 
-    public void Send(int to, in ReadIndexRequest message) => Sent.Add(new ReadIndexRequestEnvelope(_id, to, message));
+    public void Send(int to, in ReadIndexRequest message) => Send(new ReadIndexRequestEnvelope(_id, to, message));
 
-    public void Send(int to, in ReadIndexReply message) => Sent.Add(new ReadIndexReplyEnvelope(_id, to, message));
+    public void Send(int to, in ReadIndexReply message) => Send(new ReadIndexReplyEnvelope(_id, to, message));
 
     public void Apply(in LogEntry entry)
     {
+        Rule.Holds(entry.Index == Applied.Length + 1, $"entry {entry.Id} is applied after {Applied.Length} entries");
+        Rule.Holds(entry.Type != EntryType.Application || IsWitness || entry.Payload.Span.SequenceEqual(Command),
+            $"State Machine Safety: entry {entry.Id} is applied without its command");
+        Applied += Digit(entry.Term);
+        if (entry.Type == EntryType.Configuration)
+        {
+            ClusterConfiguration members = ClusterConfiguration.Decode(entry.Payload.Span);
+            if (members.IsJoint)
+                Output!.Milestones.Add("joint-configuration");
+            else if (members.Members.Any(member => member.IsVoter && !_search.Members.Find(member.Id)!.IsVoter))
+                Output!.Milestones.Add("new-voter");
+        }
     }
 
-    public void ReadReady(long readId) => ReadAt = Server.State.Delivered;
-
-    public void ReadsFailed()
+    public void ReadReady(long readId)
     {
+        Rule.Holds(IsReading && readId == _lastRead, "a read is released that is not pending");
+        (IsReading, Output!.ReadSees) = (false, Applied.Length);
+        Output.Milestones.Add($"read-at-{_id}");
     }
+
+    public void ReadsFailed() => IsReading = false;
 
     public void StateChanged(in RaftChange change)
     {
@@ -180,21 +183,56 @@ internal sealed class ExploredServer : IRaftCallbacks
     {
     }
 
-    public ReadOnlyMemory<byte> ReadSnapshot(SnapshotId snapshot, long offset, int maxBytes) => throw NoSnapshots();
+    public ReadOnlyMemory<byte> ReadSnapshot(SnapshotId snapshot, long offset, int maxBytes) =>
+        snapshot == _metadata.Snapshot?.Id
+            ? Encoding.ASCII.GetBytes(_snapshot, (int)offset, Math.Min(maxBytes, _snapshot.Length - (int)offset))
+            : default;
 
-    public void StoreSnapshotChunk(SnapshotId snapshot, long offset, ReadOnlyMemory<byte> chunk) => throw NoSnapshots();
+    public void StoreSnapshotChunk(SnapshotId snapshot, long offset, ReadOnlyMemory<byte> chunk) =>
+        _received = _received[..(int)offset] + Encoding.ASCII.GetString(chunk.Span);
 
-    public void InstallSnapshot(RaftSnapshot snapshot) => throw NoSnapshots();
+    public void InstallSnapshot(RaftSnapshot snapshot) => _installing = snapshot;
 
-    private static InvalidOperationException NoSnapshots() => new("The log is never compacted.");
+    private void Send(Envelope message) => Output!.Sent.Add(message);
 
-    private static FieldInfo[] FieldsOf(Type type) =>
-        type.GetFields(BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic);
-
-    private RaftServer Start() => new(_id, new RaftOptions(), _log, this, NoRandom, _disk);
-
-    private sealed class ConstantRandom : Random
+    private void FinishIteration()
     {
-        public override long NextInt64(long maxValue) => 0;
+        Server.EntriesApplied(Applied.Length);
+        Server.Replicate();
+    }
+
+    private Disk DurableState() => new(_metadata, _snapshot, _log.Base, EntriesOf(_log, Server.Cursors.Synced));
+
+    private void Start(Disk disk)
+    {
+        _log = new MemoryLog();
+        _log.ResetTo(disk.Base);
+        foreach (LogEntry entry in disk.Entries)
+            _log.Append(entry);
+
+        (_metadata, _snapshot, Applied) = (disk.Metadata, disk.Snapshot, disk.Snapshot);
+        (_received, _installing, IsReading) = ("", null, false);
+        Server = new RaftServer(_id, _search.Options, _log, this, new RunRandom(++_runs), _metadata);
+    }
+
+    /// <summary>What a server did in response to one input.</summary>
+    internal sealed class Effects
+    {
+        public List<Envelope> Sent { get; } = [];
+
+        public bool BeginsRead { get; set; }
+
+        /// <summary>The number of entries that a released read sees.</summary>
+        public int? ReadSees { get; set; }
+
+        public List<string> Milestones { get; } = [];
+    }
+
+    private sealed record Disk(RaftRestart Metadata, string Snapshot, EntryId Base, LogEntry[] Entries);
+
+    /// <summary>Gives each run its own request ids, and makes every timeout as long as it can be.</summary>
+    private sealed class RunRandom(int run) : Random
+    {
+        public override long NextInt64(long maxValue) => maxValue > TimeSpan.TicksPerDay ? 100 * run : maxValue - 1;
     }
 }
