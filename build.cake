@@ -160,6 +160,11 @@ Task("Soak")
     .IsDependentOn("Build")
     .Does(() => Simulator($"soak {Argument("minutes", "10")}"));
 
+Task("Explore")
+    .Description("Runs the deeper exhaustive searches of Raft.Core; --depth=gate runs those of the tests, --only=lease,witness selects some.")
+    .IsDependentOn("Build")
+    .Does(() => Simulator($"explore {Argument("depth", "night")} {Argument("only", "").Replace(',', ' ')}"));
+
 Task("ServerSoak")
     .Description("Simulates whole servers with generated clients and faults for --minutes=N (10) or until a seed fails; one percent may be late during faults.")
     .IsDependentOn("Build")
@@ -187,7 +192,7 @@ Task("Differential")
 });
 
 Task("PlantedBugs")
-    .Description("Plants known bugs one at a time and checks that the tests catch them; --bugs=6,13 selects some.")
+    .Description("Plants known bugs one at a time and checks that the tests catch them; --bugs=6,13 selects some, --bugs=searches those that an exhaustive search must find.")
     .IsDependentOn("Build")
     .Does(() => Simulator($"planted {Argument("bugs", "").Replace(',', ' ')}"));
 
@@ -321,6 +326,15 @@ Task("ApiCompatibility")
             + $" -p:EnablePackageValidation=true \"-p:PackageValidationBaselinePath={baseline}\""
             + " -p:ApiCompatEnableRuleCannotChangeParameterName=true");
     }
+});
+
+Task("ApiReference")
+    .Description("Builds the API reference of Raft.Core and Raft.Storage with docfx in artifacts/api; warnings are errors.")
+    .Does(() =>
+{
+    CleanDirectory(artifacts + Directory("api"));
+    CleanDirectory(artifacts + Directory("api-metadata"));
+    Call(".", "dotnet", "docfx docs/api/docfx.json --warningsAsErrors");
 });
 
 Task("PackageCheck")

@@ -73,6 +73,9 @@ jobs:
         with: {global-json-file: global.json}
       - run: dotnet tool restore
       - run: dotnet cake --target=PackageCheck --target=ApiCompatibility
+      - run: dotnet cake --target=ApiReference
+      - uses: actions/upload-artifact@v5
+        with: {name: api-reference, path: artifacts/api}
 
   publish:
     runs-on: ubuntu-24.04
@@ -232,6 +235,7 @@ jobs:
           - dotnet cake --target=PlantedBugs
           - sudo apt-get install -y --no-install-recommends wine wine64 && dotnet cake --target=Wine
           - export PROPERTY_SEED=$RANDOM$RANDOM && echo "seed $PROPERTY_SEED" && dotnet test -c Release
+          - dotnet cake --target=Explore
           - dotnet cake --target=Soak --minutes=60
           - dotnet cake --target=ServerSoak --minutes=60
           - dotnet run -c Release --project Redis.Server.Tests -- simulate-groups 1800 $RANDOM$((RANDOM % 10))000

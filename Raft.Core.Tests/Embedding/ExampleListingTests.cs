@@ -21,10 +21,11 @@ public sealed class ExampleListingTests
     }
 
     [TestCase("raft-core.md")]
+    [TestCase("raft-differences.md")]
     [TestCase("embedding.md")]
     public void QuotedCodeIsInItsExample(string page)
     {
-        MatchCollection quotes = Regex.Matches(Read(page), @"(?s)<!-- From (\S+) --> ```csharp (.*?) ```");
+        MatchCollection quotes = Regex.Matches(Read(page), @"(?s)<!-- From (\S+) --> ```(?:csharp|text) (.*?) ```");
         Assert.That(quotes, Is.Not.Empty);
         foreach (Match quote in quotes)
             Assert.That(Read(quote.Groups[1].Value), Does.Contain(quote.Groups[2].Value));

@@ -18,6 +18,18 @@ public sealed class ExampleTests
         Examples, "dotnet", "build", "-c", DotNetCli.Configuration, "--no-dependencies", "-p:RestoreRecursive=false");
 
     [Test]
+    public async Task ThreeServers_drops_the_isolated_leaders_command_and_prints_what_the_manual_shows()
+    {
+        string output = await DotNetCli.RunInSourcesAsync(Examples, "dotnet", ProgramOf("ThreeServers"));
+
+        string page = await File.ReadAllTextAsync(Path.Combine(Examples, "..", "raft-core.md"));
+        string shown = page.ReplaceLineEndings("\n").Split("```text\n")[1].Split("```")[0];
+        Assert.That(output.ReplaceLineEndings("\n"), Does.Contain(shown));
+        for (int id = 1; id <= 3; id++)
+            Assert.That(output, Does.Contain($"n{id} has applied x=1, x=3"));
+    }
+
+    [Test]
     public async Task KeyValueStore_loses_no_write_when_its_nodes_are_killed_in_turn()
     {
         using TemporaryDirectory directory = new();
