@@ -82,6 +82,26 @@ public sealed class SnapshotPolicyTests
         Assert.That(cluster.Nodes.Sum(node => SnapshotsOf(node).TakenCount), Is.EqualTo(isOneDisabled ? 2 : 3));
     }
 
+    [Test]
+    public void SlowEntries_CauseSnapshotsInTurn_AndAnIdleNodeTakesNone()
+    {
+        using SimulatedCluster cluster = Start("");
+        int most = 0;
+        cluster.Stepped += _ => most = Math.Max(most, cluster.Nodes.Count(node => SnapshotsOf(node).IsInProgress));
+        foreach (SimulatedNode node in cluster.Nodes)
+            node.Configure("raft.log-delay-apply", "100000");
+
+        Write(cluster, 45, keys: 1);
+        cluster.RunFor(6000);
+        Assert.That(cluster.Nodes.Select(node => SnapshotsOf(node).TakenCount), Is.All.Zero);
+
+        // A snapshot that waits for slow entries must not postpone the next one.
+        Write(cluster, 130, keys: 1);
+        cluster.RunFor(20_000);
+        Assert.That(cluster.Nodes.Select(node => SnapshotsOf(node).TakenCount), Is.All.EqualTo(3));
+        Assert.That(most, Is.EqualTo(1));
+    }
+
     [TestCase(24, 0)]
     [TestCase(60, 1)]
     public void ARestartedNode_GetsTheLog_UnlessItMissedHalfASnapshot(int missed, int snapshots)

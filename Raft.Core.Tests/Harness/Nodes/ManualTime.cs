@@ -11,13 +11,16 @@ internal sealed class ManualTime : TimeProvider
 
     public override long TimestampFrequency => TimeSpan.TicksPerSecond;
 
+    /// <summary>How far the wall clock is set ahead.</summary>
+    public TimeSpan WallClockOffset { get; set; }
+
     public override long GetTimestamp()
     {
         lock (_lock)
             return _now.Ticks;
     }
 
-    public override DateTimeOffset GetUtcNow() => DateTimeOffset.UnixEpoch.AddTicks(GetTimestamp());
+    public override DateTimeOffset GetUtcNow() => DateTimeOffset.UnixEpoch.AddTicks(GetTimestamp()) + WallClockOffset;
 
     public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
     {
@@ -41,6 +44,13 @@ internal sealed class ManualTime : TimeProvider
         TimeSpan end = new(GetTimestamp() + by.Ticks);
         while (TakeNext(end) is { } due)
             due.Run();
+    }
+
+    /// <summary>Lets time pass as slow work does. Due timers run at the next <see cref="Advance"/>.</summary>
+    public void Spend(TimeSpan time)
+    {
+        lock (_lock)
+            _now += time;
     }
 
     private Timer? TakeNext(TimeSpan end)

@@ -128,6 +128,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
 
     protected override WorkResult Execute(in StateMachineWork work, bool isInline)
     {
+        MeasureEntries(work.Entry.Index != 0 && _durable is null); // a database of its own needs no replay
         if (_isStopped)
         {
             work.Request?.Lose();

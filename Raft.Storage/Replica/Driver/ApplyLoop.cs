@@ -44,6 +44,10 @@ public abstract class ApplyLoop : IDisposable
     private long _handOvers;
     private long _appliedParts;
     private bool _hasFailed;
+    private bool _isMeasuring;
+    private long _measuringSince;
+    private long _entryTicks;
+    private long _sliceDelayTicks;
 
     private protected ApplyLoop(string threadName, ApplyThreading threading, SharedThreads? threads)
     {
@@ -95,6 +99,15 @@ public abstract class ApplyLoop : IDisposable
 
     /// <summary>The number of calls of <see cref="ReportProgress"/>. Readable from any thread.</summary>
     internal long AppliedParts => Volatile.Read(ref _appliedParts);
+
+    /// <summary>The time that all entries took (<see cref="MeasureEntries"/>). Readable from any thread.</summary>
+    internal TimeSpan TimeInEntries => new(Volatile.Read(ref _entryTicks));
+
+    /// <summary>
+    /// The part of <see cref="TimeInEntries"/> during which a job of <see cref="InvokeInSlices"/> waited for the loop.
+    /// Readable from any thread.
+    /// </summary>
+    internal TimeSpan SliceDelay => new(Volatile.Read(ref _sliceDelayTicks));
 
     /// <summary>The replica that this loop belongs to.</summary>
     /// <exception cref="InvalidOperationException">No replica has been created with this loop yet.</exception>
@@ -179,8 +192,12 @@ public abstract class ApplyLoop : IDisposable
         bool isDone = false;
         bool hadOtherWork = false;
         long executed = 0;
+        TimeSpan spent = TimeInEntries;
         Action run = () =>
         {
+            Volatile.Write(ref _sliceDelayTicks, _sliceDelayTicks + (TimeInEntries - spent).Ticks);
+            spent = TimeInEntries;
+
             // The previous slice accounts for one executed item. Any more were other work.
             hadOtherWork = ExecutedCount > executed + 1;
             executed = ExecutedCount;
@@ -263,6 +280,17 @@ public abstract class ApplyLoop : IDisposable
     /// </summary>
     protected void ReportProgress() => Volatile.Write(ref _appliedParts, _appliedParts + 1);
 
+    /// <summary>
+    /// Call it before each item, so that a snapshot is also taken when the log would take long to replay. The clock is
+    /// read only where a series of entries begins or ends.
+    /// </summary>
+    /// <param name="isEntry">Whether the item is an entry, and not a read or an action.</param>
+    protected void MeasureEntries(bool isEntry)
+    {
+        if (isEntry != _isMeasuring)
+            ToggleMeasuring();
+    }
+
     /// <summary>Called before each batch.</summary>
     /// <param name="isInline">Whether the batch runs on the thread that submitted the work.</param>
     protected virtual void OnBatchStarting(bool isInline)
@@ -293,6 +321,16 @@ public abstract class ApplyLoop : IDisposable
     /// <summary>Runs one batch. Returns false if work remains, which the dedicated thread must then run.</summary>
     private protected abstract bool RunBatch(bool isInline);
 
+    private void ToggleMeasuring()
+    {
+        TimeProvider time = Replica.Time;
+        long now = time.GetTimestamp();
+        if (_isMeasuring)
+            Volatile.Write(ref _entryTicks, _entryTicks + time.GetElapsedTime(_measuringSince, now).Ticks);
+
+        (_isMeasuring, _measuringSince) = (!_isMeasuring, now);
+    }
+
     /// <summary>Runs one batch and handles its failure. Returns false if work remains.</summary>
     private bool Drain(bool isInline)
     {
@@ -305,6 +343,7 @@ public abstract class ApplyLoop : IDisposable
         try
         {
             isFinished = RunBatch(isInline);
+            MeasureEntries(isEntry: false);
             OnBatchCompleted(_appliedIndex != before);
         }
         catch (Exception exception)

@@ -2,6 +2,7 @@ using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
+using Raft.Storage.Driver;
 
 namespace Raft.Storage.LowLevel;
 
@@ -40,6 +41,7 @@ public sealed class SnapshotManager
     private readonly ReplicaOptions _options;
     private readonly TimeProvider _time;
     private readonly ILogger _logger;
+    private readonly ReplayCost _replayCost;
     private BackgroundThread? _writer;
     private BackgroundThread? _installer;
     private volatile bool _isInstalling;
@@ -61,6 +63,7 @@ public sealed class SnapshotManager
     {
         (_replica, _loop, _format, _options) = (replica, loop, format, options);
         (_time, _logger) = (options.TimeProvider, options.Logger);
+        _replayCost = new ReplayCost(loop, _time);
         LastTakenAt = _time.GetUtcNow();
     }
 
@@ -132,7 +135,7 @@ public sealed class SnapshotManager
     /// <exception cref="StorageException">There is none.</exception>
     public Stream OpenLatest() => Store.OpenRead();
 
-    /// <summary>Begins a snapshot if the log has grown enough. Must not be called within a step.</summary>
+    /// <summary>Begins a snapshot if the log is too long or too slow to replay. Call it outside a step.</summary>
     internal void TakeIfDue()
     {
         Affinity.Forbid(ThreadRole.Consensus);
@@ -198,6 +201,9 @@ public sealed class SnapshotManager
         Urgency urgency = _options.SnapshotInterval is { } interval
             ? UrgencyByGrowth(interval(Volatile.Read(ref _latestSize)), size)
             : UrgencyBySize(size);
+        if (urgency == Urgency.None && IsDueByCost(size))
+            urgency = Urgency.InTurn;
+
         return urgency != Urgency.None && GetBlockedReason() is null ? urgency : Urgency.None;
     }
 
@@ -238,6 +244,15 @@ public sealed class SnapshotManager
 
         return size > Math.Min(limit + (limit / 2), space) ? Urgency.Immediate : Urgency.InTurn;
     }
+
+    /// <summary>
+    /// Whether a snapshot is due to shorten a restart. It is never urgent, so it waits for a transfer. It waits for a
+    /// lagging reader only if compaction might not keep that reader's entries (see <see cref="RetainAfter"/>).
+    /// </summary>
+    private bool IsDueByCost(long size) => _replayCost.IsTooHigh && MayRetry() && !MustWaitForOthers(size);
+
+    private bool MustWaitForOthers(long size) => _replica.Read(
+        server => server.IsSendingSnapshot || (size > _replica.Disk.LogLimit / 2 && IsReaderLagging()), false);
 
     /// <summary>
     /// Within a step: whether <see cref="RetainAfter"/> asks for more entries than compaction is likely to keep.
@@ -307,6 +322,7 @@ public sealed class SnapshotManager
         _logSizeBefore = _replica.Files!.Log!.FileSize;
         _capturedTime = _loop.ClusterTime;
         _receivedBeforeCapture = ReceivedCount;
+        _replayCost.OnCapturing();
         SnapshotCapture capture = _format.Capture(last, _loop.ClusterTime, members);
         string? failure;
         if (!capture.IsConcurrent)
@@ -384,6 +400,7 @@ public sealed class SnapshotManager
             }
 
             SetLatest(Store.Id);
+            _replayCost.OnWritten();
             return null;
         }
         catch (Exception exception) when (exception is IOException or StorageException or UnauthorizedAccessException)
@@ -525,6 +542,7 @@ public sealed class SnapshotManager
         Affinity.Require(ThreadRole.Apply);
         Store.Adopt(snapshot.Id);
         SetLatest(snapshot.Id);
+        _replayCost.OnLoaded(snapshot.Id.Size);
         _format.OnLoaded(snapshot);
     }
 

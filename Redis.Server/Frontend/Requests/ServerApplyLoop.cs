@@ -254,6 +254,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
 
     protected override WorkResult Execute(in Work work, bool isInline)
     {
+        MeasureEntries(work.Kind == WorkKind.Apply);
         switch (work.Kind)
         {
             case WorkKind.Apply when !TryApply(work, isInline):

@@ -1,0 +1,36 @@
+namespace Raft.Storage.Driver;
+
+/// <summary>
+/// Decides when the log since the last snapshot would take too long to replay. The log's size does not show that,
+/// because a short entry can take seconds. Without this rule, the time of a restart would grow with the node's age.
+/// </summary>
+/// <remarks><see cref="IsTooHigh"/> may be read by any thread. Only one snapshot is taken at a time.</remarks>
+internal sealed class ReplayCost(ApplyLoop loop, TimeProvider time)
+{
+    // The log may take this many times as long as a snapshot, so that snapshots add at most a tenth to the work.
+    private const int SnapshotFactor = 10;
+
+    // For the cost of a snapshot that this process has loaded, and not written.
+    private const double AssumedBytesPerSecond = 32 * 1024 * 1024;
+
+    private static readonly TimeSpan MinLimit = TimeSpan.FromSeconds(5);
+
+    private (long At, TimeSpan InEntries, TimeSpan SliceDelay) _capture;
+    private long _dueAtTicks = MinLimit.Ticks;
+
+    public bool IsTooHigh => loop.TimeInEntries.Ticks >= Volatile.Read(ref _dueAtTicks);
+
+    /// <summary>Called on the apply loop before the state is captured.</summary>
+    public void OnCapturing() => _capture = (time.GetTimestamp(), loop.TimeInEntries, loop.SliceDelay);
+
+    /// <summary>Called when that state is on disk. Waiting for slow entries is no part of a snapshot's cost.</summary>
+    public void OnWritten() =>
+        Restart(_capture.InEntries, time.GetElapsedTime(_capture.At) - (loop.SliceDelay - _capture.SliceDelay));
+
+    /// <summary>Called on the apply loop when a snapshot of this size has replaced the state.</summary>
+    public void OnLoaded(long bytes) =>
+        Restart(loop.TimeInEntries, TimeSpan.FromSeconds(bytes / AssumedBytesPerSecond));
+
+    private void Restart(TimeSpan covered, TimeSpan snapshotCost) => Volatile.Write(
+        ref _dueAtTicks, covered.Ticks + Math.Max(MinLimit.Ticks, SnapshotFactor * snapshotCost.Ticks));
+}
