@@ -39,7 +39,6 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     {
         (_context, Mesh, _nodeStatus, _capacity) = (engine.Context, mesh, nodeStatus, capacity);
         (_counters, _hooks, _options) = (meter.Proxy, hooks, options.Raft);
-        Clock = new ClusterClock(() => Replica.Clocks.MajorityTime, Platform.Time.Milliseconds);
         Self = new NodeIdentity(options, () => Replica.Files, () => Group!.Version);
         Group = new GroupView(this, _context, nodeStatus, _options);
         ElectionPause = new ElectionPause(_options);
@@ -57,7 +56,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
 
     public GroupView Group { get; }
 
-    public ClusterClock Clock { get; }
+    public ClusterClock Clock => Replica.ClusterClock;
 
     public NodeIdentity Self { get; }
 
@@ -224,11 +223,6 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     /// <summary>Called at each tick of the Raft clock.</summary>
     public void OnTick()
     {
-        if (State.Role == RaftRole.Leader)
-            Clock.OnLeaderTick(ApplyLoop.ClusterTime);
-        else
-            Clock.OnFollowerTick();
-
         TickIfDue();
         ProbeInOutage();
         ApplyLoop.GiveBackMemory();

@@ -76,7 +76,9 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
 
     public int AppliedVersion => context.Version;
 
-    public long Time => consensus.Clock.Now;
+    public long Time => Clock.Now;
+
+    public ClusterClock Clock => consensus.Clock;
 
     private RaftReplica<RaftWaiter> Replica => consensus.Replica;
 

@@ -197,7 +197,7 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
                     output.WriteLine($"WARNING of node {member.Id}: {warning}");
             }
         }
-        foreach (string field in (string[])["raft_maxmemory_warning", "raft_memory_warning"])
+        foreach (string field in (string[])["raft_maxmemory_warning", "raft_memory_warning", "raft_time_warning"])
         {
             foreach (string warning in members.Select(member => member.Info?.Field(field) ?? "").Except([""]))
                 output.WriteLine($"WARNING: {warning}");

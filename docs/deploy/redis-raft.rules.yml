@@ -203,3 +203,13 @@ groups:
           summary: "The clock of {{ $labels.instance }} is {{ $value }} s off"
           action: "Synchronize it with NTP: keys expire by the leader's clock, and certificates by each node's."
           runbook: "docs/troubleshooting.md#a-clock-is-wrong"
+
+      - alert: RedisRaftClusterTimeAhead
+        expr: max by (job) (raft_time_ahead_seconds) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The time of {{ $labels.job }} is {{ $value }} s ahead of the clocks"
+          action: "Absolute expiry times come early, and TTLs last twice as long. This ends by itself after twice that time."
+          runbook: "docs/troubleshooting.md#cluster-time-is-ahead"

@@ -109,6 +109,27 @@ public sealed partial class TypedStateMachineTests
             Assert.That(await AdvanceWhileAsync(ReadAsync(node)), Is.EqualTo(new[] { "once" }));
     }
 
+    [Test]
+    public async Task A_timer_fires_at_half_speed_after_the_clocks_were_set_back([Values] bool restarts)
+    {
+        await using RaftTestCluster<int> cluster = await StartAsync(1);
+        _time.WallClockOffset = TimeSpan.FromHours(2);
+        await _notes[0].ProposeAsync(new Note("ahead"));
+        _time.WallClockOffset = TimeSpan.Zero;
+        await _notes[0].ProposeAsync(new Note("timer", 10));
+        if (restarts)
+        {
+            await cluster.StopAsync(0);
+            await cluster.StartAsync(0);
+            await AdvanceWhileAsync(ReadAsync(0));
+        }
+
+        _time.Advance(TimeSpan.FromSeconds(9));
+        Assert.That(await ReadAsync(0), Is.EqualTo(new[] { "ahead" }));
+        _time.Advance(TimeSpan.FromSeconds(13));
+        await AdvanceUntilAsync(() => _notes[0].Count == 2);
+    }
+
     private Task<RaftTestCluster<int>> StartAsync(int nodes) => RaftTestCluster.StartAsync(
         nodes, node => _notes[node] = new Notes(),
         options => options with

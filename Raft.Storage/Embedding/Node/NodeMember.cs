@@ -160,8 +160,8 @@ internal sealed class NodeMember
         }
     }
 
-    /// <summary>The wall clock that entries are stamped with, in milliseconds since the Unix epoch.</summary>
-    public long Time => Replica.Clocks.MajorityTime;
+    /// <summary>The clock that entries are stamped with, in milliseconds since the Unix epoch.</summary>
+    public long Time => Replica.ClusterClock.Now;
 
     /// <summary>Whether this node has requested its own removal.</summary>
     public bool IsLeaving { get; set; }
@@ -276,7 +276,7 @@ internal sealed class NodeMember
 
     TimeSpan IReplicaHost.TickInterval => _options.Raft.HeartbeatInterval / 4;
 
-    long IReplicaHost.EntryTime => Replica.Clocks.MajorityTime;
+    long IReplicaHost.EntryTime => Replica.ClusterClock.Now;
 
     TimeSpan IReplicaHost.RequestTimeout => _options.Timeout;
 

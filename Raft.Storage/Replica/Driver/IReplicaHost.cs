@@ -13,8 +13,8 @@ namespace Raft.Storage.LowLevel;
 public interface IReplicaHost
 {
     /// <summary>
-    /// The timestamp for new entries, in Unix milliseconds. Return <see cref="PeerClocks.MajorityTime"/> of
-    /// <see cref="RaftReplica.Clocks"/> to tolerate a wrong clock on one member. Read by any thread.
+    /// The timestamp for new entries, in Unix milliseconds. Return <see cref="ClusterClock.Now"/> of
+    /// <see cref="RaftReplica.ClusterClock"/> to tolerate clocks that are wrong, or are set back. Read by any thread.
     /// </summary>
     long EntryTime { get; }
 

@@ -50,6 +50,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         Disk = new DiskBudget(() => format.MaxLogBytes, () => format.MaxSnapshotBytes, time, options.Logger);
         Clocks = new PeerClocks(
             options.WallClock ?? (() => time.GetUtcNow().ToUnixTimeMilliseconds()), time.Milliseconds);
+        ClusterClock = new ClusterClock(() => Clocks.MajorityTime, time.Milliseconds);
         Rotation = new SnapshotRotation(() => NodeId, options.SnapshotSpacing, time);
         Snapshots = new SnapshotManager(this, loop, format, options);
         Scrubber = new DiskScrubber(this, options.Logger);
@@ -100,6 +101,9 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
 
     /// <summary>Compares the wall clocks of the members.</summary>
     public PeerClocks Clocks { get; }
+
+    /// <summary>The clock for the timestamps of entries, which keeps running if the wall clocks are set back.</summary>
+    public ClusterClock ClusterClock { get; }
 
     /// <summary>The time until the next tick is due.</summary>
     /// <remarks>
@@ -396,6 +400,11 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     private void RunTick()
     {
         SocketLoop.ReplaceStalledThreads(LongestInlineWork);
+        if (State.Role == RaftRole.Leader)
+            ClusterClock.OnLeaderTick(Loop.ClusterTime);
+        else
+            ClusterClock.OnFollowerTick(Loop.ClusterTime, Loop.LastApplied.Term);
+
         AdvanceTime();
         long now = _options.TimeProvider.Milliseconds();
         if (IsStarted

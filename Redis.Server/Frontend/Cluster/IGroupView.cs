@@ -85,6 +85,14 @@ internal interface IGroupView
     /// <summary>The timestamp that this node would give an entry as the leader, in Unix milliseconds.</summary>
     long Time { get; }
 
+    ClusterClock Clock { get; }
+
+    /// <summary>
+    /// On the leader, how many milliseconds cluster time is ahead of the clocks. Null on other nodes, which cannot tell
+    /// that from their own clock being behind.
+    /// </summary>
+    long? ClusterTimeAhead => State.Role == RaftRole.Leader ? Clock.Ahead : null;
+
     /// <summary>This node's estimate of the leader's clock, by which reads decide whether a key has expired.</summary>
     long ReadTime();
 

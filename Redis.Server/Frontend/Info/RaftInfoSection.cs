@@ -56,6 +56,12 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
         if (nodeStatus.SmallMembers is { Count: > 0 } small)
             Field(text, "memory_warning", string.Join("; ", small));
 
+        if (group.ClusterTimeAhead is > 0 and long ahead)
+        {
+            Field(text, "time_warning", $"cluster time is {ahead / 1000} s ahead of the clocks, and runs at half speed "
+                + $"for the next {ahead / 500} s. Until then EXPIREAT and EXAT expire early, and TTLs last longer");
+        }
+
         // Optional features of the server insert their own fields at named places like this one.
         hooks.InfoRows.Write("raft_warnings", text);
         Section(text, "stats");
@@ -65,6 +71,7 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
         Field(text, "snapshotreq_received_bytes", figures.SnapshotBytesReceived);
         Field(text, "disk_free_bytes", DiskSpace.FreeBytes(options.Directory));
         Field(text, "clock_ahead_milliseconds", -figures.Clocks.Correction);
+        Field(text, "time_ahead_milliseconds", group.Clock.Ahead);
         // How often applying entries had to move from a network thread to the dedicated apply thread.
         Field(text, "exec_throttled", applyLoop.HandOverCount);
         Field(text, "num_sessions", databases.Watchers);

@@ -181,6 +181,12 @@ internal static class AlertRules
         "Synchronize it with NTP: keys expire by the leader's clock, and certificates by each node's.",
         "troubleshooting.md#a-clock-is-wrong"));
 
+    public static AlertRule ClusterTimeAhead { get; } = Add(new("RedisRaftClusterTimeAhead", Warning, For: "1m",
+        "max by (job) (raft_time_ahead_seconds) > 0",
+        "The time of {{ $labels.job }} is {{ $value }} s ahead of the clocks",
+        "Absolute expiry times come early, and TTLs last twice as long. This ends by itself after twice that time.",
+        "troubleshooting.md#cluster-time-is-ahead"));
+
     private static AlertRule Add(AlertRule rule)
     {
         Rules.Add(rule);

@@ -48,6 +48,8 @@ internal static class NodeMetrics
             () => Status() is { } status ? status.Cursors.Committed - applyLoop.AppliedIndex : 0);
         metrics.Gauge("raft.pending.bytes", "Uncommitted bytes on the leader",
             () => node.Group.Statistics.UncommittedBytes);
+        metrics.Gauge("raft.time.ahead.seconds", "How far cluster time is ahead of the clocks; leader only",
+            () => node.Group.ClusterTimeAhead / 1000, "s");
         metrics.Counter("raft.intake.held", "Times that backpressure from uncommitted writes paused clients",
             () => node.Group.Statistics.BackpressureHolds);
         metrics.Counter("raft.proposals", "Entries proposed by this node for its clients", () => counters.Proposals);

@@ -20,7 +20,7 @@ public sealed class ReplicaCounter
         : base("counter", ApplyThreading.Inline) =>
         _replica = new(new ReplicaOptions { ProposalHeader = new ProposalHeader([0xFF]) }, this, this, this);
 
-    public long EntryTime => _replica.Clocks.MajorityTime;
+    public long EntryTime => _replica.ClusterClock.Now;
 
     public long MaxLogBytes => 1024 * 1024;
 

@@ -5,7 +5,8 @@ namespace Raft.Storage.Membership;
 /// <summary>
 /// Monitors the leader's wall clock. If it differs from the majority's, the leader logs a warning and transfers
 /// leadership to a node whose clock is right. Until the transfer, <see cref="PeerClocks"/> stamps the leader's entries
-/// with the majority's time.
+/// with the majority's time. The leader also logs while cluster time is ahead of the clocks
+/// (<see cref="ClusterClock"/>).
 /// </summary>
 internal sealed class ClockSkewMonitor(MembershipContext context)
 {
@@ -15,7 +16,10 @@ internal sealed class ClockSkewMonitor(MembershipContext context)
     // which make a correct clock look wrong.
     private const int ChecksBeforeAttempt = 2;
 
+    private const int ChecksBetweenWarnings = 600;
+
     private int _failedChecks;
+    private int _checksAhead;
 
     /// <summary>Call about once a second.</summary>
     public void Check()
@@ -24,6 +28,24 @@ internal sealed class ClockSkewMonitor(MembershipContext context)
         _failedChecks = context.IsLeader && context.Replica.Clocks.Correction != 0 ? _failedChecks + 1 : 0;
         if (_failedChecks % ChecksBetweenAttempts == ChecksBeforeAttempt)
             TransferLeadership();
+
+        CheckClusterTime();
+    }
+
+    private void CheckClusterTime()
+    {
+        long ahead = context.IsLeader ? context.Replica.ClusterClock.Ahead : 0;
+        if (ahead == 0 && _checksAhead >= ChecksBeforeAttempt && context.IsLeader)
+            context.Logger.LogInformation("Cluster time agrees with the clocks again");
+
+        _checksAhead = ahead > 0 ? _checksAhead + 1 : 0;
+        if (_checksAhead % ChecksBetweenWarnings == ChecksBeforeAttempt)
+        {
+            context.Logger.LogWarning(
+                "Cluster time is {Seconds} s ahead of the clocks, which were set back. It never goes back, and runs at "
+                + "half speed for the next {Remaining} s. Until then delays take twice as long, and absolute times "
+                + "are reached early", ahead / 1000, ahead / 500);
+        }
     }
 
     private void TransferLeadership()

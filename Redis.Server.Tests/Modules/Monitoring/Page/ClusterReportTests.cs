@@ -110,6 +110,8 @@ internal sealed class ClusterReportTests
         "The log archive of the cluster has a gap, in which no moment can be restored")]
     [TestCase("RedisRaftRestoreUnfinished", "raft_restore_unfinished", 0, 1,
         "The cluster refuses writes: a restore is unfinished")]
+    [TestCase("RedisRaftClusterTimeAhead", "raft_time_ahead_seconds", 0, 7200,
+        "The time of the cluster is 7200 s ahead of the clocks")]
     [TestCase("RedisRaftClockOff", "process_clock_seconds", 2, 2.5, "The clock of node1:6379 is 2 s off")]
     public void AWarning_IsTheAlert(string alert, string metric, double good, double bad, string summary)
     {
@@ -205,6 +207,7 @@ internal sealed class ClusterReportTests
             "RedisRaftStateDiffers" => Healthy with { StateDiffers = value > 0 },
             "RedisRaftNodeHeld" => Healthy with { Held = value > 0 ? new((long)value, "set", "app") : null },
             "RedisRaftMemberTooSmall" => Healthy with { SmallMembers = (int)value },
+            "RedisRaftClusterTimeAhead" => Healthy with { ClusterTimeAhead = value },
             "RedisRaftAccessDiffers" => Healthy with { AccessDiffers = value > 0 },
             "RedisRaftFileDamaged" => Healthy with { DamagedFiles = (int)value },
             "RedisRaftDiskUnreliable" => Healthy with { DamageFound = (long)value },

@@ -38,6 +38,9 @@ internal static class AlertEvaluator
         if (fresh.Select(member => member.Latest!.SmallMembers).DefaultIfEmpty().Max() is > 0 and int small)
             firing.Add(AlertRules.MemberTooSmall.Fire(("value", Number(small))));
 
+        if (fresh.Select(member => member.Latest!.ClusterTimeAhead).DefaultIfEmpty().Max() is > 0 and double ahead)
+            firing.Add(AlertRules.ClusterTimeAhead.Fire(("value", Number((long)ahead))));
+
         double overdue = fresh.Select(member => member.Latest!.ArchiveOverdue).DefaultIfEmpty().Max();
         if (overdue > AlertRules.MaxArchiveOverdueSeconds)
             firing.Add(AlertRules.ArchiveLate.Fire(("value", Number((long)overdue))));

@@ -109,6 +109,9 @@ internal sealed record NodeReport
     /// <summary>The number of members that cannot hold as much data as the group accepts.</summary>
     public int SmallMembers { get; init; }
 
+    /// <summary>On the leader, the seconds by which cluster time is ahead of the clocks; otherwise 0.</summary>
+    public double ClusterTimeAhead { get; init; }
+
     /// <summary>Damaged files that are not replaced yet.</summary>
     public int DamagedFiles { get; init; }
 
@@ -193,6 +196,7 @@ internal sealed record NodeReport
             ForeignClusters = node.Membership.ForeignClusterWarnings.Count,
             AccessDiffers = node.Status.AccessWarning.Length > 0,
             SmallMembers = node.Status.SmallMembers.Count,
+            ClusterTimeAhead = metrics.Read("raft.time.ahead.seconds") ?? 0,
             DamagedFiles = (int)(metrics.Read("raft.disk.damaged.files") ?? 0),
             DamageFound = (long)(metrics.Read("raft.disk.damage.found") ?? 0),
             StateDiffers = node.Control.Digests.NeedsAttention,

@@ -1,7 +1,6 @@
 using NUnit.Framework;
-using Redis.Server.Frontend.Cluster;
 
-namespace Redis.Server.Tests.Cluster;
+namespace Raft.Core.Tests.Storage.Driver;
 
 /// <summary>Cluster time keeps advancing whatever the wall clocks show.</summary>
 [TestFixture]
@@ -57,12 +56,34 @@ internal sealed class ClusterClockTests
     public void AReelectedLeader_ResumesFromTheLastEntrysTime_NotFromItsOwnEarlierClock()
     {
         _clock.OnLeaderTick(1_010_000);
-        _clock.OnFollowerTick();
+        _clock.OnFollowerTick(1_010_000, term: 1);
         Pass(4000);
         _clock.OnLeaderTick(1_010_500);
         Assert.That(_clock.Now, Is.EqualTo(1_010_500));
         Pass(1000);
         Assert.That(_clock.Now, Is.EqualTo(1_011_000));
+    }
+
+    [Test]
+    public void AFollower_EstimatesTheLeadersClock_ButStampsNothingWithIt()
+    {
+        _clock.OnFollowerTick(1_020_000, term: 1);
+        Pass(4000);
+        _clock.OnFollowerTick(1_020_000, term: 1);
+        Assert.That((_clock.Now, _clock.Estimate, _clock.Ahead), Is.EqualTo((1_004_000L, 1_022_000L, 18_000L)));
+
+        _clock.OnFollowerTick(1_020_000, term: 2);
+        Assert.That(_clock.Estimate, Is.EqualTo(1_020_000));
+    }
+
+    [Test]
+    public void TheLead_ShrinksAtHalfSpeed_AndIsZeroWithinTheTolerance()
+    {
+        _clock.OnLeaderTick(1_010_000);
+        Pass(10_000);
+        Assert.That(_clock.Ahead, Is.EqualTo(5000));
+        Pass(2);
+        Assert.That(_clock.Ahead, Is.Zero);
     }
 
     private void Pass(long milliseconds) => (_calendar, _elapsed) = (_calendar + milliseconds, _elapsed + milliseconds);

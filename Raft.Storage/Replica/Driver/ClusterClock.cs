@@ -1,0 +1,74 @@
+using System.ComponentModel;
+using System.Diagnostics.CodeAnalysis;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>The clock from which a leader takes the timestamps of entries. Thread-safe.</summary>
+/// <remarks>
+/// Cluster time (the timestamp of the latest entry) never decreases. It can therefore be ahead of this leader's wall
+/// clock, if an earlier leader's clock was fast or the clocks were set back. If cluster time then stalled until the
+/// wall clock caught up, nothing would expire and no timer would fire. Instead, cluster time advances at half speed
+/// until the wall clock reaches it.
+/// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
+[Experimental(LowLevelApi.Id)]
+public sealed class ClusterClock
+{
+    private readonly Func<long> _wallClock;
+    private readonly Func<long> _elapsed;
+
+    // A follower's mark never stamps an entry. It may be ahead of what a later leader has stamped, and time would then
+    // jump forward when this node is elected.
+    private volatile Mark? _ofLeader;
+    private volatile Mark? _ofFollower;
+    private long _term;
+
+    /// <param name="wallClock">Unix milliseconds; may jump.</param>
+    /// <param name="elapsed">Monotonic milliseconds.</param>
+    internal ClusterClock(Func<long> wallClock, Func<long> elapsed) => (_wallClock, _elapsed) = (wallClock, elapsed);
+
+    /// <summary>The timestamp for a new entry, in Unix milliseconds.</summary>
+    public long Now => Advance(_ofLeader, _wallClock());
+
+    /// <summary>Like <see cref="Now"/>, but a follower also considers the entries that it has applied.</summary>
+    public long Estimate => Advance(_ofLeader ?? _ofFollower, _wallClock());
+
+    /// <summary>
+    /// How many milliseconds <see cref="Estimate"/> is ahead of the wall clock; 0 within the tolerance for clocks. It
+    /// stays ahead for twice that time. On a follower, the cause may also be that its own clock is behind.
+    /// </summary>
+    public long Ahead
+    {
+        get
+        {
+            long now = _wallClock();
+            return Advance(_ofLeader ?? _ofFollower, now) - now is >= PeerClocks.Tolerance and long ahead ? ahead : 0;
+        }
+    }
+
+    /// <summary>Called periodically on a leader, with the time of the last applied entry.</summary>
+    internal void OnLeaderTick(long clusterTime)
+    {
+        if (clusterTime > Now)
+            _ofLeader = new Mark(clusterTime, _elapsed());
+
+        _ofFollower = null;
+    }
+
+    /// <summary>Called periodically on a follower, with the time and the term of the last applied entry.</summary>
+    internal void OnFollowerTick(long clusterTime, long term)
+    {
+        // Each leader continues from the last entry, however long the log has been idle.
+        long now = _wallClock();
+        if (term != _term || clusterTime > Advance(_ofFollower, now))
+            _ofFollower = clusterTime > now ? new Mark(clusterTime, _elapsed()) : null;
+
+        (_ofLeader, _term) = (null, term);
+    }
+
+    private long Advance(Mark? mark, long now) =>
+        mark is null ? now : Math.Max(now, mark.Time + ((_elapsed() - mark.At) / 2));
+
+    /// <summary>A cluster time that was ahead of this clock, and the monotonic time at which it was seen.</summary>
+    private sealed record Mark(long Time, long At);
+}
