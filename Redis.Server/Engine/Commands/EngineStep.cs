@@ -15,6 +15,8 @@ internal sealed class EngineStep(CommandContext context)
     private bool _isSeeded;
     private long _seed; // beside the term; the generator is seeded only when it is used
     private long _reads;
+    private long _microseconds; // 0 until the step asks for the time
+    private long _microsecondsOfLastRead;
 
     /// <summary>The entry being applied; for a read, the last applied one.</summary>
     public EntryPosition Entry { get; private set; }
@@ -78,6 +80,19 @@ internal sealed class EngineStep(CommandContext context)
     public DeterministicRandom RandomForReply => context.Version >= GroupVersion.MemoryBudget ? Random.Fork()
         : context.Request.RepliesToScript && !_state.Once.MayTruncate(context.Reply) ? Random : Random.Copy();
 
+    /// <summary>The value of TIME in a script or a transaction. As in Redis, it stands still within the step.</summary>
+    /// <param name="clockOfRead">Supplies the value, if this is a read's first call.</param>
+    public long GetMicroseconds(Func<long>? clockOfRead = null)
+    {
+        if (context.Version < GroupVersion.ScriptMicroseconds)
+            return LeaderClockNow * 1000;
+
+        if (_microseconds == 0)
+            _microseconds = IsApplying ? _state.ScriptClock.Next(context.Now) : clockOfRead?.Invoke() ?? NextForRead();
+
+        return _microseconds;
+    }
+
     /// <summary>
     /// Starts applying an entry. Its commands see the given time, and random numbers seeded from its position.
     /// Requests that share an entry are one step each, and <paramref name="ordinal"/> counts them from 0.
@@ -89,7 +104,7 @@ internal sealed class EngineStep(CommandContext context)
         _seed = entry.Index + ((long)ordinal << OrdinalShift);
         (IsApplying, IsAbandoned) = (true, false);
         _databases.Now = time;
-        _isSeeded = false;
+        (_isSeeded, _microseconds) = (false, 0);
         _databases.RecentChanges.BeginEntry(entry.Index, time);
         _databases.ShrinksValues = context.Version >= GroupVersion.MemoryBudget;
         _databases.StoredReplies.Uncount(time);
@@ -132,6 +147,20 @@ internal sealed class EngineStep(CommandContext context)
         IsApplying = IsAbandoned = false;
         _databases.Now = time;
         _seed = long.MinValue + _reads++;
-        _isSeeded = false;
+        (_isSeeded, _microseconds) = (false, 0);
+    }
+
+    /// <summary>
+    /// Counts this node's reads within the leader's millisecond. Once an entry has got a value in it, reads repeat that
+    /// value, because the next one belongs to the next entry.
+    /// </summary>
+    private long NextForRead()
+    {
+        long now = LeaderClockNow;
+        if (_state.ScriptClock.LatestAt(now) is var latest && latest >= now * 1000)
+            return latest;
+
+        return _microsecondsOfLastRead = _microsecondsOfLastRead / 1000 == now
+            ? Math.Min(_microsecondsOfLastRead + 1, (now * 1000) + 999) : now * 1000;
     }
 }

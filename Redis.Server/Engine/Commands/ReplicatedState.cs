@@ -17,6 +17,9 @@ internal sealed class ReplicatedState(CommandContext context)
     /// <summary>Runs requests that have an idempotency token, and stores their replies.</summary>
     public OnceExecutor Once { get; } = new(context);
 
+    /// <summary>Keeps TIME increasing from one entry to the next.</summary>
+    public ScriptClock ScriptClock { get; } = new();
+
     /// <summary>
     /// The quorum size as of the last applied entry. At least this many nodes have every applied entry on disk.
     /// </summary>

@@ -34,6 +34,9 @@ internal sealed class LocalObservers(CommandContext context) : NodeObservers
     /// <inheritdoc cref="NodeObservers.OnEvictionDue"/>
     public Action? EvictionDue { get; set; }
 
+    /// <summary>The microseconds of TIME in a transaction that only reads. No entry uses it.</summary>
+    public Func<long>? NodeClock { get; set; }
+
     // A reply that a script sees or a token stores must be the same on every node.
     private bool IsReplyReplicated => context.Request.RepliesToScript || context.State.Once.IsRecording;
 

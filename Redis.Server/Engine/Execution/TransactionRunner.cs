@@ -1,5 +1,7 @@
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Scripting;
 
 namespace Redis.Server.Engine.Execution;
 
@@ -79,6 +81,10 @@ internal sealed class TransactionRunner(
         {
             runner.RunMeasured(command, args, client, admittedBytes);
         }
+        else if (command?.FullName == "time" && context.Version >= GroupVersion.ScriptMicroseconds)
+        {
+            RunTime(command, args, client);
+        }
         else if (command is not null && client is not null)
         {
             int errors = context.Reply.ErrorCount;
@@ -96,5 +102,17 @@ internal sealed class TransactionRunner(
 
             meter?.OnExecuted(command, args, started, context.Reply.ErrorCount > errors, client);
         }
+    }
+
+    /// <summary>TIME agrees with the transaction's scripts. Every node takes the value, since that is state.</summary>
+    private void RunTime(Command command, CommandArgs args, EngineClient? client)
+    {
+        long microseconds = context.Step.GetMicroseconds(runner.Observers.NodeClock);
+        if (client is null)
+            return;
+
+        long started = meter?.Start() ?? 0;
+        KeylessCommands.WriteTime(context.Reply, microseconds);
+        meter?.OnExecuted(command, args, started, failed: false, client);
     }
 }

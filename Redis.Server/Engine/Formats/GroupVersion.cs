@@ -104,6 +104,9 @@ internal static class GroupVersion
     /// </summary>
     public const int LibraryParts = 3;
 
+    /// <summary>TIME in scripts and transactions counts microseconds (<see cref="Commands.ScriptClock"/>).</summary>
+    public const int ScriptMicroseconds = 8;
+
     /// <summary>Scripts may call node-local commands (INFO). The leader's reply is replicated as an entry.</summary>
     public const int ScriptNodeQueries = 3;
 

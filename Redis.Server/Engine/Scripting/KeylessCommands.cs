@@ -4,11 +4,18 @@ namespace Redis.Server.Engine.Scripting;
 
 /// <summary>
 /// Runs TIME, PING, ECHO, WAIT and WAITAOF for scripts. These commands access no data, and the replies given here are
-/// the same on every replica. TIME returns the log entry's timestamp, or the leader's time in a read-only call.
+/// the same on every replica. TIME follows the log entry's timestamp, or the leader's time in a read-only call.
 /// </summary>
 internal static class KeylessCommands
 {
     public static bool Has(Command command) => command.FullName is "time" or "ping" or "echo" or "wait" or "waitaof";
+
+    public static void WriteTime(RespWriter reply, long microseconds)
+    {
+        reply.ArrayHeader(2);
+        reply.BulkInteger(microseconds / 1_000_000);
+        reply.BulkInteger(microseconds % 1_000_000);
+    }
 
     public static void Run(Command command, CommandArgs args, CommandContext context)
     {
@@ -16,9 +23,7 @@ internal static class KeylessCommands
         switch (command.FullName)
         {
             case "time":
-                reply.ArrayHeader(2);
-                reply.BulkInteger(context.Step.LeaderClockNow / 1000);
-                reply.BulkInteger(context.Step.LeaderClockNow % 1000 * 1000);
+                WriteTime(reply, context.Step.GetMicroseconds());
                 break;
             case "wait" or "waitaof":
                 // A script cannot block, and the number of replicas that have persisted the entry is not deterministic.

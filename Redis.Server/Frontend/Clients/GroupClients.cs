@@ -51,6 +51,7 @@ internal sealed class GroupClients(IGroupView group, ServerApplyLoop applyLoop, 
             InTransaction = family => (client, args, reply) =>
                 run(family)(client, args, reply, ClientCall.InTransaction),
             Role = role,
+            AwaitedClientAt = role == LocalRole.Unblock ? static _ => 2 : null,
         };
 
     /// <summary>Refuses a command that names another member's client, because EXEC cannot wait.</summary>

@@ -124,11 +124,15 @@ internal sealed class SubscriptionBarrier
         foreach (SubscriptionChange change in _pending.ToArray())
         {
             double timeouts = (Platform.TickCount - change.Since) / _options.ProxyResponseTimeout.TotalMilliseconds;
-            if (change.Client.Lifecycle.HasInputEnded)
+            bool isOverdue = timeouts >= 1 || !(HasLeader || _pause.IsActive);
+
+            // A client that has closed its sending side may still read, but is not kept through an outage.
+            ConnectionLifecycle connection = change.Client.Lifecycle;
+            if (connection.HasInputEnded && !connection.SendsReplies)
                 Finish(change, isAbandoned: true);
-            else if (change.Subscribes && timeouts >= OutageRules.TimeoutsUntilExpiry)
+            else if (change.Subscribes && (connection.IsGone ? isOverdue : timeouts >= OutageRules.TimeoutsUntilExpiry))
                 Dismiss(change);
-            else if (!change.Subscribes && (timeouts >= 1 || !(HasLeader || _pause.IsActive)))
+            else if (!change.Subscribes && isOverdue)
                 Finish(change, isAbandoned: false);
         }
 

@@ -16,7 +16,8 @@ internal sealed class MemoryCommands(Databases databases, Scripts scripts, Memor
             new Local("malloc-stats", 2, CommandFlags.None, AclCategories.None,
                 _ => (_, reply) => reply.BulkString("Stats not supported for the current allocator"u8)),
             new Local("purge", 2, CommandFlags.None, AclCategories.None, _ => Purge),
-            new Local("stats", 2, CommandFlags.None, AclCategories.None, self => self.Stats),
+            new Local("stats", 2, CommandFlags.None, AclCategories.None, self => self.Stats)
+            { WaitsAtFollowers = true },
             new Command("usage", -3, CommandFlags.ReadOnly, AclCategories.None, Usage, Keys.At(2, KeyFlags.ReadOnly))
             { Traits = CommandTraits.NodeLocalReply },
         ]),

@@ -21,8 +21,8 @@ internal sealed class MonitorCommands(CommandMeter meter)
 
     private void StartMonitoring(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        // As in Redis, a repeated MONITOR gets no reply. Neither does a client that has closed its sending side.
-        if (client.ApplySide.IsMonitor || client.Lifecycle.HasInputEnded)
+        // As in Redis, a repeated MONITOR gets no reply.
+        if (client.ApplySide.IsMonitor)
             return;
 
         client.ApplySide.IsMonitor = true;

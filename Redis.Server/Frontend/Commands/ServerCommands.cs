@@ -9,7 +9,7 @@ namespace Redis.Server.Frontend.Commands;
 
 /// <summary>Server management: https://redis.io/docs/latest/commands/?group=server</summary>
 internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeControl control, ReportedRole role,
-    ServerInfo info, ReplicationInfo replicationInfo, Action<bool> requestShutdown)
+    ServerInfo info, ReplicationInfo replicationInfo, NodeClock clock, Action<bool> requestShutdown)
 {
     private const CommandFlags Always =
         CommandFlags.Fast | CommandFlags.Loading | CommandFlags.Stale | CommandFlags.NoBarrier;
@@ -19,19 +19,21 @@ internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeCon
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new Local("time", 1, Always, AclCategories.None,
-            _ => Time) { AllowsPipelining = true },
+            self => self.Time) { AllowsPipelining = true },
         new Local("info", -1, CommandFlags.Loading | CommandFlags.Stale, AclCategories.Dangerous, self => self.Info)
         {
             InScript = self => self.InfoForScript,
             // Monitors send a plain INFO, and need it most when commits stall.
             NeedsAllWritesIf = static args => HasArgument(args, "keyspace"u8),
+            WaitsAtFollowers = true,
         },
         new Local("role", 1, Always | CommandFlags.NoScript, AclCategories.Admin | AclCategories.Dangerous,
             self => self.Role),
         new Local("lolwut", -1, CommandFlags.ReadOnly | CommandFlags.Fast | CommandFlags.NoBarrier,
             AclCategories.None, self => self.Lolwut),
         new Local("shutdown", -1, Admin | CommandFlags.NoMulti | CommandFlags.AllowBusy, AclCategories.None,
-            self => self.Shutdown) { NeedsAllWritesIf = static args => HasArgument(args, "save"u8) },
+            self => self.Shutdown)
+        { NeedsAllWritesIf = static args => HasArgument(args, "save"u8), WaitsAtFollowers = true },
     ];
 
     private static bool HasArgument(CommandArgs args, ReadOnlySpan<byte> word)
@@ -45,13 +47,8 @@ internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeCon
         return false;
     }
 
-    private static void Time(ClientConnection client, CommandArgs args, RespWriter reply)
-    {
-        long microseconds = (Platform.UtcNow - DateTimeOffset.UnixEpoch).Ticks / TimeSpan.TicksPerMicrosecond;
-        reply.ArrayHeader(2);
-        reply.BulkInteger(microseconds / 1_000_000);
-        reply.BulkInteger(microseconds % 1_000_000);
-    }
+    private void Time(ClientConnection client, CommandArgs args, RespWriter reply) =>
+        KeylessCommands.WriteTime(reply, clock.Next());
 
     /// <summary>LOLWUT, with only the version line.</summary>
     private void Lolwut(CommandArgs args, RespWriter reply)

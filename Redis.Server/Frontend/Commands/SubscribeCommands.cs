@@ -179,17 +179,13 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
 
     /// <summary>
     /// Runs <paramref name="write"/> with replies enabled, because CLIENT REPLY OFF does not suppress confirmations.
-    /// Does nothing if the client has closed its sending side.
     /// </summary>
     private static void WriteUnmuted(ClientConnection client, RespWriter reply, Action write)
     {
-        if (!client.Lifecycle.HasInputEnded)
-        {
-            bool wasMuted = reply.IsMuted;
-            reply.IsMuted = !client.Lifecycle.SendsReplies;
-            write();
-            reply.IsMuted = wasMuted;
-        }
+        bool wasMuted = reply.IsMuted;
+        reply.IsMuted = !client.Lifecycle.SendsReplies;
+        write();
+        reply.IsMuted = wasMuted;
     }
 
     private static void Subscribe(ClientConnection client, byte[][] names, RespWriter reply, SubscriptionKind kind)

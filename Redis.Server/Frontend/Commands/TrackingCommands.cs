@@ -87,10 +87,6 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
                 string error = replies.Exists(static one => one.Reply is null) ? GroupClients.NoAnswer : NoSuchTarget;
                 client.Complete(reply => reply.Error(error));
             }
-            else if (client.Lifecycle.HasInputEnded)
-            {
-                Confirm(); // nothing would end the tracking of a client that has left meanwhile
-            }
             else
             {
                 relay.Attach(Enable(client, modes, redirect, prefixes), owner.Member, Confirm);

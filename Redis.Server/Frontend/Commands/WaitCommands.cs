@@ -93,9 +93,13 @@ internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, 
         // TrySetCanceled fails if CLIENT UNBLOCK has already ended the wait. If that CLIENT UNBLOCK had the ERROR
         // option, the WAIT replies with an error.
         bool fails = !unblocked.TrySetCanceled() && await unblocked.Task.ConfigureAwait(false) == UnblockReason.Error;
+        bool hasEnded = wanted.IsMetBy(has) || Platform.TickCount >= wanted.Deadline || !unblocked.Task.IsCanceled;
         client.Complete(reply =>
         {
-            if (fails)
+            // As in Redis, a client that leaves while it waits gets no reply, and its later requests do not run.
+            if (!hasEnded)
+                client.Lifecycle.CloseIfGone();
+            else if (fails)
                 reply.Error(Errors.Unblocked);
             else
                 wanted.Reply(reply, has);

@@ -102,6 +102,8 @@ internal sealed class NodeFrontend : IDisposable
             nodeStatus, control, clients, meter, hooks, role, memoryInfo, statistics, replicationInfo, raftInfo);
         ClientCommands clientCommands =
             new(group, proposer, applyLoop, users, clients, hooks, groupClients, _relay, _usage);
+        NodeClock clock = new(context, group);
+        applyLoop.Observers.NodeClock = clock.Next;
         HealthCommand health = new(membership);
         LocalHandlers handlers = new(context.Table,
         [
@@ -112,7 +114,7 @@ internal sealed class NodeFrontend : IDisposable
             new SubscribeCommands(context, group, nodeStatus, users, barrier),
             new MonitorCommands(meter),
             new PubSubCommands(context, channels, group),
-            new ServerCommands(scripts, group, control, role, info, replicationInfo, requestShutdown),
+            new ServerCommands(scripts, group, control, role, info, replicationInfo, clock, requestShutdown),
             new SaveCommands(group, control.Snapshots),
             new ConfigCommands(options, databases, control, users, clients, meter, nodeStatus, _aboveLimit),
             new SlowLogCommands(meter),

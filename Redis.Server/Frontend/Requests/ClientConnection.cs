@@ -337,19 +337,13 @@ internal sealed class ClientConnection
 
     /// <summary>
     /// Called when the client has closed its sending side. The client may still read its replies, but its blocked
-    /// command stops waiting.
+    /// command stops waiting. Its subscriptions end only after its last request, whose reply may depend on them.
     /// </summary>
     public void OnInputEnded()
     {
         Lifecycle.OnInputEnded();
-        if (Requests.InFlight > 0 || ApplySide.ReceivesPushes || Requests.Tracking is not null)
-        {
-            _node.ApplyLoop.Post(() =>
-            {
-                ApplySide.EndPushes();
-                _node.ApplyLoop.Blocked.Unblock(Requests, UnblockReason.Disconnected);
-            });
-        }
+        if (Requests.InFlight > 0)
+            _node.ApplyLoop.Post(() => _node.ApplyLoop.Blocked.Unblock(Requests, UnblockReason.Disconnected));
 
         _node.Hooks.Router?.Unblock(Requests, UnblockReason.Disconnected);
     }

@@ -234,9 +234,10 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         bool needsCurrentState =
             (NeedsCurrentUsers(command, args, needsAuth, denial.IsDenied) && node.Users.AreReplicated(node.Status))
             || (!needsAuth && (MayLackMemory(command) || ShowsReplicatedState(command, args)));
-        needsCurrentState |= !needsAuth && (MayMissFollowersWrite(command, args) || SeemsReadOnly(command));
+        needsCurrentState |= !needsAuth && (MayMissAcknowledgedWrite(command, args) || SeemsReadOnly(command));
         bool fetches = command is LocalCommand { Role: LocalRole.Ping } && client.FetchInvalidationsAsync is not null;
-        if (needsCurrentState && (fetches ? Barrier.IsDueWithoutLeader : Barrier.IsDue))
+        if ((needsCurrentState && (fetches ? Barrier.IsDueWithoutLeader : Barrier.IsDue))
+            || (!needsAuth && !denial.IsDenied && AwaitedClient(command, args) is { } other && Barrier.Awaits(other)))
         {
             client.WaitsFor = WaitReason.Barrier;
             return false;
@@ -298,8 +299,14 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
                 && (isDenied || node.Users.Replicated.TryFind(UserDirectory.DefaultName, out _))
             : command is LocalCommand local && Barrier.IsDecidedLocally(local, args, client.Session);
 
-    private bool MayMissFollowersWrite(Command command, CommandArgs args) =>
-        command is LocalCommand local && local.NeedsAllWrites(args) && node.Group.MayTrailFollower;
+    private bool MayMissAcknowledgedWrite(Command command, CommandArgs args) =>
+        command is LocalCommand local && local.NeedsAllWrites(args)
+        && (node.Group.MayTrailFollower || (local.WaitsAtFollowers && node.Group.IsFollower));
+
+    /// <summary>The other client of this node that a command such as CLIENT UNBLOCK is aimed at, if any.</summary>
+    private ClientConnection? AwaitedClient(Command command, CommandArgs args) =>
+        (command as LocalCommand)?.AwaitedClientAt?.Invoke(args) is > 0 and int at && at < args.Count
+        && Numbers.TryParseInteger(args[at], out long id) && id != client.Session.Id ? node.Clients.Find(id) : null;
 
     /// <summary>
     /// Whether a local command shows what another node may just have changed. The barrier covers a whole pipeline, such

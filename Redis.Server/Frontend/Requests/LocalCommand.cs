@@ -29,6 +29,9 @@ internal delegate void LocalReplyHandler(ClientConnection client, CommandArgs ar
 /// <summary>A <see cref="LocalReplyHandler"/> whose reply does not depend on the client.</summary>
 internal delegate void NodeReplyHandler(CommandArgs args, RespWriter reply);
 
+/// <summary>Returns the position of an argument, or -1.</summary>
+internal delegate int ArgumentFinder(CommandArgs args);
+
 /// <summary>A command that never enters the log. The node that receives it executes it.</summary>
 internal abstract class LocalCommand(
     string name, int arity, CommandFlags flags, AclCategories categories, IReadOnlyList<KeySpec> keys)
@@ -38,6 +41,15 @@ internal abstract class LocalCommand(
 
     /// <summary>Selects the calls that must see every write acknowledged so far; null if all must.</summary>
     public CallPredicate? NeedsAllWritesIf { get; init; }
+
+    /// <summary>
+    /// Whether those calls save or show the data, so that a follower first catches up too. Other commands must stay
+    /// prompt at a follower that lags, because operators use them to find out why.
+    /// </summary>
+    public bool WaitsAtFollowers { get; init; }
+
+    /// <summary>Finds the argument that names a client whose earlier requests must take effect first, or -1.</summary>
+    public ArgumentFinder? AwaitedClientAt { get; init; }
 
     /// <summary>Whether the reply comes from replicated state, so that a follower must see those writes too.</summary>
     public bool ReadsReplicatedState { get; init; }

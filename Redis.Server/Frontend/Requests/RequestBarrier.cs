@@ -16,7 +16,10 @@ namespace Redis.Server.Frontend.Requests;
 /// (<see cref="ApplyTimeAclCheck"/>). An OOM error does wait for the barrier, because deletions that this node has not
 /// applied yet may have freed memory.
 /// </para>
-/// <para>A command's row may also ask for it: see <see cref="LocalCommand.NeedsAllWrites"/>.</para>
+/// <para>
+/// A command's row may also ask for it: see <see cref="LocalCommand.NeedsAllWrites"/>. With
+/// <see cref="LocalCommand.AwaitedClientAt"/>, it asks for a wait for another client's requests instead.
+/// </para>
 /// <para>
 /// Without a leader the barrier is skipped, and the node uses the users that it has. Operators and other nodes must be
 /// able to log in during an outage.
@@ -25,10 +28,19 @@ namespace Redis.Server.Frontend.Requests;
 internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGroupView group, IReadBarrier readBarrier,
     NodeStatus nodeStatus)
 {
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(1);
+
     // A position in the client's input. Requests that end at or before it were sent before the last barrier began, so
     // they need no new barrier.
     private long _coveredBytes;
     private long _requestEnd;
+
+    // The client that the next wait is for, and the end of the last request that has had such a wait.
+    private ClientConnection? _awaitedClient;
+    private long _awaitedThrough;
+
+    /// <summary>Whether the next wait is for another client (see <see cref="Awaits"/>).</summary>
+    public bool IsForClient => _awaitedClient is not null;
 
     /// <summary>Whether this request is decided by this node alone, from the users that it knows.</summary>
     public bool IsDecidedLocally(LocalCommand command, CommandArgs args, ClientSession session)
@@ -55,6 +67,34 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
     public bool IsDueWithoutLeader => _requestEnd > _coveredBytes && scripts.Monitor.BusyError is null;
 
     /// <summary>
+    /// Whether the current request must wait, because a command that has arrived from another client may yet block.
+    /// Redis would have run that command already. A request waits for that only once.
+    /// </summary>
+    public bool Awaits(ClientConnection other)
+    {
+        if (_requestEnd <= _awaitedThrough || scripts.Monitor.BusyError is not null
+            || !MayYetBlock(other, other.Socket.BytesReceived))
+        {
+            return false;
+        }
+
+        (_awaitedClient, _awaitedThrough) = (other, _requestEnd);
+        return true;
+    }
+
+    /// <summary>Completes when that client's requests have blocked or run, or after an election timeout.</summary>
+    public async Task WaitForClientAsync()
+    {
+        ClientConnection other = _awaitedClient!;
+        _awaitedClient = null;
+        long received = other.Socket.BytesReceived;
+        long deadline = Platform.TickCount + (long)options.Raft.ElectionTimeout.TotalMilliseconds;
+        do
+            await Platform.Delay(PollInterval).ConfigureAwait(false);
+        while (MayYetBlock(other, received) && Platform.TickCount < deadline);
+    }
+
+    /// <summary>
     /// Completes when this node has applied all acknowledged ACL changes, or when the read barrier fails or times out.
     /// </summary>
     /// <param name="received">Bytes that the client has sent so far.</param>
@@ -69,6 +109,23 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
         Task<bool> passed = ended.Task.WaitAsync(options.Raft.ProxyResponseTimeout, Platform.Time);
         await ((Task)passed).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         return passed is { IsCompletedSuccessfully: true, Result: true };
+    }
+
+    /// <summary>
+    /// Whether a client's input, up to a position, may hold a blocking command whose log entry is not known yet. Such a
+    /// command has been forwarded to the leader, or waits for the replies to the client's earlier requests.
+    /// </summary>
+    private static bool MayYetBlock(ClientConnection client, long received)
+    {
+        RequestQueue requests = client.Requests;
+        if (requests.UnblockableEntry is not null || requests.Blocking.Wait is not null)
+            return false;
+
+        long parsed = client.Socket.BytesReceived - client.Socket.Length;
+        if (requests.Newest is { MayBlock: true, State: var state })
+            return state == RequestState.Proposed && parsed <= received;
+
+        return parsed < received && (client.WaitsFor is WaitReason.Replies or WaitReason.Turn || requests.IsSubmitting);
     }
 
     /// <summary>

@@ -189,7 +189,8 @@ internal sealed class RequestPipeline
     }
 
     /// <summary>Begins the barrier that the next request waits for. It covers all input received so far.</summary>
-    public Task BeginBarrier() => _client.FetchInvalidationsAsync is null && _requests.Tracking is not { Redirect: 0 }
+    public Task BeginBarrier() => _gate.Barrier.IsForClient ? _gate.Barrier.WaitForClientAsync()
+        : _client.FetchInvalidationsAsync is null && _requests.Tracking is not { Redirect: 0 }
         ? _gate.Barrier.WaitAsync(Received) : WaitForInvalidationsAsync();
 
     /// <summary>A client that may have missed an invalidation is told to flush its cache.</summary>

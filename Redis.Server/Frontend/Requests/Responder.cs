@@ -154,7 +154,8 @@ internal sealed class Responder
     public void Finish(RequestQueue queue, ClientRequest request, RespWriter reply)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (queue.Blocking.IsWithdrawn && (request.MayBlock || request.State == RequestState.Blocked)
+        if ((request.MayBlock || request.State == RequestState.Blocked)
+            && (queue.Blocking.IsWithdrawn || (queue.Lifecycle.HasInputEnded && !queue.Client.IsProxied))
             && reply.Head.SequenceEqual(queue.NullReply))
         {
             ReplaceWithdrawnReply(queue, reply);
@@ -253,16 +254,21 @@ internal sealed class Responder
     }
 
     /// <summary>
-    /// A withdrawn command must not seem to have timed out. Its client sees the connection end, as when Redis stops. A
-    /// node that has relayed it gets a refusal, and sends it again.
+    /// A command that this node has withdrawn, or whose client has closed its sending side, must not seem to have timed
+    /// out. Its client sees the connection end, as in Redis. A node that has relayed it gets a refusal, and sends it
+    /// again.
     /// </summary>
     private static void ReplaceWithdrawnReply(RequestQueue queue, RespWriter reply)
     {
         reply.Clear();
         if (queue.Client.IsProxied)
+        {
             reply.Raw(Refusal.NoLeader.Reply);
-        else
-            queue.ReplyMode = ReplyMode.Off; // a later reply would be taken for this one
+            return;
+        }
+
+        queue.ReplyMode = ReplyMode.Off; // a later reply would be taken for this one
+        queue.Lifecycle.CloseIfGone();
     }
 
     /// <summary>Answers the request at the head; false if it has to wait.</summary>

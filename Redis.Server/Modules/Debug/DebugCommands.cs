@@ -23,6 +23,12 @@ internal sealed class DebugCommands
 
     private static readonly byte[] Accepted = "OK"u8.ToArray();
 
+    private static readonly HashSet<string> DataSubcommands = new(StringComparer.OrdinalIgnoreCase)
+    {
+        "digest", "digest-value", "htstats", "htstats-key", "listpack", "loadaof", "object", "populate", "quicklist",
+        "reload", "sdslen",
+    };
+
     private readonly Dictionary<string, Subcommand> _subcommands;
     private readonly ModuleContext _node;
 
@@ -83,7 +89,12 @@ internal sealed class DebugCommands
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new LocalCommand<DebugCommands>("debug", -2, Flags, AclCategories.None, self => self.Run)
-        { Refusal = self => self.RefusalOf, MayChangeCluster = true },
+        {
+            Refusal = self => self.RefusalOf,
+            MayChangeCluster = true,
+            NeedsAllWritesIf = static args => DataSubcommands.Contains(Encoding.Latin1.GetString(args[1])),
+            WaitsAtFollowers = true,
+        },
     ];
 
     /// <summary>Runs a subcommand without checking enable-debug-command.</summary>

@@ -23,6 +23,8 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
         {
             // A pause concerns this node's clients, and not those of the member that asks.
             IgnoresPauseIf = static args => args.Is(1, "clients"u8),
+            AwaitedClientAt = static args => args.Count > GroupClients.VerbPosition && args.Is(1, "clients"u8)
+                && args.Is(GroupClients.VerbPosition, "unblock"u8) ? GroupClients.VerbPosition + 1 : -1,
         },
     ];
 

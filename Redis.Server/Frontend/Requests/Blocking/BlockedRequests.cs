@@ -101,7 +101,17 @@ internal sealed class BlockedRequests : IWaiterReplies
             Reconciler.ClaimSoon();
 
         if ((reason == UnblockReason.Disconnected ? queue.Blocking.Entry : queue.UnblockableEntry) is not { } entry)
-            return false;
+        {
+            // The command is on its way to a leader. Add removes its waiter if it blocks.
+            if (reason == UnblockReason.Disconnected
+                || queue.Newest is not { MayBlock: true, State: RequestState.Proposed } proposed)
+            {
+                return false;
+            }
+
+            queue.Blocking.RequestedUnblock = (proposed.Number, reason);
+            return true;
+        }
 
         if (reason == UnblockReason.Disconnected)
             queue.Lifecycle.CloseIfGone();

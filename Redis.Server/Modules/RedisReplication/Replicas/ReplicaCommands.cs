@@ -18,9 +18,9 @@ internal sealed class ReplicaCommands(CommandContext context, IGroupView group, 
         new Local("replconf", -1, Admin | CommandFlags.Loading | CommandFlags.Stale | CommandFlags.AllowBusy
             | CommandFlags.NoBarrier,
             AclCategories.None, self => self.ReplConf),
-        new Local("psync", -3, Sync, AclCategories.None, self => self.PSync),
+        new Local("psync", -3, Sync, AclCategories.None, self => self.PSync) { WaitsAtFollowers = true },
         new Local("sync", 1, Sync, AclCategories.None,
-            self => (client, _, reply) => self.Begin(client, null, 0, reply)),
+            self => (client, _, reply) => self.Begin(client, null, 0, reply)) { WaitsAtFollowers = true },
     ];
 
     private void ReplConf(ClientConnection client, CommandArgs args, RespWriter reply)

@@ -31,7 +31,8 @@ internal sealed class RelayedReplies(CommandContext context, Invalidations inval
     /// <summary>
     /// Writes the reply to EXEC. Queued commands that concern only this node or connection run now, and their replies
     /// replace the other group's placeholders. SELECT is the exception, recognized by its <c>Handler</c>. It has
-    /// already run in the other group, and is repeated here only if it succeeded there.
+    /// already run in the other group, and is repeated here only if it succeeded there. TIME keeps the other
+    /// group's reply, which is an array and no placeholder.
     /// </summary>
     private static void WriteTransaction(
         RequestQueue queue, (Command, byte[])[] commands, ReadOnlySpan<byte> remote, RespWriter reply)
@@ -48,7 +49,7 @@ internal sealed class RelayedReplies(CommandContext context, Invalidations inval
         {
             int length = ReplyLength.Measure(remote);
             (Command command, byte[] frame) = commands.ElementAtOrDefault(position);
-            if (command is LocalCommand && (command.Handler is null || remote[0] == '+'))
+            if (command is LocalCommand && (command.Handler is null ? remote[0] != '*' : remote[0] == '+'))
                 queue.Client.ExecuteInTransaction(command, RequestParser.ArgsOf(frame), reply);
             else
                 reply.Raw(remote[..length]);

@@ -1,0 +1,102 @@
+using NUnit.Framework;
+using Redis.Server.Tests.Simulation;
+
+namespace Redis.Server.Tests.Frontend.Requests;
+
+/// <summary>Commands about a node see the writes that were acknowledged, or had arrived, before them.</summary>
+internal sealed class LocalCommandOrderTests() : FreshSimulation("--enable-debug-command yes")
+{
+    [Test]
+    public void Unblock_EndsACommandThatHasOnlyArrived(
+        [Range(1, 2)] int workerNode, [Range(1, 3)] int callerNode, [Values] bool isAfterTransaction)
+    {
+        using SimulatedClient worker = Cluster[workerNode].Connect(), caller = Cluster[callerNode].Connect();
+        string id = worker.Call("CLIENT ID");
+        SlowDownCommits();
+        string[] before = isAfterTransaction ? ["MULTI", "INCR n", "EXEC"] : [];
+        worker.Send([.. before, "BLPOP q 0"]);
+        Cluster.RunFor(2);
+
+        Assert.That(caller.Pipeline($"CLIENT UNBLOCK {id} ERROR", "RPUSH q job"), Is.EqualTo(new[] { "1", "1" }));
+
+        Assert.That(worker.ReadReplies(before.Length + 1)[^1].AsString, Does.StartWith("UNBLOCKED"));
+        Assert.That(caller.Call("LLEN q"), Is.EqualTo("1"));
+    }
+
+    [Test]
+    public void Unblock_ReturnsZeroIfThatCommandFindsAnElement([Range(1, 2)] int node, [Values] bool isInTransaction)
+    {
+        using SimulatedClient worker = Cluster[node].Connect(), caller = Cluster[node].Connect();
+        string unblock = $"CLIENT UNBLOCK {worker.Call("CLIENT ID")}";
+        caller.Call("RPUSH q job");
+        SlowDownCommits();
+        foreach ((string count, string popped) in ((string, string)[])[("0", "[q, job]"), ("1", "nil")])
+        {
+            worker.Send("BLPOP q 0");
+            Cluster.RunFor(2);
+
+            string reply = isInTransaction ? caller.Pipeline("MULTI", unblock, "EXEC")[^1] : caller.Call(unblock);
+            Assert.That((reply.Trim('[', ']'), worker.Read()), Is.EqualTo((count, popped)));
+        }
+    }
+
+    [Test]
+    public void Unblock_DoesNotWaitForAnIdleClient_OrForHalfARequest([Values("", "*2\r\n")] string input)
+    {
+        using SimulatedClient idle = Cluster[2].Connect(), caller = Cluster[2].Connect();
+        string id = idle.Call("CLIENT ID");
+        idle.SendBytes(System.Text.Encoding.ASCII.GetBytes($"PING\r\n{input}"));
+        Cluster.RunFor(5);
+        caller.Send($"CLIENT UNBLOCK {id}");
+
+        Assert.That(caller.Read(TimeSpan.FromMilliseconds(5)), Is.EqualTo("0"));
+    }
+
+    [TestCase("SAVE")]
+    [TestCase("BGSAVE")]
+    [TestCase("BGREWRITEAOF")]
+    [TestCase("MULTI", "BGSAVE", "EXEC")]
+    [TestCase("SHUTDOWN SAVE")]
+    public void ASnapshotAtAFollower_HasTheAcknowledgedWrite(params string[] save)
+    {
+        SimulatedNode follower = AcknowledgeAheadOfFollower("SET k acknowledged");
+
+        follower.Connect().Send(save);
+        Cluster.RunFor(2000);
+
+        Assert.That(follower.ReadSnapshot().AsSpan().IndexOf("acknowledged"u8), Is.Positive);
+    }
+
+    [TestCase("SET k v", "INFO keyspace", "keys=1")]
+    [TestCase("SET k v", "MEMORY STATS", "keys.count, 1")]
+    [TestCase("SET k v", "DEBUG OBJECT k", "encoding")]
+    [TestCase("ACL SETUSER worker", "ACL USERS", "worker")]
+    [TestCase("ACL SETUSER worker", "ACL LIST", "worker")]
+    [TestCase("ACL SETUSER worker", "ACL GETUSER worker", "flags")]
+    [TestCase("ACL SETUSER worker +ping", "ACL DRYRUN worker PING", "OK")]
+    public void AFollower_ShowsTheAcknowledgedWrite(string write, string query, string expected) =>
+        Assert.That(AcknowledgeAheadOfFollower(write).Call(query), Does.Contain(expected));
+
+    [Test]
+    public void AFollowerThatLags_AnswersItsOperatorAtOnce(
+        [Values("INFO", "INFO raft", "CLIENT LIST", "SLOWLOG GET", "CONFIG SET loglevel notice")] string query)
+    {
+        using SimulatedClient client = AcknowledgeAheadOfFollower("SET k v").Connect();
+        client.Send(query);
+
+        Assert.That(client.ReadReply(TimeSpan.FromMilliseconds(5)).Kind, Is.Not.EqualTo('-'));
+    }
+
+    private void SlowDownCommits()
+    {
+        foreach (SimulatedNode node in Cluster.Nodes)
+            node.SyncDelay = TimeSpan.FromMilliseconds(50);
+    }
+
+    private SimulatedNode AcknowledgeAheadOfFollower(string write)
+    {
+        Cluster.Network.Delay(1, 2, TimeSpan.FromMilliseconds(100));
+        Assert.That(Cluster[1].Call(write), Is.EqualTo("OK"));
+        return Cluster[2];
+    }
+}
