@@ -140,12 +140,12 @@ internal sealed class ServiceTests
     public void TheConfigurationOfTheService_CanBeRewritten()
     {
         string unit = File.ReadAllText(SourceTree.PathOf("docs", "deploy", "redis-raft.service"));
-        string document = File.ReadAllText(SourceTree.PathOf("docs", "deployment.md"));
+        string document = File.ReadAllText(SourceTree.PathOf("docs", "production.md"));
         Assert.That(unit, Does.Match("(?m)^ExecStart=\\S+ /etc/redis-raft/redis-raft.conf$"));
         Assert.That(unit, Does.Match("(?m)^User=redis-raft$"));
         Assert.That(unit, Does.Match("(?m)^ReadWritePaths=/etc/redis-raft$"), "else ProtectSystem=strict");
         Assert.That(unit, Does.Match("(?m)^RestrictAddressFamilies=.*\\bAF_NETLINK\\b"), "for raft.addr");
-        Assert.That(document, Does.Match("(?m)^\\$ install -d .*-o redis-raft .*/etc/redis-raft$"), "for a new file");
+        Assert.That(document, Does.Match(" install -d .*-o redis-raft .*/etc/redis-raft "), "for a new file");
     }
 
     [Test]

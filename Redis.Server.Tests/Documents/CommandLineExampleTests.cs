@@ -16,7 +16,7 @@ internal sealed partial class CommandLineExampleTests
     private static readonly string[] Tools = ["local-cluster", "status", "reshard", "rebalance", "recover", "backup", "restore",
         "log", "skip", "--check-config", "--version", "--help"];
     private static readonly string[] OptionsOfTools = ["nodes", "groups", "watch", "json", "password", "yes", "to", "from", "keep",
-        "can-stop", "replace", "until", "before", "command", "limit"];
+        "can-stop", "replace", "until", "before", "command", "limit", "dry-run"];
     private static readonly string[] CliOptionsWithValue = ["-h", "-p", "-a", "-n", "--cert", "--key", "--cacert",
         "--user", "--pass", "--rdb"];
 
@@ -129,7 +129,8 @@ internal sealed partial class CommandLineExampleTests
     private static string? FaultOfCli(string[] words, CommandTable commands)
     {
         int at = BehindOptions(words);
-        if (at >= words.Length || words[at] == "…")
+        // The port of Redis's own Sentinel, which has other subcommands.
+        if (at >= words.Length || words[at] == "…" || words.Contains("26379"))
             return null;
         RespWriter frame = new();
         frame.ArrayHeader(words.Length - at);

@@ -1,23 +1,19 @@
 using System.Globalization;
 using System.Runtime.Versioning;
 using NUnit.Framework;
-using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Documents.Walks;
 
 /// <summary>
-/// Follows deployment.md, operations.md and backups.md verbatim, on simulated machines with host names.
+/// Follows verbatim the steps of deployment.md, operations.md and backups.md for nodes without raft.bootstrap, which
+/// the production set-up does not cover.
 /// </summary>
 [Category("Long")]
 [UnsupportedOSPlatform("windows")]
 internal sealed class DeploymentWalkTests
 {
     private const string ByHand = "Form a cluster by hand";
-    private const string ByItself = "Let a cluster form itself";
     private const string Growing = "Add nodes";
-    private const string Replacing = "Replace a node";
-    private const string Upgrading = "Upgrade the server";
-    private const string Recovering = "Recover from a lost majority";
     private const string BackingUp = "Back up and restore by hand";
 
     private Page _page = null!;
@@ -34,7 +30,7 @@ internal sealed class DeploymentWalkTests
         if (OperatingSystem.IsWindows())
             Assert.Ignore("Machines are made of namespaces, which Linux has.");
         _steps = 0;
-        _page = Page.ReadAll("deployment.md", "operations.md", "upgrades.md", "backups.md");
+        _page = Page.ReadAll("deployment.md", "operations.md", "backups.md");
         _machines = await Machines.StartAsync(5, machine => $"10.0.0.{machine}");
     }
 
@@ -42,33 +38,12 @@ internal sealed class DeploymentWalkTests
     public void TearDown() => _machines?.Dispose();
 
     [Test]
-    [Category("Nightly")]
-    public async Task ThreeMachinesByHand_GrowToFive_OneIsReplaced_AllAreUpgraded_TheMajorityIsLost_AndABackupIsRestored()
+    public async Task ThreeMachinesByHand_GrowToFive_AndABackupIsRestored()
     {
         await BuildByHandAsync();
         await GrowAsync();
-        await ReplaceAsync();
-        await UpgradeAsync();
-        await LoseTheMajorityAsync();
         await BackUpAndRestoreAsync();
-        Assert.That(_page.NotFollowed(ByHand, Growing, Replacing, Upgrading, Recovering, BackingUp), Is.Empty,
-            "every line was typed");
-    }
-
-    [Test]
-    public async Task AClusterBootstraps_InAnyStartOrder()
-    {
-        Example server = _page.Find(ByItself, "redis-raft-server --dir");
-        foreach (int machine in (int[])[3, 1, 2])
-        {
-            await _machines.FollowAsync(machine, _page.Find(ByItself, "mkdir"));
-            await _machines.LeaveRunningAsync(machine,
-                server.With("--raft.addr node1.example", $"--raft.addr node{machine}.example"));
-        }
-
-        await EverybodyVotesAsync(1, 3);
-        await KeepsDataAsync(2, "formed by itself");
-        Assert.That(_page.NotFollowed(ByItself), Is.Empty);
+        Assert.That(_page.NotFollowed(ByHand, Growing, BackingUp), Is.Empty, "every line was typed");
     }
 
     private async Task BuildByHandAsync()
@@ -80,11 +55,6 @@ internal sealed class DeploymentWalkTests
         await _machines.FollowAsync(1, join);
         await _machines.FollowAsync(1, join.With("node2", "node3"));
         await EverybodyVotesAsync(1, 3);
-        // whichever node leads
-        Example status = Status.With("leader node 1", "leader node …").With("leader     yes", "… yes")
-            .With("follower   yes", "… yes");
-        await Eventually.TrueAsync("status to look as it does in the document",
-            async () => status.IsAnsweredBy(await _machines.TypeAsync(2, status.Command)));
         await FollowAsync(2, ByHand, "redis-cli -c -h node2.example SET");
         await FollowAsync(3, ByHand, "redis-cli -c -h node3.example GET");
         await KeepsDataAsync(1, "three nodes");
@@ -100,71 +70,13 @@ internal sealed class DeploymentWalkTests
         await KeepsDataAsync(5, "five nodes");
     }
 
-    private async Task ReplaceAsync()
-    {
-        await FollowAsync(1, Replacing, "redis-cli -c -h node1.example RAFT.NODE REMOVE 2");
-        Assert.That(await _machines.EndAsync(2), Is.EqualTo("0"), _machines.OutputOf(2));
-        Assert.That(await _machines.TypeAsync(2, "ls /var/lib/redis-raft"), Does.Contain("removed-node-2"));
-        _machines.Wipe(2);
-        await StartAsync(2);
-        await FollowAsync(2, Replacing, "redis-cli -h node2.example RAFT.CLUSTER JOIN");
-        await EverybodyVotesAsync(1, 5);
-        Assert.That(await _machines.TypeAsync(2, "redis-cli -h node2.example INFO raft"),
-            Does.Contain("raft_node_id:6"));
-        await KeepsDataAsync(2, "a node replaced");
-    }
-
-    private async Task UpgradeAsync()
-    {
-        Example shutdown = _page.Find(Upgrading, "redis-cli -h node2.example SHUTDOWN");
-        _page.Find(Upgrading, "redis-raft-server status");
-        int leader = await LeaderAsync();
-        foreach (int machine in Enumerable.Range(1, 5).OrderBy(machine => machine == leader))
-        {
-            await _machines.FollowAsync(1, shutdown.With("node2", $"node{machine}"));
-            Assert.That(await _machines.EndAsync(machine), Is.EqualTo("0"), _machines.OutputOf(machine));
-            await KeepsDataAsync(machine == 1 ? 2 : 1, $"node{machine} upgraded");
-            await StartAsync(machine);
-            await EverybodyVotesAsync(machine, 5);
-        }
-    }
-
-    /// <summary>Node 3 is the one whose disk survives.</summary>
-    private async Task LoseTheMajorityAsync()
-    {
-        foreach (int machine in Enumerable.Range(1, 5))
-            await _machines.CutPowerAsync(machine);
-        string asked = await _machines.TypeAsync(3, _page.Find(Recovering, "redis-raft-server recover").Command,
-            "recover");
-        Assert.That(asked,
-            Does.Contain("This makes a NEW cluster of this node alone.").And.Contain("Type \"recover\" to go on:")
-                .And.Contain("Recovered: cluster "));
-
-        // Undo the recovery as if it had been a mistake, then run it again.
-        Assert.That(await _machines.TypeAsync(3, _page.Find(Recovering, "cd /var/lib/redis-raft").Command), Is.Empty);
-        string again = await _machines.TypeAsync(3, _page.Find(Recovering, "redis-raft-server recover").Command,
-            "recover");
-        Assert.That(again.Split('\n')[..3], Is.EqualTo(asked.Split('\n')[..3]),
-            "the same cluster, node and last entry");
-        await StartAsync(3);
-        await EverybodyVotesAsync(3, 1);
-        _machines.Wipe(1);
-        await StartAsync(1);
-        await FollowAsync(1, Recovering, "redis-cli -h node1.example RAFT.CLUSTER JOIN");
-        await EverybodyVotesAsync(3, 2);
-        await KeepsDataAsync(1, "recovered");
-    }
-
     private async Task BackUpAndRestoreAsync()
     {
-        _machines.Wipe(2);
-        await StartAsync(2);
-        await _machines.TypeAsync(2, "redis-cli -h node2.example RAFT.CLUSTER JOIN node3.example:6379");
-        await EverybodyVotesAsync(3, 3);
         await _machines.FollowAsync(2, WithoutNames(_page.Find(BackingUp, "redis-raft-server backup")));
+        foreach (int machine in Enumerable.Range(1, 5))
+            await _machines.CutPowerAsync(machine);
         foreach (int machine in (int[])[1, 2, 3])
         {
-            await _machines.CutPowerAsync(machine);
             _machines.Wipe(machine);
             await StartAsync(machine);
         }
@@ -207,20 +119,6 @@ internal sealed class DeploymentWalkTests
                 "yes", _, "0", ..])
             && rows.Count(row => row.Contains(" leader ", StringComparison.Ordinal)) == 1;
     });
-
-    private async Task<int> LeaderAsync()
-    {
-        foreach (int machine in Enumerable.Range(1, 5))
-        {
-            if (new RaftInfo(
-                await _machines.TypeAsync(machine, $"redis-cli -h node{machine}.example INFO raft")).IsLeader)
-            {
-                return machine;
-            }
-        }
-
-        throw new InvalidOperationException("Nobody leads.");
-    }
 
     /// <summary>
     /// Checks the writes of all earlier steps and adds another. An election may be in progress, so all of this may be

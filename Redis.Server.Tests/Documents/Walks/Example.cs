@@ -11,21 +11,21 @@ internal sealed partial record Example(string Command, string Output)
             Output.Replace(old, replacement, StringComparison.Ordinal));
 
     /// <summary>
-    /// Whether an output matches the documented one, line by line. "…" and "..." match anything, numbers and ids may
-    /// differ, and blanks are ignored. redis-cli prints (error) and quotation marks only to a terminal.
+    /// Whether an output matches the documented one, line by line. "…" and "..." match anything, and any number of
+    /// lines if they stand alone. Numbers and ids may differ, and blanks are ignored. redis-cli prints (error) and
+    /// quotation marks only to a terminal.
     /// </summary>
     public bool IsAnsweredBy(string output)
     {
         string[] promised = Lines(Output);
-        string[] came = Lines(output);
+        string pattern = string.Concat(promised.Select(line => line is "..." ? "(.*\n)*" : $"{Pattern(line)}\n"));
         return promised.Length == 0
-            || (promised.Length == came.Length
-                && promised.Zip(came).All(pair => Regex.IsMatch(pair.Second, Pattern(pair.First))));
+            || Regex.IsMatch(string.Concat(Lines(output).Select(line => $"{line}\n")), $@"^{pattern}\z");
     }
 
     private static string Pattern(string line) =>
-        "^" + Number().Replace(Id().Replace(Regex.Escape(line), "[0-9a-f]+"), "[0-9]+(\\.[0-9]+)?([BKMGT]|[kmg]b)?")
-            .Replace("…", ".*", StringComparison.Ordinal).Replace("\\.\\.\\.", ".*", StringComparison.Ordinal) + "$";
+        Number().Replace(Id().Replace(Regex.Escape(line), "[0-9a-f]+"), "[0-9]+(\\.[0-9]+)?([BKMGT]|[kmg]b)?")
+            .Replace("…", ".*", StringComparison.Ordinal).Replace("\\.\\.\\.", ".*", StringComparison.Ordinal);
 
     private static string[] Lines(string text) =>
         [.. text.Split('\n').Select(line => Blanks().Replace(line, " ").Trim())

@@ -85,10 +85,14 @@ internal sealed class Machines : IDisposable
     {
         string answer = await Eventually.GetAsync(example.Command, async () =>
             await TypeAsync(machine, example.Command) is var came
-                && ForNow.Any(reason => came.Contains(reason, StringComparison.Ordinal)) ? null : came);
+                && IsRefusedForNow(came) ? null : came);
         Assert.That(example.IsAnsweredBy(
             answer), $"{example.Command}\npromises:\n{example.Output}\nthis came:\n{answer}");
     }
+
+    /// <summary>Whether a line has failed temporarily, and without effect.</summary>
+    public static bool IsRefusedForNow(string answer) =>
+        ForNow.Any(reason => answer.Contains(reason, StringComparison.Ordinal));
 
     /// <summary>Repeats a line until its output contains this text.</summary>
     public Task ExpectAsync(int machine, string command, string text) => Eventually.TrueAsync(
@@ -146,10 +150,6 @@ internal sealed class Machines : IDisposable
     /// <summary>A file in the commands' working directory.</summary>
     public void Write(int machine, string name, string text) =>
         File.WriteAllText(Path.Combine(_root, $"{machine}", "home", name), text);
-
-    /// <summary>Copies a file from the working directory into another machine's data directory.</summary>
-    public void Carry(int from, string name, int to) =>
-        File.Copy(Path.Combine(_root, $"{from}", "home", name), Path.Combine(_root, $"{to}", "data", name));
 
     public void Dispose()
     {
@@ -209,9 +209,10 @@ internal sealed class Machines : IDisposable
         return answer.Trim() == "ready" ? null : answer.Trim();
     }
 
-    private async Task<string> AskAsync(string command)
+    /// <summary>Runs a line in the parent namespace, which has the machines' network and disks.</summary>
+    public async Task<string> AskAsync(string command, TimeSpan? within = null)
     {
-        using CancellationTokenSource limit = new(Eventually.Limit);
+        using CancellationTokenSource limit = new(within ?? Eventually.Limit);
         await _shell.StandardInput.WriteAsync($"{command}\necho {EndOfAnswer}\n".AsMemory(), limit.Token);
         await _shell.StandardInput.FlushAsync(limit.Token);
         StringBuilder answer = new();
@@ -225,7 +226,7 @@ internal sealed class Machines : IDisposable
         return answer.Append("the shell has ended").ToString();
     }
 
-    private void Note(int machine, string text) =>
+    public void Note(int machine, string text) =>
         TestContext.Out.WriteLine($"{Stopwatch.GetElapsedTime(_started).TotalSeconds:0.0} s node{machine}$ {text}");
 
     public static string Quoted(string text) => $"'{text.Replace("'", "'\\''", StringComparison.Ordinal)}'";

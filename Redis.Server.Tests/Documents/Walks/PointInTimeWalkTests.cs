@@ -1,46 +1,14 @@
 using System.Runtime.Versioning;
-using System.Text.RegularExpressions;
 using NUnit.Framework;
 
 namespace Redis.Server.Tests.Documents.Walks;
 
-/// <summary>The restores from the log archive in docs/backups.md, line by line.</summary>
+/// <summary>The restores in docs/backups.md that the production set-up lacks: unformed nodes, and two groups.</summary>
 [Category("Long")]
 [Platform("Linux")]
 [UnsupportedOSPlatform("windows")]
 internal sealed class PointInTimeWalkTests
 {
-    private const string Section = "Restore a past moment";
-
-    [Test]
-    public async Task AFlushAllIsUndone_WithEveryEarlierWritePresent()
-    {
-        Page page = Page.ReadAll("backups.md");
-        using Machines machines = await Machines.StartAsync(1, machine => $"10.0.0.{machine}");
-        machines.Write(1, "node.conf", page.Block("Set up backups", "backup-every"));
-        await machines.LeaveRunningAsync(1, new Example("redis-raft-server node.conf --dir /var/lib/redis-raft "
-            + "--raft.addr node1.example:6379 --raft.bootstrap node1.example:6379 --protected-mode no "
-            + "--backup-archive-every 1", ""));
-        await machines.ExpectAsync(1, "redis-cli SET greeting hello", "OK");
-        await machines.ExpectAsync(1, "redis-raft-server backup node1.example:6379 --to /mnt/backup", "written");
-        await machines.TypeAsync(1, "for i in $(seq 200); do echo RPUSH orders $i; done | redis-cli");
-        await machines.TypeAsync(1, "redis-cli FLUSHALL; redis-cli SET later 1");
-
-        Example search = page.Find(Section, "redis-raft-server backup log");
-        await machines.ExpectAsync(1, search.Command, " FLUSHALL");
-        await machines.FollowAsync(1, WithoutNames(search));
-        string index = Regex.Match(await machines.TypeAsync(1, search.Command), @" (\d+) .* FLUSHALL").Groups[1].Value;
-        await machines.FollowAsync(
-            1, WithoutNames(page.Find(Section, "redis-raft-server restore")).With("4711", index));
-
-        Assert.That((await machines.TypeAsync(1, "redis-cli LRANGE orders 0 -1")).Split(
-            '\n', StringSplitOptions.RemoveEmptyEntries),
-            Is.EqualTo(Enumerable.Range(1, 200).Select(number => $"{number}")));
-        Assert.That(
-            await machines.TypeAsync(1, "redis-cli GET greeting; redis-cli EXISTS later"), Does.StartWith("hello\n0"));
-        Assert.That(page.NotFollowed(Section), Is.Empty);
-    }
-
     /// <summary>The second cluster is lost before its first backup, so it leaves only an archive.</summary>
     [Test]
     [Category("Nightly")]
@@ -48,9 +16,8 @@ internal sealed class PointInTimeWalkTests
     {
         const string section = "All machines are gone";
         Page page = Page.ReadAll("backups.md");
-        Example oneGroup = WithoutNames(page.Find(section, "redis-raft-server restore node1.example:6379,"));
-        Example twoGroups = page.Find(section, "redis-raft-server restore node1.example:6379 ");
-        Assert.That(page.NotFollowed(section), Is.Empty);
+        Example oneGroup = page.Find(section, "redis-raft-server restore node1.example:6379,");
+        Example twoGroups = page.Find(section, "redis-raft-server restore node1.example:6379 node4");
         int[] nodes = isSharded ? [1, 4] : [1, 2, 3];
         using Machines machines = await Machines.StartAsync(4, machine => $"10.0.0.{machine}");
         foreach (int node in nodes)
@@ -82,8 +49,7 @@ internal sealed class PointInTimeWalkTests
             await StartAsync();
             string output = await machines.TypeAsync(1, (isSharded ? twoGroups : oneGroup).Command);
             Assert.That(output, Does.Contain("restored in "));
-            if (loss == 1 && !isSharded)
-                Assert.That(oneGroup.IsAnsweredBy(Regex.Replace(output, "warning: skipping .*", "")), output);
+            Assert.That(output.Contains("has bootstrapped a group", StringComparison.Ordinal), Is.EqualTo(!isSharded));
 
             string rounds = string.Concat(Enumerable.Range(0, loss + 1).Select(round => $"round{round}\n"));
             Assert.That(await machines.TypeAsync(1, "redis-cli -c LRANGE a 0 -1; redis-cli -c LRANGE b 0 -1"),
@@ -121,8 +87,4 @@ internal sealed class PointInTimeWalkTests
                 await (isSharded ? ArchivedAsync(node) : machines.ExpectAsync(node, "redis-cli INFO raft", "raft_"));
         }
     }
-
-    /// <summary>Ids and times differ in each run.</summary>
-    private static Example WithoutNames(Example example) =>
-        example with { Output = Regex.Replace(example.Output, @"139d2eae|5f0d8bb3|2026[-0-9]+[T ][0-9:.]+Z?", "…") };
 }

@@ -57,7 +57,7 @@ internal sealed class TlsPortTests() : FreshCluster(0)
             Task.FromResult(cluster.Nodes[0].Output.Contains("need tls-cluster yes", StringComparison.Ordinal)));
     }
 
-    /// <summary>docs/security.md, "Turn on TLS in a running cluster".</summary>
+    /// <summary>The cluster keeps its port, so the clients of the second port must move back.</summary>
     [Test]
     public async Task ARunningCluster_ChangesOverToTls()
     {

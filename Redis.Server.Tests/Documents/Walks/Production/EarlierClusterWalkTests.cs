@@ -1,0 +1,104 @@
+using System.Runtime.Versioning;
+using NUnit.Framework;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Tests.Releases;
+using static Redis.Server.Tests.Documents.Walks.Production.ProductionCluster;
+
+namespace Redis.Server.Tests.Documents.Walks.Production;
+
+/// <summary>
+/// The procedures that begin with a variant of the production set-up, an older release or one without TLS, while
+/// redis-py writes and pops through the balancer.
+/// </summary>
+[Category("Long")]
+[Platform("Linux")]
+[UnsupportedOSPlatform("windows")]
+internal sealed class EarlierClusterWalkTests
+{
+    private const string PreviousRelease = "e2c6eb50";
+
+    [Test]
+    public async Task ThePreviousRelease_IsUpgraded_WithARollback()
+    {
+        const string section = "Upgrade the server";
+        Page page = Page.ReadAll("upgrades.md");
+        using ProductionCluster cluster = await PrepareAsync(await ReleaseBuild.ServerAsync(PreviousRelease));
+        await cluster.SetUpNodesAsync(Nodes);
+        await cluster.SettleAsync();
+
+        // That release has no /ready, so the balancer checks it over TLS.
+        IReadOnlyList<Example> balancer = cluster.Page.Steps(BalancerSection, "ssh");
+        await cluster.RunAsync("cat client.crt client.key > client.pem; "
+            + "for file in ca.crt client.pem; do scp $file root@redis.example:/etc/haproxy; done");
+        await cluster.FollowAsync(balancer.Select(step => step.With("s/#production //", @"s/# \(.*check-ssl\)/\1/")));
+        await cluster.Ledger.StartAsync(cluster.Sample);
+
+        await cluster.RunAsync("redis-raft-server backup node1.example:6379 --to /mnt/backup");
+        await cluster.RunAsync("cp /usr/local/bin/redis-raft-server previous");
+        await cluster.UnpackAsync(ServerProcess.Program);
+        await cluster.FollowAsync(cluster.Page.Find("Install the tools", "install -m 755"));
+        await cluster.RunAsync("cd ~/redis-raft");
+        int leader = await cluster.LeaderAsync();
+        int[] order = [.. Nodes.OrderBy(node => node == leader)];
+        await InstallAsync(order[0], isRollback: false);
+        await InstallAsync(order[0], isRollback: true);
+        foreach (int node in order)
+            await InstallAsync(node, isRollback: false);
+
+        await cluster.ExpectAsync("redis-cli -h node1.example INFO raft", page.Inline(section, "raft_group_version"));
+        await cluster.FollowAsync(balancer.Skip(1).Select(step => step.With("restart", "reload")));
+        await cluster.Ledger.ProgressAsync();
+        await cluster.Ledger.CheckAsync("redis-cli -h redis.example", mayLoseJobsInTransit: false);
+        Assert.That(page.NotFollowed(section), Is.Empty);
+
+        async Task InstallAsync(int node, bool isRollback)
+        {
+            await cluster.FollowAsync(page.Steps(section, "redis-raft-server status").Select(step =>
+                step.With("node2", $"node{node}").With("scp /usr/local/bin/redis-raft-server",
+                    isRollback ? "scp previous" : "scp /usr/local/bin/redis-raft-server")));
+            await cluster.SettleAsync();
+            await cluster.Ledger.ProgressAsync();
+            Assert.That((await cluster.RunAsync($"redis-cli -h node{node}.example INFO server", isQuiet: true))
+                .Contains($"redis_on_raft_version:{ServerVersion.Text}", StringComparison.Ordinal), Is.EqualTo(!isRollback));
+        }
+    }
+
+    [Test]
+    public async Task APlainCluster_TurnsOnTls()
+    {
+        const string section = "Turn on TLS in a running cluster";
+        Page page = Page.ReadAll("security.md");
+        using ProductionCluster cluster = await PrepareAsync(ServerProcess.Program);
+        await cluster.RunAsync("sed -i '/^tls-/d; /^port 0/d' redis-raft-production.conf; admin_tls=()");
+        await cluster.SetUpNodesAsync(Nodes);
+        await cluster.SettleAsync();
+        await cluster.FollowAsync(cluster.Page.Steps(BalancerSection, "ssh"));
+        await cluster.Ledger.StartAsync(cluster.Sample.Replace("ssl=True", "ssl=False", StringComparison.Ordinal));
+
+        await cluster.RunAsync($"{page.Block("TLS", "openssl req")}\ncertify app DNS:app");
+        foreach (int node in Nodes)
+        {
+            await cluster.RunAsync($"cp node{node}.crt node.crt; cp node{node}.key node.key; "
+                + $"deliver node{node}.example ca.crt node.crt node.key");
+            await cluster.RunOnAsync($"node{node}", "mv /etc/redis-raft/{ca.crt,node.crt,node.key} /var/lib/redis-raft");
+            await cluster.FollowAsync(page.Find(section, "redis-cli").With("node1", $"node{node}"));
+        }
+
+        await cluster.FollowAsync(page.Steps(section, "sed"));
+        await cluster.Ledger.StopAsync();
+        await cluster.Ledger.StartAsync(cluster.Sample.Replace("6379", "6380", StringComparison.Ordinal));
+        await cluster.FollowAsync(page.Steps(section, "for node"));
+
+        await cluster.Ledger.ProgressAsync();
+        await cluster.ExpectAsync("redis-cli -h node1.example PING", "Connection refused");
+        await cluster.RunAsync(". ./admin.sh");
+        foreach (int node in Nodes)
+        {
+            await cluster.ExpectAsync($"redis-cli -h node{node}.example -p 6380 RAFT.HEALTH", " ready");
+            await cluster.ExpectAsync("redis-raft-server status node1.example:6380", $"node{node}.example:6380");
+        }
+
+        await cluster.Ledger.CheckAsync("redis-cli -h redis.example -p 6380", mayLoseJobsInTransit: true);
+        Assert.That(page.NotFollowed(section), Is.Empty);
+    }
+}

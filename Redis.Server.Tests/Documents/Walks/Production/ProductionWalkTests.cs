@@ -1,0 +1,379 @@
+using System.Diagnostics;
+using System.Globalization;
+using System.Runtime.Versioning;
+using System.Text.RegularExpressions;
+using NUnit.Framework;
+using NUnit.Framework.Interfaces;
+using static Redis.Server.Tests.Documents.Walks.Production.ProductionCluster;
+
+namespace Redis.Server.Tests.Documents.Walks.Production;
+
+/// <summary>
+/// Follows docs/production.md, and then the manual's procedures on that one cluster, while redis-py writes and pops
+/// through the balancer. After each procedure, all writes so far are checked. The tests run alone or in any order.
+/// </summary>
+[Category("Long")]
+[Platform("Linux")]
+[UnsupportedOSPlatform("windows")]
+internal sealed class ProductionWalkTests
+{
+    private const string ThroughBalancer = "redis-cli -h redis.example";
+
+    private ProductionCluster? _cluster;
+
+    private ProductionCluster Cluster => _cluster!;
+
+    private Ledger Ledger => Cluster.Ledger;
+
+    [SetUp]
+    public async Task SetUp()
+    {
+        if (_cluster is not null)
+            return;
+        _cluster = await PrepareAsync(ServerProcess.Program);
+        await Cluster.RunAsync(
+            @"printf 'raft.fail-keys fatal:\nbackup-archive-every 1\n' >> redis-raft-production.conf");
+        await Cluster.SetUpNodesAsync(Nodes);
+        await Cluster.SettleAsync();
+        await Cluster.FollowAsync(Cluster.Page.Steps(BalancerSection, "ssh"));
+        await Cluster.FollowAsync(Cluster.Page.Steps("Verify the backups", "redis-raft-server restore"));
+        await Cluster.FollowAsync(Cluster.Page.Steps("Verify the backups", "redis-raft-server backup"));
+    }
+
+    /// <summary>A failed procedure may leave the cluster in any state, so the next one gets a new cluster.</summary>
+    [TearDown]
+    public void TearDown()
+    {
+        if (TestContext.CurrentContext.Result.Outcome.Status != TestStatus.Passed)
+            Dismantle();
+    }
+
+    [OneTimeTearDown]
+    public void Dismantle()
+    {
+        _cluster?.Dispose();
+        _cluster = null;
+    }
+
+    [Test]
+    public async Task ARedisWithSentinels_IsMigrated()
+    {
+        const string section = "From a running Redis";
+        Page page = Page.ReadAll("migration.md");
+        Ledger.WriteOffSince(0); // the copy replaces the cluster's data
+        await StartRedisAsync("old", "--port 6379 --repl-diskless-sync-delay 0");
+        await Cluster.RunOnAsync("old", """
+            redis-server --port 6381 --replicaof old.example 6379 --daemonize yes --pidfile ~/replica.pid
+            printf 'sentinel monitor mymaster 10.0.0.7 6379 1\nsentinel down-after-milliseconds mymaster 3000\n' > s.conf
+            redis-server s.conf --sentinel --daemonize yes --protected-mode no --pidfile ~/sentinel.pid
+            """);
+        await Ledger.StartAsync("redis = Sentinel([('old.example', 26379)]).master_for('mymaster')");
+
+        await Cluster.FollowAsync(page.Steps(section, "redis-cli -h node1.example CONFIG SET"));
+        int leader = await Cluster.LeaderAsync();
+        await Cluster.ExpectAsync($"redis-cli -h node{leader}.example INFO replication", "master_link_status:up");
+        await Ledger.ProgressAsync();
+        await Cluster.FollowAsync(Plain(page.Find(section, "redis-cli -h old.example -p 26379 SENTINEL REMOVE")));
+        await Cluster.FollowAsync(Plain(page.Find(section, "redis-cli -h old.example CLIENT PAUSE")));
+        string role = Plain(page.Find(section, "redis-cli -h old.example ROLE")).Command;
+        await Eventually.TrueAsync("the offsets to be equal", async () =>
+            Regex.IsMatch(await Cluster.RunAsync(role), @"^master\n(\d+)\n(.+\n\d+\n\1\n){2}\z"));
+        await Cluster.FollowAsync(page.Steps(section, "redis-cli -h node1.example REPLICAOF NO ONE"));
+
+        // The old replica was left running, and the old application has not been moved yet.
+        Assert.That(await Cluster.RunOnAsync("old", "redis-cli -p 26379 SENTINEL MASTERS"), Is.EqualTo("\n"));
+        await Ledger.StopAsync();
+        await Ledger.StartAsync(Cluster.Sample);
+        await FinishAsync(page, section, mayLoseJobsInTransit: true);
+    }
+
+    [Test]
+    public async Task ThePage_LeavesUnprivilegedNodes_ThatAdmitOnlyClientsWithTlsAndAPassword()
+    {
+        Assert.That(Cluster.Page.NotFollowed("Create the secrets", NodeSection, BalancerSection, "Verify the backups"),
+            Is.Empty);
+        Assert.That(await Cluster.RunOnAsync("node1", "cat /proc/$(cat ../services/redis-raft.pid)/status"),
+            Does.Match(@"CapEff:\s0+\n"));
+        await Cluster.ExpectAsync("command redis-cli -h redis.example PING", "exit status");
+        await Cluster.ExpectAsync($"(unset REDISCLI_AUTH; {ThroughBalancer} PING)", "NOAUTH");
+        foreach (string command in (string[])["FLUSHALL", "SHUTDOWN", "CONFIG GET requirepass", "RAFT.NODE REMOVE 2",
+            "RAFT.TRANSFER_LEADER", "RAFT.DEBUG COMPACT", "RAFT.HELD SKIP 1"])
+        {
+            Assert.That(await Cluster.RunAsync($"REDISCLI_AUTH=$APP_PASSWORD {ThroughBalancer} --user app {command}"),
+                Does.StartWith("NOPERM"), command);
+        }
+    }
+
+    [Test]
+    public async Task TheJavaScriptSamples_Connect()
+    {
+        if (InstalledProgram.Find("node") is null
+            || (await InstalledProgram.RunAsync("node", "-e", "require('ioredis'); require('redis')")).Code != 0)
+        {
+            Assert.Ignore("Node.js with ioredis and node-redis is not installed.");
+        }
+
+        string program = $$"""
+            const Redis = require('ioredis'), { createClient } = require('redis'), { readFileSync } = require('fs');
+            {{Page.ReadAll("clients.md").Block("TLS and passwords", "const tls")}}
+            const sentinel = new Redis({ name: 'mymaster', sentinels: [{ host: 'node2.example', port: 6379 }], tls, ...login,
+                enableTLSForSentinelMode: true, sentinelTLS: tls, sentinelUsername: 'app', sentinelPassword: login.password });
+            (async () => {
+                await client.connect();
+                await io.multi().set('js', 1).incr('js').exec();
+                await sentinel.eval('return redis.call("INCR", KEYS[1])', 1, 'js');
+                console.log(await client.sendCommand(['RAFT.ONCE', 'token', 'INCR', 'js']));
+                process.exit();
+            })();
+            """;
+        Assert.That(await Cluster.RunAsync($"node -e {Machines.Quoted(program)}"), Is.EqualTo("4\n"));
+    }
+
+    [Test]
+    public async Task AnOutageOf15Seconds_EndsNoConnection_AndLosesNoJob()
+    {
+        await Ledger.StartAsync(Cluster.Sample);
+        int[] followers = [.. Nodes.Except([await Cluster.LeaderAsync()])];
+        int before = Ledger.Position;
+        await Cluster.SignalAsync("STOP", followers);
+        await Task.Delay(TimeSpan.FromSeconds(15));
+        await Cluster.SignalAsync("CONT", followers);
+        await FinishAsync();
+        Assert.That(Ledger.FailuresSince(before), Is.Empty);
+    }
+
+    /// <summary>The balancer's clients have no timeout here. The Sentinel clients have only theirs.</summary>
+    [Test]
+    public async Task TheClientsOfASilentMachine_AreServedAgainWithin30Seconds()
+    {
+        Assert.That(Cluster.Sample, Does.Contain("socket_timeout=25"));
+        string patient = await Ledger.StartAsync(
+            Cluster.Sample.Replace("socket_timeout=25", "socket_timeout=None", StringComparison.Ordinal));
+        await Ledger.StartAsync($"import os\n{Page.ReadAll("clients.md").Block("TLS and passwords", "secure")}");
+        int leader = await Cluster.LeaderAsync();
+        await Cluster.SetConnectedAsync(leader, false);
+        await ServedWithinAsync(patient, TimeSpan.FromSeconds(30));
+        await Ledger.ProgressAsync();
+        await Cluster.SetConnectedAsync(leader, true);
+        await FinishAsync(mayLoseJobsInTransit: true);
+    }
+
+    [Test]
+    public async Task AKilledLeader_CostsAShortPause()
+    {
+        string application = await Ledger.StartAsync(Cluster.Sample);
+        int leader = await Cluster.LeaderAsync();
+        await Cluster.CrashAsync(leader);
+        await ServedWithinAsync(application, TimeSpan.FromSeconds(5));
+        await Cluster.RunOnAsync($"node{leader}", "systemctl start redis-raft");
+        await FinishAsync(mayLoseJobsInTransit: true);
+    }
+
+    [Test]
+    public async Task ThePassword_TheCertificates_AndTheAuthority_AreRenewed()
+    {
+        const string section = "Renewing";
+        Page page = Page.ReadAll("security.md");
+        await Ledger.StartAsync(Cluster.Sample);
+        int before = Ledger.Position;
+        await Cluster.FollowAsync(page.Steps(section, "old="));
+        await Cluster.FollowAsync(page.Steps(section, "openssl req"));
+        await Cluster.FollowAsync(page.Steps(section, "for n in"));
+        await Cluster.FollowAsync(page.Steps(section, "for node in node1 node2 node3; do redis-cli --cacert"));
+        await Ledger.ProgressAsync();
+        Assert.That(Ledger.FailuresSince(before), Is.Empty);
+
+        // Only new connections show that every node has the new secrets, also in its files.
+        foreach (int node in Nodes)
+        {
+            await Cluster.RunOnAsync($"node{node}", "systemctl restart redis-raft");
+            await Cluster.SettleAsync();
+        }
+
+        await Cluster.ExpectAsync("redis-cli -h node1.example AUTH nodes $old", "WRONGPASS");
+        await FinishAsync(page, section);
+    }
+
+    [Test]
+    public async Task AMachine_IsReplaced_ByOneWithAnotherAddress()
+    {
+        const string section = "Replace a node";
+        Page page = Page.ReadAll("operations.md");
+        await Ledger.StartAsync(Cluster.Sample);
+        string id = (await Cluster.InfoAsync(2)).Field("raft_node_id");
+        await Cluster.FollowAsync(page.Find(section, "redis-cli").With("REMOVE 2", $"REMOVE {id}"));
+        await Eventually.TrueAsync("the removed node to exit",
+            () => Task.FromResult(Cluster.LogOf(2).EndsWith("redis-raft exited with 0\n", StringComparison.Ordinal)));
+        Assert.That(await Cluster.RunOnAsync("node2", "ls /var/lib/redis-raft"), Does.Contain($"removed-node-{id}"));
+        Cluster.MoveToSpare(2);
+        await Cluster.SetUpNodesAsync(2);
+        await Cluster.FollowAsync(page.Steps(section, "sed"));
+        await Cluster.ExpectAsync($"{ThroughBalancer} CONFIG GET raft.addr", "node2.example");
+        await FinishAsync(page, section, mayLoseJobsInTransit: true);
+    }
+
+    [Test]
+    public async Task AnEntryThatHoldsTheNodes_IsSkipped()
+    {
+        const string section = "A node is held";
+        Page page = Page.ReadAll("troubleshooting.md");
+        string Request(string beginning) =>
+            $"redis-cli -h node1.example {page.Block(section, $"> {beginning}").Split('\n')[0][2..]}";
+        await Ledger.StartAsync(Cluster.Sample);
+        await Cluster.RunAsync($"({ThroughBalancer} SET fatal:overflow 1 >/dev/null 2>&1 &)");
+        foreach (int node in Nodes)
+            await Cluster.ExpectAsync($"redis-cli -h node{node}.example RAFT.HEALTH", "held", 3 * Eventually.Limit);
+        string index = Regex.Match(await Cluster.RunAsync(Request("RAFT.HELD SHOW")), @"index\n(\d+)").Groups[1].Value;
+        await Cluster.ExpectAsync(Request("RAFT.HELD SKIP").Replace("SKIP 8", $"SKIP {index}", StringComparison.Ordinal), "OK");
+        await FinishAsync(mayLoseJobsInTransit: true);
+        Assert.That(await Cluster.RunAsync($"{ThroughBalancer} EXISTS fatal:overflow"), Is.EqualTo("0\n"));
+    }
+
+    [Test]
+    public async Task AFlushAll_IsUndone_AcrossARenewalOfThePassword()
+    {
+        const string section = "Restore a past moment";
+        Page page = Page.ReadAll("backups.md");
+        await Ledger.StartAsync(Cluster.Sample);
+        IReadOnlyList<Example> renewal = Page.ReadAll("security.md").Steps("Renewing", "old=");
+        await Cluster.FollowAsync(renewal);
+        int before = Ledger.Position;
+        await Cluster.RunAsync($"{ThroughBalancer} FLUSHALL; {ThroughBalancer} SET later 1");
+        await Cluster.FollowAsync(renewal);
+        await ArchivedAsync();
+        Example search = page.Find(section, "redis-raft-server backup log");
+        await Cluster.FollowAsync(search);
+        string index = Regex.Match(await Cluster.RunAsync(search.Command), @" (\d+) .* FLUSHALL").Groups[1].Value;
+        await Cluster.FollowAsync(page.Find(section, "redis-raft-server restore").With("4711", index));
+        Ledger.WriteOffSince(before);
+        await Cluster.FollowAsync(page.Steps(section, "redis-cli"));
+        await Cluster.RunOnAsync("node2", "systemctl restart redis-raft");
+        await FinishAsync(page, section);
+        Assert.That(await Cluster.RunAsync($"{ThroughBalancer} EXISTS later"), Is.EqualTo("0\n"));
+    }
+
+    /// <summary>The leader survives, because only it is sure to have every acknowledged write.</summary>
+    [Test]
+    public async Task ALostMajority_IsRecovered()
+    {
+        const string section = "Recover from a lost majority";
+        Page page = Page.ReadAll("backups.md");
+        await Ledger.StartAsync(Cluster.Sample);
+        int survivor = await Cluster.LeaderAsync();
+        int[] lost = [.. Nodes.Except([survivor])];
+        await Cluster.DestroyAsync(lost);
+        Task<string> TypeAsync(string beginning) =>
+            Cluster.RunOnAsync($"node{survivor}", $"{page.Find(section, beginning).Command} <<< recover");
+
+        await TypeAsync("systemctl stop");
+        string first = await TypeAsync("runuser");
+        Assert.That(first, Does.Contain("Type \"recover\" to go on:").And.Contain("Recovered: cluster "));
+        await TypeAsync("cd /var/lib/redis-raft");
+        Assert.That((await TypeAsync("runuser")).Split('\n')[..3], Is.EqualTo(first.Split('\n')[..3]),
+            "the first recovery was undone");
+        await TypeAsync("systemctl start");
+        await Ledger.ProgressAsync();
+        await Cluster.SetUpNodesAsync(lost);
+        await FinishAsync(page, section, mayLoseJobsInTransit: true);
+    }
+
+    [Test]
+    public async Task AllMachinesAreLost_AndTheArchivedWritesAreRestored()
+    {
+        const string section = "All machines are gone";
+        Page page = Page.ReadAll("backups.md");
+        await Ledger.StartAsync(Cluster.Sample);
+        int archived = Ledger.Position;
+        await ArchivedAsync();
+        await Cluster.DestroyAsync(Nodes);
+        Ledger.WriteOffSince(archived);
+        await Cluster.FollowAsync(page.Steps(section, "ssh root@redis"));
+        await Cluster.SetUpNodesAsync(Nodes);
+        await Cluster.SettleAsync();
+        await Cluster.FollowAsync(page.Steps(section, "redis-raft-server restore"));
+        await FinishAsync(mayLoseJobsInTransit: true);
+    }
+
+    /// <summary>This stops the cluster, so its name sorts last.</summary>
+    [Test]
+    public async Task TheWayBackToRedis_LosesNoWrite()
+    {
+        const string section = "Back to Redis";
+        Page page = Page.ReadAll("migration.md");
+        await Ledger.StartAsync(Cluster.Sample);
+        await StartRedisAsync("new", "--port 6379");
+        await Cluster.RunAsync("for file in ca.crt client.crt client.key; do scp $file root@new.example:/var/lib/redis-raft; done");
+        await Cluster.RunOnAsync("new", "chown redis /var/lib/redis-raft/*");
+        await Cluster.FollowAsync(page.Steps(section, "redis-cli -h node1.example ACL").Select(Plain));
+        const string replica = "env -u REDISCLI_AUTH redis-cli -h new.example";
+        await Cluster.ExpectAsync($"{replica} INFO replication", "master_link_status:up");
+        await Ledger.ProgressAsync();
+
+        int leader = await Cluster.LeaderAsync();
+        string pause = page.Inline(section, "CLIENT PAUSE");
+        foreach (int node in Nodes.OrderBy(node => node == leader))
+            await Cluster.FollowAsync(new Example($"redis-cli -h node{node}.example {pause}", "OK"));
+        await Eventually.TrueAsync("the offsets to be equal", async () =>
+            await OffsetAsync(replica, "slave_repl_offset")
+            == await OffsetAsync($"redis-cli -h node{leader}.example", "master_repl_offset"));
+        await Cluster.FollowAsync(Plain(new Example($"redis-cli -h new.example {page.Inline(section, "REPLICAOF NO")}", "OK")));
+        await Cluster.RunOnAsync("redis", "systemctl stop haproxy");
+        foreach (int node in Nodes)
+            await Cluster.RunOnAsync($"node{node}", "systemctl stop redis-raft");
+
+        await Ledger.StopAsync();
+        await Ledger.StartAsync("from redis import Redis\nredis = Redis('new.example')");
+        await Ledger.CheckAsync(replica, mayLoseJobsInTransit: true);
+        Assert.That(page.NotFollowed(section), Is.Empty);
+        Dismantle();
+
+        async Task<long> OffsetAsync(string client, string field) => long.Parse(
+            Regex.Match(await Cluster.RunAsync($"{client} INFO replication"), $@"{field}:(\d+)").Groups[1].Value,
+            CultureInfo.InvariantCulture);
+    }
+
+    /// <summary>The manual sends the commands for a Redis from a shell without admin.sh.</summary>
+    private static Example Plain(Example step) => Regex.IsMatch(step.Command, "^redis-cli -h (old|new)")
+        ? step with { Command = $"env -u REDISCLI_AUTH {step.Command}" } : step;
+
+    private async Task StartRedisAsync(string host, string options)
+    {
+        if (InstalledProgram.Find("redis-server") is not { } program)
+        {
+            Assert.Ignore("redis-server is not installed.");
+            return;
+        }
+
+        await Cluster.RunOnAsync(host, $"""
+            useradd --uid 999 redis && install {Machines.Quoted(program)} /usr/local/bin/redis-server
+            printf '%s\n' User=redis StateDirectory=redis-raft StateDirectoryMode=750 > /etc/systemd/system/redis-server.service \
+                'ExecStart=/usr/local/bin/redis-server --dir /var/lib/redis-raft --protected-mode no {options}'
+            systemctl start redis-server
+            """);
+    }
+
+    private async Task ServedWithinAsync(string application, TimeSpan limit)
+    {
+        long start = Stopwatch.GetTimestamp();
+        await Ledger.ProgressAsync([application], limit);
+        await TestContext.Out.WriteLineAsync($"served again after {Stopwatch.GetElapsedTime(start).TotalSeconds:0.0} s");
+    }
+
+    /// <summary>Waits until the archive has everything that was committed before this call.</summary>
+    private async Task ArchivedAsync()
+    {
+        int leader = await Cluster.LeaderAsync();
+        async Task<long> IndexAsync(string field) =>
+            long.Parse((await Cluster.InfoAsync(leader)).Field(field), CultureInfo.InvariantCulture);
+        long committed = await IndexAsync("raft_commit_index");
+        await Eventually.TrueAsync("the archive", async () => await IndexAsync("raft_archived_index") >= committed);
+    }
+
+    private async Task FinishAsync(Page? page = null, string section = "", bool mayLoseJobsInTransit = false)
+    {
+        await Cluster.SettleAsync();
+        await Ledger.ProgressAsync();
+        await Ledger.CheckAsync(ThroughBalancer, mayLoseJobsInTransit);
+        Assert.That(page?.NotFollowed(section) ?? [], Is.Empty, "every line was typed");
+    }
+}
