@@ -36,6 +36,9 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     private FiredTimer? _fired;
     private bool _isUsed;
 
+    // Why the latest digest was not taken, once that has been logged.
+    private string? _digestObstacle;
+
     // The protocol of the newest form of entry or snapshot in the state. The node may learn of an upgrade later.
     private int _newestForm;
 
@@ -102,9 +105,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     protected virtual long DigestVersion =>
         (31 * IStateMachine<TResult>.BuildOf(GetType())) + IStateMachine<TResult>.BuildOf(typeof(TState));
 
-    // Releases before 0.6.0 compute other digests from JSON, also for the same build of the program.
-    long IStateMachine<TResult>.DigestVersion =>
-        _serializer is JsonRaftSerializer ? DigestVersion ^ ((long)NodeCodec.ContentVersion << 56) : DigestVersion;
+    // Earlier releases compute other digests from JSON, also for the same build of the program.
+    long IStateMachine<TResult>.DigestVersion => DigestVersion ^ ((long)_states.DigestProtocol << 56);
 
     bool IStateMachine<TResult>.KeepsPayloads => false;
 
@@ -196,22 +198,26 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     /// Otherwise healthy nodes would appear to have diverged, and would reload their state repeatedly.
     /// </summary>
     /// <returns>
-    /// Null for a custom serializer, for JSON options with a reference handler, and for a mutable state over 1 MiB.
+    /// Null for a custom serializer, for JSON options with a reference handler, and for a mutable state over 1 MiB. The
+    /// node then logs a warning.
     /// </returns>
     protected Action<Stream>? CaptureJsonDigest()
     {
         if (_serializer is not JsonRaftSerializer { HasNoReferences: true })
-            return null;
+            return GiveUpDigest("it has a serializer of its own, or a reference handler");
 
         TState state = State;
         if (IsStateImmutable)
         {
-            return digest => JsonDigest.Write((_states.TryWriteForDigest(state, long.MaxValue)
-                ?? throw new SerializationException("The state is too deep or cyclic for a digest.")).Span, digest);
+            return digest => (_states.TryCaptureDigest(state, long.MaxValue)
+                ?? throw new SerializationException("The state cannot be written for a digest."))(digest);
         }
 
-        return _states.TryWriteForDigest(state, MaxMutableDigestBytes) is { } json
-            ? digest => JsonDigest.Write(json.Span, digest) : null;
+        if (_states.TryCaptureDigest(state, MaxMutableDigestBytes) is not { } write)
+            return GiveUpDigest("it is mutable and takes over 1 MiB as JSON, or cannot be written");
+
+        _digestObstacle = null;
+        return write;
     }
 
     /// <summary>
@@ -383,6 +389,19 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
             _unreadable = exception;
             throw;
         }
+    }
+
+    private Action<Stream>? GiveUpDigest(string reason)
+    {
+        if (_node is not null && _digestObstacle != reason)
+        {
+            _digestObstacle = reason;
+            Logger.LogWarning(
+                "CaptureJsonDigest gives no digest of the state, because {Reason}. The nodes are not compared until "
+                + "CaptureDigest returns one", reason);
+        }
+
+        return null;
     }
 
     private Exception Refuse(Exception exception) => _ownRefusal = exception;

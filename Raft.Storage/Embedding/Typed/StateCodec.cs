@@ -37,6 +37,12 @@ internal sealed class StateCodec<TState>(
     /// <summary>Why the initial state, or any state of its type, cannot be stored; null if it can.</summary>
     public string? InitialLoss { get; private set; }
 
+    /// <summary>The protocol that introduced this program's digests from JSON; 0 for a custom serializer.</summary>
+    public int DigestProtocol => _json is null ? 0
+        // Release 0.6.0 digested the private fields of programs that were compiled for 0.5.0.
+        : _json.CompiledFor(owner) is var release && release >= Releases.Images && release < Releases.Inference
+            ? NodeCodec.ApplicationVersionsVersion : NodeCodec.ContentVersion;
+
     // These three are null for a custom serializer.
     private LegacyFormat? Legacy =>
         field ??= _json?.Extend(typeof(TState), _initial is null ? current() : ReadInitial());
@@ -140,11 +146,11 @@ internal sealed class StateCodec<TState>(
     /// <summary>Describes what a snapshot would lose now; null if nothing.</summary>
     public string? FindLoss(TState state) => TryOut(state, long.MaxValue, out _);
 
-    /// <summary>The JSON that a digest covers; null if it exceeds the limit, or cannot be written.</summary>
-    public ReadOnlyMemory<byte>? TryWriteForDigest(TState state, long limit)
+    /// <summary>A function that writes the digest; null if the JSON exceeds the limit, or cannot be written.</summary>
+    public Action<Stream>? TryCaptureDigest(TState state, long limit)
     {
-        if (!_json!.IsEarlierProgram(owner))
-            return DigestWriter.TryWrite(Image!, state, limit);
+        if (Image!.Catalog.Infers)
+            return DigestWriter.TryCapture(Image, state, limit);
 
         // An earlier program has not marked its private caches, which differ between nodes.
         using ChunkStream json = new(limit);
@@ -160,7 +166,7 @@ internal sealed class StateCodec<TState>(
         byte[] bytes = new byte[json.Length];
         json.Position = 0;
         json.ReadExactly(bytes);
-        return bytes;
+        return digest => JsonDigest.Write(bytes, digest);
     }
 
     /// <inheritdoc cref="LegacyFormat.TryWritePublic"/>

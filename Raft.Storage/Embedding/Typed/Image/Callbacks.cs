@@ -11,19 +11,69 @@ internal sealed record Callbacks(
     Action<object>? OnSerializing, Action<object>? OnSerialized, Action<object>? OnDeserializing,
     Action<object>? OnDeserialized)
 {
+    private const string Cure = "Private fields are stored too, so mark what the method computes with [JsonIgnore]. "
+        + "To change stored members on purpose, implement IJsonOnDeserialized instead.";
+
     /// <summary>Null if the type has none.</summary>
-    public static Callbacks? Of(Type type) => new Callbacks(
-        Find<IJsonOnSerializing, OnSerializingAttribute>(type, value => value.OnSerializing()),
-        Find<IJsonOnSerialized, OnSerializedAttribute>(type, value => value.OnSerialized()),
-        Find<IJsonOnDeserializing, OnDeserializingAttribute>(type, value => value.OnDeserializing()),
-        Find<IJsonOnDeserialized, OnDeserializedAttribute>(type, value => value.OnDeserialized()))
+    public static Callbacks? Of(Type type, ShapeCatalog catalog) => new Callbacks(
+        Find<IJsonOnSerializing, OnSerializingAttribute>(type, catalog, value => value.OnSerializing()),
+        Find<IJsonOnSerialized, OnSerializedAttribute>(type, catalog, value => value.OnSerialized()),
+        Find<IJsonOnDeserializing, OnDeserializingAttribute>(type, catalog, value => value.OnDeserializing()),
+        Find<IJsonOnDeserialized, OnDeserializedAttribute>(type, catalog, value => value.OnDeserialized()))
         is not (null, null, null, null) and var found ? found : null;
 
+    /// <summary>Calls <see cref="OnDeserialized"/> on an object that has been read.</summary>
+    /// <remarks>
+    /// A method with the attribute was often written for a serializer that skips private fields, and release 0.5.0
+    /// never called it. It would add to what is already restored, so it must leave the object as it was stored.
+    /// </remarks>
+    /// <param name="target">The object.</param>
+    /// <param name="shape">Its shape.</param>
+    /// <param name="catalog">The shapes of its members.</param>
+    /// <param name="lacksMembers">Whether the class has gained members, which the callback may have to fill.</param>
+    /// <exception cref="SerializationException">Such a method has failed, or has changed stored values.</exception>
+    public void Complete(object target, ObjectShape shape, ShapeCatalog catalog, bool lacksMembers)
+    {
+        if (target is IJsonOnDeserialized || lacksMembers || catalog.CompiledFor < Releases.CheckedCallbacks
+            || shape.Package is { IsForeign: true })
+        {
+            OnDeserialized!(target);
+            return;
+        }
+
+        ReadOnlyMemory<byte>? stored = DigestWriter.TryWriteRow(catalog, target, shape);
+        try
+        {
+            OnDeserialized!(target);
+        }
+        catch (TargetInvocationException exception) when (exception.InnerException is not OutOfMemoryException)
+        {
+            throw new SerializationException(
+                $"{Subject()} throws '{exception.InnerException?.Message}'. {Cure}", exception);
+        }
+
+        // A class may unpack what it packs before it is written.
+        OnSerializing?.Invoke(target);
+        ReadOnlyMemory<byte>? found = DigestWriter.TryWriteRow(catalog, target, shape);
+        OnSerialized?.Invoke(target);
+        if (stored is { } before && found is { } after && !before.Span.SequenceEqual(after.Span)
+            && JsonDigest.Of(before.Span) != JsonDigest.Of(after.Span))
+        {
+            throw new SerializationException($"{Subject()} changes stored values. {Cure}");
+        }
+
+        string Subject() => $"The [OnDeserialized] method of {shape.Type.DisplayName()}";
+    }
+
     // A class that has both serves two serializers, and expects only one of them to call.
-    private static Action<object>? Find<TInterface, TAttribute>(Type type, Action<TInterface> call)
+    private static Action<object>? Find<TInterface, TAttribute>(
+        Type type, ShapeCatalog catalog, Action<TInterface> call)
     {
         if (type.IsAssignableTo(typeof(TInterface)))
             return value => call((TInterface)value);
+
+        if (!catalog.Infers)
+            return null;
 
         Action<object>? all = null;
         foreach (MethodInfo method in type.SelfAndBases().Where(level => !level.IsFramework()).Reverse()

@@ -9,22 +9,80 @@ namespace Raft.Storage.Typed;
 /// Writes the values that an image stores, for a <see cref="JsonDigest"/>. It leaves out what may differ between
 /// healthy nodes: sharing, the classes and layouts of collections, hash codes, and whether a Lazy has run.
 /// </summary>
+/// <remarks>
+/// A value is written as a tree if it can be. A graph with many paths or a long chain is written as <i>rows</i>, one
+/// for each object that can change. A row shows another such object only by its scalar fields and the sizes of its
+/// collections, so that the rows grow with the number of references and not of paths.
+/// </remarks>
 internal sealed class DigestWriter(ShapeCatalog catalog, Utf8JsonWriter json, long limit)
 {
     // Shared objects are written once for each path to them, and cycles can make very many paths.
     private const int MaxCyclicBytes = 1024 * 1024;
+    private const int MaxRowBytes = 1 << 30;
 
     private readonly HashSet<object> _enclosing = new(ReferenceEqualityComparer.Instance);
     private long _limit = limit;
 
+    // Null for a tree. The objects that need a row, and whether callbacks prepare them as for an image.
+    private Queue<object>? _referenced;
+    private bool _runsCallbacks = true;
+
+    private int Position => checked((int)(json.BytesCommitted + json.BytesPending));
+
+    private static JsonWriterOptions Options => ImageWriter.Options with { MaxDepth = ImageWriter.MaxDepth };
+
+    /// <summary>Returns a function that writes the digest on any thread; null if the value has none.</summary>
+    public static Action<Stream>? TryCapture(ImageFormat format, object? value, long limit)
+    {
+        if (TryWrite(format, value, limit) is { } tree)
+            return digest => JsonDigest.Write(tree.Span, digest);
+
+        // Equal rows count once, because healthy nodes may share equal objects differently.
+        return TryWriteRows(format, value, limit) is not { } rows ? null : digest => JsonDigest.Write(
+            rows.Select(row => JsonDigest.Of(row.Span)).Distinct().Aggregate(static (sum, row) => sum + row), digest);
+    }
+
+    /// <summary>The row of one object, for which no callback runs; null if it cannot be written.</summary>
+    public static ReadOnlyMemory<byte>? TryWriteRow(ShapeCatalog catalog, object value, ObjectShape shape) =>
+        TryWrite(json => new DigestWriter(catalog, json, MaxRowBytes) { _referenced = [], _runsCallbacks = false }
+            .WriteComposite(value, shape));
+
     /// <summary>Null if the value is too large or too deep, or if a converter fails.</summary>
-    public static ReadOnlyMemory<byte>? TryWrite(ImageFormat format, object? value, long limit = long.MaxValue)
+    public static ReadOnlyMemory<byte>? TryWrite(ImageFormat format, object? value, long limit = long.MaxValue) =>
+        TryWrite(json => new DigestWriter(format.Catalog, json, limit).Write(value, format.Root));
+
+    private static ReadOnlyMemory<byte>[]? TryWriteRows(ImageFormat format, object? value, long limit)
+    {
+        List<Range> rows = [];
+        ReadOnlyMemory<byte>? written = TryWrite(json =>
+        {
+            HashSet<object> seen = new(ReferenceEqualityComparer.Instance);
+            DigestWriter writer = new(format.Catalog, json, limit) { _referenced = [] };
+            json.WriteStartArray();
+            writer.Write(value, format.Root);
+            rows.Add(1..writer.Position);
+            while (writer._referenced.TryDequeue(out object? next))
+            {
+                if (!seen.Add(next))
+                    continue;
+
+                int start = writer.Position + 1; // after the comma
+                writer.WriteComposite(next, format.Catalog.Of(next.GetType()));
+                rows.Add(start..writer.Position);
+            }
+
+            json.WriteEndArray();
+        });
+        return written is { } bytes ? [.. rows.Select(row => bytes[row])] : null;
+    }
+
+    private static ReadOnlyMemory<byte>? TryWrite(Action<Utf8JsonWriter> write)
     {
         ArrayBufferWriter<byte> bytes = new();
         try
         {
-            using (Utf8JsonWriter json = new(bytes, ImageWriter.Options with { MaxDepth = ImageWriter.MaxDepth }))
-                new DigestWriter(format.Catalog, json, limit).Write(value, format.Root);
+            using (Utf8JsonWriter json = new(bytes, Options))
+                write(json);
 
             return bytes.WrittenMemory;
         }
@@ -48,11 +106,43 @@ internal sealed class DigestWriter(ShapeCatalog catalog, Utf8JsonWriter json, lo
             json.WriteBase64StringValue((byte[])value!);
         else if (shape is PartsShape { Parts.Length: 1 } wrapper)
             Write(wrapper.Split(value!)[0]);
+        else if (_referenced is not null && HasRow(value!, shape))
+            WriteReference(value!, (ObjectShape)shape);
         else
             WriteComposite(value!, shape);
 
         if (json.BytesCommitted + json.BytesPending > _limit)
             throw new SerializationException("The state is too large for a digest.");
+    }
+
+    // The framework's classes and those of packages may be written by their content, and so belong to their holder.
+    private static bool HasRow(object value, Shape shape) =>
+        shape is ObjectShape { Type.IsValueType: false, IsDeeplyImmutable: false, Package: not { IsForeign: true } }
+        && !shape.Type.IsFramework() && !(shape.Type.Name[0] == '<' && value is IEnumerable)
+        && shape.Type.Namespace != FSharpShape.Namespace;
+
+    private void WriteReference(object value, ObjectShape shape)
+    {
+        _referenced!.Enqueue(value);
+        Callbacks? callbacks = _runsCallbacks ? shape.Callbacks : null;
+        callbacks?.OnSerializing?.Invoke(value);
+        json.WriteStartObject();
+        foreach (Slot slot in shape.Slots)
+        {
+            object? part = slot.Field == shape.VisibleHash ? null : slot.Field.GetValue(value);
+            if (slot.Shape is ScalarShape || (part is not null && slot.Type.IsSealed && slot.Shape.IsDeeplyImmutable))
+            {
+                json.WritePropertyName(slot.JsonName);
+                Write(part, slot);
+            }
+            else if (slot.Shape is MutableCollectionShape && slot.Type.IsClass && part is ICollection items)
+            {
+                json.WriteNumber(slot.JsonName, items.Count);
+            }
+        }
+
+        json.WriteEndObject();
+        callbacks?.OnSerialized?.Invoke(value);
     }
 
     private void WriteComposite(object value, Shape shape)
@@ -63,7 +153,7 @@ internal sealed class DigestWriter(ShapeCatalog catalog, Utf8JsonWriter json, lo
             WriteContent(value, shape);
             _enclosing.Remove(value);
         }
-        else
+        else if (_referenced is null)
         {
             _limit = Math.Min(_limit, MaxCyclicBytes);
         }
@@ -103,7 +193,8 @@ internal sealed class DigestWriter(ShapeCatalog catalog, Utf8JsonWriter json, lo
 
     private void WriteFields(object value, ObjectShape shape)
     {
-        shape.Callbacks?.OnSerializing?.Invoke(value);
+        Callbacks? callbacks = _runsCallbacks ? shape.Callbacks : null;
+        callbacks?.OnSerializing?.Invoke(value);
         json.WriteStringValue(shape.Type.Name);
         json.WriteStartObject();
         foreach (Slot slot in shape.Slots)
@@ -119,6 +210,6 @@ internal sealed class DigestWriter(ShapeCatalog catalog, Utf8JsonWriter json, lo
         if (shape.Collection is { } collection)
             WriteContent(value, collection);
 
-        shape.Callbacks?.OnSerialized?.Invoke(value);
+        callbacks?.OnSerialized?.Invoke(value);
     }
 }

@@ -2,6 +2,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
 using System.Reflection.Metadata;
 using System.Runtime.CompilerServices;
+using System.Runtime.Serialization;
 
 namespace Raft.Storage.Typed;
 
@@ -69,11 +70,36 @@ internal static class HashCaches
                 step => step.Code != ILOpCode.Stfld && step.Operand.HasSameMetadataDefinitionAs(field)));
     }
 
+    /// <summary>Refuses an object that a restore would give another hash code. An earlier program is warned.</summary>
+    /// <param name="value">The object, which is not changed.</param>
+    /// <param name="shape">Its shape.</param>
+    /// <param name="format">The format that writes it.</param>
+    /// <param name="shared">The objects to which the image has several references.</param>
+    public static void Check(object value, ObjectShape shape, ImageFormat format, HashSet<object> shared)
+    {
+        ShapeCatalog catalog = format.Catalog;
+        if (AreRebuilt(value, shape, ArgumentFor))
+            return;
+
+        string fault = $"{shape.Type.DisplayName()}.{shape.HashCaches[0].SourceName()} caches a hash code, which is "
+            + "valid in one process only, and no constructor computes it again. Mark it [JsonIgnore], and compute it "
+            + "on demand or in OnDeserialized.";
+        format.Warn(catalog.EarlierRelease is null ? throw new SerializationException(fault) : fault);
+
+        // A reader passes at least these. The constructor must not get hold of live objects that it could change.
+        object? ArgumentFor(object? part) => IsImmutable(part) ? part
+            : catalog.Of(part!.GetType()) is CollectionShape items && !shared.Contains(part)
+                && items.Entries(part).All(entry => IsImmutable(entry.Key) && IsImmutable(entry.Value))
+                ? items.ShallowCopy(part) : null;
+
+        bool IsImmutable(object? part) => part is null || catalog.Of(part.GetType()).IsDeeplyImmutable;
+    }
+
     /// <summary>Whether a restore in this process would give an object its hash code and its caches again.</summary>
     /// <param name="value">The object, which is not changed.</param>
     /// <param name="shape">Its shape.</param>
     /// <param name="argumentFor">What its constructor may get for a stored value.</param>
-    public static bool AreRebuilt(object value, ObjectShape shape, Func<object?, object?> argumentFor)
+    private static bool AreRebuilt(object value, ObjectShape shape, Func<object?, object?> argumentFor)
     {
         object original = shape.CreateUninitialized();
         foreach (FieldInfo field in shape.Type.AllFields())

@@ -25,6 +25,10 @@ namespace Raft.Storage.Typed;
 /// <item><term>$json</term><description>See <see cref="PackageClass"/>.</description></item>
 /// <item><term>$notes</term><description>In a last element; see <see cref="ImageNotes"/>.</description></item>
 /// </list>
+/// <para>
+/// The format is frozen: it gains no further shapes, and infers nothing more about a program. A case that it does not
+/// cover is a limit in docs/serialization.md, and its remedy is a converter or an <see cref="IRaftSerializer"/>.
+/// </para>
 /// </remarks>
 internal sealed class ImageFormat
 {

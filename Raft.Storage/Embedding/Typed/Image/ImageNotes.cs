@@ -115,7 +115,7 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
         // One object with data stops a reader, whatever the others hold.
         if (seen < Seen.SetToZero)
         {
-            seen |= InitialValue.AreSame(member.Value, value, catalog)
+            seen |= member.IsUnset(value, catalog)
                 ? InitialValue.IsZero(value) ? Seen.Unset : Seen.UnsetButNotZero
                 : InitialValue.IsZero(value) ? Seen.SetToZero : Seen.Data;
         }

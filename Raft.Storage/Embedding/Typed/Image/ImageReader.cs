@@ -21,12 +21,8 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     private HashSet<int>? _awaited; // referred to, but written after the root
     private Dictionary<int, byte[]>? _dropped; // first written in a field that this build has removed
     private HashSet<object>? _entangled; // shared, or incomplete until the end
-    private HashSet<object>? _keys; // those with a callback
-    private List<PendingCollection>? _pending;
-    private List<(object Target, Action<object> Run)>? _callbacks;
-    private Dictionary<(ObjectShape Holder, string Name), bool>? _unknown; // true if any value is not zero
-    private HashSet<(Slot Slot, Shape Shape)>? _otherKinds; // see Slot.NeedsInitialKind
-    private HashSet<ScalarShape>? _aliased;
+    private GraphCompletion? _completion;
+    private ChangeCheck? _changes;
     private JsonElement? _notes;
     private PendingCollection? _needsComparer;
 
@@ -37,6 +33,10 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
 
     /// <summary>Whether the image comes from the <see cref="ImageAdapter"/>.</summary>
     public bool IsAdapted { get; init; }
+
+    private GraphCompletion Completion => _completion ??= new GraphCompletion(format.Catalog);
+
+    private ChangeCheck Changes => _changes ??= new ChangeCheck(format);
 
     public object? ReadAll(ref JsonCursor json, Place place)
     {
@@ -56,13 +56,8 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         }
 
         Path.Start = null;
-        if (_unknown is not null)
-            EnsureUnknownMembersAreUnset();
-
-        if (_otherKinds is not null || _aliased is not null)
-            EnsureMeaningIsUnchanged();
-
-        CompleteGraph();
+        _changes?.Verify(_notes, IsAdapted);
+        _completion?.Run();
         return root;
     }
 
@@ -94,8 +89,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         if (json.TryEnter(ImageFormat.Notes.EncodedUtf8Bytes))
         {
             ReadOnlySpan<byte> notes = json.Capture();
-            _notes = (_unknown, _dropped, _otherKinds, _aliased) is (null, null, null, null) ? null
-                : JsonElement.Parse(notes);
+            _notes = (_changes, _dropped) is (null, null) ? null : JsonElement.Parse(notes);
             json.Expect(JsonTokenType.EndObject);
             return;
         }
@@ -134,7 +128,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             if (json.Token == JsonTokenType.StartArray)
                 NoteKind(place, place.Shape);
             else if (place.Shape is ScalarShape { Aliases: not [] } aliased && !IsAdapted)
-                (_aliased ??= []).Add(aliased);
+                Changes.AddAliased(aliased);
 
             object? value = json.Token == JsonTokenType.StartObject && (IsAdapted || place.Shape is not ConvertedShape)
                 ? ReadWrapped(ref json, place) : ReadBare(ref json, place.Shape);
@@ -225,30 +219,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     private void NoteKind(Place place, Shape shape)
     {
         if (place is Slot slot && (passed is null || IsAdapted) && slot.NeedsInitialKind(shape))
-            (_otherKinds ??= []).Add((slot, shape));
-    }
-
-    /// <summary>Leaves to the adapter what fits this build, but meant something else according to the notes.</summary>
-    private void EnsureMeaningIsUnchanged()
-    {
-        foreach (ScalarShape shape in _aliased ?? [])
-        {
-            if (Array.Find(shape.Aliases, alias => shape.FindOriginal(alias.Name, _notes) is not null) is { } changed)
-                throw new SerializationException($"{changed.Note} had another value when it was stored.");
-        }
-
-        foreach ((Slot slot, Shape shape) in _otherKinds ?? [])
-        {
-            bool? isOwn = ImageNotes.IsOwnKind(_notes, slot, shape);
-            if (isOwn == true)
-                continue;
-
-            string fault = $"{slot.Field.DeclaringType!.DisplayName()}{slot.Name} was stored "
-                + (shape is CollectionShape { Comparer: not null } ? "without the comparer of its initializer."
-                    : "as a list that cannot grow, unlike that of its initializer.");
-            format.Warn(isOwn == false && !IsAdapted ? throw new SerializationException(fault)
-                : $"{fault} It stays so. If the member has changed, replace the collection in OnDeserialized.");
-        }
+            Changes.AddOtherKind(slot, shape);
     }
 
     private object ReadEmptied(ref JsonCursor json, FSharpShape shape)
@@ -340,7 +311,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         bool[]? isStored = null; // null while the fields arrive in order
         List<(int Slot, PendingCollection Collection)>? needComparers = null;
         PendingCollection? items = null;
-        int next = 0;
+        int next = 0, code = 0; // the slots that arrived in order, and those that a constructor fills
         for (; json.Token != JsonTokenType.EndObject; json.Next())
         {
             int index = next;
@@ -365,7 +336,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
 
             object? value = Read(ref json, slots[index], mayBeCode: true);
             if (value == FromConstructor)
-                (isStored ??= Stored(slots.Length, next))[index] = false;
+                ((isStored ??= Stored(slots.Length, next))[index], code) = (false, code + 1);
             else
                 slots[index].Field.SetValue(target, value);
 
@@ -375,7 +346,9 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             _needsComparer = null;
         }
 
-        if (shape.NeedsConstructor || needComparers is not null || (isStored?.Contains(false) ?? next < slots.Length)
+        int missing = isStored?.AsSpan().Count(false) ?? slots.Length - next;
+        bool lacksMembers = missing > code;
+        if (shape.NeedsConstructor || needComparers is not null || missing > 0
             || shape.Callbacks?.OnDeserializing is not null)
         {
             Initialize(shape, target, isStored ?? Stored(slots.Length, next), needComparers ?? []);
@@ -385,12 +358,12 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             Complete(items ?? throw Mismatch(shape.Collection));
 
         // A struct is copied into its holder, so its callback cannot wait.
-        if (shape.Callbacks?.OnDeserialized is { } callback)
+        if (shape.Callbacks?.OnDeserialized is not null)
         {
             if (isReference)
-                (_callbacks ??= []).Add((target, callback));
+                Completion.AddCallback(target, shape, lacksMembers);
             else
-                callback(target);
+                shape.Callbacks.Complete(target, shape, format.Catalog, lacksMembers);
         }
 
         return target;
@@ -411,7 +384,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         bool isKnown = shape.TryFind(name, out int index);
         if (isKnown && index != ObjectShape.Dropped)
         {
-            isStored[index] = !isStored[index] ? true : throw Lacks(shape, name);
+            isStored[index] = !isStored[index] ? true : throw ChangeCheck.Lacks(shape, name);
             return index;
         }
 
@@ -420,38 +393,16 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             || (shape.Type.IsFramework() && !shape.Type.IsAssignableTo(typeof(ITuple)))
             || (!IsAdapted && shape.FindRespelled(name) is not null)))
         {
-            throw Lacks(shape, name);
+            throw ChangeCheck.Lacks(shape, name);
         }
 
         ReadOnlySpan<byte> value = json.Capture();
         if (!isKnown && (!shape.SkipsUnknownMembers || shape.Package is { IsForeign: true }))
-        {
-            CollectionsMarshal.GetValueRefOrAddDefault(_unknown ??= [], (shape, name), out _) |=
-                !ImageNotes.IsZero(value);
-        }
+            Changes.AddUnknown(shape, name, hasData: !ImageNotes.IsZero(value));
 
         Drop(value);
         return ObjectShape.Dropped;
     }
-
-    private void EnsureUnknownMembersAreUnset()
-    {
-        foreach (((ObjectShape shape, string name), bool isNotZero) in _unknown!)
-        {
-            if (ImageNotes.Find(_notes, shape.Type, name, format.Catalog.Names) ?? isNotZero)
-                throw Lacks(shape, name);
-        }
-    }
-
-    private static SerializationException Lacks(ObjectShape shape, string name) => new(
-        $"The data has a field '{name}', which {shape.Type.DisplayName()} lacks. "
-        + (shape.Type.IsFramework() ? "Declare the member with the type that it had."
-            : shape.Package is { IsForeign: true }
-            ? "Go back to the version of the package that wrote it, give the type a JsonConverter, "
-                + "and store the data again before you update the package."
-            : $"If a newer build wrote it, deploy that build. If it was renamed, add [JsonPropertyName(\"{name}\")] to "
-                + "the new one. To drop it, mark the type "
-                + "[JsonUnmappedMemberHandling(JsonUnmappedMemberHandling.Skip)]."));
 
     private void Initialize(
         ObjectShape shape, object target, bool[] isStored, List<(int Slot, PendingCollection Collection)> needComparers)
@@ -550,7 +501,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             if (shape.ComparesKeys && key is not null && shape.Key.Shape is not ScalarShape
                 && format.Catalog.Of(key.GetType()) is ObjectShape { Callbacks.OnDeserialized: not null })
             {
-                (_keys ??= new(ReferenceEqualityComparer.Instance)).Add(key);
+                Completion.AddKey(key);
                 isOpen = true;
             }
 
@@ -583,54 +534,6 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
 
         _openReferences++;
         Entangle(collection.Shell);
-        (_pending ??= []).Add(collection);
-    }
-
-    /// <summary>
-    /// Builds the open collections, and runs the callbacks. A key's hash may depend on another of these collections, or
-    /// on the key's own callback, so each is built once more after those.
-    /// </summary>
-    private void CompleteGraph()
-    {
-        if (_pending is null && _callbacks is null)
-            return;
-
-        foreach (PendingCollection collection in _pending?.Count > 1 || _keys is not null ? _pending ?? [] : [])
-        {
-            try
-            {
-                collection.Build();
-            }
-            catch (Exception exception) when (exception is not OutOfMemoryException)
-            {
-                // If the cause is not the order, the second round fails too.
-            }
-        }
-
-        RunCallbacks(ofKeys: true);
-        _pending?.ForEach(static collection => collection.Build());
-        RunCallbacks(ofKeys: false);
-    }
-
-    private void RunCallbacks(bool ofKeys)
-    {
-        foreach ((object target, Action<object> run) in _callbacks ?? [])
-        {
-            if (ofKeys == (_keys?.Contains(target) == true))
-                run(target);
-        }
-    }
-
-    /// <summary>A collection that others already refer to, and whose elements have been read.</summary>
-    private sealed class PendingCollection(CollectionShape shape, object shell, CollectionContent content)
-    {
-        public object Shell => shell;
-
-        public CollectionContent Content { get; set; } = content;
-
-        /// <summary>Whether its keys or its comparer may be incomplete until the whole image is read.</summary>
-        public bool IsOpen { get; init; }
-
-        public void Build() => shape.Move(shape.Build(Content), shell);
+        Completion.Add(collection);
     }
 }

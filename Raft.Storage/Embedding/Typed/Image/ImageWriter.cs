@@ -211,7 +211,7 @@ internal sealed class ImageWriter(ImageFormat format)
 
         if (_takesNotes && place is Slot slot && (shape is CollectionShape || value is IEnumerable))
         {
-            _notes.ListsKinds = _catalog.Purpose == ImagePurpose.State;
+            _notes.ListsKinds = _catalog is { Purpose: ImagePurpose.State, Infers: true };
             if (slot.NeedsInitialKind(shape) && (shape as CollectionShape)?.ComparerOf(value) is null)
                 _notes.AddKind(slot);
         }
@@ -362,7 +362,7 @@ internal sealed class ImageWriter(ImageFormat format)
             format.Warn(warning);
 
         if (shape.HashCaches.Length > 0)
-            CheckHashCaches(value, shape);
+            HashCaches.Check(value, shape, format, _shared);
 
         (object?, Slot?) outer = _member;
         Begin(typeName, id);
@@ -392,35 +392,7 @@ internal sealed class ImageWriter(ImageFormat format)
         shape.Callbacks?.OnSerialized?.Invoke(value);
     }
 
-    private void WarnOfPackage(Type type)
-    {
-        Place place = _member.Slot ?? format.Root;
-        Type holder = _member.Slot?.Field.DeclaringType ?? place.Type;
-        place.HasWarned = place.HasWarned || format.Warn(
-            $"{holder.DisplayName()}{place.Name} is stored as the private fields of "
-            + $"{type.DisplayName()}, which come from a package. They may mean something else in another process, or "
-            + $"after an update. Add a JsonConverter<{type.DisplayName()}> to the options' Converters, or name one in "
-            + "[JsonConverter] on the member. What is already stored then still opens.");
-    }
-
-    private void CheckHashCaches(object value, ObjectShape shape)
-    {
-        if (HashCaches.AreRebuilt(value, shape, ArgumentFor))
-            return;
-
-        string fault = $"{shape.Type.DisplayName()}.{shape.HashCaches[0].SourceName()} caches a hash code, which is "
-            + "valid in one process only, and no constructor computes it again. Mark it [JsonIgnore], and compute it "
-            + "on demand or in OnDeserialized.";
-        format.Warn(_catalog.EarlierRelease is null ? throw new SerializationException(fault) : fault);
-
-        // A reader passes at least these. The constructor must not get hold of live objects that it could change.
-        object? ArgumentFor(object? part) => IsImmutable(part) ? part
-            : _catalog.Of(part!.GetType()) is CollectionShape items && !_shared.Contains(part)
-                && items.Entries(part).All(entry => IsImmutable(entry.Key) && IsImmutable(entry.Value))
-                ? items.ShallowCopy(part) : null;
-
-        bool IsImmutable(object? part) => part is null || _catalog.Of(part.GetType()).IsDeeplyImmutable;
-    }
+    private void WarnOfPackage(Type type) => PackageClass.Warn(format, _member.Slot ?? format.Root, type);
 
     private void WriteParts(object value, PartsShape shape)
     {

@@ -1,4 +1,5 @@
 using System.Collections;
+using System.Collections.Immutable;
 using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
 using System.Reflection.Metadata;
@@ -27,6 +28,9 @@ internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Va
     /// <summary>Whether the value is a collection with another comparer than the default.</summary>
     public bool HasComparer => _hasComparer ??= Kind?.ComparerOf(Value!) is not null;
 
+    /// <summary>Whether the member is a collection that callers supply, or whose initializer is unknown.</summary>
+    private bool LacksCollection { get; init; }
+
     /// <summary>One for each slot; null where the stored value alone shows whether the member was set.</summary>
     public static InitialValue?[] Of(ObjectShape shape, ShapeCatalog catalog)
     {
@@ -36,7 +40,7 @@ internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Va
             return new InitialValue?[shape.Slots.Length];
         }
 
-        object fresh = shape.Initializers.CreateFresh(MayConstruct(shape, catalog));
+        object fresh = shape.Initializers.CreateFresh(catalog.Infers && MayConstruct(shape, catalog));
 
         // A note holds for all classes of one name, so data in any of them must be noticed.
         bool sharesName = shape.Type.IsGenericType || catalog.Names.Classes[shape.Type.Name].Count() > 1;
@@ -44,10 +48,14 @@ internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Va
         {
             object? value = slot.Field.GetValue(fresh);
             string name = ImageNotes.NameOf(shape.Type, slot.StoredName);
-            return !sharesName && (value is null ? slot.IsReference : !slot.AllowsNull && IsZero(value)) ? null
+            bool lacksCollection = slot.Type != typeof(string) && slot.Type.IsAssignableTo(typeof(IEnumerable))
+                && (value is null || (slot.Type.Is(typeof(ImmutableArray<>)) && IsEmpty(value, catalog)));
+            return !sharesName && !lacksCollection
+                && (value is null ? slot.IsReference : !slot.AllowsNull && IsZero(value)) ? null
                 : new InitialValue(JsonEncodedText.Encode(name, ImageWriter.Encoder), catalog.NumberOf(name), value)
                 {
                     StoredName = slot.StoredName,
+                    LacksCollection = lacksCollection,
                     Kind = value is null ? null : catalog.Of(value.GetType()) as CollectionShape,
                 };
         });
@@ -57,11 +65,24 @@ internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Va
         is null or false or 0 or 0L or 0u or 0ul or 0d or 0f or (byte)0 or (sbyte)0 or (short)0 or (ushort)0
         or (decimal and 0m and { Scale: 0 });
 
+    /// <summary>Whether a member with this value holds nothing that a build without the member would lose.</summary>
+    public bool IsUnset(object? value, ShapeCatalog catalog) =>
+        LacksCollection ? value is null || IsEmpty(value, catalog) : AreSame(Value, value, catalog);
+
     /// <summary>Whether two values have the same content. The answer is false for deep or cyclic ones.</summary>
     public static bool AreSame(object? one, object? other, ShapeCatalog catalog, int depth = 0) => one == other
         || (one is not null && one.GetType() == other?.GetType() && depth < MaxDepth
             && (one is string or Enum or int or bool or Guid ? one.Equals(other)
                 : HaveSameContent(one, other, catalog.Of(one.GetType()), catalog, depth + 1)));
+
+    private static bool IsEmpty(object value, ShapeCatalog catalog) => catalog.Of(value.GetType()) switch
+    {
+        CollectionShape items => value is ICollection counted ? counted.Count == 0 : !items.Entries(value).Any(),
+        PartsShape { Parts: [{ Shape: ArrayShape }] } array => array.Split(value)[0] is null or Array { Length: 0 },
+        ObjectShape { Type: var wrapper } =>
+            (wrapper.IsFramework() || wrapper.Name[0] == '<') && value is ICollection { Count: 0 },
+        _ => false,
+    };
 
     private static bool HaveSameContent(object one, object other, Shape shape, ShapeCatalog catalog, int depth)
     {

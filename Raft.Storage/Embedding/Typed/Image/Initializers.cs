@@ -102,7 +102,8 @@ internal sealed class Initializers
     {
         object fresh = _shape.CreateUninitialized();
         Candidate[] constructors = SetByPublic.Length > 0 ? Public : _constructors;
-        if (mayConstruct && Construct(constructors, fresh, new object?[_shape.Slots.Length], null) is null)
+        Candidate[] harmless = mayConstruct ? Array.FindAll(constructors, one => !one.Guard.MayEndProcess) : [];
+        if (harmless.Length > 0 && Construct(harmless, fresh, new object?[_shape.Slots.Length], null) is null)
             return fresh;
 
         foreach ((int index, Slot slot) in _shape.Slots.Index())
@@ -189,8 +190,8 @@ internal sealed class Initializers
         Exception? failure = null;
         for (int attempt = 0; attempt < 2 * constructors.Length; attempt++)
         {
-            (ConstructorInfo constructor, ParameterInfo[] parameters, int[] sources) =
-                constructors[attempt % constructors.Length];
+            Candidate candidate = constructors[attempt % constructors.Length];
+            (_, ParameterInfo[] parameters, int[] sources) = candidate;
             bool avoidsNull = attempt >= constructors.Length;
 
             // The constructor must not reach stored objects through the fields.
@@ -203,7 +204,7 @@ internal sealed class Initializers
 
             try
             {
-                constructor.Invoke(target, [.. parameters.Select((parameter, i) =>
+                candidate.Guard.Invoke(target, [.. parameters.Select((parameter, i) =>
                     (sources[i] < 0 ? null : arguments[sources[i]]) ?? Placeholder(parameter, avoidsNull))]);
                 return null;
             }
@@ -284,6 +285,8 @@ internal sealed class Initializers
 
     private sealed record Candidate(ConstructorInfo Constructor, ParameterInfo[] Parameters, int[] Sources)
     {
+        public ConstructorGuard Guard => field ??= new ConstructorGuard(Constructor);
+
         public ParameterInfo? ParameterOf(int slot) => Parameters.ElementAtOrDefault(Array.IndexOf(Sources, slot));
     }
 }

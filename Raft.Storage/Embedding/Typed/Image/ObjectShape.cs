@@ -10,7 +10,7 @@ using Microsoft.Extensions.Logging;
 namespace Raft.Storage.Typed;
 
 /// <summary>A field that is stored.</summary>
-internal sealed class Slot(ShapeCatalog catalog, ObjectShape holder, FieldInfo info, string storedName)
+internal sealed class Slot(ShapeCatalog catalog, ObjectShape holder, int index, FieldInfo info, string storedName)
     : Place(catalog, info.FieldType, $".{info.SourceName()}", catalog.ConverterOf(info))
 {
     public FieldInfo Field { get; } = info;
@@ -21,7 +21,8 @@ internal sealed class Slot(ShapeCatalog catalog, ObjectShape holder, FieldInfo i
 
     public JsonEncodedText JsonName { get; } = JsonEncodedText.Encode(storedName, ImageWriter.Encoder);
 
-    private InitialValue? Initial => holder.InitialValues[Array.IndexOf(holder.Slots, this)];
+    // The holder computes the values of all its slots once.
+    private InitialValue? Initial => holder.InitialValues[index];
 
     /// <summary>
     /// Whether a collection of this class, if it has no comparer of its own, cannot do what the initializer's does: it
@@ -93,13 +94,13 @@ internal sealed class ObjectShape : Shape
             : $"{type.DisplayName()}.{visibleHash.SourceName()} is stored as it is. If it holds a hash code, that is "
                 + "valid in one process only: mark it [JsonIgnore], and compute it on demand or in OnDeserialized.";
         FieldInfo[] stored = [.. all.Except(omitted)];
-        Slots = Array.ConvertAll(stored, one => new Slot(catalog, this, one, UniqueName(one, stored)));
+        Slots = [.. stored.Select((one, i) => new Slot(catalog, this, i, one, UniqueName(one, stored)))];
         IndexNames(levels);
 
         // The framework's classes have no initializers for what is left out of them.
         Omitted = Array.FindAll(omitted, one => !one.DeclaringType!.IsFramework());
         HasEvents = Array.Exists(omitted, one => one.FieldType.IsAssignableTo(typeof(Delegate)));
-        Callbacks = isCopy ? null : Callbacks.Of(type);
+        Callbacks = isCopy ? null : Callbacks.Of(type, catalog);
         VisibleHash = visibleHash;
         SkipsUnknownMembers = levels.Select(level => level.GetCustomAttribute<JsonUnmappedMemberHandlingAttribute>())
             .LastOrDefault(declared => declared is not null) is { } handling

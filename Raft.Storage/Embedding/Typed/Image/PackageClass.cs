@@ -40,6 +40,17 @@ internal sealed class PackageClass(ObjectShape shape, ShapeCatalog catalog)
             .SelectMany(level => level.GenericTypeArguments)
             .Any(root => !root.IsGenericType && root.Assembly == assembly));
 
+    /// <summary>Warns once that a member or the root is stored as the private fields of such a class.</summary>
+    public static void Warn(ImageFormat format, Place place, Type type)
+    {
+        Type holder = (place as Slot)?.Field.DeclaringType ?? place.Type;
+        place.HasWarned = place.HasWarned || format.Warn(
+            $"{holder.DisplayName()}{place.Name} is stored as the private fields of "
+            + $"{type.DisplayName()}, which come from a package. They may mean something else in another process, or "
+            + $"after an update. Add a JsonConverter<{type.DisplayName()}> to the options' Converters, or name one in "
+            + "[JsonConverter] on the member. What is already stored then still opens.");
+    }
+
     /// <summary>The JSON of System.Text.Json, provided that it restores every field.</summary>
     public byte[]? TryWriteJson(object value)
     {

@@ -48,8 +48,14 @@ internal sealed class ShapeCatalog(
     /// <summary>The program's contracts without its converters and policies, which a later build may change.</summary>
     public JsonSerializerOptions PlainJson => field ??= CreatePlainJson();
 
+    /// <inheritdoc cref="JsonRaftSerializer.CompiledFor"/>
+    public required Version CompiledFor { get; init; }
+
     /// <summary>The release that the program was compiled for, if that is 0.4.0 or earlier.</summary>
-    public Version? EarlierRelease { get; init; }
+    public Version? EarlierRelease => CompiledFor < Releases.Images ? CompiledFor : null;
+
+    /// <summary>Whether the program expects the rules of <see cref="Releases.Inference"/>.</summary>
+    public bool Infers => CompiledFor >= Releases.Inference;
 
     public TypeNames Names { get; } = new(json, root, owner);
 

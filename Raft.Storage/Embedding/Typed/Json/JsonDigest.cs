@@ -11,7 +11,16 @@ namespace Raft.Storage.Typed;
 /// </summary>
 internal static class JsonDigest
 {
-    public static void Write(ReadOnlySpan<byte> json, Stream destination)
+    public static void Write(ReadOnlySpan<byte> json, Stream destination) => Write(Of(json), destination);
+
+    public static void Write(UInt128 digest, Stream destination)
+    {
+        Span<byte> bytes = stackalloc byte[16];
+        BinaryPrimitives.WriteUInt128LittleEndian(bytes, digest);
+        destination.Write(bytes);
+    }
+
+    public static UInt128 Of(ReadOnlySpan<byte> json)
     {
         // "name" is the hash of the current property name, or 0 if there is none. "sum" adds up the hashes of the
         // members of the current object or array. Both are pushed when a nested object or array begins, and popped when
@@ -40,9 +49,7 @@ internal static class JsonDigest
             }
         }
 
-        Span<byte> bytes = stackalloc byte[16];
-        BinaryPrimitives.WriteUInt128LittleEndian(bytes, sum);
-        destination.Write(bytes);
+        return sum;
     }
 
     /// <summary>

@@ -6,6 +6,22 @@ using System.Text.Json.Serialization.Metadata;
 
 namespace Raft.Storage.Typed;
 
+/// <summary>The releases that changed how typed state treats a program. One compiled earlier keeps its rules.</summary>
+internal static class Releases
+{
+    /// <summary>Stores all fields, and refuses what it cannot store or has no member for.</summary>
+    public static readonly Version Images = new(0, 5);
+
+    /// <summary>
+    /// Digests private fields, calls methods with attributes such as [OnDeserialized], and runs constructors to learn
+    /// the initial values of a class.
+    /// </summary>
+    public static readonly Version Inference = new(0, 6);
+
+    /// <summary>Refuses an [OnDeserialized] method that changes stored values.</summary>
+    public static readonly Version CheckedCallbacks = new(0, 7);
+}
+
 /// <summary>
 /// Serializes with System.Text.Json, using only the type metadata of the given options, so that source-generated
 /// options need no reflection.
@@ -53,13 +69,23 @@ internal sealed class JsonRaftSerializer : IRaftSerializer
     public Version? ActsAsCompiledFor { get; init; }
 
     /// <summary>Whether the class of a state machine was compiled for release 0.4.0 or earlier.</summary>
-    public bool IsEarlierProgram(Type owner) => EarlierReleaseOf(owner) is not null;
+    public bool IsEarlierProgram(Type owner) => CompiledFor(owner) < Releases.Images;
+
+    /// <summary>The release that the class of a state machine was compiled for, whose rules it keeps.</summary>
+    [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "A trimmed program was compiled for this one.")]
+    public Version CompiledFor(Type owner)
+    {
+        Assembly library = typeof(ImageFormat).Assembly;
+        return ActsAsCompiledFor ?? (!RuntimeFeature.IsDynamicCodeSupported ? null
+            : (owner.Assembly == library ? Assembly.GetEntryAssembly() : owner.Assembly)?.GetReferencedAssemblies()
+                .FirstOrDefault(used => used.Name == library.GetName().Name)?.Version) ?? Releases.CheckedCallbacks;
+    }
 
     /// <summary>Creates the shapes for images of a type. They use only the converters of these options.</summary>
     public ShapeCatalog Describe(Type type, Type owner, ImagePurpose purpose) =>
         new(_options, type, owner, purpose, !HidesFields && ShapeCatalog.ShowsAllFields)
         {
-            EarlierRelease = EarlierReleaseOf(owner),
+            CompiledFor = CompiledFor(owner),
         };
 
     /// <summary>Creates the serializer that release 0.4.0 made of these options.</summary>
@@ -81,16 +107,6 @@ internal sealed class JsonRaftSerializer : IRaftSerializer
         {
             return true; // the properties have no valid contract, which an image of the fields does not need
         }
-    }
-
-    [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "A trimmed program was compiled for this one.")]
-    private Version? EarlierReleaseOf(Type owner)
-    {
-        Assembly library = typeof(ImageFormat).Assembly;
-        return ActsAsCompiledFor ?? (!RuntimeFeature.IsDynamicCodeSupported ? null
-            : (owner.Assembly == library ? Assembly.GetEntryAssembly() : owner.Assembly)?.GetReferencedAssemblies()
-                .FirstOrDefault(used => used.Name == library.GetName().Name && used.Version < new Version(0, 5))
-                ?.Version);
     }
 
     private JsonTypeInfo<T> TypeInfo<T>() => (JsonTypeInfo<T>)_options.GetTypeInfo(typeof(T));

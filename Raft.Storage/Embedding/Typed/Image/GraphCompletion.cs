@@ -1,0 +1,61 @@
+namespace Raft.Storage.Typed;
+
+/// <summary>A collection that others already refer to, and whose elements have been read.</summary>
+internal sealed class PendingCollection(CollectionShape shape, object shell, CollectionContent content)
+{
+    public object Shell => shell;
+
+    public CollectionContent Content { get; set; } = content;
+
+    /// <summary>Whether its keys or its comparer may be incomplete until the whole image is read.</summary>
+    public bool IsOpen { get; init; }
+
+    public void Build() => shape.Move(shape.Build(Content), shell);
+}
+
+/// <summary>The work that an <see cref="ImageReader"/> defers until all objects exist.</summary>
+internal sealed class GraphCompletion(ShapeCatalog catalog)
+{
+    private readonly List<PendingCollection> _pending = [];
+    private readonly List<(object Target, ObjectShape Shape, bool LacksMembers)> _callbacks = [];
+    private HashSet<object>? _keys; // those with a callback
+
+    public void Add(PendingCollection collection) => _pending.Add(collection);
+
+    public void AddCallback(object target, ObjectShape shape, bool lacksMembers) =>
+        _callbacks.Add((target, shape, lacksMembers));
+
+    public void AddKey(object key) => (_keys ??= new(ReferenceEqualityComparer.Instance)).Add(key);
+
+    /// <summary>
+    /// Builds the open collections, and runs the callbacks. A key's hash may depend on another of these collections, or
+    /// on the key's own callback, so each is built once more after those.
+    /// </summary>
+    public void Run()
+    {
+        foreach (PendingCollection collection in _pending.Count > 1 || _keys is not null ? _pending : [])
+        {
+            try
+            {
+                collection.Build();
+            }
+            catch (Exception exception) when (exception is not OutOfMemoryException)
+            {
+                // If the cause is not the order, the second round fails too.
+            }
+        }
+
+        RunCallbacks(ofKeys: true);
+        _pending.ForEach(static collection => collection.Build());
+        RunCallbacks(ofKeys: false);
+    }
+
+    private void RunCallbacks(bool ofKeys)
+    {
+        foreach ((object target, ObjectShape shape, bool lacksMembers) in _callbacks)
+        {
+            if (ofKeys == (_keys?.Contains(target) == true))
+                shape.Callbacks!.Complete(target, shape, catalog, lacksMembers);
+        }
+    }
+}
