@@ -23,14 +23,15 @@ public abstract class StoredRelease(string commit)
     [OneTimeTearDown]
     public void Delete() => _directory.Dispose();
 
-    protected Task<RaftTestCluster<T>> OpenAsync<T>(string name, int firstPort, Func<int, IStateMachine<T>> create)
+    protected Task<RaftTestCluster<T>> OpenAsync<T>(
+        string name, int firstPort, Func<int, IStateMachine<T>> create, int nodes = 3)
     {
-        return RaftTestCluster.StartAsync(3, create, options => options with
+        return RaftTestCluster.StartAsync(nodes, create, options => options with
         {
             ClusterName = name,
             Directory = Path.Combine(_directory["library"], $"{name}-{PortOf(options)}"),
             Address = $"127.0.0.1:{PortOf(options)}",
-            Members = [.. Enumerable.Range(firstPort, 3).Select(member => $"127.0.0.1:{member}")],
+            Members = [.. Enumerable.Range(firstPort, nodes).Select(member => $"127.0.0.1:{member}")],
             Disk = null,
             TimeProvider = new ShiftedTime(),
             DigestInterval = TimeSpan.Zero, // the final check would replay a log whose beginning it has not seen
