@@ -21,6 +21,8 @@ internal static class Program
         ["planted", .. string[] numbers] => PlantedBugRunner.Run(numbers),
         ["deployed", string build, .. string[] addresses] =>
             Storage.Typed.DeployTests.RunNodeAsync(build, addresses).GetAwaiter().GetResult(),
+        ["versioned", string build, string offer, .. string[] addresses] => Storage.Typed.VersionedDeployTests
+            .RunNodeAsync(Number(build), Number(offer), addresses).GetAwaiter().GetResult(),
         _ => Usage(),
     };
 

@@ -81,6 +81,9 @@ internal enum PeerFrame : byte
 
     /// <summary>A membership request that includes a role (voter, learner or witness).</summary>
     ChangeRequest = 43,
+
+    /// <summary>A request to join that includes the sender's application version.</summary>
+    VersionedJoin = 44,
 }
 
 /// <summary>

@@ -127,9 +127,10 @@ internal sealed class MemberFilesTests
     {
         using ReplicaFiles files = CreateMember(out FaultyDisk disk);
         using Affinity.Scope role = Affinity.Enter(ThreadRole.Apply);
+        RaftNodeOptions options = new() { Directory = "/data", Address = "n1:1", Disk = disk };
         using DurableState<long> state = new(
             new DurableListMachine(1, new EntryLedger(), [($"{files.Identity.StoreId:x}:2:5", [])]),
-            new RaftNodeOptions { Directory = "/data", Address = "n1:1", Disk = disk });
+            new VersionState(options, _ => { }, NullLogger.Instance), options);
         state.Open(files);
         Assert.That(state.Holds(new EntryId(2, 5)), Is.True);
         Assert.Throws<InvalidOperationException>(() => state.Holds(new EntryId(1, 5)));

@@ -20,7 +20,8 @@ public sealed class HostOptionsTests
         RaftNodeOptions node = Read([.. Needed, "Members:1=b.example:7000", "Listen=0.0.0.0:7001", "Timeout=00:00:03",
             "ElectionTimeout=00:00:00.4", "SnapshotInterval=1000", "PassedOver:0=17", "SkippedEntries:0=9",
             "ClusterName=orders",
-            "AllowDowngrade=true"]);
+            "AllowDowngrade=true", "ApplicationVersion=2"]);
+        Assert.That(node.ApplicationVersion, Is.EqualTo(2));
         Assert.That((node.ClusterName, node.AllowDowngrade), Is.EqualTo(("orders", true)));
         Assert.That(node.Directory, Is.EqualTo("data"));
         Assert.That(node.Address, Is.EqualTo("a.example:7000"));
@@ -46,6 +47,7 @@ public sealed class HostOptionsTests
     [TestCase("Timeout=10", "00:00:10")]
     [TestCase("Timeout=-00:00:01", "Timeout")]
     [TestCase("ElectionTimeout=1", "00:00:10")]
+    [TestCase("ApplicationVersion=-1", "ApplicationVersion")]
     [TestCase("Listen=7000", "0.0.0.0:7000")]
     [TestCase("KeyFile=node.key", "CertificateFile")]
     public void Invalid_values_are_refused(string setting, string message) => Assert.That(

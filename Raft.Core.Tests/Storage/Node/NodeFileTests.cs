@@ -9,7 +9,8 @@ namespace Raft.Core.Tests.Storage.Node;
 internal sealed class NodeFileTests
 {
     [Test]
-    public void AMalformedCheckpoint_IsRefused([Values("", ":2", ":2:5:1", ":x:5", ":2:x")] string afterStoreId)
+    public void AMalformedCheckpoint_IsRefused(
+        [Values("", ":2", ":2:5:x", ":2:5:-1", ":2:5:1:1", ":x:5", ":2:x")] string afterStoreId)
     {
         LoneMember node = new();
         node.Lead();
@@ -24,7 +25,7 @@ internal sealed class NodeFileTests
         LoneMember node = new();
         node.Lead();
         using DurableState<long> state = OpenDatabase(node, $":1:{node.Applied + distance}");
-        return new StateMachineSnapshots<long>(new TestCounters(), state, new(null), new(),
+        return new StateMachineSnapshots<long>(new TestCounters(), state, VersionOf(node), new(null), new(),
             new(TimeSpan.Zero, NullLogger.Instance), () => node.Member.Replica, node.Options).BlockedReason is not null;
     }
 
@@ -45,7 +46,7 @@ internal sealed class NodeFileTests
     {
         using MemoryStream file = new();
         NodeSnapshot.Write(file, "cluster", new(new(1, 1), 0, ClusterConfiguration.Empty, default, static _ => { }));
-        file.GetBuffer()[byteOfMagic] += 3;
+        file.GetBuffer()[byteOfMagic] += 4;
         Assert.That(() => NodeSnapshot.Read(file, "snapshot", "cluster", out _, out _),
             Throws.TypeOf<SnapshotDamagedException>().With.Message.Contains("newer version"));
     }
@@ -76,12 +77,14 @@ internal sealed class NodeFileTests
         Assert.Throws<InvalidOperationException>(() => record.OnAccepted(1));
     }
 
+    private static VersionState VersionOf(LoneMember node) => new(node.Options, _ => { }, NullLogger.Instance);
+
     private static DurableState<long> OpenDatabase(LoneMember node, string afterStoreId)
     {
         ReplicaFiles files = node.Member.Replica.Files!;
         DurableState<long> state = new(
             new DurableListMachine(1, new EntryLedger(), [($"{files.Identity.StoreId:x}{afterStoreId}", [])]),
-            node.Options with { Disk = node.Disk });
+            VersionOf(node), node.Options with { Disk = node.Disk });
         state.Open(files);
         return state;
     }

@@ -7,7 +7,7 @@ namespace Raft.Storage;
 /// Checks that a node can serve a linearizable read. A stopped node is always unhealthy. A running node that cannot
 /// serve the read reports the registration's <c>failureStatus</c>. With the default status, this is a readiness check.
 /// With <see cref="HealthStatus.Degraded"/>, only a stopped node is unhealthy, which makes it a liveness check.
-/// A node that serves, but whose state a snapshot would not restore, is degraded.
+/// A node that serves is degraded while the states of any members differ, or a snapshot would not restore its own.
 /// </summary>
 /// <typeparam name="TResult">The type of the state machine's results.</typeparam>
 /// <param name="node">The node to check.</param>
@@ -19,6 +19,8 @@ public sealed class RaftHealthCheck<TResult>(IRaftNode<TResult> node) : IHealthC
     /// <summary>A witness votes but stores no data, so it cannot be checked with a read.</summary>
     private bool IsWitness => node.Members.Any(member => member.Id == node.NodeId && member.Role == MemberRole.Witness);
 
+    private StateDigests? Digests => (node as RaftNode<TResult>)?.Member.Replica.Digests;
+
     /// <inheritdoc/>
     public async Task<HealthCheckResult> CheckHealthAsync(
         HealthCheckContext context, CancellationToken cancellationToken = default)
@@ -27,9 +29,13 @@ public sealed class RaftHealthCheck<TResult>(IRaftNode<TResult> node) : IHealthC
         if (!node.Completion.IsCompleted
             && (IsWitness ? node.IsReady : await CanReadAsync(cancellationToken).ConfigureAwait(false)))
         {
-            // All nodes have the same state, so this must not take them out of service.
-            return node is RaftNode<TResult> { SnapshotLoss: { } loss }
-                ? HealthCheckResult.Degraded($"A snapshot would not restore the state, so the log grows: {loss}")
+            // All nodes report these faults at once, so they must not take a node out of service.
+            if (node is RaftNode<TResult> { SnapshotLoss: { } loss })
+                return HealthCheckResult.Degraded($"A snapshot would not restore the state, so the log grows: {loss}");
+
+            return Digests?.Latest is { Differing.Count: > 0 } found
+                ? HealthCheckResult.Degraded(
+                    $"The states of nodes {string.Join(", ", found.Differing)} differ at entry {found.Index}.")
                 : HealthCheckResult.Healthy();
         }
 
@@ -43,6 +49,8 @@ public sealed class RaftHealthCheck<TResult>(IRaftNode<TResult> node) : IHealthC
         return new HealthCheckResult(context.Registration.FailureStatus, node.Status switch
         {
             null => "The node belongs to no cluster yet: not all first members are up, or no member answers it.",
+            _ when Digests is { IsDiverged: true } =>
+                "The node's state differs from the majority's, and is being reloaded.",
             { Leader: 0 } => "The node knows no leader: a majority of the members is down, or out of its reach.",
             { Cursors: { } cursors } => $"The node has applied {cursors.Applied} entries of {cursors.Committed}"
                 + " that it knows of, and no leader confirms that this is all.",

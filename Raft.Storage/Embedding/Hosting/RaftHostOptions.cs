@@ -40,6 +40,9 @@ public sealed class RaftHostOptions
     /// <inheritdoc cref="RaftNodeOptions.AllowDowngrade"/>
     public bool AllowDowngrade { get; set; }
 
+    /// <inheritdoc cref="RaftNodeOptions.ApplicationVersion"/>
+    public int ApplicationVersion { get; set; }
+
     /// <inheritdoc cref="RaftNodeOptions.DigestInterval"/>
     public TimeSpan? DigestInterval { get; set; }
 
@@ -109,6 +112,7 @@ public sealed class RaftHostOptions
             PreferredLeader = string.IsNullOrEmpty(PreferredLeader) ? null : PreferredLeader,
             RemoveDeadAfter = RemoveDeadAfter,
             AllowDowngrade = AllowDowngrade,
+            ApplicationVersion = ApplicationVersion,
             Listen = Listen is null ? null : Endpoint(Listen),
             SkippedEntries = (long[])[.. SkippedEntries, .. PassedOver],
             LoggerFactory = loggers,

@@ -11,6 +11,9 @@ internal interface INodeBound<TResult> : IVersionedEntries
     /// <summary>What a snapshot would lose, as last seen; null if nothing. Read by any thread.</summary>
     string? SnapshotLoss => null;
 
+    /// <summary>The type that decides the form of a digest.</summary>
+    Type StateType => GetType();
+
     /// <summary>The timer that the latest entry has fired; null if it was no timer's. Read on the apply loop.</summary>
     FiredTimer? Fired => null;
 

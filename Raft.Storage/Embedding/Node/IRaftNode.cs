@@ -27,6 +27,9 @@ public interface IRaftNode<TResult>
     /// <inheritdoc cref="RaftNode{TResult}.Status"/>
     RaftStatus? Status { get; }
 
+    /// <inheritdoc cref="RaftNode{TResult}.ActiveVersion"/>
+    int ActiveVersion => 0;
+
     /// <inheritdoc cref="RaftNode{TResult}.ProposeAsync(ReadOnlyMemory{byte}, CancellationToken)"/>
     Task<TResult> ProposeAsync(ReadOnlyMemory<byte> payload, CancellationToken cancellationToken = default);
 

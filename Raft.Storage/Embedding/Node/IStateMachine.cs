@@ -22,6 +22,17 @@ public interface IStateMachine<TResult>
     bool KeepsPayloads => true;
 
     /// <summary>
+    /// The application version in force (<see cref="RaftNodeOptions.ApplicationVersion"/>). To branch on it, implement
+    /// this as an automatic property, which begins at 0. The node sets it between two entries, also during a replay,
+    /// and before <see cref="Restore"/>. The node stores the version itself, and the setter must change nothing else.
+    /// </summary>
+    int ActiveVersion
+    {
+        get => 0;
+        set => _ = value;
+    }
+
+    /// <summary>
     /// Applies a committed entry. It must be deterministic: use only the state and the entry, with the entry's time as
     /// the clock and its id as a random seed.
     /// </summary>

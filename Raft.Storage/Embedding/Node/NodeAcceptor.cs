@@ -122,7 +122,8 @@ internal sealed class NodeAcceptor(INodeTransport transport, TimeSpan timeout, I
             NodeCodec.Write(connection.Queue, PeerFrame.GreetingReply, answer);
             admitted = answer.Reply == NodeReply.Done ? greeting : null;
         }
-        else if (kind is PeerFrame.Question or PeerFrame.NamedJoin or PeerFrame.ChangeRequest)
+        else if (kind is PeerFrame.Question or PeerFrame.NamedJoin or PeerFrame.ChangeRequest
+            or PeerFrame.VersionedJoin)
         {
             Task<NodeAnswer> answer = host.HandleRequestAsync(NodeCodec.ReadMembershipRequest(ref reader, kind));
             NodeCodec.Write(connection.Queue, PeerFrame.Answer, await answer.WaitAsync(limit).ConfigureAwait(false));

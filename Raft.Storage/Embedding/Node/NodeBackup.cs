@@ -72,6 +72,11 @@ internal static class NodeBackup
 
         RaftSnapshot taken = NodeSnapshot.Read(
             backup, "the backup", clusterId: null, out Stream state, out NodeSnapshotContent content);
+        int version = NodeSnapshot.ReadVersion(state, content);
+        if (version > options.ApplicationVersion)
+            throw new StorageException(VersionState.Refusal("the backup", version, options.ApplicationVersion));
+
+        state.Position = 0;
 
         // The new cluster starts at the backup's index, with this node as node 1 and its only voter.
         string clusterId = ReplicaFiles.NewClusterId();
@@ -86,8 +91,15 @@ internal static class NodeBackup
         }
 
         files.SaveTermAndVote(last.Term, votedFor: 0);
-        if (RestoredTerms.FirstVersion(last.Term) > 0)
+        if (version > 0)
+        {
+            files.RequireProtocol(NodeCodec.ApplicationVersionsVersion);
+            VersionState.FileOf(files).Write(version);
+        }
+        else if (RestoredTerms.FirstVersion(last.Term) > 0)
+        {
             files.RequireProtocol(NodeCodec.TypedVersion);
+        }
 
         // Save the identity last, so that an interrupted restore does not look like a member's directory.
         files.SaveIdentity(clusterId, nodeId: 1, isFounding: true);

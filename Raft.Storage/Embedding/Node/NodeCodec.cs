@@ -24,8 +24,13 @@ internal readonly record struct Greeting(string ClusterId, int From, int To, Pee
 /// </param>
 /// <param name="ClusterName">For a join, the <see cref="RaftNodeOptions.ClusterName"/> of the new node.</param>
 /// <param name="Role">The role of a joining node, or the new role of a member.</param>
+/// <param name="Offer">
+/// The application version of a joining node. It is sent only after <see cref="NodeReply.VersionRequired"/>, because
+/// an earlier release would not understand the request.
+/// </param>
 internal readonly record struct MembershipFrame(
-    MembershipChange Change, string Text, int Number, string ClusterName = "", MemberRole Role = MemberRole.Voter);
+    MembershipChange Change, string Text, int Number, string ClusterName = "", MemberRole Role = MemberRole.Voter,
+    int Offer = 0);
 
 /// <summary>The result of a greeting or a membership request. The values are part of the wire format.</summary>
 internal enum NodeReply : byte
@@ -52,11 +57,17 @@ internal enum NodeReply : byte
     /// the number is 1 if that node is the leader and ready to serve. Since protocol 3.
     /// </summary>
     State = 6,
+
+    /// <summary>A joining node must offer the application version in the number. Since protocol 7.</summary>
+    VersionRequired = 7,
 }
 
 /// <summary>The reply to a greeting or a membership request.</summary>
 /// <param name="Reply">The result.</param>
-/// <param name="Text">A reason or an address. After a join, the cluster id.</param>
+/// <param name="Text">
+/// A reason or an address. After a join, the cluster id. After a greeting, the receiver's application version, unless
+/// that is 0.
+/// </param>
 /// <param name="Number">After a join, the new node id. After a greeting, the receiver's protocol version.</param>
 internal readonly record struct NodeAnswer(NodeReply Reply, string Text = "", int Number = 0);
 
@@ -125,9 +136,19 @@ internal static class NodeCodec
         byte[] name = Encoding.UTF8.GetBytes(question.ClusterName);
         bool joins = question.Change == MembershipChange.Join;
 
-        // There are three frame kinds, newest first: ChangeRequest (roles and leadership transfers), NamedJoin (a join
-        // with a cluster name) and Question (any other join, or a removal). Use the oldest kind that can express the
-        // request. An older release then understands what it can, and refuses the rest instead of misreading it.
+        // There are four frame kinds, newest first: VersionedJoin, ChangeRequest (roles and leadership transfers),
+        // NamedJoin (a join with a cluster name) and Question (any other join, or a removal). Use the oldest kind that
+        // can express the request. An older release then understands what it can, and refuses the rest instead of
+        // misreading it.
+        if (question.Offer > 0)
+        {
+            queue.Append(PeerCodec.HeaderSize + 8 + 1 + 4 + 4 + 4 + name.Length + text.Length, (question, name, text),
+                static (span, in q) => PeerCodec.Begin(span, PeerFrame.VersionedJoin)
+                    .Put(Magic).Put((byte)q.question.Role).Put(q.question.Offer).Put(q.question.Number)
+                    .Put(q.name.Length).Put(q.name).Put(q.text).End());
+            return;
+        }
+
         if (question.Role != MemberRole.Voter || (!joins && question.Change != MembershipChange.Remove))
         {
             queue.Append(PeerCodec.HeaderSize + 8 + 2 + 4 + 4 + name.Length + text.Length, (question, name, text),
@@ -205,6 +226,7 @@ internal static class NodeCodec
         (MembershipChange change, MemberRole role) = kind switch
         {
             PeerFrame.ChangeRequest => ((MembershipChange)reader.Byte(), (MemberRole)reader.Byte()),
+            PeerFrame.VersionedJoin => (MembershipChange.Join, (MemberRole)reader.Byte()),
             PeerFrame.Question when reader.Byte() == 0 => (MembershipChange.Remove, MemberRole.Voter),
             _ => (MembershipChange.Join, MemberRole.Voter),
         };
@@ -214,9 +236,10 @@ internal static class NodeCodec
             throw new FormatException("The request is unknown to this release.");
         }
 
+        int offer = kind == PeerFrame.VersionedJoin ? reader.Int() : 0;
         int number = reader.Int();
         string name = kind == PeerFrame.Question ? "" : Encoding.UTF8.GetString(reader.Take(reader.Count(1)));
-        return new MembershipFrame(change, Text(ref reader), number, name, role);
+        return new MembershipFrame(change, Text(ref reader), number, name, role, offer);
     }
 
     public static NodeAnswer ReadAnswer(ref ByteReader reader)

@@ -1,3 +1,5 @@
+using System.Collections.Concurrent;
+using System.Globalization;
 using Raft.Core;
 using Raft.Storage.Links;
 
@@ -9,6 +11,9 @@ namespace Raft.Storage.Node;
 /// </summary>
 internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transport, INodeHost host) : IPeerHost
 {
+    /// <summary>The application version that each peer has named on the latest main connection to it.</summary>
+    public ConcurrentDictionary<int, int> Offers { get; } = new();
+
     public TimeSpan ReconnectInterval { get; } = TimeSpan.FromMilliseconds(100);
 
     public IReadOnlyList<string> SeedAddresses => options.Members;
@@ -48,6 +53,8 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
             // The connection for large frames is one-way, and needs no further handshake.
             if (lane == PeerLane.Long)
                 return new PeerConnection(connection.Transport, answer.Number);
+
+            Offers[nodeId] = int.TryParse(answer.Text, CultureInfo.InvariantCulture, out int offer) ? offer : 0;
 
             // Send this node's protocol version and its address. Each has its own frame, which is sent only if both
             // sides support that kind of frame.

@@ -1,3 +1,5 @@
+using System.Globalization;
+
 namespace Raft.Storage.Node;
 
 /// <summary>
@@ -30,9 +32,10 @@ internal static class NodeGate
             return new NodeAnswer(NodeReply.Refused, WrongNodeError(nodeId));
 
         // A peer whose removal is committed is told so. Any other peer is accepted, and gets this node's protocol
-        // version.
+        // version and application version.
+        string offer = member.ApplicationVersion.ToString("#", CultureInfo.InvariantCulture); // empty for 0
         return member.Inspect(server => server.ConfigurationAt(server.Cursors.Committed).HasRemoved(from), false)
             ? new NodeAnswer(NodeReply.Removed)
-            : new NodeAnswer(NodeReply.Done, Number: member.Protocol.Announced);
+            : new NodeAnswer(NodeReply.Done, offer, member.Protocol.Announced);
     }
 }

@@ -84,6 +84,7 @@ internal sealed class NodeMember
         Replica = new RaftReplica<Request>(settings, this, this, loop, snapshots, _network);
         Replica.Scrubber.Interval = options.ScrubInterval;
         Replica.Housekeeping += server => _protocol!.Update(server, IsBootstrapping);
+        Replica.Housekeeping += RaiseVersion;
         Replica.StateChanged += _ => UpdateLeadership();
         _driver = Replica.Driver;
         _driver.Forwarding.WaitsThroughOutages = true;
@@ -107,6 +108,12 @@ internal sealed class NodeMember
 
     /// <summary>The state machine, if the form of its entries depends on the protocol.</summary>
     public IVersionedEntries? Entries { get; set; }
+
+    /// <inheritdoc cref="RaftNodeOptions.ApplicationVersion"/>
+    public int ApplicationVersion => _options.ApplicationVersion;
+
+    /// <summary>Decides when this node, as the leader, raises the application version. Set before it starts.</summary>
+    public VersionCoordinator? Versions { get; set; }
 
     /// <summary>Whether the cluster speaks <see cref="NodeCodec.ImagesVersion"/>, or may be about to.</summary>
     public bool ExpectsImages => Protocol.Required >= NodeCodec.ImagesVersion
@@ -228,6 +235,7 @@ internal sealed class NodeMember
     {
         _protocol.Update(server, isBootstrapping: false);
         IsBootstrapping = false;
+        RaiseVersion(server); // before the first command
     }
 
     /// <summary>Upgrades the cluster's protocol now, if possible, instead of at the next tick.</summary>
@@ -281,6 +289,8 @@ internal sealed class NodeMember
     TimeSpan IReplicaHost.RequestTimeout => _options.Timeout;
 
     bool IReplicaHost.AllowsFollowerCommit => Protocol.Required >= NodeCodec.FollowerCommitVersion;
+
+    void IReplicaHost.OnBecameLeader(RaftServer server) => RaiseVersion(server);
 
     void IReplicaHost.OnStepCompleted(RaftServer server) => PublishView(server);
 
@@ -507,6 +517,22 @@ internal sealed class NodeMember
         if (result == ProposeResult.Accepted)
         {
             _driver.AwaitCommit(from, id);
+            server.Replicate();
+        }
+    }
+
+    /// <summary>Appends the next application version, if all members offer it. Each tick tries again.</summary>
+    private void RaiseVersion(RaftServer server)
+    {
+        if (Versions is not { IsPending: true } versions || server.Role != RaftRole.Leader || IsBootstrapping)
+            return;
+
+        // Members must learn of the protocol before the entry, which an earlier release would take for a command.
+        _protocol.Update(server, isBootstrapping: false);
+        if (versions.FindNext(server, Protocol.Required) is > 0 and int next
+            && Append(server, TokenEntry.ForVersion(next), out _) == ProposeResult.Accepted)
+        {
+            versions.OnProposed(server, next);
             server.Replicate();
         }
     }

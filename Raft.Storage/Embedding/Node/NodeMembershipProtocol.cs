@@ -101,8 +101,15 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         {
             NodeAnswer answer = await AskAsync(address, question, () => wasSent = true, cancellationToken)
                 .ConfigureAwait(false);
+            if (answer.Reply == NodeReply.VersionRequired && answer.Number <= member.ApplicationVersion)
+            {
+                question = question with { Offer = member.ApplicationVersion };
+                answer = await AskAsync(address, question, static () => { }, cancellationToken).ConfigureAwait(false);
+            }
+
             return answer.Reply switch
             {
+                NodeReply.VersionRequired => StopBelow(answer.Number),
                 NodeReply.Done => new(MembershipStatus.Done, answer.Text, answer.Number),
                 NodeReply.Redirect => new(MembershipStatus.Redirect, answer.Text),
                 NodeReply.Refused => new(MembershipStatus.Refused, answer.Text)
@@ -165,8 +172,16 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
             : new(NodeReply.Retry, InDoubt);
     }
 
+    /// <summary>Stops a joining node that offers too little. The version never falls, so retries would fail.</summary>
+    private MembershipReply StopBelow(int required)
+    {
+        string reason = VersionState.Refusal("the cluster", required, member.ApplicationVersion);
+        member.Fail(RaftUnavailableException.Permanent(reason));
+        return new MembershipReply(MembershipStatus.Refused, reason);
+    }
+
     /// <summary>
-    /// Returns the answer that rejects a request, if its cluster or protocol version does not match this node's;
+    /// Returns the answer that rejects a request, if its cluster or one of its versions does not match this node's;
     /// otherwise null.
     /// </summary>
     private NodeAnswer? CheckCompatibility(in MembershipFrame question)
@@ -187,6 +202,10 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
             // 0.1.0 is refused later, when it connects as a peer.
             if (protocol.GetRefusalReason(Math.Max(question.Number, NodeCodec.HeadersVersion)) is { } reason)
                 return new(NodeReply.Refused, $"the joining node is refused: {reason}");
+
+            int required = member.Inspect(server => member.Versions?.RequiredToJoin(server) ?? 0, otherwise: 0);
+            if (question.Offer < required && question.Role != MemberRole.Witness)
+                return new(NodeReply.VersionRequired, Number: required);
         }
         else if (question.Text.Length > 0 ? question.Text != clusterId : protocol.Required > NodeCodec.HeadersVersion)
         {

@@ -26,6 +26,10 @@ internal sealed class NodeNetwork : INodeNetwork
     /// <summary>The protocol version of a node that this one has dialed; 0 while there is no connection.</summary>
     public int ProtocolOf(int nodeId) => _mesh.LinkTo(nodeId) is { HasOutbound: true } link ? link.Version : 0;
 
+    /// <summary>The application version of a node that this one has dialed; null without a connection.</summary>
+    public int? OfferOf(int nodeId) =>
+        _mesh.LinkTo(nodeId) is { HasOutbound: true } ? Dialer.Offers.GetValueOrDefault(nodeId) : null;
+
     /// <summary>Starts listening.</summary>
     /// <exception cref="System.Net.Sockets.SocketException">The address cannot be bound.</exception>
     public void Listen() => _acceptor.Start();
@@ -63,6 +67,8 @@ internal sealed class NodeNetwork : INodeNetwork
     {
         Affinity.Require(ThreadRole.Consensus);
         _acceptor.DisconnectRemoved(committed);
+        foreach (int removed in Dialer.Offers.Keys.Where(committed.HasRemoved))
+            Dialer.Offers.TryRemove(removed, out _);
     }
 
     public void Dispose()

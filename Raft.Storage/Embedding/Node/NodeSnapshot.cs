@@ -16,7 +16,7 @@ namespace Raft.Storage.Node;
 /// <item>The cluster id (32 bytes).</item>
 /// <item>The last entry's term, index and time (8 bytes each).</item>
 /// <item>The length of the membership configuration (4 bytes), and the configuration.</item>
-/// <item>The content: the node's deduplication tables, if any, and the state machine's bytes.</item>
+/// <item>The content: application version and deduplication tables, if any, and the state machine's bytes.</item>
 /// <item>The first 8 bytes of the SHA-256 of everything before.</item>
 /// </list>
 /// </remarks>
@@ -95,6 +95,24 @@ internal static class NodeSnapshot
         state = ReadFrom(file, start);
         SnapshotId id = new(last, file.Length, BinaryPrimitives.ReadUInt64LittleEndian(stored));
         return new RaftSnapshot(id, time, ClusterConfiguration.Decode(members));
+    }
+
+    /// <summary>Reads the application version from the start of the content.</summary>
+    public static int ReadVersion(Stream state, NodeSnapshotContent content) =>
+        content == NodeSnapshotContent.VersionProposalsResultsAndState ? ReadNumber(state) : 0;
+
+    public static int ReadNumber(Stream from)
+    {
+        Span<byte> bytes = stackalloc byte[sizeof(int)];
+        from.ReadExactly(bytes);
+        return BinaryPrimitives.ReadInt32LittleEndian(bytes);
+    }
+
+    public static void WriteNumber(Stream to, int number)
+    {
+        Span<byte> bytes = stackalloc byte[sizeof(int)];
+        BinaryPrimitives.WriteInt32LittleEndian(bytes, number);
+        to.Write(bytes);
     }
 
     /// <summary>The bytes up to the checksum. They are buffered, because state machines read field by field.</summary>

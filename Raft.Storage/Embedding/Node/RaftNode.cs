@@ -15,7 +15,8 @@ public static class RaftNode
     /// <param name="stateMachine">The state machine, in its initial state.</param>
     /// <param name="cancellationToken">Cancels the start.</param>
     /// <exception cref="ArgumentException">A setting is out of its range.</exception>
-    /// <exception cref="StorageException">The directory is in use, damaged, or cannot be used.</exception>
+    /// <exception cref="StorageException">The directory is in use, damaged, or cannot be used, or its application
+    /// version exceeds <see cref="RaftNodeOptions.ApplicationVersion"/>.</exception>
     /// <exception cref="System.Net.Sockets.SocketException">The address is not this machine's, or in use.</exception>
     public static async Task<RaftNode<TResult>> StartAsync<TResult>(
         RaftNodeOptions options, IStateMachine<TResult> stateMachine, CancellationToken cancellationToken = default)
@@ -61,7 +62,8 @@ public static class RaftNode
     /// <param name="cancellationToken">Cancels the wait, but not work that has begun.</param>
     /// <exception cref="InvalidOperationException">The directory already belongs to a node.</exception>
     /// <exception cref="SnapshotDamagedException">The stream is not a complete backup.</exception>
-    /// <exception cref="StorageException">The directory cannot be used.</exception>
+    /// <exception cref="StorageException">The directory cannot be used, or the backup's application version exceeds
+    /// <see cref="RaftNodeOptions.ApplicationVersion"/>.</exception>
     public static Task RestoreAsync(
         RaftNodeOptions options, Stream backup, CancellationToken cancellationToken = default)
     {
@@ -121,6 +123,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             options, (host, tracing) => _network = new NodeNetwork(options, host, tracing, _logger), _loop,
             _loop.Snapshots, _logger, digests, poolsPayloads: !_stateMachine.KeepsPayloads);
         _member.Entries = _typed;
+        _member.Versions = new VersionCoordinator(options, _loop.Version, _network.OfferOf, _logger);
         _member.Replica.Housekeeping += _loop.Watchdog.Check;
         _member.Replica.Driver.Forwarding.OnCovered = _loop.OnCovered;
         _requests = new RequestQueue(_member, options, TryReadLocally, request => _failures!.Describe(request));
@@ -166,6 +169,13 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// Role, term, log indexes and members; null before the node has joined and after it has stopped.
     /// </summary>
     public RaftStatus? Status => _member.Inspect<RaftStatus?>(server => server.Status(), null);
+
+    /// <summary>
+    /// The application version in force after the last entry that this node has applied
+    /// (<see cref="RaftNodeOptions.ApplicationVersion"/>). A command that is proposed now is applied under this version
+    /// or a later one. After a start, it is current once a read has returned. Always 0 on a witness.
+    /// </summary>
+    public int ActiveVersion => _loop.Version.Active;
 
     internal NodeMember Member => _member;
 
@@ -646,7 +656,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
         // Reject an empty token. Otherwise unrelated entries whose token was left unset would be treated as retries of
         // one another.
-        return given == Guid.Empty || given == TokenEntry.NoToken
+        return given == Guid.Empty || TokenEntry.IsReserved(given)
             ? throw new ArgumentException($"{given} is not a token. Give each entry a Guid of its own.", nameof(token))
             : given;
     }

@@ -74,6 +74,14 @@ public sealed record RaftNodeOptions
     public bool AllowDowngrade { get; init; }
 
     /// <summary>
+    /// The newest version of the program's logic that this build can apply, together with all earlier ones. Once every
+    /// member with data offers a version, the leader makes it the <see cref="RaftNode{TResult}.ActiveVersion"/> through
+    /// the log. That version never falls, and a node that offers less neither starts nor joins. To keep a rollback
+    /// possible, deploy a new build with the old number first. A witness ignores this setting. Default: 0.
+    /// </summary>
+    public int ApplicationVersion { get; init; }
+
+    /// <summary>
     /// The least time between comparisons of the nodes' states (<see cref="IStateMachine{TResult}.CaptureDigest"/>).
     /// The actual interval is longer if the digest is expensive to compute. Zero disables periodic comparisons.
     /// Default: 10 seconds.
@@ -193,6 +201,9 @@ public sealed record RaftNodeOptions
     /// <summary>Called with each entry before the state machine applies it.</summary>
     internal Action<LogEntry>? EntryObserver { get; init; }
 
+    /// <summary>Keeps apart the digests of builds that a test has put into one assembly.</summary>
+    internal long DigestSalt { get; init; }
+
     /// <summary>The protocol version that the node offers; a test may set that of an earlier release.</summary>
     internal int Version
     {
@@ -233,6 +244,7 @@ public sealed record RaftNodeOptions
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(SnapshotInterval, nameof(SnapshotInterval));
         ArgumentOutOfRangeException.ThrowIfLessThan(ScrubInterval, TimeSpan.Zero, nameof(ScrubInterval));
         ArgumentOutOfRangeException.ThrowIfLessThan(DigestInterval, TimeSpan.Zero, nameof(DigestInterval));
+        ArgumentOutOfRangeException.ThrowIfNegative(ApplicationVersion, nameof(ApplicationVersion));
         ArgumentNullException.ThrowIfNull(SkippedEntries);
         ArgumentNullException.ThrowIfNull(Raft);
         ValidateRaft(Raft);

@@ -25,4 +25,7 @@ internal enum NodeSnapshotContent
 
     /// <summary>The ids of the applied proposals, then the results of entries with an idempotency token.</summary>
     ProposalsResultsAndState,
+
+    /// <summary>The application version (4 bytes), and then both tables. Only for a version above 0.</summary>
+    VersionProposalsResultsAndState,
 }

@@ -41,8 +41,8 @@ internal sealed class StateMachineDigests<TResult>(
     {
         long began = Platform.Timestamp;
         (Action<Stream>? write, long version) = (null, 0);
-        Try(() =>
-            (write, version) = (getBlockedReason() is null ? machine.CaptureDigest() : null, machine.DigestVersion));
+        Try(() => (write, version) = (
+            getBlockedReason() is null ? machine.CaptureDigest() : null, machine.DigestVersion ^ options.DigestSalt));
         if (write is null)
         {
             done(null);

@@ -53,9 +53,10 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         _logger = logger;
         _observer = options.EntryObserver;
         Watchdog = new StateMachineWatchdog(options.Timeout, logger);
-        _durable = machine is IDurableStateMachine<TResult> durable ? new(durable, options) : null;
+        Version = new VersionState(options, version => machine.ActiveVersion = version, logger);
+        _durable = machine is IDurableStateMachine<TResult> durable ? new(durable, Version, options) : null;
         Snapshots = new StateMachineSnapshots<TResult>(
-            machine, _durable, _results, watchers, Watchdog, () => Replica, options);
+            machine, _durable, Version, _results, watchers, Watchdog, () => Replica, options);
     }
 
     /// <summary>Whether the node has stopped while the state machine was still running.</summary>
@@ -66,11 +67,14 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
 
     public StateMachineWatchdog Watchdog { get; }
 
+    public VersionState Version { get; }
+
     public StateMachineSnapshots<TResult> Snapshots { get; }
 
     /// <inheritdoc cref="DurableState{TResult}.Open"/>
     public void Open(ReplicaFiles files)
     {
+        Version.Open(files);
         _durable?.Open(files);
         HasKeptState = _durable?.CheckpointIndex > 0;
     }
@@ -78,6 +82,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
     /// <summary>Called before the first entry. A state machine with a database of its own replays nothing.</summary>
     public void PrepareReplay(ReplicaFiles files)
     {
+        Version.Open(files); // these are other files if the first ones were damaged
         _refusals = _durable is null ? new RefusalRecord(files, _logger) : null;
 
         // This is only a warning, because the program may have reset the instance, or its entries may be idempotent.
@@ -212,7 +217,14 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
 
     private void Apply(in LogEntry entry, Request<TResult>? waiter)
     {
-        if (_durable?.Holds(entry.Id) == true)
+        bool isInDatabase = _durable?.Holds(entry.Id) == true;
+        if (entry.Type == EntryType.Application && TokenEntry.VersionOf(entry.Payload.Span) is { } version)
+        {
+            // The checkpoint of a database has supplied the version of the entries that it holds.
+            Version.Raise(version, entry.Id);
+            SetApplied(entry.Id, entry.Time);
+        }
+        else if (isInDatabase)
         {
             Replay(entry);
         }

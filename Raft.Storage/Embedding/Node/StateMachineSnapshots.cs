@@ -1,16 +1,16 @@
-using System.Buffers.Binary;
 using Raft.Core;
 
 namespace Raft.Storage.Node;
 
 /// <summary>
-/// Writes and reads the content of a <see cref="RaftNode{TResult}"/>'s snapshots and backups: the ids of the applied
-/// proposals (for deduplication), the results of entries with an idempotency token, and the state machine's state.
-/// <see cref="NodeSnapshot"/> adds the header and the checksum. <c>durable</c> is null unless the state machine keeps
-/// its state in a database of its own. The checkpoint index is the index of the last entry in that database.
+/// Writes and reads the content of a <see cref="RaftNode{TResult}"/>'s snapshots and backups: the application version,
+/// the ids of the applied proposals (for deduplication), the results of entries with an idempotency token, and the
+/// state machine's state. <see cref="NodeSnapshot"/> adds the header and the checksum. <c>durable</c> is null unless
+/// the state machine keeps its state in a database of its own. The checkpoint index is the index of the last entry in
+/// that database.
 /// </summary>
 internal sealed class StateMachineSnapshots<TResult>(
-    IStateMachine<TResult> machine, DurableState<TResult>? durable, TokenResults<TResult> results,
+    IStateMachine<TResult> machine, DurableState<TResult>? durable, VersionState version, TokenResults<TResult> results,
     Watchers<TResult> watchers, StateMachineWatchdog watchdog, Func<RaftReplica> replica, RaftNodeOptions options)
     : ISnapshotFormat
 {
@@ -40,11 +40,16 @@ internal sealed class StateMachineSnapshots<TResult>(
             durable is null ? (machine.Capture(), null) : durable.Capture();
         Action<Stream> writeState =
             (isBackup ? (machine as INodeBound<TResult>)?.CaptureBackup() : null) ?? view ?? machine.Save;
-        NodeSnapshotContent content = proposals.Length > 0 ? NodeSnapshotContent.ProposalsResultsAndState
+        int active = version.Active;
+        NodeSnapshotContent content = active > 0 ? NodeSnapshotContent.VersionProposalsResultsAndState
+            : proposals.Length > 0 ? NodeSnapshotContent.ProposalsResultsAndState
             : results.HasResults ? NodeSnapshotContent.ResultsAndState : NodeSnapshotContent.State;
         StateCopy copy = new(last, time, members, content, stream =>
         {
-            if (content == NodeSnapshotContent.ProposalsResultsAndState)
+            if (content == NodeSnapshotContent.VersionProposalsResultsAndState)
+                NodeSnapshot.WriteNumber(stream, active);
+
+            if (content >= NodeSnapshotContent.ProposalsResultsAndState)
                 WriteBlock(stream, proposals);
 
             if (content != NodeSnapshotContent.State)
@@ -105,18 +110,24 @@ internal sealed class StateMachineSnapshots<TResult>(
         using Stream file = store.OpenRead();
         RaftSnapshot snapshot = NodeSnapshot.Read(
             file, store.Path, Files.Identity.ClusterId, out Stream state, out NodeSnapshotContent content);
+        int active = NodeSnapshot.ReadVersion(state, content);
+        version.Require(active);
         if (!replica().IsStarted)
             Files.Restart(snapshot); // throws on a log mismatch, before the state machine is touched
 
         HasLoaded = true;
-        Proposals.Restore(content == NodeSnapshotContent.ProposalsResultsAndState ? ReadBlock(state) : []);
+        Proposals.Restore(content >= NodeSnapshotContent.ProposalsResultsAndState ? ReadBlock(state) : []);
         results.Restore(content == NodeSnapshotContent.State ? null : state);
         StreamSlice machineState = new(state, state.Position, state.Length - state.Position);
         // If the state machine has its own database, restore that database only if it is older than the snapshot, or if
         // its state differs from the majority's.
+        if (durable?.CheckpointIndex >= snapshot.Id.Last.Index && !replica().Digests.IsDiverged)
+            return snapshot;
+
+        version.Restore(active);
         if (durable is null)
             machine.Restore(machineState);
-        else if (durable.CheckpointIndex < snapshot.Id.Last.Index || replica().Digests.IsDiverged)
+        else
             durable.Restore(machineState, snapshot.Id.Last);
 
         return snapshot;
@@ -132,17 +143,13 @@ internal sealed class StateMachineSnapshots<TResult>(
 
     private static void WriteBlock(Stream to, byte[] block)
     {
-        Span<byte> length = stackalloc byte[sizeof(int)];
-        BinaryPrimitives.WriteInt32LittleEndian(length, block.Length);
-        to.Write(length);
+        NodeSnapshot.WriteNumber(to, block.Length);
         to.Write(block);
     }
 
     private static byte[] ReadBlock(Stream from)
     {
-        Span<byte> length = stackalloc byte[sizeof(int)];
-        from.ReadExactly(length);
-        byte[] block = new byte[BinaryPrimitives.ReadInt32LittleEndian(length)];
+        byte[] block = new byte[NodeSnapshot.ReadNumber(from)];
         from.ReadExactly(block);
         return block;
     }

@@ -1,3 +1,5 @@
+using System.Buffers.Binary;
+
 namespace Raft.Storage.Node;
 
 /// <summary>
@@ -6,7 +8,8 @@ namespace Raft.Storage.Node;
 /// </summary>
 /// <remarks>
 /// An entry without a token normally has no header. But a payload that happens to begin with the magic prefix would be
-/// misread. Such a payload is escaped: it gets a header with the reserved token <see cref="NoToken"/>.
+/// misread. Such a payload is escaped: it gets a header with the reserved token <see cref="NoToken"/>. Another reserved
+/// token marks the node's own entry that raises the application version, which no payload can therefore imitate.
 /// </remarks>
 internal static class TokenEntry
 {
@@ -20,6 +23,9 @@ internal static class TokenEntry
 
     private const int FieldSize = 16;
 
+    // Precedes an application version (4 bytes). Since protocol 7.
+    private static readonly Guid VersionToken = new("b7a41e62-0c5d-0f93-28d1-6e9f43a7c085");
+
     private static ReadOnlySpan<byte> Magic =>
         [0x8E, 0x52, 0x46, 0x54, 0x54, 0x4F, 0x4B, 0x31, 0xD3, 0x1C, 0x9A, 0x77, 0xB0, 0x65, 0xE4, 0x2F];
 
@@ -29,6 +35,22 @@ internal static class TokenEntry
         Write(entry, token, payload);
         return entry;
     }
+
+    /// <summary>Whether the node itself uses a token, so that no caller may.</summary>
+    public static bool IsReserved(Guid token) => token == NoToken || token == VersionToken;
+
+    /// <summary>The entry that raises the application version.</summary>
+    public static byte[] ForVersion(int version)
+    {
+        Span<byte> number = stackalloc byte[sizeof(int)];
+        BinaryPrimitives.WriteInt32LittleEndian(number, version);
+        return Wrap(VersionToken, number);
+    }
+
+    /// <summary>The application version that an entry raises the cluster to; null for any other entry.</summary>
+    public static int? VersionOf(ReadOnlySpan<byte> entry) =>
+        entry.Length == HeaderSize + sizeof(int) && HasHeader(entry) && TokenOf(entry) == VersionToken
+            ? BinaryPrimitives.ReadInt32LittleEndian(entry[HeaderSize..]) : null;
 
     /// <summary>Writes an entry, with a header unless the token is null.</summary>
     public static void Write(Span<byte> entry, Guid? token, ReadOnlySpan<byte> payload)

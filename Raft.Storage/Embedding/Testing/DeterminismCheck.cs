@@ -3,6 +3,13 @@ using Raft.Storage.Node;
 
 namespace Raft.Storage.Testing;
 
+/// <summary>A build of the program under test.</summary>
+/// <param name="Number">0 for the first build; later ones have higher numbers.</param>
+/// <param name="Create">Creates the state machine of a node.</param>
+/// <param name="Settings">Changes the cluster's settings for the nodes of this build.</param>
+internal sealed record TestBuild<TResult>(
+    int Number, Func<int, IStateMachine<TResult>> Create, Func<RaftNodeOptions, RaftNodeOptions>? Settings);
+
 /// <summary>
 /// Checks that a state machine is deterministic, after a <see cref="RaftTestCluster{TResult}"/> has stopped. The state
 /// machine must provide a digest (a hash of its state). A new instance replays the recorded entries. When it reaches
@@ -10,10 +17,10 @@ namespace Raft.Storage.Testing;
 /// snapshot of the replayed state, and must then have the same digest. Neither check depends on timing or on a
 /// majority.
 /// </summary>
-internal sealed class DeterminismCheck<TResult>(Func<int, IStateMachine<TResult>> create)
+internal sealed class DeterminismCheck<TResult>
 {
     private readonly Lock _lock = new();
-    private readonly SortedDictionary<long, LogEntry> _entries = [];
+    private readonly SortedDictionary<long, (LogEntry Entry, int ActiveVersion)> _entries = [];
     private readonly List<FinalState> _states = [];
     private string? _failure;
     private bool _cannotReplay;
@@ -30,11 +37,13 @@ internal sealed class DeterminismCheck<TResult>(Func<int, IStateMachine<TResult>
         bool isChecked = options.DigestInterval > TimeSpan.Zero && options.SkippedEntries.Count == 0
             && machine is not IDurableStateMachine<TResult> && CaptureDigest(machine) is not null;
         _cannotReplay |= !isChecked;
-        return isChecked ? Record : null;
+        return isChecked ? entry => Record(entry, options.ApplicationVersion > 0 ? machine.ActiveVersion : 0) : null;
     }
 
     /// <summary>Records the state of a node that has stopped.</summary>
-    public void Add(int number, RaftNode<TResult> node, IStateMachine<TResult> machine)
+    public void Add(
+        int number, RaftNode<TResult> node, IStateMachine<TResult> machine, TestBuild<TResult> build,
+        RaftNodeOptions options)
     {
         RaftReplica replica = node.Member.Replica;
         lock (_lock)
@@ -47,9 +56,15 @@ internal sealed class DeterminismCheck<TResult>(Func<int, IStateMachine<TResult>
 
             // WasAbandoned: the node stopped while its state machine was still running.
             if (node.Completion.IsFaulted || node.WasAbandoned)
+            {
                 _cannotReplay = true;
+            }
             else if (!_cannotReplay && node.HasState && DigestOf(machine) is { } digest)
-                _states.Add(new FinalState(number, replica.Loop.AppliedIndex, machine.DigestVersion, digest));
+            {
+                _states.Add(new FinalState(
+                    number, build, options, replica.Loop.AppliedIndex, node.ActiveVersion, machine.DigestVersion,
+                    digest));
+            }
         }
     }
 
@@ -63,7 +78,8 @@ internal sealed class DeterminismCheck<TResult>(Func<int, IStateMachine<TResult>
         {
             throw new InvalidOperationException(
                 $"The state machine does not replicate correctly: {failure}. Apply must use only the state and the "
-                + "entry, Restore must restore all that Apply changes, and the digest must not depend on either.");
+                + "entry, Restore must restore all that Apply changes, and the digest must not depend on either. A "
+                + "later build may change Apply only under a higher ActiveVersion.");
         }
     }
 
@@ -92,42 +108,59 @@ internal sealed class DeterminismCheck<TResult>(Func<int, IStateMachine<TResult>
         }
     }
 
-    private void Record(LogEntry entry)
+    /// <summary>Like a node, it leaves a state machine alone whose program has no versions.</summary>
+    private static void SetVersion(IStateMachine<TResult> machine, int version)
+    {
+        if (version > 0)
+            machine.ActiveVersion = version;
+    }
+
+    private void Record(LogEntry entry, int activeVersion)
     {
         lock (_lock)
         {
             // After a forced recovery (one node continues without the lost majority), nodes may have applied different
             // entries at one index, so there is no single log to replay.
-            if (!_entries.TryAdd(entry.Index, entry with { Payload = entry.Payload.ToArray() }))
-                _cannotReplay |= _entries[entry.Index].Id != entry.Id;
+            if (!_entries.TryAdd(entry.Index, (entry with { Payload = entry.Payload.ToArray() }, activeVersion)))
+                _cannotReplay |= _entries[entry.Index].Entry.Id != entry.Id;
         }
     }
 
     private string? Replay()
     {
-        int number = _states[0].Node;
-        IStateMachine<TResult> replayed = create(number);
-        Queue<LogEntry> entries = new(_entries.Values);
+        // Only the newest build can apply every entry.
+        FinalState newest = _states.MaxBy(state => (state.Options.ApplicationVersion, state.Build.Number))!;
+        IStateMachine<TResult> replayed = newest.Build.Create(newest.Node);
+        Queue<(LogEntry Entry, int ActiveVersion)> entries = new(_entries.Values);
         foreach (FinalState state in _states.OrderBy(state => state.Index))
         {
-            while (entries.Count > 0 && entries.Peek().Index <= state.Index)
+            while (entries.Count > 0 && entries.Peek().Entry.Index <= state.Index)
             {
-                Apply(replayed, entries.Dequeue());
+                (LogEntry entry, int activeVersion) = entries.Dequeue();
+                SetVersion(replayed, activeVersion);
+                Apply(replayed, entry);
                 if (Describe((replayed as INodeBound<TResult>)?.SnapshotLoss) is { } loss)
                     return loss;
             }
 
-            if (state.Version == replayed.DigestVersion && DigestOf(replayed) is { } digest && digest != state.Digest)
+            SetVersion(replayed, state.ActiveVersion);
+            if (state.Version == replayed.DigestVersion && state.Options.DigestSalt == newest.Options.DigestSalt
+                && DigestOf(replayed) is { } digest && digest != state.Digest)
+            {
                 return $"at entry {state.Index} the state of node {state.Node} differs from a replay of the log";
+            }
         }
 
         using MemoryStream snapshot = new();
         (replayed.Capture() ?? replayed.Save)(snapshot);
-        IStateMachine<TResult> restored = create(number);
+        IStateMachine<TResult> restored = newest.Build.Create(newest.Node);
+        SetVersion(restored, _states.Max(state => state.ActiveVersion));
         using MemoryStream saved = new(snapshot.ToArray(), writable: false);
         restored.Restore(saved);
         return DigestOf(restored) == DigestOf(replayed) ? null : "a restored state differs from the one that was saved";
     }
 
-    private sealed record FinalState(int Node, long Index, long Version, UInt128 Digest);
+    private sealed record FinalState(
+        int Node, TestBuild<TResult> Build, RaftNodeOptions Options, long Index, int ActiveVersion, long Version,
+        UInt128 Digest);
 }

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Raft.Core;
+using Raft.Storage.Node;
 using Raft.Storage.Testing;
 
 namespace Raft.Storage;
@@ -38,7 +39,7 @@ public static class RaftTestCluster
 
 /// <summary>
 /// An in-process cluster for tests: real nodes on an in-memory network and in-memory disks. Nodes can be stopped,
-/// restarted with their data, and partitioned.
+/// restarted with their data or with another build, and partitioned.
 /// </summary>
 /// <typeparam name="TResult">The type of the state machine's results.</typeparam>
 public sealed class RaftTestCluster<TResult> : IAsyncDisposable
@@ -52,8 +53,12 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
     private readonly RaftNode<TResult>?[] _nodes;
     private readonly IStateMachine<TResult>[] _machines;
     private readonly DeterminismCheck<TResult> _check;
-    private readonly Func<int, IStateMachine<TResult>> _stateMachine;
+    private readonly TestBuild<TResult>[] _builds;
     private readonly Func<RaftNodeOptions, RaftNodeOptions> _settings;
+
+    // For each type of state, the number of the first build that had it.
+    private readonly Dictionary<Type, long> _digestSalts = [];
+    private int _lastBuild;
 
     internal RaftTestCluster(
         int nodes, Func<int, IStateMachine<TResult>> stateMachine, Func<RaftNodeOptions, RaftNodeOptions>? settings)
@@ -62,8 +67,8 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
         _options = new RaftNodeOptions[nodes];
         _nodes = new RaftNode<TResult>?[nodes];
         _machines = new IStateMachine<TResult>[nodes];
-        _check = new DeterminismCheck<TResult>(stateMachine);
-        _stateMachine = stateMachine;
+        _check = new DeterminismCheck<TResult>();
+        _builds = [.. Enumerable.Repeat(new TestBuild<TResult>(0, stateMachine, null), nodes)];
         _settings = settings ?? (static options => options);
     }
 
@@ -95,7 +100,9 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
             Disk = _disks[node],
         };
         options = _settings(options);
-        IStateMachine<TResult> machine = _machines[node] = _stateMachine(node);
+        TestBuild<TResult> build = _builds[node];
+        options = build.Settings?.Invoke(options) ?? options;
+        IStateMachine<TResult> machine = _machines[node] = build.Create(node);
         options = options with
         {
             Transport = _network.At(options.Address),
@@ -104,9 +111,29 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
             CertificateChain = null,
             Authorities = null,
             EntryObserver = _check.Observe(machine, options),
+            DigestSalt = DigestSaltOf(machine, build),
         };
         _options[node] = options;
         _nodes[node] = await RaftNode.StartAsync(options, machine).ConfigureAwait(false);
+    }
+
+    /// <summary>
+    /// Deploys another build of the program to a node: stops it if it runs, and starts it with its data. Later calls of
+    /// <see cref="StartAsync"/> keep that build. Await a read at the node before you restart the next.
+    /// </summary>
+    /// <param name="node">The node's number.</param>
+    /// <param name="stateMachine">Creates that build's state machine, which may have other types.</param>
+    /// <param name="settings">Changes the cluster's settings for this node, such as
+    /// <see cref="RaftNodeOptions.ApplicationVersion"/>.</param>
+    /// <exception cref="StorageException">The build is below the active version. The node stays stopped.</exception>
+    public async Task RestartAsync(
+        int node, Func<int, IStateMachine<TResult>> stateMachine,
+        Func<RaftNodeOptions, RaftNodeOptions>? settings = null)
+    {
+        ArgumentNullException.ThrowIfNull(stateMachine);
+        await StopAsync(node).ConfigureAwait(false);
+        _builds[node] = new TestBuild<TResult>(Interlocked.Increment(ref _lastBuild), stateMachine, settings);
+        await StartAsync(node).ConfigureAwait(false);
     }
 
     /// <summary>Stops a node. It keeps its data for a restart.</summary>
@@ -116,7 +143,7 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
         if (Interlocked.Exchange(ref _nodes[node], null) is { } running)
         {
             await running.DisposeAsync().ConfigureAwait(false);
-            _check.Add(node, running, _machines[node]);
+            _check.Add(node, running, _machines[node], _builds[node], _options[node]);
         }
     }
 
@@ -154,7 +181,8 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
 
     /// <summary>
     /// Stops all nodes. Then checks that the state machine is deterministic: replays the log in one new instance,
-    /// restores a snapshot in another, and compares the states. The check is skipped if the state machine has no
+    /// restores a snapshot in another, and compares the states. After a deploy, the newest build replays the log, which
+    /// shows a change of Apply that does not branch on the version. The check is skipped if the state machine has no
     /// digest, or <see cref="RaftNodeOptions.DigestInterval"/> is zero.
     /// </summary>
     /// <exception cref="InvalidOperationException">Apply is not deterministic, or Restore loses state.</exception>
@@ -216,6 +244,20 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
             && (other == node || _network.AreConnected(_options[node].Address, _options[other].Address))
             && peer.Member.State is var state && state.Term == status.Term && state.Leader == leader.NodeId);
         return followers > voters.Length / 2;
+    }
+
+    /// <summary>
+    /// Digests are compared if their assemblies are equal, as those of a test's builds are. A build with another type
+    /// of state must not seem to differ.
+    /// </summary>
+    private long DigestSaltOf(IStateMachine<TResult> machine, TestBuild<TResult> build)
+    {
+        Type state = (machine as INodeBound<TResult>)?.StateType ?? machine.GetType();
+        lock (_digestSalts)
+        {
+            _digestSalts.TryAdd(state, build.Number);
+            return _digestSalts[state];
+        }
     }
 
     private static string AddressOf(int node) => string.Create(CultureInfo.InvariantCulture, $"node{node}:1");

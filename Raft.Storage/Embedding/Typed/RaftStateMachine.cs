@@ -35,6 +35,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     private LogEntry? _entry;
     private FiredTimer? _fired;
     private bool _isUsed;
+    private volatile int _activeVersion;
 
     // Why the latest digest was not taken, once that has been logged.
     private string? _digestObstacle;
@@ -75,6 +76,19 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         bool HasOlderImages() => _node?.Member.Protocol.Required == NodeCodec.ImagesVersion;
     }
 
+    /// <summary>
+    /// The application version in force (<see cref="RaftNodeOptions.ApplicationVersion"/>). Within <see cref="Apply"/>,
+    /// it is the version at that entry, and so the same on all nodes and in every replay. On other threads it is
+    /// <see cref="RaftNode{TResult}.ActiveVersion"/>.
+    /// </summary>
+    public int ActiveVersion => _activeVersion;
+
+    int IStateMachine<TResult>.ActiveVersion
+    {
+        get => _activeVersion;
+        set => _activeVersion = value;
+    }
+
     /// <summary>The replicated state. Change it only in <see cref="Apply"/>.</summary>
     protected TState State { get; set; }
 
@@ -111,6 +125,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     bool IStateMachine<TResult>.KeepsPayloads => false;
 
     string? INodeBound<TResult>.SnapshotLoss => _states.Loss;
+
+    Type INodeBound<TResult>.StateType => typeof(TState);
 
     FiredTimer? INodeBound<TResult>.Fired => _fired;
 
@@ -175,8 +191,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         CancellationToken cancellationToken = default) => Node.WatchAs(ToAppliedCommand, cancellationToken);
 
     /// <summary>
-    /// Applies a committed command. It must be deterministic: use only the command, <see cref="State"/> and
-    /// <see cref="Entry"/>. It never runs concurrently with itself or with a read.
+    /// Applies a committed command. It must be deterministic: use only the command, <see cref="State"/>,
+    /// <see cref="Entry"/> and <see cref="ActiveVersion"/>. It never runs concurrently with itself or with a read.
     /// </summary>
     /// <param name="command">A proposed command, or the command of a timer that fires; never null.</param>
     /// <returns>The result. It may be an object of the state: the proposer gets a copy of what can change.</returns>
@@ -254,6 +270,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     void INodeBound<TResult>.Reset()
     {
         NodeBinding.EnsureReleased(this, _node);
+        _activeVersion = 0;
         if (_node is null)
         {
             _states.SaveInitial();

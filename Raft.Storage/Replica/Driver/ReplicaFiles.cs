@@ -19,6 +19,7 @@ public sealed class ReplicaFiles : IDisposable
 {
     internal const string ResultsName = "raft.results";
     internal const string RefusalsName = "raft.refusals";
+    internal const string VersionName = "raft.version";
     private const string WitnessName = "raft.witness";
 
     // The files that a node makes besides its log, its snapshot and its lock.
@@ -28,6 +29,7 @@ public sealed class ReplicaFiles : IDisposable
         StateDigests.MarkerFileName, StateConfirmation.FileName, RefusalsName, WitnessName,
         ApplyMark.FileName, HoldFile.FileName, HoldFile.FileName + ".tmp",
         LeaseFile.FileName, LeaseFile.FileName + ".tmp", SnapshotStamp.FileName,
+        VersionName, VersionName + ".tmp",
     ];
 
     private readonly DataDirectory _directory;

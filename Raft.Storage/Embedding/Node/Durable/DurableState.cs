@@ -15,11 +15,12 @@ namespace Raft.Storage.Node;
 /// database is older than the snapshot, it is restored from the snapshot.
 /// <para>
 /// The checkpoint also contains the store id, which identifies the node's data directory. The checkpoint is valid only
-/// with that directory: log indexes mean nothing in another cluster, and no other directory has the journal.
+/// with that directory: log indexes mean nothing in another cluster, and no other directory has the journal. It ends
+/// with the application version of the database, unless that is 0.
 /// </para>
 /// </remarks>
-internal sealed class DurableState<TResult>(IDurableStateMachine<TResult> machine, RaftNodeOptions options)
-    : IDisposable
+internal sealed class DurableState<TResult>(
+    IDurableStateMachine<TResult> machine, VersionState version, RaftNodeOptions options) : IDisposable
 {
     private const string StagingName = "raft.staging";
 
@@ -34,15 +35,16 @@ internal sealed class DurableState<TResult>(IDurableStateMachine<TResult> machin
 
     /// <summary>Reads the checkpoint and the journal.</summary>
     /// <exception cref="StorageException">
-    /// The database belongs to another directory, and cannot be restored.
+    /// The database belongs to another directory and cannot be restored, or it needs a newer build.
     /// </exception>
     public void Open(ReplicaFiles files)
     {
         _files = files;
         if (machine.ReadCheckpoint() is { } stored)
         {
-            if (TryParse(stored, out EntryId last))
+            if (TryParse(stored, out EntryId last, out int active))
             {
+                version.Restore(active);
                 SetCheckpoint(last);
             }
             else if (!files.Snapshots.Exists)
@@ -144,8 +146,10 @@ internal sealed class DurableState<TResult>(IDurableStateMachine<TResult> machin
 
     private void Store(EntryId last)
     {
-        machine.Commit(
-            string.Create(CultureInfo.InvariantCulture, $"{_files!.Identity.StoreId:x}:{last.Term}:{last.Index}"));
+        long store = _files!.Identity.StoreId;
+        machine.Commit(version.Active == 0
+            ? string.Create(CultureInfo.InvariantCulture, $"{store:x}:{last.Term}:{last.Index}")
+            : string.Create(CultureInfo.InvariantCulture, $"{store:x}:{last.Term}:{last.Index}:{version.Active}"));
         SetCheckpoint(last);
     }
 
@@ -155,10 +159,12 @@ internal sealed class DurableState<TResult>(IDurableStateMachine<TResult> machin
         Volatile.Write(ref _checkpointIndex, last.Index);
     }
 
-    private bool TryParse(string checkpoint, out EntryId last)
+    private bool TryParse(string checkpoint, out EntryId last, out int active)
     {
-        last = default;
-        if (checkpoint.Split(':') is not [string store, string termText, string indexText]
+        (last, active) = (default, 0);
+        if (checkpoint.Split(':') is not [string store, string termText, string indexText, .. string[] rest]
+            || rest.Length > 1
+            || (rest is [var text] && !int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out active))
             || store != _files!.Identity.StoreId.ToString("x", CultureInfo.InvariantCulture)
             || !long.TryParse(termText, CultureInfo.InvariantCulture, out long term)
             || !long.TryParse(indexText, CultureInfo.InvariantCulture, out long index))

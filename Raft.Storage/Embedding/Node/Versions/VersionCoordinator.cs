@@ -1,0 +1,87 @@
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+
+namespace Raft.Storage.Node;
+
+/// <summary>
+/// The leader's part of the application version (<see cref="VersionState"/>): it appends the lowest version that the
+/// members with data offer, once that exceeds the active one. Used under the consensus lock.
+/// </summary>
+/// <remarks>
+/// A member names its offer in the handshake, and the offer counts only while that connection is open and the member
+/// replies. A member that is down therefore holds the version back, because it may return with any build. One that
+/// restarts with a lower offer just as the entry is appended stops when it reaches the entry.
+/// </remarks>
+/// <param name="options">The node's settings.</param>
+/// <param name="state">The version of this node's state.</param>
+/// <param name="offerOf">What a member offers; null while this node has no connection to it.</param>
+/// <param name="logger">Learns what the version waits for.</param>
+internal sealed class VersionCoordinator(
+    RaftNodeOptions options, VersionState state, Func<int, int?> offerOf, ILogger logger)
+{
+    private (long Term, int Version) _proposed;
+
+    // What was last logged as holding the version back. The member is 0 for the protocol.
+    private (int Member, int? Offer)? _obstacle;
+
+    /// <summary>Whether this build offers more than is active.</summary>
+    public bool IsPending => options.ApplicationVersion > state.Active;
+
+    /// <summary>What a joining node must offer. That includes a version that this leader has just appended.</summary>
+    public int RequiredToJoin(RaftServer server) => Math.Max(state.Required, ProposedIn(server));
+
+    /// <summary>On a leader: the version to append now; 0 if there is none.</summary>
+    /// <param name="server">This node's server.</param>
+    /// <param name="protocol">The protocol that all members speak.</param>
+    public int FindNext(RaftServer server, int protocol)
+    {
+        Affinity.Require(ThreadRole.Consensus);
+        int current = Math.Max(state.Active, ProposedIn(server));
+        int common = options.ApplicationVersion;
+        if (common <= current)
+            return 0;
+
+        if (protocol < NodeCodec.ApplicationVersionsVersion)
+            return WaitFor(member: 0, offer: null);
+
+        foreach (Member member in server.Configuration.Members)
+        {
+            if (member.Id == server.NodeId || member.Role == MemberRole.Witness)
+                continue;
+
+            int? offer = offerOf(member.Id);
+            if (offer is not { } offered || offered <= current)
+                return WaitFor(member.Id, offer);
+
+            common = Math.Min(common, offered);
+        }
+
+        // The connection to a machine that has lost its power stays open for a while.
+        TimeSpan limit = server.Options.ElectionTimeout + server.Options.IdleHeartbeatInterval;
+        foreach (PeerStatus peer in server.Status().Peers)
+        {
+            if (peer.Silence > limit && server.Configuration.Find(peer.Id) is { Role: not MemberRole.Witness })
+                return WaitFor(peer.Id, offer: null);
+        }
+
+        return common;
+    }
+
+    public void OnProposed(RaftServer server, int version) => (_proposed, _obstacle) = ((server.Term, version), null);
+
+    private int ProposedIn(RaftServer server) =>
+        server.Role == RaftRole.Leader && server.Term == _proposed.Term ? _proposed.Version : 0;
+
+    private int WaitFor(int member, int? offer)
+    {
+        if (_obstacle == (member, offer))
+            return 0;
+
+        _obstacle = (member, offer);
+        string reason = member == 0
+            ? $"all members have run this release of Raft.Storage without {nameof(RaftNodeOptions.AllowDowngrade)}"
+            : offer is null ? $"node {member} answers" : $"node {member} offers more than {offer}";
+        logger.LogInformation("Application version {Version} waits until {Reason}", options.ApplicationVersion, reason);
+        return 0;
+    }
+}

@@ -1,0 +1,62 @@
+using System.Buffers.Binary;
+
+namespace Raft.Storage.Driver;
+
+/// <summary>
+/// A number that binds a member after a restart with other options. Layout: the store id and the number (8 bytes each),
+/// and a CRC-32C of both (4). There is no file for 0.
+/// </summary>
+/// <param name="files">The member's files.</param>
+/// <param name="name">The name of the file.</param>
+/// <param name="subject">What the number is, for messages.</param>
+internal sealed class NumberFile(ReplicaFiles files, string name, string subject)
+{
+    private const int Size = (2 * sizeof(long)) + sizeof(uint);
+
+    private IDisk Disk => files.Directory.Disk;
+
+    private string Path => files.Directory.PathOf(name);
+
+    /// <summary>0 if the file is missing, or was left by an earlier member.</summary>
+    /// <exception cref="LogDamagedException">The file is damaged.</exception>
+    public long Read()
+    {
+        if (!Disk.Exists(Path))
+            return 0;
+
+        using IDiskFile file = Disk.Open(Path, DiskOpen.Read);
+        byte[] bytes = new byte[Size];
+        if (file.Read(bytes, 0) < Size
+            || BinaryPrimitives.ReadUInt32LittleEndian(bytes.AsSpan(^4)) != Crc32C.Of(bytes.AsSpan(..^4)))
+        {
+            throw new LogDamagedException(Path, 0, $"the record of {subject} cannot be read");
+        }
+
+        ByteReader reader = new(bytes.AsSpan(), 0);
+        return reader.Long() == files.Identity.StoreId ? reader.Long() : 0;
+    }
+
+    /// <summary>Replaces the record atomically and durably.</summary>
+    public void Write(long number)
+    {
+        if (number == 0)
+        {
+            Disk.Delete(Path);
+        }
+        else
+        {
+            byte[] bytes = new byte[Size];
+            ByteWriter writer = new ByteWriter(bytes).Put(files.Identity.StoreId).Put(number);
+            writer.Put((int)Crc32C.Of(bytes.AsSpan(..^4))).End();
+            using (IDiskFile file = Disk.Open(Path + ".tmp", DiskOpen.Create))
+            {
+                file.Write(bytes, 0);
+                file.Sync();
+            }
+
+            Disk.Rename(Path + ".tmp", Path);
+        }
+
+        Disk.SyncDirectory(files.Path);
+    }
+}
