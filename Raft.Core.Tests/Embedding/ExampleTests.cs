@@ -130,6 +130,22 @@ public sealed class ExampleTests
         }
     }
 
+    [Test]
+    public void VersionedJobs_changes_its_rules_and_keeps_its_history() => Check((addresses, directory) =>
+    {
+        string program = ProgramOf("VersionedJobs");
+        using CounterProcesses jobs = new("dotnet", [program], addresses[..1], directory);
+        jobs.Start(0, program, "--hold");
+        jobs.Ask(0, "wash", "1 listed");
+        jobs.Ask(0, "wash", "2 listed");
+        jobs.Ask(0, "clear", "Not all nodes can clear the list yet.");
+        jobs.Start(0);
+        jobs.Ask(0, "wash", "2 listed");
+        jobs.Ask(0, "", "version 2: wash, wash");
+        jobs.Ask(0, new string('a', 21), "The name is too long.");
+        jobs.Ask(0, "clear", "0 listed");
+    });
+
     private static string ProgramOf(string name) =>
         Path.Combine(Examples, name, "bin", DotNetCli.Configuration, "net10.0", $"{name}.dll");
 

@@ -1,0 +1,89 @@
+using System.Net.Sockets;
+using System.Text.Json;
+using Raft.Storage;
+
+namespace Embedding;
+
+public abstract record Command;
+
+public sealed record Add(string Job) : Command;
+
+public sealed record Clear : Command;
+
+/// <summary>
+/// A list of jobs in its second version. Version 1 added any job. Version 2 refuses a long name, ignores a job that is
+/// already listed, and can clear the list.
+/// </summary>
+public sealed class VersionedJobs() : RaftStateMachine<List<string>, Command, int>([], JsonSerializerOptions.Default)
+{
+    /// <summary>Runs one node; its own address comes first. With --hold before it, the node offers version 1.</summary>
+    public static async Task<int> Main(string[] arguments)
+    {
+        bool holds = arguments is ["--hold", ..];
+        string[] addresses = arguments[(holds ? 1 : 0)..] is [_, ..] given ? given : ["127.0.0.1:7001"];
+        RaftNodeOptions options = new()
+        {
+            ClusterName = "versioned-jobs",
+            Directory = $"node-jobs-{addresses[0].Split(':')[^1]}",
+            Address = addresses[0],
+            Members = addresses,
+            ApplicationVersion = holds ? 1 : 2,
+        };
+        try
+        {
+            VersionedJobs jobs = new();
+            await using RaftNode<int> node = await RaftNode.StartAsync(options, jobs);
+            await Console.Error.WriteLineAsync("Type a job to add it, 'clear', or an empty line to list the jobs.");
+            while (await Console.In.ReadLineAsync() is { } line)
+                Console.WriteLine(await jobs.AnswerAsync(line));
+
+            return 0;
+        }
+        catch (Exception e) when (e is StorageException or SocketException or ArgumentException)
+        {
+            await Console.Error.WriteLineAsync($"The node at {options.Address} cannot start: {e.Message}");
+            return 1;
+        }
+    }
+
+    protected override int Apply(Command command)
+    {
+        switch (command)
+        {
+            case Add { Job.Length: > 20 } when ActiveVersion >= 2:   // a new validation
+                throw new ArgumentException("The name is too long.");
+            case Add(string job):
+                if (ActiveVersion < 2 || !State.Contains(job))       // a changed rule
+                    State.Add(job);
+                break;
+            case Clear:                                              // a new command
+                State.Clear();
+                break;
+            default:
+                throw new NotSupportedException();
+        }
+
+        return State.Count;
+    }
+
+    // The nodes compare their states, which reveals a change of Apply that lacks its branch.
+    protected override Action<Stream>? CaptureDigest() => CaptureJsonDigest();
+
+    private async Task<string> AnswerAsync(string line)
+    {
+        try
+        {
+            return line switch
+            {
+                "" => await ReadAsync(jobs => $"version {ActiveVersion}: {string.Join(", ", jobs)}"),
+                "clear" when await ReadAsync(_ => ActiveVersion) < 2 => "Not all nodes can clear the list yet.",
+                "clear" => $"{await ProposeAsync(new Clear())} listed",
+                _ => $"{await ProposeAsync(new Add(line))} listed",
+            };
+        }
+        catch (Exception e) when (e is ArgumentException or RaftUnavailableException or RaftOutcomeUnknownException)
+        {
+            return e.Message;
+        }
+    }
+}
