@@ -20,6 +20,8 @@ internal sealed record ExampleSession(
         ["LockService"] = at => new(
             at[..1], "Type 'acquire", run => run.Ask("acquire door ann 3600", "held by ann"),
             run => run.Ask("show door", "held by ann")),
+        ["VersionedJobs"] = at => new(
+            at[..1], "Type a job", run => run.Ask("wash", "1 listed"), run => run.Ask("", "version 2: wash")),
         ["ExplicitSchema"] = at => new(
             at[..1], "Run it again", run => RunToEnd(run, "5 bolts"), run => RunToEnd(run, "10 bolts")),
         ["LeaderElection"] = at => new(Hosted(at[0]), "Only the leader works", Work, Work),

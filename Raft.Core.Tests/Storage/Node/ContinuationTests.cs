@@ -84,6 +84,8 @@ public sealed class ContinuationTests
             await cluster.StopAsync(0);
             await p.Await(cluster.StartAsync(0));
         }),
+        ["RaftTestCluster.RestartAsync(node, stateMachine, settings)"] =
+            p => WithTestClusterAsync(cluster => p.Await(cluster.RestartAsync(0, _ => new TestCounters()))),
         ["RaftTestCluster.LeaderAsync()"] = p => WithTestClusterAsync(async cluster =>
         {
             await cluster.StopAsync(0);

@@ -41,7 +41,7 @@ public sealed class VersionedJobs() : RaftStateMachine<List<string>, Command, in
         }
         catch (Exception e) when (e is StorageException or SocketException or ArgumentException)
         {
-            await Console.Error.WriteLineAsync($"The node at {options.Address} cannot start: {e.Message}");
+            await Console.Error.WriteLineAsync(e.Message); // the port is in use, or the cluster needs version 2
             return 1;
         }
     }
