@@ -28,7 +28,8 @@ public sealed class SimulationProperties
         Assert.That(StepsOfPart[part], Is.GreaterThan(LeastStepsPerSeed * PerPart));
     }
 
-    [TestCaseSource(typeof(StoredSchedules), nameof(StoredSchedules.OnceFailed), ["Raft.Core.Tests/Simulation"])]
+    [TestCaseSource(typeof(StoredSchedules), nameof(StoredSchedules.OnceFailed),
+        new object[] { "Raft.Core.Tests/Simulation" })]
     public void SchedulesThatOnceFailed_BreakNoRule(string file) =>
         Assert.That(Schedule.Parse(StoredSchedules.Read(file)).Run().Failure, Is.Null);
 

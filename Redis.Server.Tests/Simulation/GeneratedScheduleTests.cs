@@ -23,7 +23,8 @@ public sealed class GeneratedScheduleTests
         }
     }
 
-    [TestCaseSource(typeof(StoredSchedules), nameof(StoredSchedules.OnceFailed), ["Redis.Server.Tests/Simulation"])]
+    [TestCaseSource(typeof(StoredSchedules), nameof(StoredSchedules.OnceFailed),
+        new object[] { "Redis.Server.Tests/Simulation" })]
     [Category("Long")]
     [Category(ScheduleProperty.Category)]
     public void SchedulesThatOnceFailed_BreakNoRule(string file) =>

@@ -20,8 +20,8 @@ internal sealed class ShardedScheduleTests
     [Category(ScheduleProperty.Category)]
     public void GeneratedSchedulesBreakNoRule() => PropertyOf(ShardedSchedule.Arbitrary).Check(TestScale.Of(3));
 
-    [TestCaseSource(
-        typeof(StoredSchedules), nameof(StoredSchedules.OnceFailed), ["Redis.Server.Tests/Modules/Sharding"])]
+    [TestCaseSource(typeof(StoredSchedules), nameof(StoredSchedules.OnceFailed),
+        new object[] { "Redis.Server.Tests/Modules/Sharding" })]
     [Category("Long")]
     [Category(ScheduleProperty.Category)]
     public void SchedulesThatOnceFailed_BreakNoRule(string file) =>
