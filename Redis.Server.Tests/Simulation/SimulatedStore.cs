@@ -34,7 +34,7 @@ internal sealed class SimulatedStore : IBackupStore
 
     public long Size => Files.Values.Sum(file => (long)file.Length);
 
-    public List<ArchiveName> Archive => ArchiveName.ParseAll(Files.Keys);
+    public List<ArchiveName> Archive => [.. ArchiveName.ParseAll(Files.Keys)];
 
     public bool IsAtomic => false;
 
@@ -84,10 +84,10 @@ internal sealed class SimulatedStore : IBackupStore
         return (0, []);
     }
 
-    public IReadOnlyList<string> List()
+    public T List<T>(Func<IEnumerable<string>, T> read)
     {
         Transfer();
-        return [.. Files.Keys];
+        return read([.. Files.Keys]);
     }
 
     public void Put(string name, Action<Stream> write, Action<Stream> check)

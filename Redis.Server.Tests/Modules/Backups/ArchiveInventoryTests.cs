@@ -108,7 +108,7 @@ internal sealed class ArchiveInventoryTests
         AddSegment(1, 6);
         AddBase(2);
         AddBase(5);
-        Assert.That(ArchiveCatalog.Lines(_store.Archive).Skip(1).Select(line => line.Split(',')[0]),
+        Assert.That(ArchiveCatalog.Lines(Refreshed().Files).Skip(1).Select(line => line.Split(',')[0]),
             Is.EqualTo(new[] { "  entries 1 to 6", "  snapshot at entry 2", "  snapshot at entry 5" }));
     }
 

@@ -24,7 +24,7 @@ internal sealed class ArchivedSkipsTests
             }
 
             using StoreHistory history = new(store, default);
-            Assert.That(history.ListRanges(), Is.Empty); // fetches the names
+            Assert.That(history.ListRanges().All, Is.Empty); // fetches the names
             Assert.That(history.FindSkips(One).Select(Show), Is.EquivalentTo(first.Select(Show)));
             Assert.That(history.FindSkips(Other).Select(Show), Is.EquivalentTo(second.Select(Show)));
         }
@@ -44,7 +44,7 @@ internal sealed class ArchivedSkipsTests
     private static void Lead(SimulatedStore store, string group, long term, EntryPart[] skipped)
     {
         ArchivedSkips skips = new(store, group, term);
-        skips.OnListed(store.List());
+        skips.OnListed(StoreListing.Read(store).Names);
         skips.Store(skipped);
     }
 

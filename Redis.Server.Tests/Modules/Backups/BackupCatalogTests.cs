@@ -223,7 +223,8 @@ internal sealed class BackupCatalogTests(bool isAtomic)
     {
         string name = Add("a");
         _store.FailingListings = 2;
-        Assert.That(new RetryingStore(_store, 5, (_, _) => { }, default).List(), Is.EqualTo(new[] { name }));
+        Assert.That(new RetryingStore(_store, 5, (_, _) => { }, default).List(Enumerable.ToList),
+            Is.EqualTo(new[] { name }));
     }
 
     private static string Id(char group) => new(group, 32);
@@ -311,8 +312,8 @@ internal sealed class BackupCatalogTests(bool isAtomic)
 
         public bool IsAtomic => isAtomic;
 
-        public IReadOnlyList<string> List() => FailingListings-- > 0
-            ? throw new TransferException("connection reset") : [.. Files.Keys.Where(name => name != Unlisted)];
+        public T List<T>(Func<IEnumerable<string>, T> read) => FailingListings-- > 0
+            ? throw new TransferException("connection reset") : read(Files.Keys.Where(name => name != Unlisted));
 
         public void Put(string name, Action<Stream> write, Action<Stream> check) => throw new NotSupportedException();
 

@@ -22,7 +22,7 @@ internal sealed class DownloadTests
         // The window is fully open by the eighth file. None of the next arrives unless all of them are under way.
         store.OnRead = name =>
         {
-            if (ArchiveName.ParseAll([name])[0].First is > 10 and <= 10 + DownloadOptions.MaxConcurrent)
+            if (ArchiveName.Parse(name)!.First is > 10 and <= 10 + DownloadOptions.MaxConcurrent)
             {
                 together.Signal();
                 Assert.That(together.Wait(Eventually.Limit), "the files were fetched one after another");
@@ -112,7 +112,7 @@ internal sealed class DownloadTests
         Assert.That(pauses, Is.EqualTo(new double[] { 0 }));
         pauses.Clear();
         for (int i = 0; i < 2; i++)
-            Assert.Throws<TransferException>(() => retrying.Read(store.List()[0], _ => { }));
+            Assert.Throws<TransferException>(() => retrying.Read(store.List(Enumerable.First), _ => { }));
 
         Assert.That(pauses, Is.EqualTo(new double[] { 0, 1, 2, 4, 8, 16, 30, 30 }));
     }
@@ -122,7 +122,8 @@ internal sealed class DownloadTests
     {
         UnreliableStore store = new(Archive(1));
         RetryingStore retrying = new(store, 5, (_, _) => { }, default);
-        Assert.Throws<IOException>(() => retrying.Read(store.List()[0], _ => throw new IOException("a node refuses")));
+        Assert.Throws<IOException>(
+            () => retrying.Read(store.List(Enumerable.First), _ => throw new IOException("a node refuses")));
         Assert.That(store.Reads, Has.Count.EqualTo(1));
     }
 
@@ -193,7 +194,7 @@ internal sealed class DownloadTests
 
         public bool IsAtomic => false;
 
-        public IReadOnlyList<string> List() => files.List();
+        public T List<T>(Func<IEnumerable<string>, T> read) => files.List(read);
 
         public void Read(string name, Action<Stream> read)
         {

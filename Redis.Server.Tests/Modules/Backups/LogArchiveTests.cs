@@ -19,7 +19,7 @@ internal sealed class LogArchiveTests
 
     private BackupDirectory Store => new(_directory);
 
-    private List<ArchiveName> Files => [.. ArchiveName.ParseAll(Store.List()).OrderBy(file => file.First)];
+    private List<ArchiveName> Files => [.. StoreListing.Read(Store).Archive];
 
     [SetUp]
     public void CreateDirectory() => _directory = Directory.CreateTempSubdirectory("redis-raft-archive").FullName;
@@ -139,7 +139,7 @@ internal sealed class LogArchiveTests
         Write(term: 1, after: 2, through: 3);
         Write(term: 1, after: 5, through: 6);
         Assert.That(Read(out _), Is.EqualTo(new long[] { 1, 2, 3 }));
-        Assert.That(ArchiveCatalog.Lines(Files), Is.EqualTo(new[]
+        Assert.That(ArchiveCatalog.Lines(ArchiveListing.Sort(Files)), Is.EqualTo(new[]
         {
             $"log archive of group {Group}",
             "  entries 1 to 3, 2026-07-31T14:03:00.001Z to 2026-07-31T14:03:00.003Z",
@@ -153,7 +153,7 @@ internal sealed class LogArchiveTests
     {
         ArchiveName[] files = [Name(Group, 1, 4), Name(Group, 5, 8), Name(Group, 9, 9), Name("stranger", 1, 2),
             Name("departed", 1, 2), Name("justleft", 1, 2), Name("justleft", 3, 9)];
-        IEnumerable<ArchiveName> Obsolete(int index) => ArchiveCatalog.Obsolete(files,
+        IEnumerable<ArchiveName> Obsolete(int index) => ArchiveCatalog.Obsolete(ArchiveListing.Sort(files),
             new Dictionary<string, LogPoint> { [Group] = LogPoint.Of(Entry(index)) },
             new HashSet<string> { "departed", "justleft" });
         Assert.That(Obsolete(7), Is.EqualTo(new[] { files[0], files[4] }));

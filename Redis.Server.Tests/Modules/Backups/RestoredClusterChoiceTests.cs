@@ -81,14 +81,14 @@ internal sealed class RestoredClusterChoiceTests
     {
         private readonly TemporaryDirectory _directory = new();
 
-        public IEnumerable<LogRange> ListRanges() =>
+        public RangeListing ListRanges() => new(
             from log in logs.Index()
             let born = log.Item.AsSpan().IndexOfAnyExcept(' ')
             let first = log.Item.AsSpan().IndexOfAnyExcept(" ?B")
             let last = log.Item.AsSpan().LastIndexOfAnyExcept(" ?B")
             where first >= 0
             select new LogRange(log.Item, ShortId((char)('a' + log.Index)), first - born + 1, last - born + 1,
-                first * Minute, last * Minute, () => throw new NotSupportedException());
+                first * Minute, last * Minute, () => throw new NotSupportedException()));
 
         public IEnumerable<ClusterFacts> ListBackedUpClusters() => backup.Where(char.IsDigit).Select(minute =>
             new ClusterFacts(ShortId(backup[0]), backup.TakeWhile(char.IsLetter).Select(ShortId).ToHashSet(),

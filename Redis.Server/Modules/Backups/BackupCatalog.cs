@@ -19,12 +19,12 @@ internal sealed class BackupCatalog
     public BackupCatalog(IBackupStore store)
     {
         _store = store;
-        IReadOnlyList<string> names = store.List();
-        Archive = ArchiveName.ParseAll(names);
-        _markers = store.IsAtomic ? [] : [.. names.Where(BackupName.IsUnfinished)];
+        StoreListing listing = StoreListing.Read(store);
+        Archive = listing.Archive;
+        _markers = store.IsAtomic ? [] : [.. listing.Names.Where(BackupName.IsUnfinished)];
         _all =
         [
-            .. names.Where(BackupName.IsBackup).Distinct().OrderDescending(StringComparer.Ordinal)
+            .. listing.Backups
                 .Select(name => new StoredBackup(store, name, _markers.Contains(name + BackupName.Unfinished))),
         ];
         _all.ForEach(Assign);
@@ -41,7 +41,7 @@ internal sealed class BackupCatalog
     }
 
     /// <summary>The files of the log archive.</summary>
-    public IReadOnlyList<ArchiveName> Archive { get; }
+    public ArchiveListing Archive { get; }
 
     public bool IsEmpty => _all.Count == 0;
 
@@ -134,7 +134,7 @@ internal sealed class BackupCatalog
             else if ((isOwn && complete == keep) || (backup.IsDamaged && newer + 1 >= keep))
             {
                 // This manifest may be the last that lists a removed group, whose archive would otherwise stay forever.
-                if (isOwn && Archive.Any(file => !own.Groups.Contains(file.Group)))
+                if (isOwn && !own.Groups.IsSupersetOf(Archive.Groups))
                     own.Groups.UnionWith(backup.Summary?.Contents.Groups.Select(group => group.ShortId) ?? []);
 
                 Delete(backup, output);
@@ -143,7 +143,7 @@ internal sealed class BackupCatalog
 
         // Prune the log archive only once `keep` backups exist. Until then, keep even the entries that are older than
         // the oldest backup.
-        if (complete == keep && Archive.Count > 0 && oldestKept.Positions is { } positions)
+        if (complete == keep && !Archive.IsEmpty && oldestKept.Positions is { } positions)
         {
             HashSet<string> removed = [.. own.Groups.Except(contents.Groups.Select(group => group.ShortId))];
             foreach (ArchiveName file in ArchiveCatalog.Obsolete(Archive, positions, removed))
@@ -168,7 +168,7 @@ internal sealed class BackupCatalog
     /// <summary>A name has only whole seconds, so the oldest backup counts from the end of its second.</summary>
     private ClusterFacts FactsOf(Cluster cluster) => new(cluster.Id, cluster.Groups,
         Began: cluster.Backups[^1].Time + TimeSpan.MillisecondsPerSecond - 1,
-        Ended: Archive.Where(file => cluster.Groups.Contains(file.Group)).Select(file => file.To)
+        Ended: cluster.Groups.SelectMany(Archive.Of).Select(file => file.To)
             .Append(cluster.Backups[0].Time).Max(),
         MayHaveKeys: cluster.Finished.Any(backup => backup.Summary is not { HasKeys: false }),
         cluster.Finished.Select(backup => backup.Summary).OfType<BackupSummary>().FirstOrDefault()?.Origins ?? [],

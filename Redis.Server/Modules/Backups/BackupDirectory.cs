@@ -15,7 +15,7 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
 
     public long? FreeBytes => DiskSpace.FreeBytes(directory) is >= 0 and long free ? free : null;
 
-    public IReadOnlyList<string> List() => WithIoErrors(() => new PosixDisk().List(directory));
+    public T List<T>(Func<IEnumerable<string>, T> read) => WithIoErrors(() => read(Names("*")));
 
     public void Put(string name, Action<Stream> write, Action<Stream> check)
     {
@@ -98,9 +98,13 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
         }
     }
 
+    private IEnumerable<string> Names(string pattern) =>
+        Directory.EnumerateFiles(directory, pattern).Select(path => Path.GetFileName(path));
+
     private void RemoveAbandoned()
     {
-        foreach (string name in List().Where(BackupName.IsUnfinished))
+        foreach (string name in WithIoErrors(
+            () => Names("*" + BackupName.Unfinished).Where(BackupName.IsUnfinished).ToList()))
         {
             FileInfo file = new(Path.Combine(directory, name));
             if (Platform.UtcNow.UtcDateTime - file.LastWriteTimeUtc > AbandonedAfter)

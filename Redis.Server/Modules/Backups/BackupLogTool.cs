@@ -72,9 +72,10 @@ internal sealed class BackupLogTool(SubcommandSyntax syntax)
         History history = new([store]) { MaxDownloads = DownloadOptions.ConcurrentFor(HeapBudget.Memory) };
         List<string> problems = [];
         context.Report($"{"group",-8} {"index",12}  {"time",-24}  commands");
-        List<LogRange> files = [.. history.Ranges.Where(range =>
-            BackupName.Matches(range.Group, _cluster.Value ?? "") && range.To >= first && range.From <= last)];
-        List<string> groups = [.. files.OrderBy(file => file.First).Select(file => file.Group).Distinct()];
+        IEnumerable<LogRange> files = history.Ranges.Where(range =>
+            BackupName.Matches(range.Group, _cluster.Value ?? "") && range.To >= first && range.From <= last);
+        List<string> groups =
+            [.. files.DistinctBy(file => file.Group).OrderBy(file => file.First).Select(file => file.Group)];
 
         bool isNewestFirst = _newestFirst.Value || (context.IsTerminal && !_oldestFirst.Value);
         bool readsBackward = isNewestFirst || _limit.Value is not null;
@@ -94,7 +95,7 @@ internal sealed class BackupLogTool(SubcommandSyntax syntax)
 
     /// <summary>The lines of the matching entries, up to the limit.</summary>
     private IEnumerable<(string Group, string Text)> Select(IEnumerable<(string Group, LogEntry Entry)> entries,
-        List<LogRange> files, bool isBackward, CancellationToken stop)
+        IEnumerable<LogRange> files, bool isBackward, CancellationToken stop)
     {
         long reportedAt = Platform.Timestamp;
         foreach ((string group, LogEntry entry) in entries)
@@ -109,10 +110,10 @@ internal sealed class BackupLogTool(SubcommandSyntax syntax)
             if (Platform.ElapsedSince(reportedAt) > ProgressInterval)
             {
                 // On standard error, so that a pipe gets only entries.
-                List<LogRange> own = files.FindAll(file => file.Group == group);
+                IEnumerable<LogRange> own = files.Where(file => file.Group == group);
                 int done = own.Count(file => isBackward ? file.Last >= entry.Index : file.First <= entry.Index);
                 Console.Error.WriteLine($"searched {(isBackward ? "back" : "up")} to {LogPoint.Format(entry.Time)}, "
-                    + $"{done} of {own.Count} files of group {group}");
+                    + $"{done} of {own.Count()} files of group {group}");
                 reportedAt = Platform.Timestamp;
             }
         }

@@ -17,19 +17,26 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
 
     public bool IsAtomic => false;
 
-    public IReadOnlyList<string> List()
+    public T List<T>(Func<IEnumerable<string>, T> read)
     {
-        List<string> names = [];
+        T result = default!;
         Run("list", "", (process, onProgress) =>
         {
             process.StandardInput.Close();
-            while (process.StandardOutput.ReadLine() is { } name)
-            {
-                names.Add(name.Trim());
-                onProgress();
-            }
+            result = read(Lines(process.StandardOutput, onProgress));
+            while (process.StandardOutput.ReadLine() is not null)
+                onProgress(); // let the program finish and report its exit code
         });
-        return names;
+        return result;
+
+        static IEnumerable<string> Lines(StreamReader output, Action onProgress)
+        {
+            while (output.ReadLine() is { } name)
+            {
+                onProgress();
+                yield return name.Trim();
+            }
+        }
     }
 
     public void Put(string name, Action<Stream> write, Action<Stream> check)
@@ -131,7 +138,7 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
     {
         try
         {
-            return !List().Contains(name);
+            return !List(names => names.Contains(name));
         }
         catch (IOException)
         {

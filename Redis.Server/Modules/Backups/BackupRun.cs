@@ -147,10 +147,11 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
     /// </summary>
     private DateTimeOffset WaitForFreeName(string groupId)
     {
-        IReadOnlyList<string> used;
+        HashSet<string> used;
         try
         {
-            used = store.List();
+            used = store.List(
+                names => names.Where(name => BackupName.IsBackup(name) || BackupName.IsUnfinished(name)).ToHashSet());
         }
         catch (IOException)
         {

@@ -12,9 +12,10 @@ internal interface IBackupStore
     /// <summary>The free space; null if the store does not report it.</summary>
     long? FreeBytes => null;
 
-    /// <summary>The names of all files, including unrelated ones, in any order.</summary>
+    /// <summary>Streams the names of all files, including unrelated ones, in any order.</summary>
+    /// <param name="read">Enumerates the names once. There may be millions, so it must not collect them all.</param>
     /// <exception cref="IOException">The store cannot be listed.</exception>
-    IReadOnlyList<string> List();
+    T List<T>(Func<IEnumerable<string>, T> read);
 
     /// <summary>Writes a file and verifies it. After a failure, no file has this name.</summary>
     /// <param name="name">A name that is not in use.</param>

@@ -75,10 +75,10 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
     private static void ReportNewerLog(
         IBackupStore store, string name, long startedAt, IEnumerable<string> targetGroups, Action<string> output)
     {
-        List<ArchiveName> files;
+        IEnumerable<ArchiveName> files;
         try
         {
-            files = ArchiveName.ParseAll(store.List()).FindAll(file => file.From < startedAt);
+            files = StoreListing.Read(store).Archive.Where(file => file.From < startedAt);
         }
         catch (IOException exception)
         {
@@ -87,11 +87,11 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
             return;
         }
 
-        if (files.Count == 0 || new StoredBackup(store, name, isMarked: false).Positions is not { } positions)
+        if (!files.Any() || new StoredBackup(store, name, isMarked: false).Positions is not { } positions)
             return;
 
         HashSet<string> target = [.. targetGroups.Select(BackupName.ShortId)];
-        List<ArchiveName> newer = files.FindAll(
+        IEnumerable<ArchiveName> newer = files.Where(
             file => positions.TryGetValue(file.Group, out LogPoint saved) && file.Last > saved.Index);
         long end = newer.Select(file => file.To).Concat(positions.Values.Select(saved => saved.Time)).Max();
         if (newer.MaxBy(file => file.To) is { } last)
@@ -103,12 +103,12 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
         }
 
         // A successor that was lost before its first backup has left only an archive.
-        foreach (IGrouping<string, ArchiveName> group in files.GroupBy(file => file.Group)
-            .Where(group => !target.Contains(group.Key) && group.All(file => file.From > end)))
+        foreach (string group in files.Select(file => file.Group).Distinct()
+            .Where(group => !target.Contains(group) && files.All(file => file.Group != group || file.From > end)))
         {
-            output($"WARNING: group {group.Key} began later, and its log archive reaches "
-                + $"{LogPoint.Format(group.Max(file => file.To))}. To restore that instead, use --until latest "
-                + $"--cluster {group.Key} --replace");
+            long reach = files.Where(file => file.Group == group).Max(file => file.To);
+            output($"WARNING: group {group} began later, and its log archive reaches {LogPoint.Format(reach)}. "
+                + $"To restore that instead, use --until latest --cluster {group} --replace");
         }
     }
 

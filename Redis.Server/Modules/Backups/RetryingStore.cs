@@ -51,11 +51,11 @@ internal sealed class RetryingStore(
 
     public long? FreeBytes => store.FreeBytes;
 
-    public IReadOnlyList<string> List()
+    public T List<T>(Func<IEnumerable<string>, T> read)
     {
-        IReadOnlyList<string> names = [];
-        Retry("", () => names = store.List());
-        return names;
+        T result = default!;
+        Retry("", () => result = store.List(read));
+        return result;
     }
 
     public void Read(string name, Action<Stream> read) => Retry(name, () => store.Read(name, read));
@@ -101,7 +101,7 @@ internal sealed class RetryingStore(
     {
         try
         {
-            return name.Length > 0 && !store.List().Contains(name);
+            return name.Length > 0 && !store.List(names => names.Contains(name));
         }
         catch (IOException)
         {

@@ -10,12 +10,12 @@ internal static class ArchiveCatalog
     /// <summary>
     /// Describes each group's archive: one line per base snapshot, per continuous range of entries, and per gap.
     /// </summary>
-    public static IEnumerable<string> Lines(IEnumerable<ArchiveName> files)
+    public static IEnumerable<string> Lines(ArchiveListing files)
     {
-        foreach (IGrouping<string, ArchiveName> group in files.GroupBy(file => file.Group)
-            .OrderBy(group => group.Key, StringComparer.Ordinal))
+        foreach (string id in files.Groups)
         {
-            yield return $"log archive of group {group.Key}";
+            yield return $"log archive of group {id}";
+            ArchiveListing group = files.Of(id);
             ArchiveName? previous = null;
             foreach (ArchiveName part in Ranges(group).Concat(group.Where(file => file.IsBase))
                 .OrderBy(part => part.First).ThenBy(part => part.IsBase))
@@ -30,12 +30,12 @@ internal static class ArchiveCatalog
         }
     }
 
-    /// <summary>The timestamps around the latest gap in the files of one group; null if there is no gap.</summary>
+    /// <summary>The timestamps around the latest gap in the sorted files of one group; null if none.</summary>
     public static (long From, long To)? LatestGap(IEnumerable<ArchiveName> files)
     {
         (long, long)? gap = null;
         ArchiveName? previous = null;
-        foreach (ArchiveName file in files.OrderBy(file => file.First))
+        foreach (ArchiveName file in files)
         {
             gap = previous is not null && file.First > previous.Last + 1 ? (previous.To, file.From) : gap;
             previous = previous?.Last > file.Last ? previous : file;
@@ -44,11 +44,11 @@ internal static class ArchiveCatalog
         return gap;
     }
 
-    /// <summary>Merges the adjacent and overlapping segments of one group.</summary>
+    /// <summary>Merges the adjacent and overlapping segments among the sorted files of one group.</summary>
     public static List<ArchiveName> Ranges(IEnumerable<ArchiveName> files)
     {
         List<ArchiveName> ranges = [];
-        foreach (ArchiveName file in files.Where(file => !file.IsBase).OrderBy(file => file.First))
+        foreach (ArchiveName file in files.Where(file => !file.IsBase))
         {
             if (ranges is not [.., var last] || file.First > last.Last + 1)
                 ranges.Add(file);
@@ -64,24 +64,22 @@ internal static class ArchiveCatalog
     /// <param name="oldest">The log position of each group in the oldest retained backup, by short group id.</param>
     /// <param name="removed">Groups that are no longer part of the cluster.</param>
     public static IEnumerable<ArchiveName> Obsolete(
-        IEnumerable<ArchiveName> files, IReadOnlyDictionary<string, LogPoint> oldest, IReadOnlySet<string> removed)
+        ArchiveListing files, IReadOnlyDictionary<string, LogPoint> oldest, IReadOnlySet<string> removed)
     {
         long backupTime = oldest.Values.Min(point => point.Time);
-        foreach (IGrouping<string, ArchiveName> group in files.GroupBy(file => file.Group))
+        foreach (string group in files.Groups.Where(group => oldest.ContainsKey(group) || removed.Contains(group)))
         {
             // Keep the newest file. A new leader continues the archive from that file, and would otherwise start from
             // scratch.
-            long newest = group.Max(file => file.Last);
-            bool isInBackup = oldest.TryGetValue(group.Key, out LogPoint point);
-            foreach (ArchiveName file in group.OrderBy(file => file.Last)) // so that deleting opens no gap
+            long newest = files.Of(group).Max(file => file.Last);
+            bool isInBackup = oldest.TryGetValue(group, out LogPoint point);
+            bool hasEnded = !isInBackup && files.Of(group).All(file => file.To < backupTime);
+            foreach (ArchiveName file in files.OldestFirst(group))
             {
                 // A group in the oldest backup no longer needs the files that this backup covers. The files of a
                 // removed group become obsolete only when all of them are older than the backup.
-                if (isInBackup ? file.Last <= point.Index && file.To <= point.Time && file.Last < newest
-                    : removed.Contains(group.Key) && group.All(other => other.To < backupTime))
-                {
+                if (isInBackup ? file.Last <= point.Index && file.To <= point.Time && file.Last < newest : hasEnded)
                     yield return file;
-                }
             }
         }
     }

@@ -11,6 +11,12 @@ internal static class ArchiveEviction
     /// <summary>An upper bound of what the manifest and the tar headers add for each group.</summary>
     private const long OverheadBytes = 8192;
 
+    private static readonly Comparer<ArchiveName> OldestFirst =
+        Comparer<ArchiveName>.Create(static (a, b) => (a.To, a.Last).CompareTo((b.To, b.Last)));
+
+    private static readonly Comparer<ArchiveName> NewestFirst =
+        Comparer<ArchiveName>.Create(static (a, b) => OldestFirst.Compare(b, a));
+
     /// <summary>
     /// Deletes archive files of about the backup's size. Returns false, and deletes nothing, if the backup would not
     /// fit even without them. Backups, each group's newest base snapshot and other clusters' files always stay.
@@ -19,22 +25,22 @@ internal static class ArchiveEviction
     public static bool MakeSpace(
         IBackupStore store, BackupContents backup, Action<string> output, CancellationToken stop)
     {
-        (List<ArchiveName> superseded, List<ArchiveName> recent) = ([], []);
+        List<IEnumerable<ArchiveName>> superseded = [], recent = [];
         foreach (BackedUpGroup group in backup.Groups)
         {
             ArchiveInventory inventory = new(store, group.ShortId, stop);
             inventory.Refresh();
             ArchiveStart? start = inventory.NewestStart() is { } newest && newest.Verify() ? newest : null;
-            superseded.AddRange(inventory.Files.Where(file => start?.Supersedes(file) == true));
-            recent.AddRange(inventory.Files.Where(file => start?.Supersedes(file) != true && !file.IsBase));
+            superseded.Add(inventory.Files.OldestFirst(group.ShortId).Where(file => start?.Supersedes(file) == true));
+            recent.Add(inventory.Files.Descending.Where(file => start?.Supersedes(file) != true && !file.IsBase));
         }
 
         // Old moments go first. The entries after the newest start go from their end, so that the rest stays usable.
         long needed = backup.Size + (OverheadBytes * backup.Groups.Count);
         long freed = 0;
         List<ArchiveName> evicted = [];
-        foreach (ArchiveName file in superseded.OrderBy(file => (file.To, file.Last))
-            .Concat(recent.OrderByDescending(file => (file.To, file.Last))).TakeWhile(_ => freed < needed))
+        foreach (ArchiveName file in SortedSequences.Merge(superseded, OldestFirst)
+            .Concat(SortedSequences.Merge(recent, NewestFirst)).TakeWhile(_ => freed < needed))
         {
             try
             {

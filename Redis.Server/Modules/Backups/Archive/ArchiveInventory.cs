@@ -1,3 +1,5 @@
+using System.Runtime.ExceptionServices;
+
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>A backup or a base snapshot, from which a replay of one group's log can start.</summary>
@@ -22,62 +24,88 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
     /// <summary>A backup is named by the clock of the machine that took it, which may differ by this much.</summary>
     private const long ClockTolerance = TimeSpan.MillisecondsPerMinute;
 
-    private readonly Dictionary<ArchiveName, long> _sizes = [];
+    // Listings are ten uploads apart, unless the store forbids them.
+    private const int MaxUnlistedFiles = 1024;
+
+    // The sizes of the files that were stored since the last listing.
+    private readonly Dictionary<ArchiveName, long> _storedSizes = [];
+
+    // Only base snapshots and the few segments that had to be read.
     private readonly Dictionary<ArchiveName, bool> _isIntact = [];
 
     // The newest first.
     private List<StoredBackup> _backups = [];
 
-    /// <summary>The group's archive files as of the last listing, the oldest first.</summary>
-    public List<ArchiveName> Files { get; private set; } = [];
+    /// <summary>The group's archive files as of the last listing.</summary>
+    public ArchiveListing Files { get; private set; } = ArchiveListing.Empty;
 
-    /// <summary>All names of the last listing.</summary>
+    /// <summary>The <see cref="StoreListing.Names"/> of the last listing.</summary>
     public IReadOnlySet<string> Names { get; private set; } = new HashSet<string>();
 
     /// <exception cref="IOException">The store cannot be listed.</exception>
     public void Refresh()
     {
-        IReadOnlySet<string> names = Names = store.List().ToHashSet();
-        Files = [.. ArchiveName.ParseAll(names).Where(file => file.Group == group)
-            .OrderBy(file => (file.Last, file.First, file.Term))];
-        foreach (ArchiveName gone in _sizes.Keys.Union(_isIntact.Keys).Except(Files).ToList())
-        {
-            _sizes.Remove(gone);
+        StoreListing listing = StoreListing.Read(store, group);
+        (Files, Names) = (ArchiveListing.FromSorted(WithKnownSizes(listing.Archive)), listing.Names);
+        _storedSizes.Clear();
+        foreach (ArchiveName gone in _isIntact.Keys.Where(file => !Files.Containing(group, file.First).Contains(file)))
             _isIntact.Remove(gone);
-        }
 
         // A backup that could not be read is tried again, if the failure may be transient or its upload unfinished.
         Dictionary<string, StoredBackup> known = _backups
             .Where(backup => backup.Failure is null || (backup.IsDamaged && !backup.HasUnfinishedMarker))
             .ToDictionary(backup => backup.Name);
-        _backups = [.. names.Where(BackupName.IsBackup).OrderDescending(StringComparer.Ordinal)
-            .Select(name => known.GetValueOrDefault(name)
-                ?? new StoredBackup(store, name, names.Contains(name + BackupName.Unfinished)))];
+        _backups = [.. listing.Backups.Select(name => known.GetValueOrDefault(name)
+            ?? new StoredBackup(store, name, Names.Contains(name + BackupName.Unfinished)))];
     }
 
     /// <summary>Notes a file that was just written and verified, so that it need not be read again.</summary>
-    public void OnStored(ArchiveName file, long size) => (_sizes[file], _isIntact[file]) = (size, true);
+    public void OnStored(ArchiveName file, long size)
+    {
+        if (_storedSizes.Count == MaxUnlistedFiles)
+            return;
 
-    public long SizeOf(ArchiveName file) =>
-        _sizes.TryGetValue(file, out long size) ? size : _sizes[file] = store.SizeOf($"{file}");
+        _storedSizes[file] = size;
+        if (file.IsBase)
+            _isIntact[file] = true;
+    }
 
     /// <summary>Finds the sizes of the segments. Returns false if that needs more time than this.</summary>
+    /// <exception cref="IOException">A file cannot be read. The sizes that were found before it are kept.</exception>
     public bool Measure(TimeSpan limit)
     {
         long startedAt = Platform.Timestamp;
-        foreach (ArchiveName file in Files.Where(file => !file.IsBase && !_sizes.ContainsKey(file)))
+        ExceptionDispatchInfo? failure = null;
+        bool isComplete = true;
+        if (Files.WithSizes.Any(LacksSize))
+            Files = ArchiveListing.FromSorted(Files.WithSizes.Select(file => LacksSize(file) ? Sized(file) : file));
+
+        failure?.Throw();
+        return isComplete;
+
+        static bool LacksSize(SizedFile file) => file is { Size: null, Name.IsBase: false };
+
+        SizedFile Sized(SizedFile file)
         {
-            if (Platform.ElapsedSince(startedAt) > limit)
-                return false;
-
-            SizeOf(file);
+            try
+            {
+                isComplete &= Platform.ElapsedSince(startedAt) <= limit;
+                return isComplete ? file with { Size = store.SizeOf($"{file.Name}") } : file;
+            }
+            catch (IOException exception)
+            {
+                (failure, isComplete) = (ExceptionDispatchInfo.Capture(exception), false);
+                return file;
+            }
         }
-
-        return true;
     }
 
     /// <summary>The size of the segments that have entries after an index.</summary>
-    public long LogBytesAfter(long index) => Files.Where(file => !file.IsBase && file.Last > index).Sum(SizeOf);
+    public long LogBytesAfter(long index)
+    {
+        Measure(TimeSpan.MaxValue);
+        return Files.WithSizes.Where(file => !file.Name.IsBase && file.Name.Last > index).Sum(file => file.Size ?? 0);
+    }
 
     public bool HasBackupSince(long time) =>
         _backups.Exists(backup => backup.Time >= time - ClockTolerance && backup.Contains(group));
@@ -91,7 +119,7 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
     public bool MayLackImport()
     {
         bool mayLack = false;
-        if (Files.FindLast(file => file is { IsBase: false, First: 1 }) is { } first && IsIntact(first))
+        if (Files.Containing(group, 1).LastOrDefault(file => !file.IsBase) is { } first && IsIntact(first))
             store.Read($"{first}", file => mayLack = ArchiveSegment.MayLackImport(ArchiveSegment.Read(file).Entries));
 
         return mayLack && NewestStart() is null;
@@ -124,16 +152,35 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
     /// </summary>
     public ArchiveStart? DeleteOldest()
     {
-        if (Files is not [var oldest, .., var newest] || oldest.Last == newest.Last)
+        long newest = Files.IsEmpty ? 0 : Files.Max(file => file.Last);
+        if (Files.OldestFirst(group).FirstOrDefault() is not { } oldest || oldest.Last == newest)
             return null;
 
         ArchiveStart? next = StartsOf(_backups.Where(backup => backup.Time >= oldest.To - ClockTolerance))
             .Concat(Bases()).OrderBy(start => start.Index)
             .FirstOrDefault(start => start.Supersedes(oldest) && start.Verify());
-        Predicate<ArchiveName> isObsolete = file => next?.Supersedes(file) == true && file.Last < newest.Last;
-        Files.FindAll(isObsolete).ForEach(file => store.Delete($"{file}"));
-        Files.RemoveAll(isObsolete);
+        foreach (ArchiveName file in Files.OldestFirst(group).Where(IsObsolete))
+            store.Delete($"{file}");
+
+        Files = ArchiveListing.FromSorted(Files.WithSizes.Where(file => !IsObsolete(file.Name)));
         return next;
+
+        bool IsObsolete(ArchiveName file) => next?.Supersedes(file) == true && file.Last < newest;
+    }
+
+    /// <summary>Carries the sizes over to a new listing. Both listings are sorted, so one pass finds them.</summary>
+    private IEnumerable<SizedFile> WithKnownSizes(ArchiveListing listed)
+    {
+        using IEnumerator<SizedFile> known = Files.WithSizes.GetEnumerator();
+        bool hasMore = known.MoveNext();
+        foreach (ArchiveName file in listed)
+        {
+            while (hasMore && ArchiveListing.Order.Compare(known.Current.Name, file) < 0)
+                hasMore = known.MoveNext();
+
+            yield return new SizedFile(file, _storedSizes.TryGetValue(file, out long size) ? size
+                : hasMore && known.Current.Name == file ? known.Current.Size : null);
+        }
     }
 
     private IEnumerable<ArchiveStart> StartsOf(IEnumerable<StoredBackup> backups)

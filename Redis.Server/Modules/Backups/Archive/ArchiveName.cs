@@ -37,8 +37,8 @@ internal sealed record ArchiveName(string Group, long First, long Last, long Fro
     }
 
     /// <summary>Parses the names of archive files, and skips all other names.</summary>
-    public static List<ArchiveName> ParseAll(IEnumerable<string> names) =>
-        [.. names.Select(Parse).OfType<ArchiveName>()];
+    public static IEnumerable<ArchiveName> ParseAll(IEnumerable<string> names) =>
+        names.Select(Parse).OfType<ArchiveName>();
 
     public override string ToString() => string.Create(CultureInfo.InvariantCulture,
         $"archive-{Group}-{First:D12}-{Last:D12}-{Text(From)}-{Text(To)}-{Term}.{(IsBase ? "rdb" : "log")}");

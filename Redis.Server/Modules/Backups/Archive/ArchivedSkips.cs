@@ -11,6 +11,8 @@ internal sealed class ArchivedSkips(IBackupStore store, string group, long term)
 {
     private readonly HashSet<(long Index, int Ordinal)> _stored = [];
 
+    public static bool IsSkip(string name) => name.Split('-') is ["archive", _, "skip", _, _, _];
+
     /// <summary>The skips of a group among a store's names.</summary>
     public static IEnumerable<EntryPart> Parse(IEnumerable<string> names, string group)
     {

@@ -102,12 +102,13 @@ internal sealed class ClusterReplay(
     private List<ClusterFacts> ListGroups(string cluster)
     {
         List<ClusterFacts> groups = [];
-        foreach (IGrouping<string, LogRange> ranges in history.Ranges.GroupBy(range => range.Group)
-            .Where(ranges => BackupName.Matches(ranges.Key, cluster)))
+        foreach ((string id, (long began, long ended)) in history.Ranges
+            .Where(range => BackupName.Matches(range.Group, cluster))
+            .AggregateBy(range => range.Group, (From: long.MaxValue, To: long.MinValue),
+                (span, range) => (Math.Min(span.From, range.From), Math.Max(span.To, range.To))))
         {
-            long ended = ranges.Max(range => range.To);
-            groups.Add(new ClusterFacts(ranges.Key, new HashSet<string> { ranges.Key },
-                ranges.Min(range => range.From), ended, MayHaveKeys: true, [], LogPoint.Format(ended)));
+            groups.Add(new ClusterFacts(
+                id, new HashSet<string> { id }, began, ended, MayHaveKeys: true, [], LogPoint.Format(ended)));
         }
 
         // A cluster's latest state may be a backup: it may have no archive, or one that has stopped.

@@ -48,18 +48,18 @@ internal sealed class DirectoryHistory : IHistorySource
 
     public static bool IsDataDirectory(string path) => File.Exists(Path.Combine(path, MetadataFile.FileName));
 
-    public IEnumerable<LogRange> ListRanges()
+    public RangeListing ListRanges()
     {
         (long first, long last) = (_log.Base.Index + 1, _log.Last.Index);
 
         // An empty log is listed too: it shows that nothing happened after the snapshot.
         long from = first <= last ? _log.TimeAt(first) : ReadSnapshotPosition()?.Time ?? 0;
         long to = first <= last ? _log.TimeAt(last) : from;
-        return
+        return new RangeListing(
         [
             new LogRange($"the log in {_path}", BackupName.ShortId(_groupId), first, last, from, to,
                 () => new LogExcerpt(_groupId, _log.Base, null, ReadEntries())) { IsNodeLog = true },
-        ];
+        ]);
     }
 
     /// <summary>

@@ -59,7 +59,7 @@ internal sealed class GroupReplay(
         using ReplayNode node = new(context, directory, groupId, start.Id, history.FindSkips(group), stop);
         List<string> problems = [];
         using IEnumerator<LogEntry> entries = history.Read(group, start.Index, start, problems, target).GetEnumerator();
-        List<LogRange> files = history.Plan(group, start.Index, target);
+        IEnumerable<LogRange> files = history.Plan(group, start.Index, target);
         LogPoint last = start;
         long reportedAt = Platform.Timestamp;
         bool hasMore;
@@ -69,8 +69,8 @@ internal sealed class GroupReplay(
             last = LogPoint.Of(entries.Current);
             if (Platform.ElapsedSince(reportedAt) > ReportInterval)
             {
-                int begun = files.Count(file => file.First <= last.Index);
-                context.Report($"  {group}: at {last}{(files.Count > 0 ? $", file {begun} of {files.Count}" : "")}");
+                (int begun, int count) = (files.TakeWhile(file => file.First <= last.Index).Count(), files.Count());
+                context.Report($"  {group}: at {last}{(count > 0 ? $", file {begun} of {count}" : "")}");
                 reportedAt = Platform.Timestamp;
             }
         }

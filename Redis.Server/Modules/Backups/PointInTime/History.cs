@@ -9,17 +9,23 @@ namespace Redis.Server.Modules.Backups;
 /// </summary>
 internal sealed class History(IReadOnlyList<IHistorySource> sources)
 {
+    private static readonly Comparer<LogRange> Ascending =
+        Comparer<LogRange>.Create(static (a, b) => (a.First, a.Last).CompareTo((b.First, b.Last)));
+
+    private static readonly Comparer<LogRange> Descending =
+        Comparer<LogRange>.Create(static (a, b) => Ascending.Compare(b, a));
+
     private readonly HashSet<string> _damaged = [];
     private readonly Dictionary<string, FailedDownload> _failed = [];
-    private List<LogRange> _ranges = [.. sources.SelectMany(source => source.ListRanges())];
+    private List<RangeListing> _listings = [.. sources.Select(source => source.ListRanges())];
 
     /// <summary>How many files may be fetched at a time.</summary>
     public int MaxDownloads { get; init; } = 1;
 
     private DownloadSlots Slots => field ??= new DownloadSlots(MaxDownloads);
 
-    /// <summary>All ranges, as of the last listing.</summary>
-    public IReadOnlyList<LogRange> Ranges => _ranges;
+    /// <summary>All ranges, as of the last listing. There may be millions, so callers must not collect them.</summary>
+    public IEnumerable<LogRange> Ranges => _listings.SelectMany(listing => listing.All);
 
     /// <summary>The clusters that have backups.</summary>
     public List<ClusterFacts> BackedUpClusters =>
@@ -29,8 +35,8 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     /// Whether a range goes beyond this entry. One that was found corrupt does not count, unlike one that could not be
     /// fetched: a leader that is lost during an upload leaves a truncated file at the end of the archive.
     /// </summary>
-    public bool HasEntriesAfter(string group, long index, long time) => _ranges.Exists(range => range.Group == group
-        && (range.To, range.Last).CompareTo((time, index)) > 0 && !_damaged.Contains(range.Name));
+    public bool HasEntriesAfter(string group, long index, long time) => RangesOf(group).Any(range =>
+        (range.To, range.Last).CompareTo((time, index)) > 0 && !_damaged.Contains(range.Name));
 
     /// <summary>Records that a listed file was needed, and could not be fetched.</summary>
     public void OnFailed(FailedDownload download) => _failed[download.Name] = download;
@@ -59,7 +65,7 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     public IEnumerable<ReplayBase> FindBases(string group, RecoveryTarget target) => sources
         .SelectMany(source => source.FindBases(group, target))
         .OrderByDescending(found => (found.Time, found.Index))
-        .Concat(_ranges.Where(range => range.Group == group && range.First == 1 && target.Includes(1, range.From))
+        .Concat(RangesOf(group).TakeWhile(range => range.First <= 1).Where(range => target.Includes(1, range.From))
             .Take(1).Select(_ => new ReplayBase("the empty state", 0, 0, null)));
 
     /// <inheritdoc cref="IHistorySource.FindSkips"/>
@@ -71,7 +77,7 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     public LogRange? FindEnd(string group, long index)
     {
         LogRange? end = null;
-        foreach (LogRange range in _ranges.Where(range => range.Group == group).OrderBy(range => range.First))
+        foreach (LogRange range in RangesOf(group))
         {
             // A node's log counts even if it ends exactly at the index, because it shows that nothing happened after
             // that entry.
@@ -103,23 +109,29 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
             problems);
 
     /// <summary>The ranges that hold the entries after an index, in order, without those that others contain.</summary>
-    public List<LogRange> Plan(string group, long index, RecoveryTarget target)
+    public IEnumerable<LogRange> Plan(string group, long index, RecoveryTarget target)
     {
-        List<LogRange> plan = [];
-        foreach (LogRange range in _ranges.Where(range => range.Group == group && !range.IsNodeLog
-            && target.Includes(range.First, range.From)).OrderBy(range => (range.First, -range.Last)))
+        LogRange? longest = null; // of those that begin at the same index
+        foreach (LogRange range in RangesOf(group)
+            .Where(range => !range.IsNodeLog && target.Includes(range.First, range.From)))
         {
-            if (range.Last > (plan.Count > 0 ? plan[^1].Last : index))
-                plan.Add(range);
+            if (range.Last <= (longest?.Last ?? index))
+                continue;
+
+            if (longest is not null && longest.First < range.First)
+                yield return longest;
+
+            longest = range;
         }
 
-        return plan;
+        if (longest is not null)
+            yield return longest;
     }
 
     /// <summary>Reads a group's archived entries between two timestamps, across gaps.</summary>
     public IEnumerable<LogEntry> ReadForward(string group, long since, long until, List<string> problems)
     {
-        List<LogRange> plan = Plan(group, 0, RecoveryTarget.Until(until)).FindAll(range => range.To >= since);
+        IEnumerable<LogRange> plan = Plan(group, 0, RecoveryTarget.Until(until)).Where(range => range.To >= since);
         ReadAhead files = new(plan, Slots);
         long returned = 0; // the highest index so far; ranges may overlap
         foreach (LogRange range in plan.Where(range => range.Last > returned))
@@ -137,13 +149,16 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     /// <summary>Reads a group's entries between two timestamps, the newest first, across gaps.</summary>
     public IEnumerable<LogEntry> ReadBackward(string group, long since, long until, List<string> problems)
     {
-        List<LogRange> plan = [.. _ranges.Where(range => range.Group == group && range.To >= since
-            && range.From <= until).OrderByDescending(range => range.Last)];
-        ReadAhead files = new(plan, Slots);
+        IEnumerable<LogRange> plan = SortedSequences
+            .Merge(_listings.ConvertAll(listing => listing.Descending(group)), Descending)
+            .Where(range => range.First <= range.Last && range.To >= since && range.From <= until);
+        ReadAhead files = new(plan.Select(range => Best(Containing(group, range.First)) ?? range), Slots);
         long returned = long.MaxValue; // the lowest index so far; ranges may overlap
         foreach (LogRange range in plan.Where(range => range.First < returned))
         {
-            long count = Math.Min(range.Last, returned - 1) - range.First + 1;
+            // A range that began earlier may reach further.
+            long last = Containing(group, range.First).Append(range).Max(other => other.Last);
+            long count = Math.Min(last, returned - 1) - range.First + 1;
             foreach (LogEntry entry in Read(group, range.First - 1, null, files, problems).Take((int)count).Reverse())
             {
                 returned = entry.Index;
@@ -153,10 +168,20 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
         }
     }
 
+    private static LogRange? Best(IEnumerable<LogRange> ranges) =>
+        ranges.MaxBy(range => (!range.IsNodeLog, range.Last));
+
+    /// <summary>The ranges of a group, by their first index.</summary>
+    private IEnumerable<LogRange> RangesOf(string group) =>
+        SortedSequences.Merge(_listings.Select(listing => listing.Of(group)), Ascending);
+
+    private IEnumerable<LogRange> Containing(string group, long index) =>
+        _listings.SelectMany(listing => listing.Containing(group, index));
+
     private IEnumerable<LogEntry> Read(
         string group, long index, LogPoint? expected, ReadAhead files, List<string> problems)
     {
-        HashSet<string> tried = [];
+        List<LogRange> tried = [];
         while (Open(group, index + 1, tried, files, problems) is var (range, excerpt))
         {
             (EntryId previous, long? previousTime) = (excerpt.Previous, excerpt.PreviousTime);
@@ -187,12 +212,13 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     /// committed, whereas a node's log may end with uncommitted entries.
     /// </summary>
     private (LogRange Range, LogExcerpt Excerpt)? Open(
-        string group, long index, HashSet<string> tried, ReadAhead files, List<string> problems)
+        string group, long index, List<LogRange> tried, ReadAhead files, List<string> problems)
     {
-        while (_ranges.Where(range => range.Group == group && range.First <= index && range.Last >= index
-            && !tried.Contains(range.Name)).MaxBy(range => (!range.IsNodeLog, range.Last)) is { } next)
+        tried.RemoveAll(range => range.Last < index);
+        while (Best(Containing(group, index).Where(range => !tried.Exists(other => other.Name == range.Name)))
+            is { } next)
         {
-            tried.Add(next.Name);
+            tried.Add(next);
             try
             {
                 LogExcerpt excerpt = files.Read(next);
@@ -206,8 +232,8 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
 
                 // A running leader may have replaced its newest segment with a longer one. List the ranges again, and
                 // report a problem only if this one still exists.
-                _ranges = [.. sources.SelectMany(source => source.ListRanges())];
-                if (!_ranges.Exists(range => range.Name == next.Name))
+                _listings = [.. sources.Select(source => source.ListRanges())];
+                if (!Containing(group, index).Any(range => range.Name == next.Name))
                     continue;
 
                 problems.Add($"{next.Name}: {exception.Message}");

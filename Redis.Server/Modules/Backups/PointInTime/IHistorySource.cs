@@ -24,6 +24,20 @@ internal sealed record LogRange(
     public bool IsNodeLog { get; init; }
 }
 
+/// <summary>The ranges of one source. An archive has very many, so it creates them on demand.</summary>
+/// <param name="ranges">The ranges in the order of their groups, their first and their last indexes.</param>
+internal class RangeListing(IEnumerable<LogRange> ranges)
+{
+    public IEnumerable<LogRange> All => ranges;
+
+    public virtual IEnumerable<LogRange> Of(string group) => ranges.Where(range => range.Group == group);
+
+    public virtual IEnumerable<LogRange> Descending(string group) => Of(group).Reverse();
+
+    public virtual IEnumerable<LogRange> Containing(string group, long index) =>
+        Of(group).Where(range => range.First <= index && range.Last >= index);
+}
+
 /// <summary>A file that a source lists, but has failed to deliver. Its contents may be intact.</summary>
 /// <param name="Name">Its name in messages.</param>
 /// <param name="Group">The short id of its group; null if that is unknown.</param>
@@ -38,7 +52,7 @@ internal interface IHistorySource : IDisposable
 {
     /// <summary>Lists the entries that are available now.</summary>
     /// <exception cref="IOException">The source cannot be read.</exception>
-    IEnumerable<LogRange> ListRanges();
+    RangeListing ListRanges();
 
     /// <summary>What operators have skipped in a Raft group's log.</summary>
     IEnumerable<EntryPart> FindSkips(string group);

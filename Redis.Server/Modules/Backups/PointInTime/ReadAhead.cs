@@ -50,35 +50,49 @@ internal sealed class DownloadSlots(int count)
 /// <param name="slots">Their number is the widest window. With one, nothing is fetched ahead.</param>
 internal sealed class ReadAhead(IEnumerable<LogRange> plan, DownloadSlots slots)
 {
+    // A reader may skip planned files, but seldom more than this many in a row.
+    private const int MaxUpcoming = 256;
+
     private static readonly long MaxBytes = HeapBudget.Memory / 16;
 
-    private readonly List<LogRange> _plan = slots.Count > 1 ? [.. plan.Where(range => !range.IsNodeLog)] : [];
-    private readonly Queue<Download> _downloads = new();
+    private readonly IEnumerator<LogRange> _plan =
+        (slots.Count > 1 ? plan.Where(range => !range.IsNodeLog) : []).GetEnumerator();
 
-    // The position in the plan of the first of the downloads.
-    private int _position;
+    // The next files of the plan. The first ones are being downloaded.
+    private readonly List<LogRange> _upcoming = [];
+    private readonly Queue<Download> _downloads = new();
+    private string? _lastPlanned;
     private int _window = 1;
 
     /// <summary>Returns or throws what <see cref="LogRange.Read"/> does.</summary>
     public LogExcerpt Read(LogRange range)
     {
-        int position = _plan.FindIndex(_position, planned => planned.Name == range.Name);
-        if (position < 0)
+        while (_upcoming.Count < MaxUpcoming && _plan.MoveNext())
+        {
+            if (_plan.Current.Name != _lastPlanned)
+                _upcoming.Add(_plan.Current);
+
+            _lastPlanned = _plan.Current.Name;
+        }
+
+        int skipped = _upcoming.FindIndex(planned => planned.Name == range.Name);
+        if (skipped < 0)
         {
             slots.Take();
             return slots.Read(range);
         }
 
-        for (; _position < position; _position++)
+        _upcoming.RemoveRange(0, skipped);
+        for (; skipped > 0; skipped--)
             _downloads.TryDequeue(out _);
 
-        while (_downloads.Count < _window && _position + _downloads.Count < _plan.Count)
+        while (_downloads.Count < Math.Min(_window, _upcoming.Count))
         {
             slots.Take();
-            _downloads.Enqueue(new Download(_plan[_position + _downloads.Count], slots));
+            _downloads.Enqueue(new Download(_upcoming[_downloads.Count], slots));
         }
 
-        _position++;
+        _upcoming.RemoveAt(0);
         LogExcerpt excerpt = _downloads.Dequeue().Wait();
         _window = (int)Math.Clamp(MaxBytes / Math.Max(excerpt.Size, 1), 1, Math.Min(2 * _window, slots.Count));
         return excerpt;

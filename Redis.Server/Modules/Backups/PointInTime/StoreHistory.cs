@@ -11,7 +11,7 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
 
     private readonly Dictionary<string, StoredBackup> _backups = [];
     private readonly HashSet<string> _reported = [];
-    private IReadOnlyList<string> _names = [];
+    private StoreListing _listing = StoreListing.Empty;
 
     /// <summary>Receives a line for each backup that might have served, but cannot be read.</summary>
     public Action<string>? Output { get; init; }
@@ -20,26 +20,20 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
         .Where(backup => !backup.IsDamaged)
         .Select(backup => new FailedDownload(backup.Name, backup.NamedGroup, backup.Time, backup.Failure!.Message));
 
-    public IEnumerable<LogRange> ListRanges() => ArchiveName.ParseAll(_names = store.List()).Where(file => !file.IsBase)
-        .Select(file => new LogRange($"{file}", file.Group, file.First, file.Last, file.From, file.To, () =>
-        {
-            LogExcerpt? excerpt = null;
-            store.Read($"{file}", stream => excerpt = ArchiveSegment.Read(stream));
-            return excerpt!;
-        }));
+    public RangeListing ListRanges() => new Segments(store, (_listing = StoreListing.Read(store)).Archive);
 
     /// <summary>
     /// Finds a shard group's snapshots and backups that are not later than the target. It uses the file list that
     /// <see cref="ListRanges"/> fetched.
     /// </summary>
     public IEnumerable<ReplayBase> FindBases(string group, RecoveryTarget target) =>
-        ArchiveName.ParseAll(_names)
-            .Where(file => file.IsBase && file.Group == group && target.Includes(file.Last, file.To))
+        _listing.Archive.Of(group)
+            .Where(file => file.IsBase && target.Includes(file.Last, file.To))
             .Select(file => new ReplayBase($"{file}", file.Last, file.To,
                 output => store.Read($"{file}", stream => SnapshotFile.Copy(stream, Emptied(output), stop))))
             .Concat(FindBackups(group, target).Take(BackupsToOffer));
 
-    public IEnumerable<EntryPart> FindSkips(string group) => ArchivedSkips.Parse(_names, group);
+    public IEnumerable<EntryPart> FindSkips(string group) => ArchivedSkips.Parse(_listing.Names, group);
 
     public IEnumerable<ClusterFacts> ListBackedUpClusters() => new BackupCatalog(store).Clusters;
 
@@ -56,7 +50,7 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
 
     private IEnumerable<ReplayBase> FindBackups(string group, RecoveryTarget target)
     {
-        foreach (string name in _names.Where(BackupName.IsBackup).OrderDescending(StringComparer.Ordinal))
+        foreach (string name in _listing.Backups)
         {
             stop.ThrowIfCancellationRequested();
             if (!_backups.TryGetValue(name, out StoredBackup? backup))
@@ -85,4 +79,23 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
             if (saved.ShortId == group)
                 output.Write(chunk.Span);
         }));
+
+    private sealed class Segments(IBackupStore store, ArchiveListing files) : RangeListing(AsRanges(store, files))
+    {
+        public override IEnumerable<LogRange> Of(string group) => AsRanges(store, files.Of(group));
+
+        public override IEnumerable<LogRange> Descending(string group) => AsRanges(store, files.Of(group).Descending);
+
+        public override IEnumerable<LogRange> Containing(string group, long index) =>
+            AsRanges(store, files.Containing(group, index));
+
+        private static IEnumerable<LogRange> AsRanges(IBackupStore store, IEnumerable<ArchiveName> files) => files
+            .Where(file => !file.IsBase)
+            .Select(file => new LogRange($"{file}", file.Group, file.First, file.Last, file.From, file.To, () =>
+            {
+                LogExcerpt? excerpt = null;
+                store.Read($"{file}", stream => excerpt = ArchiveSegment.Read(stream));
+                return excerpt!;
+            }));
+    }
 }
