@@ -60,6 +60,7 @@ public static class TlsHandshake
             or InvalidOperationException or NotSupportedException or Win32Exception) // and so SocketException
         {
             socket.Close();
+            await stream.DisposeAsync().ConfigureAwait(false);
             throw stream.RefusalReason is { } reason
                 ? new CertificateRefusedException(reason, exception)
                 : new IOException($"TLS handshake: {exception.InnerException?.Message ?? exception.Message}",
@@ -68,6 +69,7 @@ public static class TlsHandshake
         catch
         {
             socket.Close();
+            await stream.DisposeAsync().ConfigureAwait(false);
             throw;
         }
     }

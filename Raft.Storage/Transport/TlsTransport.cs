@@ -2,6 +2,7 @@ using System.IO.Pipelines;
 using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
+using System.Security.Cryptography.X509Certificates;
 
 namespace Raft.Storage.Links;
 
@@ -9,13 +10,15 @@ namespace Raft.Storage.Links;
 /// <remarks>
 /// Both <see cref="Shutdown"/> and <see cref="Close"/> first send close_notify, which tells the peer that the stream
 /// was not truncated. They skip it while a send is pending: TLS allows one write at a time, and a peer that does not
-/// read must not keep the connection open.
+/// read must not keep the connection open. Closing disposes of the stream, whose native memory the garbage collector
+/// does not see and would free much too late.
 /// </remarks>
 internal sealed class TlsTransport(SocketTransport socket, SslStream stream) : Transport
 {
     private static readonly TimeSpan CloseNotifyTimeout = TimeSpan.FromSeconds(1);
 
     private readonly Lock _lock = new();
+    private readonly X509Certificate? _peerCertificate = stream.RemoteCertificate;
     private bool _isSending;
     private bool _isClosed;
     private bool _isNotifying;
@@ -34,7 +37,7 @@ internal sealed class TlsTransport(SocketTransport socket, SslStream stream) : T
 
     public override bool IsEncrypted => true;
 
-    public override bool HasPeerCertificate => Stream.RemoteCertificate is not null;
+    public override bool HasPeerCertificate => _peerCertificate is not null;
 
     private SslStream Stream { get; } = stream;
 
@@ -78,7 +81,15 @@ internal sealed class TlsTransport(SocketTransport socket, SslStream stream) : T
     public override void Close()
     {
         if (!TryBeginCloseNotify(thenClose: true))
-            socket.Close();
+            Release();
+    }
+
+    /// <summary>A pending read or send fails. SslStream keeps its handles and buffers until that has ended.</summary>
+    private void Release()
+    {
+        socket.Close();
+        Stream.Dispose();
+        _peerCertificate?.Dispose();
     }
 
     /// <summary>
@@ -128,7 +139,7 @@ internal sealed class TlsTransport(SocketTransport socket, SslStream stream) : T
                 socket.Shutdown();
 
             if (closes)
-                socket.Close();
+                Release();
         }
     }
 }
