@@ -60,6 +60,7 @@ public sealed class TransportReader
     private ReadOnlySequence<byte> _received;
     private int _needed; // the minimum length of the incomplete message
     private Task<int>? _readAhead;
+    private bool _readsIntoBuffer; // whether the latest read receives directly into _buffer
     private TimeSlice _slice;
 
     internal TransportReader(Transport transport) => (_transport, _epoll) = (transport, transport as EpollTransport);
@@ -102,7 +103,14 @@ public sealed class TransportReader
     public ValueTask<int> ReceiveAsync(int needed)
     {
         if (_readAhead is not { } started)
-            return _slice.Track(StartRead(needed));
+            return _slice.Track(StartRead(needed, isAhead: false));
+
+        // The input that was waiting when the read began may have been consumed since.
+        if (_start == _end && !_readsIntoBuffer && !_areLengthsExact)
+        {
+            _start = _end = 0;
+            ReplaceBuffer([]);
+        }
 
         _readAhead = null;
         return _slice.Track(new ValueTask<int>(started));
@@ -112,13 +120,9 @@ public sealed class TransportReader
     /// <param name="received">The result of <see cref="ReceiveAsync"/>.</param>
     public bool Accept(int received)
     {
-        if (_filled is not null)
-        {
-            ReplaceBuffer(_filled);
-            _filled = null;
-        }
-
-        if (_epoll is not null)
+        if (_filled is { } filled)
+            AcceptRented(filled, received);
+        else if (_epoll is not null)
             _end += received;
         else if (received > 0)
             AcceptFromPipe();
@@ -131,7 +135,7 @@ public sealed class TransportReader
     /// <see cref="ReceiveAsync"/> returns this read instead of starting another.
     /// </summary>
     /// <param name="needed">The minimum length of the incomplete message, as far as it is known.</param>
-    public Task ReadAhead(int needed) => _readAhead ??= StartRead(needed).AsTask();
+    public Task ReadAhead(int needed) => _readAhead ??= StartRead(needed, isAhead: true).AsTask();
 
     /// <summary>
     /// Moves to another thread if this connection has used up its time slice. One thread serves many connections, so
@@ -174,9 +178,9 @@ public sealed class TransportReader
         return true;
     }
 
-    private ValueTask<int> StartRead(int needed)
+    private ValueTask<int> StartRead(int needed, bool isAhead)
     {
-        _needed = needed;
+        (_needed, _readsIntoBuffer) = (needed, false);
         if (_epoll is not null && _end == _buffer.Length && _minCapacity < MaxAdaptiveCapacity)
             _minCapacity = (int)Math.Clamp(2L * _buffer.Length, _minCapacity, MaxAdaptiveCapacity);
 
@@ -202,7 +206,12 @@ public sealed class TransportReader
         if (_epoll is null)
             return ReadPipeAsync();
 
+        // A read ahead may still be pending when the connection becomes idle, so it must not pin a large buffer.
+        if (isAhead && !_areLengthsExact && _buffer.Length > InitialCapacity)
+            return RentAndReceiveAsync(_epoll, Math.Min(_buffer.Length, _maxReusedCapacity));
+
         Reserve(1);
+        _readsIntoBuffer = true;
         return _epoll.ReceiveAsync(_buffer.AsMemory(_end));
     }
 
@@ -240,6 +249,22 @@ public sealed class TransportReader
             if (result.IsCompleted)
                 return 0;
         }
+    }
+
+    private void AcceptRented(byte[] filled, int length)
+    {
+        _filled = null;
+        if (_start == _end)
+        {
+            ReplaceBuffer(filled);
+            (_start, _end) = (0, length);
+            return;
+        }
+
+        Reserve(length);
+        filled.AsSpan(0, length).CopyTo(_buffer.AsSpan(_end));
+        _end += length;
+        BufferPool.Return(filled);
     }
 
     private void AcceptFromPipe()

@@ -26,7 +26,7 @@ internal sealed class RequestParser
     public const int MaxLineLength = 64 * 1024;
 
     private const int InitialArguments = 8;
-    private const int MaxIdleArguments = 1024;
+    private const int MaxKeptArguments = 1024;
 
     private ArgRange[] _ranges = new ArgRange[InitialArguments];
     private int _count;
@@ -107,8 +107,16 @@ internal sealed class RequestParser
         {
             _count = 0;
             _inlineLength = 0;
+
+            // Neither an idle connection nor a node's parser keeps the memory of its largest request.
+            if (_ranges.Length > MaxKeptArguments && input.Length < _ranges.Length)
+                _ranges = new ArgRange[InitialArguments];
             if (input.IsEmpty)
-                return BecomeIdle();
+            {
+                _inlineFrame = null;
+                return NeedAtLeast(1);
+            }
+
             if (input[0] != '*')
                 return ParseInline(input, out consumed);
             ParseStatus header = ParseHeader(input);
@@ -129,16 +137,6 @@ internal sealed class RequestParser
         consumed = _position;
         Reset();
         return ParseStatus.Complete;
-    }
-
-    /// <summary>An idle connection must not keep the memory of its largest request.</summary>
-    private ParseStatus BecomeIdle()
-    {
-        _inlineFrame = null;
-        if (_ranges.Length > MaxIdleArguments)
-            _ranges = new ArgRange[InitialArguments];
-
-        return NeedAtLeast(1);
     }
 
     private ParseStatus ParseHeader(ReadOnlySpan<byte> input)

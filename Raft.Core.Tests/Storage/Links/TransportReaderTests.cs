@@ -140,6 +140,37 @@ internal sealed class TransportReaderTests
         near.Close();
     }
 
+    [Test]
+    public async Task A_pending_read_ahead_keeps_the_order_and_no_large_buffer([Values] bool avoidsSocketLoop)
+    {
+        TimeSpan limit = TimeSpan.FromSeconds(30);
+        using Socket listener = new(SocketType.Stream, ProtocolType.Tcp);
+        listener.Bind(new IPEndPoint(IPAddress.Loopback, 0));
+        listener.Listen();
+        Transport near = await TcpDialer.ConnectAsync("127.0.0.1", ((IPEndPoint)listener.LocalEndPoint!).Port,
+            limit, tls: null, CancellationToken.None, avoidsSocketLoop);
+        using Socket far = await listener.AcceptAsync();
+        byte[] message = new byte[Megabyte];
+        new Random(1).NextBytes(message);
+        Task sending = new SocketTransport(far).SendAsync(message).AsTask();
+        while (near.Reader.Length < message.Length)
+        {
+            await near.Reader.ReadAhead(1).WaitAsync(limit);
+            Assert.That(await near.Reader.ReadAsync());
+        }
+
+        await sending;
+        _ = near.Reader.ReadAhead(1);
+        Assert.That(near.Reader.Unread.Span.SequenceEqual(message));
+        near.Reader.Consume(message.Length);
+        Task<bool> idle = near.Reader.ReadAsync().AsTask();
+        Assert.That(near.Reader.Capacity, Is.Zero);
+        await far.SendAsync("x"u8.ToArray());
+        Assert.That(await idle.WaitAsync(limit));
+        Assert.That(near.Reader.Unread.ToArray(), Is.EqualTo("x"u8.ToArray()));
+        near.Close();
+    }
+
     private int Consume(Random random)
     {
         int count = random.Next(3) == 0 ? Reader.Length : random.Next(Reader.Length + 1);
