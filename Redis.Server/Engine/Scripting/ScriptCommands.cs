@@ -145,7 +145,7 @@ internal static class ScriptCommands
 
         // A read does not add a new script to the cache, so free the script's compiled code.
         if (isNew && !context.Step.IsApplying && script.Compiled is { } compiled)
-            scripts.Engine.Release(compiled);
+            scripts.Release(compiled);
     }
 
     private static void EvalSha(CommandContext context, CommandArgs args, bool isReadOnly)

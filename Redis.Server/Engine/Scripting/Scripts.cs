@@ -12,6 +12,7 @@ internal delegate void NodeLocalHandler(CommandArgs args, RespWriter reply);
 internal sealed class Scripts : IDisposable
 {
     private ScriptEngine? _engine;
+    private CompiledScripts _compiled = new();
 
     public Scripts(CommandContext context)
     {
@@ -47,6 +48,7 @@ internal sealed class Scripts : IDisposable
                 return _engine;
             ScriptEngine? old = _engine;
             Volatile.Write(ref _engine, CreateEngine(isMetered));
+            _compiled = new CompiledScripts();
             Cache.ForgetCompiled();
             Libraries.ForgetCompiled();
             old?.Dispose();
@@ -77,6 +79,14 @@ internal sealed class Scripts : IDisposable
             // The script is read-only if its source reveals every command that it calls, and all of them are reads.
             script.IsInferredReadOnly = script.Compiled is not null
                 && CalledCommands.Analyze(Encoding.Latin1.GetString(code)) is { } called && called.All(IsRead);
+
+            // Under earlier group versions, Lua's addresses can show in a script's result.
+            if (script.Compiled is not null && engine.IsMetered)
+            {
+                _compiled.Add(script);
+                while (_compiled.FindExcess(Context.Budget.Members.Effective) is { } excess)
+                    Release(excess);
+            }
         }
 
         return script.Compiled;
@@ -86,7 +96,11 @@ internal sealed class Scripts : IDisposable
         new(Context, Monitor, (level, text) => Log(level, text), isMetered);
 
     /// <summary>Frees compiled code, which belongs to the current engine even if the version has changed.</summary>
-    public void Release(int compiled) => _engine!.Release(compiled);
+    public void Release(int compiled)
+    {
+        _compiled.Remove(compiled);
+        _engine!.Release(compiled);
+    }
 
     public void Dispose() => _engine?.Dispose();
 

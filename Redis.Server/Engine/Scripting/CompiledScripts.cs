@@ -1,0 +1,45 @@
+namespace Redis.Server.Engine.Scripting;
+
+/// <summary>
+/// Limits the compiled code of cached scripts, which lies in Lua's native heap where maxmemory does not count it. The
+/// code that was compiled first is dropped first, and compiled again when it is next called. That is node-local, and
+/// no script can observe it, as after loading a snapshot.
+/// </summary>
+internal sealed class CompiledScripts
+{
+    // The estimated size of compiled code: a fixed part, and a multiple of its source.
+    private const int BytesPerScript = 1024;
+    private const int BytesPerSourceByte = 2;
+
+    private const int MemoryDivisor = 32;
+    private const long MinLimit = 4 << 20;
+
+    private readonly LinkedList<CachedScript> _oldestFirst = new();
+    private readonly Dictionary<int, LinkedListNode<CachedScript>> _byReference = [];
+    private long _bytes;
+
+    public void Add(CachedScript script)
+    {
+        _byReference.Add(script.Compiled!.Value, _oldestFirst.AddLast(script));
+        _bytes += BytesOf(script);
+    }
+
+    /// <summary>Notes that code has been released. It may also be that of a library.</summary>
+    public void Remove(int reference)
+    {
+        if (!_byReference.Remove(reference, out LinkedListNode<CachedScript>? node))
+            return;
+
+        _oldestFirst.Remove(node);
+        _bytes -= BytesOf(node.Value);
+        node.Value.Compiled = null;
+    }
+
+    /// <summary>The code to release next, while there is too much for a process with this memory; else null.</summary>
+    public int? FindExcess(long memory) =>
+        _oldestFirst.Count > 1 && _bytes > Math.Max(MinLimit, memory / MemoryDivisor)
+            ? _oldestFirst.First!.Value.Compiled : null;
+
+    private static long BytesOf(CachedScript script) =>
+        BytesPerScript + ((long)BytesPerSourceByte * script.Body.Length);
+}
