@@ -13,6 +13,13 @@ public static class MemberExtensions
     public static bool HasRemoved(this ClusterConfiguration members, int nodeId) =>
         members.Find(nodeId) is null && members.UsedIds.Contains(nodeId);
 
+    /// <summary>Drops the records of removed nodes from a table by node id.</summary>
+    internal static void ForgetRemoved<T>(this IDictionary<int, T> table, ClusterConfiguration members)
+    {
+        foreach (int nodeId in table.Keys.Where(members.HasRemoved).ToArray())
+            table.Remove(nodeId);
+    }
+
     /// <summary>Whether a member votes and stores the data.</summary>
     internal static bool CanLead(this Member member) => member.IsVoter && member.Role != MemberRole.Witness;
 

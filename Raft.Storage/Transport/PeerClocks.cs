@@ -68,6 +68,9 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
         if (hasChanged)
             _epochs[from] = epoch;
 
+        if (!ReferenceEquals(members, _comparison.Members))
+            _epochs.ForgetRemoved(members);
+
         if (hasChanged || !ReferenceEquals(members, _comparison.Members))
             _comparison = Compare(members, wallClock() - monotonicClock());
     }

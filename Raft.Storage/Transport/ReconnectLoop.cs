@@ -8,7 +8,7 @@ namespace Raft.Storage.Links;
 /// </summary>
 internal sealed class ReconnectLoop(int nodeId, ILogger logger)
 {
-    private readonly HashSet<string> _loggedFailures = [];
+    private readonly LoggedMessages _loggedFailures = new();
     private volatile string _address = "";
 
     /// <summary>The address of the current connection or attempt. Thread-safe.</summary>

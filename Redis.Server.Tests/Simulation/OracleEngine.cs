@@ -87,7 +87,7 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
         {
             _runner.Observe(entry);
             if (entry.Type == EntryType.Configuration)
-                Context.Observe(_members = ClusterConfiguration.Decode(payload.Span));
+                Context.ApplyConfiguration(_members = ClusterConfiguration.Decode(payload.Span));
 
             return;
         }

@@ -1,4 +1,5 @@
 using System.Text;
+using Raft.Core;
 using OptionValues = System.Collections.Immutable.ImmutableSortedDictionary<string, string>;
 
 namespace Redis.Server.Replica;
@@ -14,7 +15,7 @@ namespace Redis.Server.Replica;
 /// has restarted with that configuration, or in a legacy entry its defaults. The snapshot field is a format byte, the
 /// overrides, the number of configurations, and each of them after its node id.
 /// </remarks>
-internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart
+internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, IMemberRecords
 {
     /// <summary>The override of an option whose line was removed. Defaults may depend on the node's memory.</summary>
     public const string OwnDefault = "\0";
@@ -105,6 +106,12 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart
         }
 
         Record(node, isInitial, configuration, added);
+    }
+
+    public void ForgetRemoved(ClusterConfiguration members)
+    {
+        foreach (int node in _configurations.Keys.Where(members.HasRemoved).ToArray())
+            _configurations.Remove(node);
     }
 
     public void Save(RdbExtras extras)

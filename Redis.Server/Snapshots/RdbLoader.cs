@@ -114,6 +114,7 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
         using (Platform.Time.CreateTimer(_ => Report(path), null, ReportInterval, ReportInterval))
             reader.Load(loaded, _stop.Token);
 
+        Progress.End();
         applyLoop.Invoke(() => Adopt(loaded, reader.Extras));
         logger.LogInformation("Loaded {Keys} keys from {File} in {Milliseconds} ms", reader.KeysRead, path,
             Platform.UnixMilliseconds - Progress.StartedAt);

@@ -100,6 +100,12 @@ internal sealed class ClusterProtocol(int offered, INodeNetwork network, ILogger
     public void Update(RaftServer server, bool isBootstrapping)
     {
         Affinity.Require(ThreadRole.Consensus);
+        if (Math.Max(_spoken.Count, _notified.Count) > server.Configuration.Members.Count)
+        {
+            _spoken.ForgetRemoved(server.Configuration);
+            _notified.ForgetRemoved(server.Configuration);
+        }
+
         foreach (Member member in _required < offered ? server.Configuration.Members : [])
             LastSpoken(member.Id);
 

@@ -12,12 +12,8 @@ namespace Raft.Storage.Node;
 internal sealed class NodeAcceptor(INodeTransport transport, TimeSpan timeout, INodeHost host, ILogger logger)
     : IDisposable
 {
-    // Limits the size of _warned. A warning's text depends on the peer's certificate, so without a limit an
-    // unauthenticated peer could grow the set indefinitely.
-    private const int MaxRememberedWarnings = 100;
-
     private readonly Lock _lock = new();
-    private readonly HashSet<string> _warned = [];
+    private readonly LoggedMessages _warned = new();
     private readonly List<(int NodeId, NodeConnection Connection)> _inbound = [];
     private readonly CancellationTokenSource _stop = new();
     private IDisposable? _listener;
@@ -95,9 +91,6 @@ internal sealed class NodeAcceptor(INodeTransport transport, TimeSpan timeout, I
     {
         lock (_lock)
         {
-            if (_warned.Count == MaxRememberedWarnings)
-                _warned.Clear();
-
             if (!_warned.Add($"{peer} {reason}"))
                 return;
         }

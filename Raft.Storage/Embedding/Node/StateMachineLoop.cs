@@ -158,6 +158,10 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
             Watchdog.Enter(StateMachineActivity.Applying, work.Entry.Index);
             Apply(work.Entry, work.Request as Request<TResult>);
             Snapshots.Proposals.Add(work.Id.Session, work.Id.Sequence);
+            if (work.Entry.Type == EntryType.Configuration)
+                Snapshots.Proposals.ForgetRemoved(ClusterConfiguration.Decode(work.Entry.Payload.Span));
+
+            _results.Expire(work.Entry.Time);
             PayloadBlock.Release(work.Entry.Payload);
         }
 

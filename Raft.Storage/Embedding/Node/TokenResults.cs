@@ -10,6 +10,7 @@ namespace Raft.Storage.Node;
 internal sealed class TokenResults<TResult>(IResultFormat<TResult>? format)
 {
     private const long RetentionMilliseconds = 10 * 60 * 1000;
+    private const int KeptCapacity = 64;
 
     private readonly Dictionary<Guid, byte[]> _results = [];
     private readonly Queue<(Guid Token, long Until)> _order = new();
@@ -20,12 +21,24 @@ internal sealed class TokenResults<TResult>(IResultFormat<TResult>? format)
     /// </summary>
     public bool TryFind(Guid token, long now, [MaybeNullWhen(false)] out TResult result)
     {
-        while (_order.TryPeek(out (Guid Token, long Until) first) && first.Until <= now)
-            _results.Remove(_order.Dequeue().Token);
+        Expire(now);
 
         bool isKnown = _results.TryGetValue(token, out byte[]? bytes);
         result = isKnown && format is not null ? format.Read(bytes) : default;
         return isKnown;
+    }
+
+    /// <summary>Drops the results that have expired by an entry's timestamp, and the capacity that they took.</summary>
+    public void Expire(long now)
+    {
+        while (_order.TryPeek(out (Guid Token, long Until) first) && first.Until <= now)
+            _results.Remove(_order.Dequeue().Token);
+
+        if (_order.Capacity > Math.Max(KeptCapacity, 4L * _order.Count))
+        {
+            _order.TrimExcess();
+            _results.TrimExcess();
+        }
     }
 
     /// <summary>Serializes and stores the result of an entry with a token.</summary>

@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
+using Raft.Core;
 
 namespace Raft.Storage.LowLevel;
 
@@ -49,6 +50,9 @@ public sealed class AppliedProposals
 
         sessions.Add(new ProposalId(session, sequence));
     }
+
+    /// <summary>Drops the sessions of removed nodes. Call it when a configuration entry is applied.</summary>
+    public void ForgetRemoved(ClusterConfiguration members) => _sessions.ForgetRemoved(members);
 
     /// <summary>
     /// Returns an upper bound for a session's applied sequence numbers. This is normally the latest applied number, or

@@ -13,6 +13,8 @@ internal sealed class PeerRoundTrips(TimeProvider time, RaftTracing tracing)
 
     public bool IsPipelined(int peer) => _peers.TryGetValue(peer, out RoundTripEstimator? link) && link.Depth > 1;
 
+    public void ForgetRemoved(ClusterConfiguration members) => _peers.ForgetRemoved(members);
+
     /// <inheritdoc cref="RoundTripEstimator.OnSent"/>
     public void OnSent(int to, long term, long number) =>
         (CollectionsMarshal.GetValueRefOrAddDefault(_peers, to, out _) ??= new(time)).OnSent(term, number);

@@ -9,6 +9,7 @@ internal sealed class ProposalDeduplicator
 {
     private readonly Dictionary<long, ProposerSession> _sessions = [];
     private long _term;
+    private long _begun;
 
     /// <summary>
     /// Returns the state of the session that sent a frame of proposals. Returns null if the frame must be dropped to
@@ -30,11 +31,25 @@ internal sealed class ProposalDeduplicator
         }
 
         if (!_sessions.TryGetValue(session, out ProposerSession? known))
-            _sessions.Add(session, known = new ProposerSession());
+        {
+            ForgetOldestRunOf(ProposalHeader.NodeOf(session));
+            _sessions.Add(session, known = new ProposerSession { Ordinal = ++_begun });
+        }
 
         known.AcceptsProposals |= isFirst;
         known.Forget(oldest);
         return known.AcceptsProposals ? known : null;
+    }
+
+    /// <summary>
+    /// A node may restart any number of times in one term. Frames of an ended run can still be in transit, but not
+    /// after so many later runs have connected.
+    /// </summary>
+    private void ForgetOldestRunOf(int node)
+    {
+        long[] runs = [.. _sessions.Keys.Where(session => ProposalHeader.NodeOf(session) == node)];
+        if (runs.Length >= AppliedProposals.SessionsPerNode)
+            _sessions.Remove(runs.MinBy(session => _sessions[session].Ordinal));
     }
 }
 
@@ -43,6 +58,9 @@ internal sealed class ProposerSession
 {
     private readonly Queue<(long Number, byte Reason)> _refused = new();
     private long _lastNumber; // the highest sequence number that was appended or refused
+
+    /// <summary>The session's place in the order in which the leader first heard from them.</summary>
+    public long Ordinal { get; init; }
 
     /// <summary>
     /// False after the leader has deferred a proposal, that is, told the sender to retry it later. To preserve the

@@ -417,6 +417,8 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _tracing.Write(
             RaftTrace.Node, $"the members are {string.Join(", ", configuration.Members.Select(m => $"{m.Id} at {m.Address}{(m.IsVoter ? "" : " (no vote)")}"))}");
         _links.UpdateMembers(configuration, _files!.Identity.NodeId);
+        _roundTrips.ForgetRemoved(configuration);
+        _readQuorum.ForgetRemoved(configuration);
     }
 
     ReadOnlyMemory<byte> IRaftCallbacks.ReadSnapshot(SnapshotId snapshot, long offset, int maxBytes) =>

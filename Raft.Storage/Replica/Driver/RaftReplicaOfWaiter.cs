@@ -264,8 +264,11 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
 
     internal override void OnApplied() => Driver.OnApplied();
 
-    internal override void FailProposalsInSnapshot(EntryId last, AppliedProposals applied) =>
-        Driver.Forwarding.FailCoveredBySnapshot(last, applied.Latest(Session));
+    // The table has no record of a removed node, so any of its proposals may have been applied.
+    internal override void FailProposalsInSnapshot(
+        EntryId last, ClusterConfiguration members, AppliedProposals applied) =>
+        Driver.Forwarding.FailCoveredBySnapshot(
+            last, members.HasRemoved(ProposalHeader.NodeOf(Session)) ? long.MaxValue : applied.Latest(Session));
 
     private protected override void StartDriver(Func<IRaftCallbacks, RaftServer> create) =>
         Driver.Start(Files!, create);

@@ -529,7 +529,7 @@ public sealed class SnapshotManager
 
             // First fail this node's pending proposals that the snapshot may include, since their results are unknown.
             // Then let reads resume, before any later entry is applied.
-            _replica.FailProposalsInSnapshot(id.Last, _format.Proposals);
+            _replica.FailProposalsInSnapshot(id.Last, loaded.Configuration, _format.Proposals);
             _loop.Enqueue(() => _loop.IsInstallingSnapshot = false);
             server.SnapshotInstalled(id);
             _loop.ResetTo(loaded);

@@ -83,6 +83,8 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
         return voter is not null;
     }
 
+    public void ForgetRemoved(ClusterConfiguration members) => _voters.RemoveAll(voter => members.HasRemoved(voter.Id));
+
     /// <summary>Called when this member steps down.</summary>
     public void Reset()
     {

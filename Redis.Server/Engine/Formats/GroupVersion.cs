@@ -295,6 +295,9 @@ internal static class GroupVersion
     /// <summary>A change of leader changes no option.</summary>
     public const int StableOptions = 7;
 
+    /// <summary>The announced options and the applied proposals of a removed member leave the state.</summary>
+    public const int ForgottenMembers = 8;
+
     /// <summary>The memory of a majority of the voters sets the limits, not that of the smallest member.</summary>
     public const int MajorityMemory = 7;
 

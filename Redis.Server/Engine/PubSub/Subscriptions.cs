@@ -5,8 +5,10 @@ namespace Redis.Server.Engine.PubSub;
 /// <summary>The subscriptions of one client. Modified only by <see cref="Channels"/>, on the apply thread.</summary>
 internal sealed class Subscriptions
 {
-    // Estimated overhead of one subscription in the client's table and the channel table.
-    private const int EntryBytes = 64;
+    // A subscription is in the client's table, in the channel table with a set of subscribers, in the node's last
+    // report, and in two tables of replicated counts. All but the report have their own copy of the name.
+    private const int EntryBytes = 400;
+    private const int NameCopies = 4;
 
     private readonly Dict<bool>?[] _names = new Dict<bool>?[3];
     private volatile int _total;
@@ -58,5 +60,5 @@ internal sealed class Subscriptions
         return true;
     }
 
-    private static long BytesOf(ReadOnlySpan<byte> name) => HeapSize.Array(name.Length) + EntryBytes;
+    private static long BytesOf(ReadOnlySpan<byte> name) => (NameCopies * HeapSize.Array(name.Length)) + EntryBytes;
 }

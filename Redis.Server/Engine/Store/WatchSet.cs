@@ -1,4 +1,5 @@
 using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Store;
 
@@ -14,6 +15,9 @@ namespace Redis.Server.Engine.Store;
 /// </param>
 internal sealed class WatchSet(Action? onChange = null)
 {
+    // A key is in this set, and in its database's table with a list of watchers.
+    private const int EntryBytes = 150;
+
     private readonly List<WatchedKeys> _databases = [];
     private volatile bool _isDirty;
     private volatile int _unconfirmed;
@@ -23,6 +27,9 @@ internal sealed class WatchSet(Action? onChange = null)
 
     /// <summary>Number of keys.</summary>
     public int Count { get; private set; }
+
+    /// <summary>The approximate memory of the watches. Other threads may read it as an estimate.</summary>
+    public long Bytes { get; private set; }
 
     /// <summary>The keys by database.</summary>
     public IReadOnlyList<WatchedKeys> Databases => _databases;
@@ -123,6 +130,7 @@ internal sealed class WatchSet(Action? onChange = null)
             return false;
         existed = exists;
         Count++;
+        Bytes += (2 * HeapSize.Array(key.Length)) + EntryBytes;
         EarliestExpiry = Math.Min(EarliestExpiry, expiry);
         return true;
     }
@@ -131,7 +139,7 @@ internal sealed class WatchSet(Action? onChange = null)
     public void Clear()
     {
         _databases.Clear();
-        Count = 0;
+        (Count, Bytes) = (0, 0);
         _isDirty = false;
         _unconfirmed = 0;
         EarliestExpiry = long.MaxValue;

@@ -1,6 +1,7 @@
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.PubSub;
 using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Tracking;
 
@@ -15,8 +16,6 @@ namespace Redis.Server.Engine.Tracking;
 /// </remarks>
 internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
 {
-    private const int KeptCapacity = 1024;
-
     private readonly TrackingTable _table = new();
     private readonly BroadcastPrefixes _prefixes = new();
     private readonly HashSet<TrackingSession> _sessions = [];
@@ -125,7 +124,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
             EvictExcess();
         }
 
-        Empty(_positions);
+        _positions.ClearAndTrim();
     }
 
     /// <summary>
@@ -139,7 +138,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         foreach (KeyPosition position in _positions)
             _ownChanges.Add((session, args[position.Position].ToArray()));
 
-        Empty(_positions);
+        _positions.ClearAndTrim();
     }
 
     /// <summary>
@@ -201,7 +200,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         foreach ((TrackingSession session, byte[]? key) in _ownChanges)
             Send(session, key is null ? null : [key], beforeReply);
 
-        Empty(_ownChanges);
+        _ownChanges.ClearAndTrim();
     }
 
     /// <summary>Sends the batched BCAST invalidations.</summary>
@@ -220,14 +219,6 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     {
         session.IsRedirectBroken = true;
         SendRedirectBroken(session);
-    }
-
-    /// <summary>Clears a list, and gives back the capacity that one large command has needed.</summary>
-    private static void Empty<T>(List<T> list)
-    {
-        list.Clear();
-        if (list.Capacity > KeptCapacity)
-            list.Capacity = KeptCapacity;
     }
 
     private void EvictExcess()

@@ -12,6 +12,8 @@ internal sealed class TrackingTable
     private const int SetBytes = 200;
     private const int ElementBytes = 32;
 
+    private const int KeptElements = 16;
+
     // A key's value is its only reader, or else a set of at least two.
     private readonly Dict<object> _keys = new();
 
@@ -99,8 +101,7 @@ internal sealed class TrackingTable
     private static void RemoveAndTrim<T>(HashSet<T> set, T element)
     {
         set.Remove(element);
-        if (set.Count < (set.Capacity / 4) - 4)
-            set.TrimExcess();
+        set.TrimIfSparse(KeptElements);
     }
 
     private void RemoveAt(int index, Action<TrackingSession, byte[]> onRemoved)

@@ -2,6 +2,7 @@ using System.Globalization;
 using Raft.Core;
 using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Memory;
 using Redis.Server.Frontend.Peers;
 using Redis.Server.Frontend.Requests;
 
@@ -25,12 +26,13 @@ namespace Redis.Server.Frontend.Clients;
 internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient nodeClient, GroupClients group,
     IGroupView view, IReadBarrier readBarrier, ClientRegistry clients, Invalidations invalidations, RaftSection options)
 {
-    private const long MaxQueuedBytes = 64 * 1024 * 1024;
     private const int WordOverhead = 32;
     private const int HeartbeatsPerTimeout = 4;
 
     // Not an option, because the receiver relies on the sender's value.
     private const long MaxSilenceMilliseconds = 60_000;
+
+    private static readonly long MaxQueuedBytes = Math.Min(64 << 20, HeapBudget.Memory / HeapBudget.RelayDivisor);
 
     private readonly Dictionary<int, Feed> _feeds = [];
     private readonly Dictionary<long, Source> _sources = [];

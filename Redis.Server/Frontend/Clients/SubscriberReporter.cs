@@ -85,6 +85,8 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
 
             OnChanged(topic);
         }
+
+        _intents.TrimIfSparse();
     }
 
     /// <summary>Proposes a report, if one is needed and possible now. Returns whether it did.</summary>
@@ -104,6 +106,7 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
         if (_isInSync)
             _changed.RemoveWhere(topic => CountOf(topic) == _proposed.GetValueOrDefault(topic));
 
+        _changed.TrimIfSparse();
         bool isNeeded = _isInSync ? _changed.Count > 0 : !channels.IsEmpty || replicated.LastOf(node) is not null;
         if (!(isAwaited || (isNeeded && group.State.Leader != 0)) || nodeStatus.State != NodeState.Up)
             return false;
@@ -171,6 +174,8 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
                 _proposed[topic] = count;
         }
 
+        _changed.TrimIfSparse();
+        _proposed.TrimIfSparse();
         return changes;
     }
 

@@ -1,15 +1,19 @@
+using Raft.Core;
+
 namespace Redis.Server.Frontend.Cluster;
 
 /// <summary>
 /// The part of a snapshot that keeps a resent proposal from being applied twice. It holds the latest applied proposal
 /// of each session (one run of a node's process).
 /// </summary>
-internal sealed class AppliedProposalsPart(AppliedProposals proposals) : ISnapshotPart
+internal sealed class AppliedProposalsPart(AppliedProposals proposals) : ISnapshotPart, IMemberRecords
 {
     private const string Field = "raft-proposals";
 
     public static AppliedProposals Of(CommandContext context) =>
         context.State.Parts.Get(static _ => new AppliedProposals());
+
+    public void ForgetRemoved(ClusterConfiguration members) => proposals.ForgetRemoved(members);
 
     public void Save(RdbExtras extras)
     {

@@ -2,6 +2,12 @@ using Raft.Core;
 
 namespace Redis.Server.Frontend.Cluster;
 
+/// <summary>A <see cref="ISnapshotPart"/> with a record for each member.</summary>
+internal interface IMemberRecords
+{
+    void ForgetRemoved(ClusterConfiguration members);
+}
+
 /// <summary>Adapts Raft's types for the command engine, which has no reference to Raft.Core.</summary>
 internal static class EngineEntries
 {
@@ -23,6 +29,20 @@ internal static class EngineEntries
     /// <summary>Applies one of Raft's own entries (a new leader's no-op or a membership change).</summary>
     public static void Observe(this CommandRunner runner, in LogEntry entry) =>
         runner.ApplyRaftEntry(entry.Id.Position, entry.Time, beginsTerm: entry.Type == EntryType.Noop);
+
+    /// <summary>
+    /// Applies a configuration entry. A snapshot's configuration must only be observed: the snapshot may still have
+    /// records of removed members, which the other nodes keep until the next such entry.
+    /// </summary>
+    public static void ApplyConfiguration(this CommandContext context, ClusterConfiguration configuration)
+    {
+        context.Observe(configuration);
+        if (context.Version < GroupVersion.ForgottenMembers)
+            return;
+
+        foreach (IMemberRecords records in context.State.SnapshotParts.OfType<IMemberRecords>())
+            records.ForgetRemoved(configuration);
+    }
 
     /// <summary>Tells the engine which members the cluster has, and how many of them vote.</summary>
     public static void Observe(this CommandContext context, ClusterConfiguration configuration)

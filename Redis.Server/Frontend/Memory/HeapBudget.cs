@@ -11,6 +11,9 @@ internal static class HeapBudget
     /// <summary>The table of keys that clients have cached gets at most 1/32 of the heap.</summary>
     public const int TrackingDivisor = 32;
 
+    /// <summary>The invalidations that wait for a slow member get at most 1/8 of the heap.</summary>
+    public const int RelayDivisor = 8;
+
     private const long WorkingMemory = 64 << 20;
 
     // By default, the cache of log entries gets at most 1/24 of the heap.

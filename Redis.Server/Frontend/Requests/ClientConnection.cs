@@ -161,7 +161,8 @@ internal sealed class ClientConnection
 
     /// <summary>The memory that the client uses on this node (CLIENT LIST tot-mem, maxmemory-clients).</summary>
     public long MemoryBytes => BaseBytes + Socket.Capacity + Output.Capacity + Transaction.Bytes +
-        ApplySide.ArgumentBytes + ApplySide.Subscriptions.Bytes + (Requests.Tracking?.PrefixBytes ?? 0);
+        ApplySide.ArgumentBytes + ApplySide.Subscriptions.Bytes + (Requests.Tracking?.PrefixBytes ?? 0) +
+        (Requests.Watches?.Bytes ?? 0);
 
     /// <summary>
     /// Whether the client has no unanswered request and gets no push messages, so that a reply can bypass the apply

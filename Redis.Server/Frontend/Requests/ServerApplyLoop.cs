@@ -430,7 +430,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         if (entry.Type == EntryType.Configuration)
         {
             ClusterConfiguration members = ClusterConfiguration.Decode(entry.Payload.Span);
-            _context.Observe(members);
+            _context.ApplyConfiguration(members);
             ConfigurationApplied?.Invoke(members);
         }
     }

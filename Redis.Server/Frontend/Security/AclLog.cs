@@ -36,6 +36,9 @@ internal sealed class AclLog(Func<long> maxLength)
 
     private const int MaxMergeCandidates = 10;
 
+    // A denied key or user name is as long as the client likes.
+    private const int MaxTextLength = 4096;
+
     private readonly LinkedList<AclLogEntry> _entries = new();
     private readonly long[] _refusals = new long[Enum.GetValues<AclReason>().Length];
     private long _nextId;
@@ -45,6 +48,7 @@ internal sealed class AclLog(Func<long> maxLength)
 
     public void Add(AclLogEntry entry)
     {
+        entry = entry with { Object = Cut(entry.Object), User = Cut(entry.User), Client = Cut(entry.Client) };
         lock (_entries)
         {
             _refusals[(int)entry.Reason]++;
@@ -90,4 +94,6 @@ internal sealed class AclLog(Func<long> maxLength)
         lock (_entries)
             _entries.Clear();
     }
+
+    private static string Cut(string text) => text.Length <= MaxTextLength ? text : $"{text[..MaxTextLength]}...";
 }

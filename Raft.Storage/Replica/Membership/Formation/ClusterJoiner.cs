@@ -10,7 +10,7 @@ internal sealed class ClusterJoiner(MembershipContext context, CancellationToken
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(5);
 
-    private readonly HashSet<string> _logged = [];
+    private readonly LoggedMessages _logged = new();
     private volatile string? _lastFailure;
 
     /// <summary>Why the attempt in progress has not succeeded so far; otherwise null. Thread-safe.</summary>

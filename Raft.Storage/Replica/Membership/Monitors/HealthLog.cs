@@ -38,6 +38,8 @@ internal sealed class HealthLog(MembershipContext context)
         // Only a leader has the status of its peers.
         if (status.Role != RaftRole.Leader)
             _problems.Clear();
+        else if (_problems.Count > 0)
+            _problems.ForgetRemoved(status.Configuration);
     }
 
     private void CheckSyncs(SyncStatistics syncs)

@@ -50,6 +50,12 @@ internal sealed class MemberReportCache(ModuleContext node, Func<IReadOnlyList<S
         // A node that knows no members yet reports only itself.
         IReadOnlyList<Raft.Core.Member> members = group.LeaderFirst.Count > 0 ? group.LeaderFirst
             : [new Raft.Core.Member(Self.NodeId, IsVoter: false, $"port {node.Options.AdvertisedPort}")];
+        lock (_lock)
+        {
+            foreach (int removed in _latest.Keys.Except(members.Select(member => member.Id)).ToArray())
+                _latest.Remove(removed);
+        }
+
         MemberReport[] reports = await Task.WhenAll(members.OrderBy(member => member.Id).Select(MemberReportAsync))
             .ConfigureAwait(false);
         return ClusterReport.Of(Self.NodeId, Self.ClusterId, reports, Self.ClusterId.Length == 0 ? []
