@@ -93,7 +93,7 @@ internal sealed class GroupOptions
         else
             _early.UnionWith(values.Keys);
 
-        return _table.IsMember && CanPropose && Propose(OnResolved);
+        return _table.IsMember && (CanPropose ? Propose(OnResolved) : _dataOptions.ProposeAsLeader(done));
 
         void OnResolved(bool isCommitted)
         {

@@ -19,6 +19,8 @@ internal sealed class SharedOptions(ServerOptions options, CommandContext contex
     /// <summary>Whether the option table may still hold the values of a new member's own file.</summary>
     public Func<bool> IsStale { get; set; } = static () => false;
 
+    private DataOptions Wanted => WithOwnValues(_overrides) with { Databases = Databases() };
+
     /// <summary>
     /// Changes settings that have no option in redis.conf. The changes apply to the group while this node is the
     /// leader.
@@ -35,8 +37,10 @@ internal sealed class SharedOptions(ServerOptions options, CommandContext contex
         if (consensus.State.Role != RaftRole.Leader || IsStale())
             return;
 
-        DataOptions wanted = WithOwnValues(_overrides) with { Databases = Databases() };
-        if (wanted == (Volatile.Read(ref _proposed) ?? context.Options))
+        // In this order, so that a tick cannot undo a CONFIG SET with the value that it read before.
+        DataOptions present = Volatile.Read(ref _proposed) ?? context.Options;
+        DataOptions wanted = Wanted;
+        if (wanted == present)
             return;
 
         Volatile.Write(ref _proposed, wanted);
@@ -50,6 +54,14 @@ internal sealed class SharedOptions(ServerOptions options, CommandContext contex
     /// </summary>
     public bool ProposeViaLeader(Action done) =>
         consensus.ProposeViaLeader(EntryOf(WithOwnValues(context.Options)), _ => done());
+
+    /// <summary>
+    /// On a leader that does not share its option table: proposes its options, and calls back once they are in force.
+    /// Returns false, without calling back, if they already are, or cannot be proposed.
+    /// </summary>
+    public bool ProposeAsLeader(Action done) =>
+        consensus.ApplyLoop.LastApplied.Term == consensus.State.Term && !IsStale() && Wanted is var wanted
+        && wanted != context.Options && consensus.ProposeAsLeader(EntryOf(wanted), _ => done());
 
     private static byte[] EntryOf(DataOptions values) => [EntryPayload.Options, .. DataOptionsCodec.Encode(values)];
 
