@@ -70,6 +70,7 @@ internal static class Program
                 return ExitCode.Success;
             case [var name, .. string[] rest] when !name.StartsWith('-')
                 && Subcommands.Exists(subcommand => subcommand.Name == name):
+                ContainerHeap.Enlarge(mayReexecute: true); // recover and restore load what a node has held
                 ToolContext tools = Tools(Console.In, Console.Out) with { IsTerminal = !Console.IsOutputRedirected };
                 return tools.Run(name, rest);
             default:
@@ -81,8 +82,14 @@ internal static class Program
     {
         using EarlyStop stop = new();
         ServerOptions options = CommandLine.Parse(ModuleList.All, args, input);
-        HeapBudget.Apply(options, HeapBudget.Limit);
-        if (MemoryDirectory.SizeOf(options.Directory) is { } size)
+
+        // The files of a tmpfs need the rest of the container.
+        long? directoryBytes = MemoryDirectory.SizeOf(options.Directory);
+        if (directoryBytes is null)
+            ContainerHeap.Enlarge(mayReexecute: input.Text.Length == 0);
+
+        HeapBudget.Apply(options, HeapBudget.Limit, ContainerHeap.EarlierLimit);
+        if (directoryBytes is { } size)
             MemoryDirectory.Apply(options, size);
 
         foreach (ServerModule module in ModuleList.All)

@@ -93,7 +93,7 @@ internal sealed class EvictionTests
     public void AtTheLimitOfAContainer_ALongBacklogGetsNoOom()
     {
         using SimulatedCluster cluster = SimulatedCluster.Start(
-            new ClusterSettings { Memory = 56 << 20, Options = "--maxmemory 1gb --maxmemory-policy allkeys-random" });
+            new ClusterSettings { Memory = 49 << 20, Options = "--maxmemory 1gb --maxmemory-policy allkeys-random" });
         string value = new('x', 10_000);
         int sent = 0, answered = 0;
         for (int number = 0; number < 65; number++)

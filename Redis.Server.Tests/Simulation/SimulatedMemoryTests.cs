@@ -95,6 +95,44 @@ internal sealed class SimulatedMemoryTests
     }
 
     [Test]
+    public void LargerHeaps_CountOnlyOnceTheUpgradeIsComplete_AndNoMemberIsCalledTooSmall()
+    {
+        using SimulatedCluster cluster = new(new ClusterSettings { Options = "--maxmemory 1gb" });
+        cluster.VersionLimit = GroupVersion.LargerShares - 1;
+        SimulatedNode[] nodes = [cluster[1], cluster[2], cluster[3]];
+        Array.ForEach(nodes, node => (node.Memory, node.EarlierMemory) = (208 << 20, 192 << 20));
+        cluster.Form();
+        cluster.RunFor(1000);
+        Assert.That(nodes.Select(node => node.Server.Context.Budget.MaxMemory), Is.All.EqualTo(96 << 20));
+
+        cluster.VersionLimit = GroupVersion.Newest;
+        for (int step = 0; step < 300; step++)
+        {
+            cluster.RunFor(10);
+            Assert.That(nodes.SelectMany(node => node.Server.Host.Status.SmallMembers), Is.Empty);
+            Assert.That(nodes.Select(node => node.Server.Context.Budget.MaxMemory), Is.All.AtLeast(96 << 20));
+        }
+
+        Assert.That(nodes.Select(node => node.Server.Context.Budget.MaxMemory), Is.All.EqualTo(126 << 20));
+        Assert.That(cluster[2].Call("INFO raft"), Does.Contain("lowered from 1024 MB to 126 MB"));
+    }
+
+    [Test]
+    public void AChangedLimit_IsInForceWhenConfigSetReplies([Values(1, 3)] int nodes)
+    {
+        const string script = "EVAL \"#!lua\\nreturn 1\" 0";
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = nodes });
+        using SimulatedClient client = cluster[nodes].Connect();
+        client.Call("SETRANGE large 300000 x");
+        foreach ((int limit, string reply) in ((int, string)[])[(1, "-OOM"), (0, "1"), (1, "-OOM"), (900_000, "1")])
+        {
+            Assert.That(client.Call($"CONFIG SET maxmemory {limit}"), Is.EqualTo("OK"));
+            Assert.That(cluster[nodes].Server.Context.Options.MaxMemory, Is.EqualTo(limit));
+            Assert.That(client.Pipeline(script, "SETRANGE small 0 x"), Is.All.StartsWith(reply));
+        }
+    }
+
+    [Test]
     public void ASnapshot_InventsNoMemory_ForMembersThatHaveNotAnnouncedTheirs([Values(1, 2)] int announced)
     {
         using LocalExecutor engine = new();

@@ -80,6 +80,9 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     /// <summary>A container's limit, from which the next start derives defaults; 0 for none.</summary>
     public long HeapLimit { get; set; }
 
+    /// <summary>The smaller heap that earlier releases would have in its place, if any.</summary>
+    public long? EarlierMemory { get; set; }
+
     /// <summary>How far the wall clock is ahead.</summary>
     public TimeSpan ClockSkew { get; set; }
 
@@ -173,7 +176,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
             HeapBudget.Apply(_options, HeapLimit);
             _options.Raft.QueueBytes = cluster.Settings.QueueBytes;
             _options.Sharding.LargeValueBytes = cluster.Settings.LargeValueBytes;
-            _options.ProcessMemory = Memory;
+            (_options.ProcessMemory, _options.EarlierProcessMemory) = (Memory, EarlierMemory);
             _options.Raft.RecentChangeBits = cluster.Settings.RecentChangeBits ?? _options.Raft.RecentChangeBits;
             Store.Attach(_options);
             _server = new Node(_options, new NodeLogger(cluster, process), sink: null);

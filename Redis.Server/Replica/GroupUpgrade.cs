@@ -40,7 +40,8 @@ internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, 
     [
         EntryPayload.Version, (byte)version,
         .. version >= GroupVersion.ScriptShortcuts ? [1] : (byte[])[],
-        .. version >= GroupVersion.MemoryBudget ? GroupMemory.Encode(consensus.Self.NodeId, options.ProcessMemory) : [],
+        .. version >= GroupVersion.MemoryBudget
+            ? GroupMemory.Encode(consensus.Self.NodeId, options.ProcessMemory, options.EarlierProcessMemory) : [],
     ];
 
     private void OnResolved(ProposalFate fate)

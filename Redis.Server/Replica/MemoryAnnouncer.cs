@@ -12,24 +12,34 @@ internal sealed class MemoryAnnouncer(
 {
     private volatile bool _isProposing;
 
+    // After an upgrade, the members have until then to announce their larger heaps, and are not called too small.
+    private long _quietUntil = long.MinValue;
+
     // The inputs of the present warnings. The records are replaced whole at each change.
     private (object? Records, long Wanted, long Limit) _examined;
 
     private GroupMemory Members => context.Budget.Members;
 
+    private long OwnMemory => context.Version < GroupVersion.LargerShares && options.EarlierProcessMemory is { } earlier
+        ? earlier : options.ProcessMemory;
+
     /// <summary>Called at each tick, once an entry of the current term is applied.</summary>
     public void OnTick()
     {
+        bool isEarlier = OwnMemory != options.ProcessMemory;
+        if (isEarlier)
+            _quietUntil = Platform.TickCount + (2 * (long)options.Raft.ElectionTimeout.TotalMilliseconds);
         if (context.Version < GroupVersion.MemoryBudget)
             return;
 
-        UpdateWarnings();
-        if (_isProposing || !Members.Differs(self.NodeId, options.ProcessMemory))
+        if (isEarlier || Platform.TickCount >= _quietUntil)
+            UpdateWarnings();
+        if (_isProposing || !Members.Differs(self.NodeId, OwnMemory))
             return;
 
         _isProposing = true;
-        byte[] entry = [EntryPayload.MemberMemory, .. GroupMemory.Encode(self.NodeId, options.ProcessMemory)];
-        if (!proposer.ProposeViaLeader(entry, _ => _isProposing = false))
+        byte[] memory = GroupMemory.Encode(self.NodeId, options.ProcessMemory, options.EarlierProcessMemory);
+        if (!proposer.ProposeViaLeader([EntryPayload.MemberMemory, .. memory], _ => _isProposing = false))
             _isProposing = false;
     }
 

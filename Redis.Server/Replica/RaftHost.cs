@@ -46,11 +46,13 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         SnapshotFormat = new RdbSnapshots(ApplyLoop, loader, Status, Consensus.ElectionPause, Self, context, options);
         ServerDigests digests = new(ApplyLoop, context, options.Raft);
         engine.Observers.Allocating = Capacity.Heap.MakeSpaceFor;
+        engine.Observers.ScriptAllocating = Capacity.Heap.MakeNativeSpaceFor;
+        ApplyLoop.EntriesApplied += SnapshotFormat.KeepPace;
         RespWriter reply = context.Reply;
         reply.HasMemoryFor = HeapPressure.HasSpaceFor;
         Capacity.Heap.Add(() => context.Budget.NextString.IsHeld, context.Budget.NextString.Release);
-        Capacity.Heap.Add(() => digests.IsRunning, digests.Abandon);
-        Capacity.Heap.Add(() => SnapshotFormat.IsCapturing, () =>
+        Capacity.Heap.AddKeeper(() => digests.IsRunning, digests.Abandon);
+        Capacity.Heap.AddKeeper(() => SnapshotFormat.IsCapturing, () =>
         {
             _logger.LogWarning("The snapshot is abandoned: the values that it still needs leave no memory for writes");
             SnapshotFormat.ReleaseView();

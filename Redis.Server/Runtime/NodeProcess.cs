@@ -73,7 +73,7 @@ internal sealed class NodeProcess(
             compaction.Start();
             // Full collections run in the background, unless memory is short.
             System.Runtime.GCSettings.LatencyMode = System.Runtime.GCLatencyMode.SustainedLowLatency;
-            using GarbageLimit garbage = new(new RuntimeHeap());
+            using GarbageLimit garbage = new(new RuntimeHeap(), ResidentLimit.OfProcess);
             garbage.Start();
             Task end = Task.WhenAny(node.Ended, _stopRequested.Task);
             if (await Task.WhenAny(node.Loaded, end).ConfigureAwait(false) == node.Loaded)

@@ -13,8 +13,13 @@ internal static partial class Reexecution
     public static bool IsSupported => File.Exists(RawArguments);
 
     /// <summary>Returns only if it has failed. To the node's files, it is the same as being killed.</summary>
-    public static unsafe void Run()
+    /// <param name="variables">Additions to the environment.</param>
+    public static unsafe void Run(params ReadOnlySpan<(string Name, string Value)> variables)
     {
+        // The runtime keeps a copy of the environment, which a new program would not get.
+        foreach ((string name, string value) in variables)
+            _ = SetVariable(name, value, overwrites: 1);
+
         byte[] texts = File.ReadAllBytes(RawArguments);
         fixed (byte* first = texts)
         {
@@ -28,4 +33,7 @@ internal static partial class Reexecution
 
     [LibraryImport("libc", EntryPoint = "execv", StringMarshalling = StringMarshalling.Utf8)]
     private static partial int Execute(string path, nint[] arguments);
+
+    [LibraryImport("libc", EntryPoint = "setenv", StringMarshalling = StringMarshalling.Utf8)]
+    private static partial int SetVariable(string name, string value, int overwrites);
 }

@@ -15,9 +15,16 @@ internal sealed class RdbSnapshots(
     // About a third of a millisecond of work, which is how long a request may have to wait for a slice.
     private const int SliceBytes = 64 * 1024;
 
+    // The longest delay of the apply loop for a snapshot that must keep pace, and for one whose disk makes no progress.
+    private static readonly TimeSpan MaxPacingTime = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan MaxSinkWait = TimeSpan.FromMilliseconds(250);
+
     // The snapshot in progress. It keeps the keys alive, so nothing else may refer to it. Apply thread only.
     private SnapshotView? _view;
     private long _latestBytes;
+
+    // What the process had allocated when the snapshot last caught up.
+    private long _pacedAllocation;
 
     /// <summary>
     /// The log size that triggers a snapshot. Every snapshot includes the replies stored for retries of idempotent
@@ -55,12 +62,39 @@ internal sealed class RdbSnapshots(
         _view = null;
     }
 
+    /// <summary>
+    /// In a nearly full heap, advances the snapshot in proportion to what writes have allocated. That slows a burst
+    /// down, where the snapshot would otherwise be abandoned for its old values. Apply thread only, between batches.
+    /// </summary>
+    public void KeepPace()
+    {
+        if (_view is not { IsFinished: false } view)
+            return;
+
+        long allocated = GC.GetTotalAllocatedBytes() - _pacedAllocation, started = Platform.Timestamp;
+        if (allocated < SliceBytes)
+            return;
+
+        long goal = view.BytesWritten + (allocated * HeapPressure.SnapshotPaceFor(context.Databases.UsedMemory));
+        for (long progressed = started; view.BytesWritten < goal && Platform.ElapsedSince(started) < MaxPacingTime
+            && Platform.ElapsedSince(progressed) < MaxSinkWait && !view.Step(SliceBytes);)
+        {
+            if (view.IsWaitingForSink)
+                Platform.Sleep(1);
+            if (!view.IsWaitingForSink)
+                progressed = Platform.Timestamp;
+        }
+
+        _pacedAllocation = GC.GetTotalAllocatedBytes();
+    }
+
     public SnapshotCapture Capture(EntryId last, long time, ClusterConfiguration members)
     {
         if (DataReplacement.Of(context).Copy is not null)
             throw new RaftInvariantException("A snapshot must not compact the pieces of an unfinished copy.");
 
-        SnapshotSink sink = new();
+        SnapshotSink sink = new(HeapBudget.SnapshotQueueBytes);
+        _pacedAllocation = GC.GetTotalAllocatedBytes();
         long keys = context.Databases.Count;
         bool isForOldVersions = context.Version == GroupVersion.Oldest;
         RdbExtras extras = Extras(new SnapshotFields(last, time, self.ClusterId, members));

@@ -19,6 +19,9 @@ internal static class BufferPool
     private static readonly int LargestPooled = 1 << BitOperations.Log2(
         (ulong)Math.Clamp(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 1024, 256 * 1024, 4 * 1024 * 1024));
 
+    /// <summary>Called with the length of a buffer that is too large for the pool, before it is allocated.</summary>
+    public static Action<int>? AllocatingLarge { get; set; }
+
     /// <summary>Rents an uninitialized buffer of at least the given length.</summary>
     public static byte[] Rent(int length) => Get(length, isPooled: length <= LargestPooled);
 
@@ -36,6 +39,9 @@ internal static class BufferPool
     {
         try
         {
+            if (length > LargestPooled)
+                AllocatingLarge?.Invoke(length);
+
             return isPooled ? ArrayPool<byte>.Shared.Rent(length) : GC.AllocateUninitializedArray<byte>(length);
         }
         catch (OutOfMemoryException) when (mayRetry)

@@ -22,6 +22,16 @@ public static class Platform
     /// <summary>Whether a simulator runs this thread.</summary>
     public static bool IsSimulated => Simulation is not null;
 
+    /// <summary>
+    /// Called on any thread with the length of a large buffer, before the library allocates it. A process with a memory
+    /// limit can free memory there.
+    /// </summary>
+    public static Action<int>? AllocatingLargeBuffer
+    {
+        get => BufferPool.AllocatingLarge;
+        set => BufferPool.AllocatingLarge = value;
+    }
+
     /// <summary>The clock that Raft uses, and the source of timers.</summary>
     public static TimeProvider Time => Simulation?.Time ?? BootClock.Instance;
 

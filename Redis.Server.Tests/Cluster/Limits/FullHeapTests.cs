@@ -22,7 +22,7 @@ internal sealed class FullHeapTests
     public async Task NodesAtTheLimit_SurviveASnapshotACatchUpAndADigest(string command, int valueBytes)
     {
         using TestCluster cluster = new("--raft.election-timeout", "5000");
-        cluster.Variables["DOTNET_GCHeapHardLimit"] = "C000000"; // 192 MB, as in a container of 256 MB
+        cluster.Variables["DOTNET_GCHeapHardLimit"] = "D000000"; // 208 MB, as in a container of 256 MB
         await cluster.AddAsync(3);
         await cluster.FormAsync();
         TestNode leader = await cluster.LeaderAsync();

@@ -7,9 +7,10 @@ namespace Redis.Server.Tests.Cluster.Limits;
 [Category("Long")]
 internal sealed class OrdinaryLoadTests
 {
-    [TestCase(96, 32, 99)]
+    [TestCase(96, 42, 99)]
+    [TestCase(96, 32, 99, Category = "Nightly")]
     [TestCase(192, 96, 50, Category = "Nightly")]
-    [TestCase(192, 96, 99, Category = "Nightly")]
+    [TestCase(208, 96, 99, Category = "Nightly")]
     public async Task BelowMaxmemory_NothingIsRefused(int heapMegabytes, int maxMegabytes, int percent)
     {
         using TestCluster cluster = new("--raft.election-timeout", "5000");

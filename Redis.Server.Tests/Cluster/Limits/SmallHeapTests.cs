@@ -13,7 +13,7 @@ internal sealed class SmallHeapTests
     {
         using TestCluster cluster = new("--maxmemory", "128mb", "--maxmemory-policy", "allkeys-lfu",
             "--raft.election-timeout", "10000", "--raft.proxy-response-timeout", "60000");
-        cluster.Variables["DOTNET_GCHeapHardLimit"] = "C000000"; // 192 MB, as in a container of 256 MB
+        cluster.Variables["DOTNET_GCHeapHardLimit"] = "D000000"; // 208 MB, as in a container of 256 MB
         await cluster.AddAsync(3);
         await cluster.FormAsync();
         TestNode leader = await cluster.LeaderAsync();

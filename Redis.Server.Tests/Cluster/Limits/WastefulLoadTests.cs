@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using NUnit.Framework;
+using Redis.Server.Frontend.Memory;
 
 namespace Redis.Server.Tests.Cluster.Limits;
 
@@ -9,7 +10,7 @@ namespace Redis.Server.Tests.Cluster.Limits;
 [NonParallelizable]
 internal sealed class WastefulLoadTests() : FreshCluster(0)
 {
-    private const int Limit = 224 << 20;
+    private const int Limit = 312 << 20;
 
     [Test]
     public async Task ThreeNodesOf512MB_SurviveWastefulRequests_AndStartAgain()
@@ -18,7 +19,7 @@ internal sealed class WastefulLoadTests() : FreshCluster(0)
         Cluster = new TestCluster("--raft.election-timeout", "10000", "--raft.proxy-response-timeout", "60000",
             "--busy-reply-threshold", "60000", "--raft.log-max-file-size", "100kb", "--raft.digest-interval", "2000",
             "--once-retention", "5");
-        Cluster.Variables["DOTNET_GCHeapHardLimit"] = "18000000"; // 384 MB, as in a container of 512 MB
+        Cluster.Variables["DOTNET_GCHeapHardLimit"] = $"{HeapBudget.HeapFor(512 << 20):X}";
         await Cluster.AddAsync(3);
         await Cluster.FormAsync();
         TimeSpan duration = TimeSpan.FromSeconds(TestScale.Of(8));

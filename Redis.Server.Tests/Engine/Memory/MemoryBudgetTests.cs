@@ -29,7 +29,7 @@ internal sealed class MemoryBudgetTests
     {
         const int keys = 5000, rounds = 50;
         using Replica node = new();
-        node.SetMemory(96 << 20);
+        node.SetMemory(83 << 20); // for 32 MB of data
         node.Loop(keys, "'set', i, text");
         string swap = inOtherDatabase ? "SWAPDB 0 1" : "SWAPDB 0 0";
         for (int round = 0; round < rounds; round++)
@@ -250,9 +250,10 @@ internal sealed class MemoryBudgetTests
         Assert.That(node.Run("LLEN ids"), Is.EqualTo(runs ? ":1" : ":3"));
     }
 
-    [TestCase("COPY text #", 12)]
-    [TestCase("PFMERGE # dense", 35)]
-    public void AnAdmittedTransaction_EndsAtTheHardLimitWithLargeResults_AndOtherwiseAtTheHeap(string line, int limit)
+    [TestCase("COPY text #", 20.25)]
+    [TestCase("PFMERGE # dense", 36.8)]
+    public void AnAdmittedTransaction_EndsAtTheHardLimitWithLargeResults_AndOtherwiseAtTheHeap(
+        string line, double limit)
     {
         using Replica node = new();
         node.SetMemory(64 << 20);
@@ -262,7 +263,7 @@ internal sealed class MemoryBudgetTests
         node.Run([new("MULTI"), .. Enumerable.Range(0, 4000).Select(
             i => Request.Parse(line.Replace("#", $"{i}", StringComparison.Ordinal))), new("EXEC")]);
 
-        Assert.That(node.Budget.UsedBytes, Is.EqualTo(limit << 20).Within(500_000));
+        Assert.That(node.Budget.UsedBytes, Is.EqualTo(limit * (1 << 20)).Within(500_000));
     }
 
     [Test]
@@ -347,6 +348,24 @@ internal sealed class MemoryBudgetTests
 
         Assert.That(node.Loop(30_000, arguments), Is.EqualTo("$-1"));
         Assert.That(garbage, Has.Count.GreaterThan(30).And.All.LessThan(300_000));
+    }
+
+    [TestCase("return #string.rep('x', 8e6)")]
+    [TestCase("local t = {} for i = 1, 8e4 do t[i] = {i} end")]
+    public void AScript_AnnouncesItsMemoryBeforeItTakesIt(string script)
+    {
+        using Replica node = new();
+        node.SetMemory(1L << 30);
+        long announced = 0, unannounced = 0;
+        node.Runner.Observers.ScriptAllocating = bytes =>
+        {
+            unannounced = Math.Max(unannounced, Scripts.Of(node.Context).EngineBytes - announced);
+            announced += bytes;
+        };
+
+        Assert.That(node.Run(new Request("EVAL", script, "0")), Does.Not.StartWith("-"));
+        Assert.That(announced, Is.AtLeast(6_000_000));
+        Assert.That(unannounced, Is.AtMost(2 << 20));
     }
 
     [Test]

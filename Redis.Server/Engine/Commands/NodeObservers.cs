@@ -24,6 +24,9 @@ internal class NodeObservers
     /// <summary>Called before commands allocate, about once a megabyte, so that the node can free memory.</summary>
     public virtual void OnAllocating(long bytes) { }
 
+    /// <summary>The same for Lua's memory, which is outside the managed heap. It must not throw.</summary>
+    public virtual void OnScriptAllocating(long bytes) { }
+
     /// <summary>Called after an entry that leaves the data above maxmemory, with keys to evict.</summary>
     public virtual void OnEvictionDue() { }
 

@@ -31,6 +31,9 @@ internal sealed class LocalObservers(CommandContext context) : NodeObservers
     /// <inheritdoc cref="NodeObservers.OnAllocating"/>
     public Action<long>? Allocating { get; set; }
 
+    /// <inheritdoc cref="NodeObservers.OnScriptAllocating"/>
+    public Action<long>? ScriptAllocating { get; set; }
+
     /// <inheritdoc cref="NodeObservers.OnEvictionDue"/>
     public Action? EvictionDue { get; set; }
 
@@ -91,6 +94,8 @@ internal sealed class LocalObservers(CommandContext context) : NodeObservers
     }
 
     public override void OnAllocating(long bytes) => Allocating?.Invoke(bytes);
+
+    public override void OnScriptAllocating(long bytes) => ScriptAllocating?.Invoke(bytes);
 
     public override void OnEvictionDue() => EvictionDue?.Invoke();
 

@@ -301,6 +301,9 @@ internal static class GroupVersion
     /// <summary>The memory of a majority of the voters sets the limits, not that of the smallest member.</summary>
     public const int MajorityMemory = 7;
 
+    /// <summary>Data gets a larger share of the heap, and members announce their larger share of a container.</summary>
+    public const int LargerShares = 8;
+
     /// <summary>Redis replicas get DEL for an expired key before a write that has read it as absent.</summary>
     public const int ExpiredSources = 6;
 

@@ -47,6 +47,21 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
         return encoded;
     }
 
+    /// <summary>
+    /// The same for a member whose heap is larger than that of earlier releases in its container. Until
+    /// <see cref="GroupVersion.LargerShares"/> the earlier size counts, so that the group stores only what such a
+    /// release can hold. Those ignore the second size.
+    /// </summary>
+    public static byte[] Encode(int node, long bytes, long? earlierBytes)
+    {
+        if (earlierBytes is not { } earlier)
+            return Encode(node, bytes);
+
+        byte[] encoded = new byte[MemberLength + sizeof(long)];
+        new ByteWriter(encoded).Put(node).Put(earlier).Put(bytes).End();
+        return encoded;
+    }
+
     /// <summary>Whether the node is a member for which other memory is recorded, or none. Thread-safe.</summary>
     public bool Differs(int node, long bytes) =>
         _state is var (members, _, memory) && members.Contains(node) && memory.GetValueOrDefault(node) != bytes;
@@ -55,11 +70,12 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
     public void SetMembers(int[] members, params int[][] quorums) =>
         Update(members, quorums, node => _state.Memory.GetValueOrDefault(node, CountsMajority ? 0 : Effective));
 
-    /// <summary>Applies what <see cref="Encode"/> returned.</summary>
+    /// <summary>Applies what <see cref="Encode(int, long, long?)"/> returned.</summary>
     public void Apply(ReadOnlySpan<byte> encoded)
     {
         int sender = BinaryPrimitives.ReadInt32LittleEndian(encoded);
-        long bytes = BinaryPrimitives.ReadInt64LittleEndian(encoded[sizeof(int)..]);
+        bool countsSecond = encoded.Length > MemberLength && context.Version >= GroupVersion.LargerShares;
+        long bytes = BinaryPrimitives.ReadInt64LittleEndian(encoded[(countsSecond ? MemberLength : sizeof(int))..]);
 
         // The sender may be the one small member, so its memory says nothing about those without a record.
         long assumed = CountsMajority ? 0 : bytes;

@@ -33,6 +33,9 @@ internal sealed class MemoryBudget(CommandContext context)
     private const int ReportIntervalBytes = 1 << 20;
     private const int MaxUncheckedEntry = 1 << 20;
 
+    // A snapshot or digest keeps old values, so that a short request such as LMOVE may take many times its charge.
+    private const int FrozenReportIntervalBytes = 128 << 10;
+
     private readonly Databases _databases = context.Databases;
 
     // What the running command may still allocate, and how much of that may remain as data.
@@ -231,7 +234,8 @@ internal sealed class MemoryBudget(CommandContext context)
     public void Announce(long bytes)
     {
         _unreportedBytes += bytes;
-        if (_unreportedBytes < ReportIntervalBytes)
+        bool isFrozen = _databases.FrozenStrings is not null || _databases.FrozenDigestStrings is not null;
+        if (_unreportedBytes < (isFrozen ? FrozenReportIntervalBytes : ReportIntervalBytes))
             return;
 
         if (UsedBytes + _databases.SpareBytes > HardLimit)

@@ -63,7 +63,7 @@ internal class MemoryRules
     private static readonly Share Script = new(1, 3);
     private static readonly Share LeastScript = new(1, 8);
 
-    private static readonly MemoryRules OfVersion6 = new(), OfVersion7 = new Version7();
+    private static readonly MemoryRules OfVersion6 = new(), OfVersion7 = new Version7(), OfVersion8 = new Version8();
 
     /// <summary>The charge for an element of a list or a HyperLogLog, beside its bytes.</summary>
     public virtual int BytesPerListArgument => BytesPerArgument;
@@ -72,7 +72,8 @@ internal class MemoryRules
     public virtual bool AdmitsTransactionsWhole => false;
 
     /// <summary>The rules of a group version.</summary>
-    public static MemoryRules Of(int version) => version >= GroupVersion.TemporaryMemory ? OfVersion7 : OfVersion6;
+    public static MemoryRules Of(int version) => version >= GroupVersion.LargerShares ? OfVersion8
+        : version >= GroupVersion.TemporaryMemory ? OfVersion7 : OfVersion6;
 
     /// <summary>Beyond this, data and buffers would exhaust the heap.</summary>
     public static long UsableHeap(long heap) => Usable.Of(heap);
@@ -113,16 +114,22 @@ internal class MemoryRules
     public long MaxUsedFor(RequestSize request, long heap, long maxMemory)
     {
         long hardLimit = HardLimit(heap);
-        long usual = Math.Max(maxMemory, hardLimit - (maxMemory / CacheReserveDivisor) - (2 * BytesPerWrite));
+        long usual = Math.Max(LeastUsedInCache(maxMemory),
+            hardLimit - (maxMemory / CacheReserveDivisor) - (2 * BytesPerWrite));
 
         // A script passes its arguments on through a buffer.
         long charge = (request.Length * BufferCopies) + (request.Arguments * BytesPerArgument) + BytesPerWrite;
         long fitting = Math.Max(hardLimit - charge,
             Math.Min(UsableHeap(heap) - charge, RealSize.Inverse.Of(FreeHeap(heap, 0) - charge)));
 
-        // No request is worth half of the cache.
-        return fitting < maxMemory / 2 ? usual : Math.Min(usual, fitting);
+        return fitting < LeastKeptInCache(heap, maxMemory) ? usual : Math.Min(usual, fitting);
     }
+
+    /// <summary>The data up to which a cache takes short writes without waiting for eviction.</summary>
+    protected virtual long LeastUsedInCache(long maxMemory) => maxMemory;
+
+    /// <summary>No request is worth half of the cache.</summary>
+    protected virtual long LeastKeptInCache(long heap, long maxMemory) => maxMemory / 2;
 
     /// <summary>A fraction. It divides first, so it cannot overflow.</summary>
     private readonly record struct Share(int Numerator, int Denominator)
@@ -144,5 +151,40 @@ internal class MemoryRules
             long free = Math.Max(limit - used, Math.Min(FreeHeap(heap, used), limit)) - (BufferCopies * captured);
             return (free, Math.Min(free, limit - used - captured));
         }
+    }
+
+    /// <summary>
+    /// <see cref="GroupVersion.LargerShares"/>: data takes part of the reserves. With the same data, no allowance is
+    /// lower than in the version before.
+    /// </summary>
+    private sealed class Version8 : Version7
+    {
+        private const long SmallerBaselineBytes = 40 << 20;
+
+        // A cache's writes may pass maxmemory by this part of it, so that they overlap with the next eviction.
+        private const int InFlightDivisor = 64;
+
+        // The data gets three quarters of the heap above the baseline, but at most eleven sixteenths of all of it.
+        private static readonly Share LargerData = new(3, 4);
+        private static readonly Share MostData = new(11, 16);
+
+        // Data may take 1.3 times its count, and must then still fit beside PermanentBytes.
+        private static readonly Share MostStored = new(3, 4);
+        private static readonly Share MoreUsableBriefly = new(31, 32);
+
+        public override long MaxMemory(long heap) => Math.Max(OfVersion7.MaxMemory(heap),
+            Math.Min(LargerData.Of(heap - SmallerBaselineBytes), MostData.Of(heap)));
+
+        public override long HardLimit(long heap) => Math.Max(OfVersion7.HardLimit(heap),
+            Math.Min(Overshoot.Of(MaxMemory(heap)), MostStored.Of(heap - PermanentBytes)));
+
+        public override long FreeHeap(long heap, long used) =>
+            MoreUsableBriefly.Of(heap) - PermanentBytes - RealSize.Of(used);
+
+        protected override long LeastUsedInCache(long maxMemory) =>
+            maxMemory + Math.Max((maxMemory / InFlightDivisor) - (2 * BytesPerWrite), 0);
+
+        protected override long LeastKeptInCache(long heap, long maxMemory) =>
+            base.LeastKeptInCache(heap, Math.Min(maxMemory, OfVersion7.MaxMemory(heap)));
     }
 }

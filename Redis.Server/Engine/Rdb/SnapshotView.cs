@@ -76,6 +76,9 @@ internal sealed class SnapshotView : IDisposable
     /// <summary>Whether everything is in the sink.</summary>
     public bool IsFinished { get; private set; }
 
+    /// <summary>Whether <see cref="Step"/> would write nothing now.</summary>
+    public bool IsWaitingForSink => _sink.IsFull;
+
     /// <summary>Keys saved so far.</summary>
     public int KeysSaved { get; private set; }
 

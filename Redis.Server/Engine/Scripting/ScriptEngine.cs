@@ -86,6 +86,7 @@ internal sealed class ScriptEngine : IDisposable
         _measureBufferLimit = context.Budget.MeasureBufferLimit;
         _machine.OnPoll = monitor.OnPoll;
         _machine.OnPause = monitor.OnPause;
+        _machine.OnGrowing = bytes => context.Observers.OnScriptAllocating(bytes);
         _redis = new RedisLibrary(_machine, context, log);
         _json = new JsonLibrary(_machine);
         _math = new MathLibrary(_machine, () => context.Step.Random);

@@ -326,7 +326,7 @@ internal sealed class Databases
 
         _modifiedKeyspaces.Clear();
         while (_bytesToDefragment > 0)
-            _bytesToDefragment = TryDefragment() ? _bytesToDefragment - DefragmentStepBytes : 0;
+            _bytesToDefragment = TryDefragment(isMemoryShort: true) ? _bytesToDefragment - DefragmentStepBytes : 0;
     }
 
     /// <summary>The free space between records, which counts towards no limit.</summary>
@@ -350,12 +350,13 @@ internal sealed class Databases
     public void Defragment()
     {
         EndEntry(); // a node-local command may have modified a value
-        TryDefragment();
+        TryDefragment(isMemoryShort: false);
     }
 
-    private bool TryDefragment()
+    private bool TryDefragment(bool isMemoryShort)
     {
-        Keyspace? fragmented = Array.Find(_keyspaces, static keyspace => keyspace.IsFragmented);
+        Keyspace? fragmented = Array.Find(_keyspaces, static keyspace => keyspace.IsFragmented)
+            ?? (isMemoryShort ? Array.Find(_keyspaces, static keyspace => keyspace.IsLoose) : null);
         fragmented?.Defragment(DefragmentStepBytes);
         return fragmented is not null;
     }

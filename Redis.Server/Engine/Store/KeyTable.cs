@@ -264,6 +264,9 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     /// <summary>Whether <see cref="Defragment"/> could reclaim memory. May be read from any thread.</summary>
     public bool IsFragmented => _records.IsFragmented || _records.IsEvacuating;
 
+    /// <inheritdoc cref="RecordArena.IsLoose"/>
+    public bool IsLoose => _records.IsLoose;
+
     /// <summary>
     /// Defragments: moves about <paramref name="bytes"/> of records out of old blocks, which are released once empty.
     /// Call it only between log entries.

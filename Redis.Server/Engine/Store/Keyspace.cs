@@ -584,6 +584,9 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// </summary>
     public bool IsFragmented => _keys.IsFragmented;
 
+    /// <inheritdoc cref="KeyTable.IsLoose"/>
+    public bool IsLoose => _keys.IsLoose;
+
     /// <inheritdoc cref="KeyTable.SpareBytes"/>
     public long SpareBytes => _keys.SpareBytes;
 

@@ -29,6 +29,9 @@ internal sealed class RecordArena
     // After a mass deletion, gigabytes may hold no live record. One search passes at most this many blocks.
     private const int MaxBlocksPerSearch = 16;
 
+    // An evacuation fills the blocks that it has emptied, which would otherwise be garbage as large as the data.
+    private const int MaxEmptiedBlocks = 32;
+
     // _pendingFrees is trimmed if it has grown beyond this capacity.
     private const int MaxRetainedCapacity = 16 * 1024;
 
@@ -40,6 +43,7 @@ internal sealed class RecordArena
     private readonly List<uint> _pendingFrees = new(8);
     private readonly Queue<int> _evacuating = new();
     private readonly Stack<int> _unusedBlockIndexes = new();
+    private readonly Stack<byte[]> _emptiedBlocks = new();
     private byte[]?[] _blocks = [];
     private bool[] _isEvacuating = [];
     private int _blockCount;
@@ -72,7 +76,10 @@ internal sealed class RecordArena
     public long SpareBytes => (_units * Unit) - UsedBytes;
 
     /// <summary>Whether the arena is fragmented enough to start an evacuation.</summary>
-    public bool IsFragmented => _freeUnits > DefragmentThresholdUnits && _freeUnits > _units / 5 && !IsEvacuating;
+    public bool IsFragmented => IsLoose && _freeUnits > _units / 5;
+
+    /// <summary>Whether an evacuation is worth its cost on a node that is short of memory.</summary>
+    public bool IsLoose => _freeUnits > DefragmentThresholdUnits && _freeUnits > _units / 10 && !IsEvacuating;
 
     /// <summary>Whether an evacuation is in progress.</summary>
     public bool IsEvacuating => _evacuating.Count > 0;
@@ -203,6 +210,11 @@ internal sealed class RecordArena
             }
 
             _evacuating.Dequeue();
+            if (!IsEvacuating)
+                _emptiedBlocks.Clear();
+            else if (end == BlockUnits && _emptiedBlocks.Count < MaxEmptiedBlocks)
+                _emptiedBlocks.Push(_blocks[block]!);
+
             _blocks[block] = null;
             _isEvacuating[block] = false;
             _unusedBlockIndexes.Push(block);
@@ -288,7 +300,8 @@ internal sealed class RecordArena
             }
         }
 
-        _blocks[block] = GC.AllocateUninitializedArray<byte>(size * Unit);
+        _blocks[block] = size == BlockUnits && _emptiedBlocks.TryPop(out byte[]? emptied)
+            ? emptied : GC.AllocateUninitializedArray<byte>(size * Unit);
         _units += size;
         _next = (uint)block << BlockBits;
         _end = _next + (uint)size;

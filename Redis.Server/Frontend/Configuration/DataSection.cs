@@ -7,15 +7,23 @@ internal sealed class DataSection(OptionTable table)
 
     private readonly MaxMemoryOption _maxMemory = table.BeginSection(OptionSection.Data).Add(new MaxMemoryOption(
         "maxmemory",
-        "Memory for data; beyond it writes are refused, or keys evicted. 0, or more than a majority of the voters can hold: what they can hold, a little less than half of a container."));
+        "Memory for data; beyond it writes are refused, or keys evicted. 0, or more than a majority of the voters can hold: what they can hold, a third to two thirds of a container."));
+
+    private long _earlierDefault;
 
     public long MaxMemory => _maxMemory.Bytes;
 
     /// <summary>maxmemory for the group. A default that follows this node's container must not limit others.</summary>
     public long MaxMemoryIn(int groupVersion) =>
-        groupVersion >= GroupVersion.MajorityMemory && _maxMemory.IsDefault ? 0 : MaxMemory;
+        !_maxMemory.IsDefault || groupVersion < GroupVersion.OldestPeer ? MaxMemory // no group, or a new one
+        : groupVersion >= GroupVersion.MajorityMemory ? 0 : _earlierDefault;
 
-    public void SetDefaultMaxMemory(long bytes) => _maxMemory.SetAutomatic(bytes);
+    /// <summary>Sets the default, and the lower one for a group with members of releases up to 0.5.0.</summary>
+    public void SetDefaultMaxMemory(long bytes, long earlierBytes)
+    {
+        _maxMemory.SetAutomatic(bytes);
+        _earlierDefault = earlierBytes;
+    }
 
     /// <summary>The keys that are evicted: none for a default maxmemory, because Redis has no such limit.</summary>
     public EvictionScope Evicts => _maxMemory.Value > 0 ? Eviction.Scope : EvictionScope.None;

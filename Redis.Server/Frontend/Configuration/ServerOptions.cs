@@ -226,6 +226,9 @@ internal sealed class ServerOptions(OptionTable table)
     /// <summary>The memory that this node announces to its group. The simulator lowers it.</summary>
     public long ProcessMemory { get; set; } = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
 
+    /// <summary>The smaller heap that releases up to 0.6.0 have in this container; null if it is the same.</summary>
+    public long? EarlierProcessMemory { get; set; }
+
     /// <summary>
     /// The paths from loadmodule directives. This server cannot load Redis modules, so it only logs the paths.
     /// </summary>

@@ -3,12 +3,14 @@ namespace Redis.Server.Frontend.Memory;
 /// <summary>
 /// Starts a background collection whenever the heap has grown by a tenth. By itself, the runtime lets old garbage grow
 /// about as large as the data. A collection is cheap, because most data is in blocks that hold no references.
+/// Each check also looks at the <see cref="ResidentLimit"/>, because connections take memory without announcing it.
 /// </summary>
-internal sealed class GarbageLimit(IManagedHeap heap) : IDisposable
+internal sealed class GarbageLimit(IManagedHeap heap, ResidentLimit? resident = null) : IDisposable
 {
     /// <summary>Less growth than this may be only young garbage, which the runtime collects soon.</summary>
     public const long MinGrowthBytes = 24 << 20;
 
+    private const int GrowthDivisor = 10;
     private const long IdleBytes = 256 << 10;
     private static readonly TimeSpan BusyInterval = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan IdleInterval = TimeSpan.FromMilliseconds(500);
@@ -26,10 +28,11 @@ internal sealed class GarbageLimit(IManagedHeap heap) : IDisposable
     /// <summary>Starts a collection if one is due, and returns the time until the next check.</summary>
     public TimeSpan Check()
     {
+        resident?.MakeSpaceFor(0);
         long used = heap.UsedBytes;
         bool isIdle = Math.Abs(used - _lastUsed) < IdleBytes;
         (_lastUsed, _floor) = (used, Math.Min(_floor, used));
-        if (used - _floor > Math.Max(MinGrowthBytes, _floor / 10))
+        if (used - _floor > Math.Max(MinGrowthBytes, _floor / GrowthDivisor))
         {
             _floor = used;
             heap.StartBackgroundCollection();

@@ -3,9 +3,32 @@ using Redis.Server.Frontend.Configuration;
 namespace Redis.Server.Frontend.Memory;
 
 /// <summary>
-/// Derives memory defaults from the GC heap limit, which is set when the process runs in a container. A process that
-/// exceeds the limit crashes, and since all nodes hold the same data, they would all crash at the same time.
+/// Divides this node's memory. A process that exceeds its heap or its container dies, and since all nodes hold the same
+/// data, they would all die at the same time.
 /// </summary>
+/// <remarks>
+/// This is where the megabytes of a container of 512 go on a full node. The shares that decide whether a write runs are
+/// replicated, and are in <see cref="MemoryRules"/>. All others are named here.
+/// <code>
+///  16  the kernel: sockets, page tables, and pages of the program and the files    KernelDivisor
+///  40  native memory: the runtime, compiled code, stacks and OpenSSL               NativeBytes
+/// 456  the managed heap                                                            HeapFor
+///      312  the data, as counted                                                   MemoryRules.MaxMemory
+///       18  more of it, for a request that has begun                               MemoryRules.HardLimit
+///       38  the collector: the young generation, and gaps in its regions           HeadroomDivisor
+///       88  all the rest, whose bounds are rarely reached together:
+///           up to 78 that the data takes beyond its count                          MemoryRules.FreeHeap
+///           up to 36 for one command                                               MemoryRules.FreeHeap
+///           19 for the cache of the log                                            LogCacheDivisor
+///           19 each for the entries that are not committed, and not applied        QueueDivisor
+///           14 for the keys that clients have cached                               TrackingDivisor
+///           4 for the queue of a snapshot                                          SnapshotQueueDivisor
+///           57 each for a slow member's invalidations, and a slow Redis replica    RelayDivisor, ReplicaLagDivisor
+///           garbage, clients' buffers, and old values that a snapshot needs        no bound of their own
+/// </code>
+/// When the heap fills, <see cref="HeapPressure"/> takes back what has no bound. Scripts and many TLS connections need
+/// more native memory than its share, so <see cref="ResidentLimit"/> makes the heap return what it does not use.
+/// </remarks>
 internal static class HeapBudget
 {
     /// <summary>The table of keys that clients have cached gets at most 1/32 of the heap.</summary>
@@ -14,51 +37,109 @@ internal static class HeapBudget
     /// <summary>The invalidations that wait for a slow member get at most 1/8 of the heap.</summary>
     public const int RelayDivisor = 8;
 
-    private const long WorkingMemory = 64 << 20;
+    /// <summary>A log on a tmpfs is compacted at 1/24 of the heap.</summary>
+    public const int LogInMemoryDivisor = 24;
 
-    // By default, the cache of log entries gets at most 1/24 of the heap.
+    /// <summary>Clients keep buffers of 1/24 of the heap, even if that is full.</summary>
+    public const int ClientBuffersDivisor = 24;
+
+    /// <summary>A connection reads ahead by at most 1/2048 of the heap.</summary>
+    public const int ReadAheadDivisor = 2048;
+
+    /// <summary>The chunks of an incoming copy wait in 1/64 of the heap.</summary>
+    public const int IncomingChunksDivisor = 64;
+
+    /// <summary>A Redis replica may lag by 1/8 of the heap.</summary>
+    public const int ReplicaLagDivisor = 8;
+
+    /// <summary>A restore fetches files ahead into 1/16 of the heap.</summary>
+    public const int RestoreReadAheadDivisor = 16;
+
+    /// <summary>The collector needs 1/12 of the heap.</summary>
+    public const int HeadroomDivisor = 12;
+
+    /// <summary>The kernel's memory for this process counts towards a container's limit, and gets 1/32 of it.</summary>
+    public const int KernelDivisor = 32;
+
+    private const long NativeBytes = 40 << 20;
     private const int LogCacheDivisor = 24;
+    private const int QueueDivisor = 24;
+    private const int SnapshotQueueDivisor = 128;
+
+    // Beside incoming data, a quarter of the heap stays free. A small heap needs these bytes, or half of itself.
+    private const int WorkingDivisor = 4;
+    private const long WorkingBytes = 64 << 20;
 
     /// <summary>The GC heap hard limit in bytes; 0 if there is none.</summary>
     public static long Limit =>
-        GC.GetConfigurationVariables().TryGetValue("GCHeapHardLimit", out object? limit) && limit is long bytes
-            ? bytes : 0;
+        GC.GetConfigurationVariables().GetValueOrDefault("GCHeapHardLimit") is long and > 0 ? Memory : 0;
+
+    /// <summary>The <see cref="Memory"/> that the process began with: three quarters of a container.</summary>
+    public static long Initial { get; } = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
 
     /// <summary>The memory of this process in bytes: the heap limit, or else the machine's memory.</summary>
-    public static long Memory { get; } = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
+    public static long Memory { get; private set; } = Initial;
 
     /// <summary>The memory for each queue of entries: those that are not committed, and those not applied.</summary>
-    public static long QueueBytes => Memory / 24;
+    public static long QueueBytes => Memory / QueueDivisor;
 
-    /// <summary>
-    /// The most data that a process accepts from a backup, an upstream Redis or another group. The rest of its memory
-    /// is for the program, garbage, and chunks in transit.
-    /// </summary>
-    public static long DataCapacity(long memory) => memory - Math.Max(memory / 4, Math.Min(memory / 2, WorkingMemory));
+    /// <summary>The memory for the chunks of a snapshot that wait for the disk.</summary>
+    public static long SnapshotQueueBytes => Math.Clamp(Memory / SnapshotQueueDivisor, 2 << 20, 8 << 20);
+
+    /// <summary>The heap for a container's limit. It is never less than the runtime's three quarters.</summary>
+    public static long HeapFor(long container) =>
+        Math.Max(container / 4 * 3, container - (container / KernelDivisor) - NativeBytes);
+
+    /// <summary>The container in which the runtime chooses this heap.</summary>
+    public static long ContainerOfDefault(long heap) => heap / 3 * 4;
+
+    /// <summary>The inverse of <see cref="HeapFor"/>.</summary>
+    public static long ContainerFor(long heap) =>
+        Math.Min(ContainerOfDefault(heap), (heap + NativeBytes) / (KernelDivisor - 1) * KernelDivisor);
 
     /// <summary>The most data for a heap, once the group has the version of this release.</summary>
     public static long MaxMemoryFor(long heap) => MemoryRules.Of(GroupVersion.Newest).MaxMemory(heap);
+
+    /// <summary>
+    /// The most data that a process accepts from a backup, an upstream Redis or another group: at least all that a node
+    /// of its size may hold. The rest of its memory is for the program, garbage, and chunks in transit.
+    /// </summary>
+    public static long DataCapacity(long heap) => Math.Max(MemoryRules.Of(GroupVersion.Newest).HardLimit(heap),
+        heap - Math.Max(heap / WorkingDivisor, Math.Min(heap / 2, WorkingBytes)));
 
     /// <summary>The smallest limit of a container, in steps of 16 MB, whose maxmemory exceeds this much data.</summary>
     public static long ContainerMegabytesFor(long dataBytes)
     {
         const long step = 16, largest = 1 << 24;
         long megabytes = step;
-        // The runtime gives the heap three quarters of a container's limit.
-        while (megabytes < largest && MaxMemoryFor((megabytes << 20) / 4 * 3) <= dataBytes)
+        while (megabytes < largest && MaxMemoryFor(HeapFor(megabytes << 20)) <= dataBytes)
             megabytes += step;
 
         return megabytes;
     }
 
+    /// <summary>Changes the limit of the running process. Returns false if the runtime has kept the old one.</summary>
+    public static bool TrySetLimit(long heap)
+    {
+        AppContext.SetData("GCHeapHardLimit", (ulong)heap);
+        GC.RefreshMemoryLimit();
+        long before = Memory;
+        Memory = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
+        return Memory != before;
+    }
+
     /// <summary>Sets the defaults for a heap limit in bytes. A limit of 0 leaves them unchanged.</summary>
-    public static void Apply(ServerOptions options, long limit)
+    /// <param name="options">The node's options.</param>
+    /// <param name="limit">The heap limit.</param>
+    /// <param name="earlierLimit">The lower limit that releases up to 0.6.0 have in this container, if any.</param>
+    public static void Apply(ServerOptions options, long limit, long? earlierLimit = null)
     {
         if (limit <= 0)
             return;
 
-        options.HeapLimit = limit;
-        options.Data.SetDefaultMaxMemory(MaxMemoryFor(limit));
+        (options.HeapLimit, options.ProcessMemory, options.EarlierProcessMemory) = (limit, limit, earlierLimit);
+        options.Data.SetDefaultMaxMemory(
+            MaxMemoryFor(limit), MemoryRules.Of(GroupVersion.MemoryBudget).MaxMemory(earlierLimit ?? limit));
         options.Raft.CapDefaultLogMaxCacheSize(limit / LogCacheDivisor);
     }
 }

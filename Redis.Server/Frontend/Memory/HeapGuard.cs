@@ -9,6 +9,11 @@ namespace Redis.Server.Frontend.Memory;
 internal sealed class HeapGuard
 {
     private const long CheckIntervalBytes = 128 * 1024;
+
+    // The rest of the process keeps an eighth of the heap, within these bounds, but at most a sixth of a small one.
+    private const int HeadroomDivisor = 8;
+    private const int SmallHeadroomDivisor = 6;
+    private const long MinHeadroom = 32 << 20;
     private const long MaxHeadroom = 128 << 20;
 
     private readonly long _memory = HeapBudget.Memory;
@@ -22,7 +27,8 @@ internal sealed class HeapGuard
             return;
 
         _uncheckedBytes = 0;
-        long headroom = Math.Min(_memory / 6, MaxHeadroom);
+        long headroom =
+            Math.Min(_memory / SmallHeadroomDivisor, Math.Clamp(_memory / HeadroomDivisor, MinHeadroom, MaxHeadroom));
         if (GC.GetTotalMemory(forceFullCollection: false) + bytes <= _memory - headroom)
             return;
 

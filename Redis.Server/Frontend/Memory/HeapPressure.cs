@@ -13,8 +13,11 @@ internal sealed class HeapPressure
     private const long MaxHeadroom = 128 << 20;
     private const long LargeBytes = 4 << 20;
 
-    // The young generation and the collector's own tables take more than an eighth of a small heap.
-    private const long CollectorBytes = 20 << 20;
+    // The young generation and the collector's own tables take more than its share of a small heap: an eighth, within
+    // these bounds.
+    private const int CollectorDivisor = 8;
+    private const long MinCollectorBytes = 20 << 20;
+    private const long MaxCollectorBytes = 24 << 20;
 
     // Compacting a larger heap could take an election timeout, so there only a large allocation is worth it.
     private const long MaxSmallHeap = 1 << 30;
@@ -23,9 +26,25 @@ internal sealed class HeapPressure
     private const int MeasurementSpacing = 50;
     private const int MinMeasurementInterval = 1000;
 
-    private static readonly long Headroom = Math.Min(HeapBudget.Memory / 12, MaxHeadroom);
+    // Without a heap limit, the system needs a part of the machine's memory too.
+    private const int MachineHeadroomDivisor = 8;
+
+    // DataLimit stays this part of the heap below a full one. It is measured when the data has grown by the second
+    // part, and never falls below the third: then something else has filled the heap, and evicting would not help.
+    private const int MarginDivisor = 32;
+    private const int MeasuredGrowthDivisor = 128;
+    private const int LeastDataDivisor = 16;
+
+    // A snapshot is hurried once the data is this many times the free heap, and by at most the second factor.
+    private const int MinSnapshotPace = 3;
+    private const int MaxSnapshotPace = 32;
+
+    private static readonly long Headroom = Math.Min(HeapBudget.Memory / HeapBudget.HeadroomDivisor, MaxHeadroom);
+    private static readonly int FullDivisor =
+        HeapBudget.Limit > 0 ? HeapBudget.HeadroomDivisor : MachineHeadroomDivisor;
 
     private readonly List<(Func<bool> IsHolding, Action Release)> _holders = [];
+    private readonly List<(Func<bool> IsHolding, Action Release)> _keepers = [];
     private long _dataLimit = MemoryBudget.Unlimited;
     private long _measuredData;
     private long _nextMeasurement;
@@ -39,9 +58,20 @@ internal sealed class HeapPressure
     /// <summary>Registers something that can give memory back. Holders are asked in the order of these calls.</summary>
     public void Add(Func<bool> isHolding, Action release) => _holders.Add((isHolding, release));
 
+    /// <summary>
+    /// The same for a holder of old values. It grows with every write, by more than the write announces, so it must
+    /// give way before the collector is short of space.
+    /// </summary>
+    public void AddKeeper(Func<bool> isHolding, Action release)
+    {
+        Add(isHolding, release);
+        _keepers.Add((isHolding, release));
+    }
+
     /// <summary>Whether the heap has space for this many more bytes. It may collect the garbage. Thread-safe.</summary>
     public static bool HasSpaceFor(long bytes)
     {
+        ResidentLimit.OfProcess?.MakeSpaceFor(bytes);
         if (IsBelowLimit(bytes))
             return true;
 
@@ -52,23 +82,41 @@ internal sealed class HeapPressure
     /// <summary>Asks the holders for memory until the bytes fit. Apply thread only.</summary>
     public void MakeSpaceFor(long bytes)
     {
+        ResidentLimit.OfProcess?.MakeSpaceFor(bytes);
+        foreach ((Func<bool> isHolding, Action release) in _keepers)
+        {
+            if (HeapBudget.Memory > MaxSmallHeap || !isHolding() || !IsFull())
+                continue;
+
+            GC.Collect();
+            if (IsFull())
+                release();
+        }
+
         if (IsBelowLimit(bytes))
             return;
 
         // With little to gain, a collection for each small allocation would only stall the node.
         bool mayGain = MeasureUnusedBytes(bytes) > Headroom || _holders.Exists(static one => one.IsHolding());
-        if ((bytes < LargeBytes && !mayGain) || HasSpaceFor(bytes))
-            return;
+        if ((bytes >= LargeBytes || mayGain) && !HasSpaceFor(bytes))
+            ReleaseUntil(HasSpaceFor, bytes);
+    }
 
-        foreach ((Func<bool> isHolding, Action release) in _holders)
-        {
-            if (!isHolding())
-                continue;
+    /// <summary>The same for memory that a script takes outside the heap. Apply thread only.</summary>
+    public void MakeNativeSpaceFor(long bytes)
+    {
+        if (ResidentLimit.OfProcess is { } limit && !limit.MakeSpaceFor(bytes))
+            ReleaseUntil(limit.ReleaseFor, bytes);
+    }
 
-            release();
-            if (HasSpaceFor(bytes))
-                return;
-        }
+    /// <summary>
+    /// How many bytes a snapshot must write for each one that writes allocate, so that it ends before the old values
+    /// that it keeps fill the heap. It is 0 while the heap has ample space. Thread-safe.
+    /// </summary>
+    public static long SnapshotPaceFor(long data)
+    {
+        long pace = data / Math.Max(FullAt(HeapBudget.Memory) - GC.GetTotalMemory(false), 1);
+        return pace < MinSnapshotPace ? 0 : Math.Min(pace, MaxSnapshotPace);
     }
 
     /// <summary>Updates <see cref="DataLimit"/>. Apply thread only, between entries.</summary>
@@ -77,14 +125,13 @@ internal sealed class HeapPressure
     public void Measure(long data, long groupMemory)
     {
         long memory = Math.Max(HeapBudget.Memory, groupMemory);
-        long full = memory - Math.Clamp(CollectorBytes, memory / 8, memory / 4), nearlyFull = full - memory / 32;
+        long full = FullAt(memory), nearlyFull = full - (memory / MarginDivisor);
         long start = Platform.TickCount;
         _measuredData = Math.Min(_measuredData, data);
-        if (data - _measuredData < memory / 128 && start < _nextMeasurement)
+        if (data - _measuredData < memory / MeasuredGrowthDivisor && start < _nextMeasurement)
             return;
 
-        // With so little data, something else has filled the heap, and refusing or evicting would not help.
-        long minData = memory / 16, live = data < minData ? 0 : GC.GetTotalMemory(false);
+        long minData = memory / LeastDataDivisor, live = data < minData ? 0 : GC.GetTotalMemory(false);
 
         // A large heap is not stopped for what may be only garbage.
         if (live > full && memory > MaxSmallHeap && MeasureSurvivors() < nearlyFull)
@@ -111,6 +158,24 @@ internal sealed class HeapPressure
         _measuredData = data;
         _nextMeasurement = start + Math.Max(MinMeasurementInterval, MeasurementSpacing * (Platform.TickCount - start));
     }
+
+    private void ReleaseUntil(Func<long, bool> hasSpaceFor, long bytes)
+    {
+        foreach ((Func<bool> isHolding, Action release) in _holders)
+        {
+            if (!isHolding())
+                continue;
+
+            release();
+            if (hasSpaceFor(bytes))
+                return;
+        }
+    }
+
+    private static long FullAt(long memory) => memory - Math.Clamp(
+        Math.Clamp(memory / CollectorDivisor, MinCollectorBytes, MaxCollectorBytes), memory / FullDivisor, memory / 4);
+
+    private static bool IsFull() => GC.GetTotalMemory(false) > FullAt(HeapBudget.Memory);
 
     private static long MeasureSurvivors()
     {

@@ -37,7 +37,10 @@ internal static class MemoryDirectory
     {
         long logBytes = size / 8;
         if (options.HeapLimit > 0)
-            options.Raft.LogBytesInMemory = logBytes = Math.Max(Megabyte, Math.Min(logBytes, options.HeapLimit / 24));
+        {
+            logBytes = Math.Max(Megabyte, Math.Min(logBytes, options.HeapLimit / HeapBudget.LogInMemoryDivisor));
+            options.Raft.LogBytesInMemory = logBytes;
+        }
 
         if (logBytes < LogSizeOption.InitialBytes / 4)
             options.Raft.SetDefaultPeriodicInterval(TickMilliseconds);

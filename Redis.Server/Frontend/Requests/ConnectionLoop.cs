@@ -26,7 +26,8 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
     private const int DeadlockMilliseconds = 5000;
 
     // The limit of unparsed input that is buffered while earlier requests are still in progress.
-    private static readonly long MaxReadAhead = Math.Clamp(HeapBudget.Memory / 2048, 64 * 1024, 1024 * 1024);
+    private static readonly long MaxReadAhead =
+        Math.Clamp(HeapBudget.Memory / HeapBudget.ReadAheadDivisor, 64 * 1024, 1024 * 1024);
 
     private readonly ClientSocket _socket = client.Socket;
     private readonly RequestPipeline _pipeline = new(node, client);

@@ -15,7 +15,7 @@ internal sealed record DownloadOptions(TimeSpan Timeout, int Retries)
 
     /// <summary>
     /// How many programs may run beside a process with this much memory. Each takes up to 64 MB, and together they get
-    /// a third of a container, whose limit is 4/3 of the heap's.
+    /// a third of a container, whose limit is 4/3 of the initial heap's.
     /// </summary>
     public static int ConcurrentFor(long memory) => (int)Math.Clamp(memory / (144L << 20), 1, MaxConcurrent);
 

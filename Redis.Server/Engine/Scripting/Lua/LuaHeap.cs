@@ -36,11 +36,16 @@ internal sealed unsafe class LuaHeap : IDisposable
     /// </summary>
     private const nuint LargeString = 1 << 20;
 
+    private const long ReportIntervalBytes = 1 << 20;
+
     private readonly State* _state;
     private readonly GCHandle _self;
 
     // Not in the native state, because another thread may read it after Dispose.
     private long _used;
+
+    // The size beyond which OnGrowing is called next.
+    private long _reportedUpTo = ReportIntervalBytes;
 
     /// <summary>
     /// Gives tables, functions and coroutines deterministic addresses, because Lua hashes them by address. Null where
@@ -119,6 +124,7 @@ internal sealed unsafe class LuaHeap : IDisposable
     public bool TryBeginScript()
     {
         Charged = 0;
+        _reportedUpTo = _used + ReportIntervalBytes;
         return _objects?.TryBegin() ?? true;
     }
 
@@ -134,9 +140,14 @@ internal sealed unsafe class LuaHeap : IDisposable
     /// <summary>Returns whether the script exceeds its memory limit, counting uncollected garbage.</summary>
     public Func<bool> IsOverLimit { get; set; } = () => false;
 
+    /// <summary>Called with the size of the coming growth, about once a megabyte. It must not throw.</summary>
+    public Action<long>? OnGrowing { get; set; }
+
     /// <summary>Allocates a block for an object with the given type tag, or for other data if that is 0.</summary>
     public nint Allocate(nuint kind, nuint size)
     {
+        if (_used + (long)size > _reportedUpTo)
+            ReportGrowth((long)size);
         bool isObject = kind is Table or Function or Thread && _objects is { IsActive: true };
         nint address = isObject ? _objects!.Allocate((long)size) : _state->Blocks.Allocate(size);
         if (address != 0)
@@ -146,6 +157,8 @@ internal sealed unsafe class LuaHeap : IDisposable
 
     public nint Resize(nint block, nuint oldSize, nuint newSize)
     {
+        if (_used + (long)newSize - (long)oldSize > _reportedUpTo)
+            ReportGrowth((long)newSize - (long)oldSize);
         _used += (long)newSize - (long)oldSize;
         return _state->Blocks.Resize(block, oldSize, newSize);
     }
@@ -163,6 +176,12 @@ internal sealed unsafe class LuaHeap : IDisposable
         NativeMemory.Free(_state);
         _objects?.Dispose();
         _self.Free();
+    }
+
+    private void ReportGrowth(long bytes)
+    {
+        _reportedUpTo = _used + bytes + ReportIntervalBytes;
+        OnGrowing?.Invoke(bytes + ReportIntervalBytes);
     }
 
     [UnmanagedCallersOnly(CallConvs = [typeof(CallConvCdecl)])]

@@ -152,6 +152,9 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// <summary>The size of the Lua heap in bytes. Thread-safe.</summary>
     public long UsedMemory => _heap.Used;
 
+    /// <inheritdoc cref="LuaHeap.OnGrowing"/>
+    public Action<long>? OnGrowing { get => _heap.OnGrowing; set => _heap.OnGrowing = value; }
+
     /// <summary>Called periodically while a script runs. Returns false to stop the script.</summary>
     public Func<bool> OnPoll { get; set; } = () => true;
 

@@ -1,20 +1,22 @@
 using NUnit.Framework;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Memory;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Memory;
 
-namespace Redis.Server.Tests.Frontend.Configuration;
+namespace Redis.Server.Tests.Frontend.Memory;
 
 /// <summary>A process with a memory limit, as in a container, sets maxmemory low enough to leave headroom.</summary>
 [TestFixture]
 internal sealed class HeapShareTests
 {
-    private const long Limit = 768L << 20; // what the runtime takes of a container with 1 GB
+    private const long Limit = 456L << 20; // the heap in a container of 512 MB
 
     [Test]
     public void MaxMemory_IsWellBelowTheLimit_AndNotWrittenToTheFile()
     {
         ServerOptions options = Started();
-        Assert.That(options.Data.MaxMemory, Is.EqualTo(480L << 20));
+        Assert.That(options.Data.MaxMemory, Is.EqualTo(312L << 20));
         Assert.That(options.Raft.LogMaxCacheSize, Is.EqualTo(Limit / 24));
         Assert.That(ConfigRewrite.Rewrite("", options.Table), Does.Not.Contain("maxmemory").And.Not.Contain("cache"),
             "the container may be larger tomorrow");
@@ -43,16 +45,39 @@ internal sealed class HeapShareTests
         Assert.That(options.Data.MaxMemory, Is.Zero);
     }
 
-    [TestCase(32, 128)]
-    [TestCase(96, 256)]
-    [TestCase(224, 512)]
+    [TestCase(128, 96)]
+    [TestCase(256, 208)]
+    [TestCase(512, 456)]
+    [TestCase(4096, 3928)]
+    public void TheHeap_TakesMostOfAContainer_AndTellsItsSize(long container, long heap) => Assert.That(
+        (HeapBudget.HeapFor(container << 20), HeapBudget.ContainerFor(heap << 20)),
+        Is.EqualTo((heap << 20, container << 20)));
+
+    [Test]
+    public void AGroupWithOlderMembers_GetsTheDefaultThatTheyHave()
+    {
+        ServerOptions options = new(ModuleList.All);
+        HeapBudget.Apply(options, Limit, earlierLimit: 384 << 20);
+        Assert.That(options.Data.MaxMemoryIn(GroupVersion.MemoryBudget - 1), Is.EqualTo(224 << 20));
+        Assert.That(options.Data.MaxMemoryIn(GroupVersion.MajorityMemory), Is.Zero);
+        Assert.That(options.Data.MaxMemoryIn(GroupVersion.Oldest), Is.EqualTo(312 << 20), "a node without a group");
+    }
+
+    [Test]
+    public void AllThatANodeMayHold_CanBeRestoredIntoOneOfItsSize([Range(64, 1024, 32)] long heap) => Assert.That(
+        HeapBudget.DataCapacity(heap << 20),
+        Is.InRange(MemoryRules.Of(GroupVersion.Newest).HardLimit(heap << 20), (heap << 20) / 4 * 3));
+
+    [TestCase(42, 128)]
+    [TestCase(126, 256)]
+    [TestCase(312, 512)]
     public void TheAdvisedContainer_IsTheSmallestThatTakesWrites(long data, long container)
     {
         Assert.That(HeapBudget.ContainerMegabytesFor((data << 20) - 1), Is.EqualTo(container));
         Assert.That(HeapBudget.ContainerMegabytesFor(data << 20), Is.EqualTo(container + 16));
     }
 
-    [TestCase("auto", long.MaxValue, 32 << 20)]
+    [TestCase("auto", long.MaxValue, 19 << 20)]
     [TestCase("auto", 32 << 20, 4 << 20)]
     [TestCase("100mb", 32 << 20, 100 << 20)]
     public void ALogInMemory_IsSmallWhateverTheData_UnlessItsSizeIsSet(string setting, long disk, long expected)

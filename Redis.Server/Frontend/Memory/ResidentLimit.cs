@@ -1,0 +1,108 @@
+using System.Buffers.Text;
+using System.Runtime.InteropServices;
+using Microsoft.Win32.SafeHandles;
+
+namespace Redis.Server.Frontend.Memory;
+
+/// <summary>
+/// Keeps the whole process within its container. The runtime limits only the managed heap, and keeps garbage and empty
+/// regions up to that limit, even while Lua or OpenSSL need the memory. The kernel would then kill the process.
+/// Thread-safe.
+/// </summary>
+/// <param name="container">The container's limit.</param>
+/// <param name="measure">Returns the resident bytes that the kernel cannot drop.</param>
+/// <param name="release">Returns all unused memory to the kernel. It stops the process for a moment.</param>
+internal sealed class ResidentLimit(long container, Func<long> measure, Action release)
+{
+    // Announced bytes between two checks, and all that the process may grow meanwhile.
+    private const long CheckIntervalBytes = 1 << 20;
+    private const long UncheckedBytes = 12 << 20;
+
+    // Another release is worth its pause only after the process has grown by this part of the container.
+    private const int GrowthDivisor = 64;
+
+    // The same for a process that has outgrown the container, which is then evidently larger than assumed.
+    private const int OutgrownDivisor = 4;
+
+    private readonly Lock _gate = new();
+    private readonly long _ceiling = container - (container / HeapBudget.KernelDivisor);
+
+    // No memory is released again below this resident size.
+    private long _next;
+    private long _unchecked;
+
+    /// <summary>
+    /// The limit of this process; null without a heap limit, or outside Linux. A heap that the operator has chosen is
+    /// assumed to be in the smallest container that fits it.
+    /// </summary>
+    public static ResidentLimit? OfProcess { get; } = Create();
+
+    private long Threshold => _ceiling - UncheckedBytes;
+
+    /// <summary>Releases memory if that is due. Returns false if the bytes then still do not fit.</summary>
+    /// <param name="bytes">The coming allocation; 0 to check only what has been allocated.</param>
+    public bool MakeSpaceFor(long bytes)
+    {
+        lock (_gate)
+        {
+            if (bytes is > 0 and < CheckIntervalBytes && (_unchecked += bytes) < CheckIntervalBytes)
+                return true;
+
+            long resident = measure();
+            (_unchecked, _next) = (0, Math.Min(_next, NextAfter(resident)));
+            return bytes <= Math.Max(_next, Threshold) - resident || ReleaseFor(bytes);
+        }
+    }
+
+    /// <summary>Releases memory now, and returns whether the bytes fit.</summary>
+    public bool ReleaseFor(long bytes)
+    {
+        lock (_gate)
+        {
+            release();
+            long resident = measure();
+            _next = NextAfter(resident);
+            return bytes <= _ceiling - resident || resident > container;
+        }
+    }
+
+    private long NextAfter(long resident) =>
+        resident + (container / (resident > container ? OutgrownDivisor : GrowthDivisor));
+
+    private static ResidentLimit? Create()
+    {
+        const string path = "/proc/self/status";
+        if (HeapBudget.Limit == 0 || !File.Exists(path))
+            return null;
+
+        // It stays open, because a node may run out of descriptors.
+        SafeFileHandle status = File.OpenHandle(path);
+        ResidentLimit limit = new(HeapBudget.ContainerFor(HeapBudget.Limit), () => Measure(status), Release);
+
+        // A long request or entry is copied at least once more before the apply loop announces it.
+        Platform.AllocatingLargeBuffer = BufferPool.AllocatingLarge = length => limit.MakeSpaceFor(2L * length);
+        return limit;
+    }
+
+    private static long Measure(SafeFileHandle status)
+    {
+        Span<byte> text = stackalloc byte[4096];
+        text = text[..RandomAccess.Read(status, text, fileOffset: 0)];
+
+        // The runtime maps compiled code as shared memory.
+        return BytesOf(text, "RssAnon:"u8) + BytesOf(text, "RssShmem:"u8);
+
+        static long BytesOf(ReadOnlySpan<byte> text, ReadOnlySpan<byte> field) => text.IndexOf(field) is >= 0 and int at
+            && Utf8Parser.TryParse(text[(at + field.Length)..].TrimStart(" \t"u8), out long kilobytes, out _)
+                ? kilobytes << 10 : 0;
+    }
+
+    private static unsafe void Release()
+    {
+        GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, blocking: true, compacting: true);
+
+        // glibc keeps the small blocks that Lua and OpenSSL have freed. Other C libraries lack the function.
+        if (NativeLibrary.TryGetExport(NativeLibrary.GetMainProgramHandle(), "malloc_trim", out nint trim))
+            _ = ((delegate* unmanaged<nuint, int>)trim)(0);
+    }
+}
