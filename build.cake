@@ -95,6 +95,8 @@ BenchmarkTask("LargeCluster", "large-cluster", ["gigabytes", "only"],
     "Takes three large nodes through failover, catch-up, backup, expiry and a join; --gigabytes=N, --only=NAME.");
 BenchmarkTask("Bystander", "bystander", ["rounds", "only"],
     "Compares the longest wait of a small request beside large work with redis-server's; --rounds=N, --only=NAME.");
+BenchmarkTask("Density", "density", ["only", "server"],
+    "Compares the items that a full node holds in containers of 128 MB to 1 GB with redis-server's; --only=TEXT, --server=SERVER.");
 BenchmarkTask("MemoryBenchmark", "memory", ["only", "keys", "wait"],
     "Measures the memory used by a million small values in one node and in redis-server; --only=NAME, --keys=N, --wait=SECONDS.");
 

@@ -20,6 +20,8 @@ try
         return ClusterBenchmark.Run(rest);
     if (args is ["bystander", .. string[] work])
         return BystanderBenchmark.Run(work);
+    if (args is ["density", .. string[] rows])
+        return DensityBenchmark.Run(rows);
     if (args is ["endurance", .. string[] hours])
         return EnduranceBenchmark.Run(hours);
     if (args is ["idle", .. string[] window])

@@ -2,7 +2,7 @@ using System.Globalization;
 
 namespace Benchmarks.Measuring;
 
-/// <summary>A Markdown table whose last column is an upper limit. Columns without any value are left out.</summary>
+/// <summary>A Markdown table whose last column is a goal. Columns without any value are left out.</summary>
 internal sealed class GoalTable(params string[] headings)
 {
     private readonly List<string[]> _rows = [];
@@ -10,9 +10,12 @@ internal sealed class GoalTable(params string[] headings)
     private int _missed;
 
     /// <summary>Adds a row, which misses its goal if the result is higher, or is not a number.</summary>
-    public void Add(double result, double? goal, params object?[] cells)
+    public void Add(double result, double? goal, params object?[] cells) =>
+        Add(goal is null || result <= goal, goal, cells);
+
+    /// <summary>Adds a row that the caller has judged.</summary>
+    public void Add(bool isMet, double? goal, params object?[] cells)
     {
-        bool isMet = goal is null || result <= goal;
         _goals += goal is null ? 0 : 1;
         _missed += isMet ? 0 : 1;
         _rows.Add([.. cells.Select(TextOf), TextOf(goal) + (isMet ? "" : ", missed")]);

@@ -3,7 +3,7 @@ using Benchmarks.Measuring;
 
 namespace Benchmarks.MemoryBenchmark;
 
-/// <summary>The options of MemoryBenchmark.</summary>
+/// <summary>The options of MemoryBenchmark and Density.</summary>
 internal sealed record MemoryPlan
 {
     public int Keys { get; private init; } = 1_000_000;
