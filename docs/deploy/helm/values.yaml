@@ -61,7 +61,7 @@ stopWaitSeconds: 600
 # One node per machine. Turn it off only to try the chart on a single machine.
 antiAffinity: true
 
-# maxmemory defaults to a little less than half of the memory limit: 480 MB of 1Gi.
+# The memory limit decides how much data fits: see "Size memory and disk" in docs/deployment.md.
 resources:
   requests: {cpu: 250m, memory: 256Mi}
   limits: {memory: 1Gi}
