@@ -94,6 +94,69 @@ public sealed class RequestQueueTests
     }
 
     [Test]
+    public async Task A_reader_that_blocks_in_its_continuation_delays_no_entry_and_no_read()
+    {
+        await using RaftTestCluster<long> cluster = await StartAsync(1);
+        RaftNode<long> node = cluster[0];
+        using ManualResetEventSlim isObserved = new();
+        Task<long> nested = node.ReadAsync(() => isObserved.Wait(Limit)).ContinueWith(
+            _ => node.ProposeAsync(TestCounters.Add(0, 1)).WaitAsync(Limit).Result
+                + node.ReadAsync(() => 10).WaitAsync(Limit).Result,
+            CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
+        isObserved.Set();
+        Assert.That(await nested, Is.EqualTo(11));
+    }
+
+    [Test]
+    public async Task A_slow_read_function_does_not_hold_back_the_answer_of_an_earlier_read()
+    {
+        await using RaftTestCluster<long> cluster = await StartAsync(1);
+        RaftNode<long> node = cluster[0];
+        using ManualResetEventSlim isAnswered = new();
+        Task<bool> slow = await node.ReadAsync(() => node.ReadLocalAsync(() => isAnswered.Wait(Limit)));
+        isAnswered.Set();
+        Assert.That(await slow);
+    }
+
+    [Test]
+    public async Task Reads_on_the_thread_pool_keep_their_place_and_never_overlap_an_entry()
+    {
+        (int applied, int inside, int faults) = (0, 0, 0);
+        ScriptedMachine machine = new()
+        {
+            OnApply = _ => [(byte)Exclusively(() => Thread.CurrentThread.IsThreadPoolThread ? faults++ : applied++)],
+        };
+        await using RaftTestCluster<byte[]> cluster = await RaftTestCluster.StartAsync(
+            1, _ => machine, options => options with { TimeProvider = _time, DigestInterval = TimeSpan.Zero });
+        for (int round = 0; round < 100; round++)
+        {
+            Task<int> read = cluster[0].ReadAsync(() => Exclusively(() => applied));
+            await cluster[0].ProposeAsync(new byte[1]);
+            Assert.That(await read, Is.EqualTo(round));
+        }
+
+        Assert.That(faults, Is.Zero);
+
+        int Exclusively(Func<int> work)
+        {
+            Interlocked.Add(ref faults, Interlocked.Increment(ref inside) - 1);
+            int result = work();
+            Interlocked.Decrement(ref inside);
+            return result;
+        }
+    }
+
+    [Test]
+    public async Task A_read_function_has_the_async_locals_of_the_state_machine()
+    {
+        AsyncLocal<string> local = new() { Value = "start" };
+        await using RaftTestCluster<long> cluster = await StartAsync(1);
+        local.Value = "call";
+        for (int round = 0; round < 10; round++)
+            Assert.That(await cluster[0].ReadAsync(() => local.Value), Is.EqualTo("start"));
+    }
+
+    [Test]
     public async Task A_cancelled_call_reports_its_callers_token()
     {
         await using RaftTestCluster<long> cluster = await StartAsync(3);

@@ -46,6 +46,23 @@ internal sealed class SharedJob : IDisposable
         return true;
     }
 
+    /// <summary>Runs other work on this thread, as if it were a run of the job. False if the job is disposed.</summary>
+    public bool TryRun(Action work)
+    {
+        lock (_running)
+        {
+            if (_isStopped)
+                return false;
+
+            if (_context is null)
+                work();
+            else
+                ExecutionContext.Run(_context, static work => ((Action)work!)(), work);
+
+            return true;
+        }
+    }
+
     /// <summary>Prevents further runs.</summary>
     public void Dispose()
     {
@@ -58,16 +75,8 @@ internal sealed class SharedJob : IDisposable
         do
         {
             Interlocked.Exchange(ref _state, Running);
-            lock (_running)
-            {
-                if (_isStopped)
-                    return;
-
-                if (_context is null)
-                    _work();
-                else
-                    ExecutionContext.Run(_context, static work => ((Action)work!)(), _work);
-            }
+            if (!TryRun(_work))
+                return;
         }
         while (Interlocked.CompareExchange(ref _state, Idle, Running) != Running);
     }

@@ -143,15 +143,17 @@ internal abstract class Request : IThreadPoolWorkItem
     }
 
     /// <summary>Runs the read function. Called between entries, with exclusive access to the state machine.</summary>
-    public virtual void Read() => throw new NotSupportedException();
+    /// <returns>Whether it has its result. The caller must then call <see cref="Schedule"/>, or execute it.</returns>
+    public virtual bool TryRead() => throw new NotSupportedException();
 
     /// <summary>Processes the answer, on the thread pool.</summary>
     public abstract void Execute();
 
+    /// <summary>Has the thread pool process the answer.</summary>
+    public void Schedule() => Queue?.Schedule(this);
+
     protected bool TryAnswer(Verdict verdict) =>
         Interlocked.CompareExchange(ref _verdict, verdict, Verdict.Pending) == Verdict.Pending;
-
-    protected void Schedule() => Queue?.Schedule(this);
 }
 
 /// <summary>A request with a result.</summary>
@@ -172,11 +174,8 @@ internal class Request<T> : Request
 
     public void Complete(T value)
     {
-        if (TryAnswer(Verdict.Done))
-        {
-            Value = value;
+        if (TrySetValue(value))
             Schedule();
-        }
     }
 
     public override void Fail(Exception exception)
@@ -205,6 +204,15 @@ internal class Request<T> : Request
         {
             SetException(failure);
         }
+    }
+
+    protected bool TrySetValue(T value)
+    {
+        if (!TryAnswer(Verdict.Done))
+            return false;
+
+        Value = value;
+        return true;
     }
 
     /// <summary>Removes the request from its queue, and completes the call.</summary>
@@ -257,18 +265,16 @@ internal class ReadRequest<TArgument, T> : Request<T>, IValueTaskSource<T>
             base.Lose();
     }
 
-    public override void Read()
+    public override bool TryRead()
     {
-        if (!TryBegin())
-            return;
-
         try
         {
-            Complete(_read!(_argument!));
+            return TryBegin() && TrySetValue(_read!(_argument!)) && Queue is not null;
         }
         catch (Exception exception)
         {
             Fail(exception); // the caller's function failed; the state is unchanged
+            return false;
         }
     }
 

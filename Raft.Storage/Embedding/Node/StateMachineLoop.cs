@@ -11,6 +11,8 @@ namespace Raft.Storage.Node;
 /// </summary>
 internal readonly record struct StateMachineWork(LogEntry Entry, ProposalId Id, Request? Request, Action? Action = null)
 {
+    public bool IsRead => Entry.Index == 0 && Action is null;
+
     public static StateMachineWork Read(Request read) => new(default, default, read);
 }
 
@@ -18,7 +20,12 @@ internal readonly record struct StateMachineWork(LogEntry Entry, ProposalId Id, 
 /// The apply loop of a <see cref="RaftNode{TResult}"/>. It runs the program's state machine on a separate thread, so
 /// that a slow entry delays no heartbeat.
 /// </summary>
-internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
+/// <remarks>
+/// A read's caller continues on the thread pool. So if the loop is idle and gets only reads, a thread of the pool runs
+/// them, and then continues the last caller itself, which saves a thread switch. The reads keep their place in the
+/// queue, and the loop stays idle until that thread begins, so a starved pool delays no entry.
+/// </remarks>
+internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, IThreadPoolWorkItem
 {
     // The state machines to which an earlier node of this process has applied entries.
     private static readonly ConditionalWeakTable<object, object?> Used = [];
@@ -34,6 +41,9 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
     private readonly Action<LogEntry>? _observer;
     private TimeSpan _stopTimeout;
     private RefusalRecord? _refusals;
+    // The latest read that ran on the thread pool, until its answer is processed.
+    private Request? _answered;
+    private bool _areReadsScheduled;
     private volatile bool _isStopped;
     private volatile bool _isAbandoned;
 
@@ -131,8 +141,25 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         }
     }
 
+    void IThreadPoolWorkItem.Execute()
+    {
+        Interlocked.Exchange(ref _areReadsScheduled, false);
+        SignalInline();
+
+        // The loop is free again, so the caller may block.
+        Interlocked.Exchange(ref _answered, null)?.Execute();
+    }
+
     protected override WorkResult Execute(in StateMachineWork work, bool isInline)
     {
+        if (isInline)
+        {
+            if (!work.IsRead)
+                return WorkResult.NeedsDedicatedThread;
+
+            Interlocked.Exchange(ref _answered, null)?.Schedule(); // its caller must not wait for this read
+        }
+
         MeasureEntries(work.Entry.Index != 0 && _durable is null); // a database of its own needs no replay
         if (_isStopped)
         {
@@ -151,7 +178,11 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         {
             _durable?.Commit(LastApplied);
             Watchdog.Enter(StateMachineActivity.Reading);
-            work.Request!.Read();
+            bool isAnswered = work.Request!.TryRead();
+            if (isAnswered && isInline)
+                Volatile.Write(ref _answered, work.Request);
+            else if (isAnswered)
+                work.Request.Schedule();
         }
         else
         {
@@ -192,6 +223,18 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
 
         if (!_isAbandoned && !IsDiverged)
             _refusals?.Save(AppliedIndex);
+    }
+
+    private protected override bool TryDeferSignal()
+    {
+        // The reads of a database may wait for its disk.
+        if (_durable is not null || !CanRunInline(static work => work.IsRead))
+            return false;
+
+        if (!Interlocked.Exchange(ref _areReadsScheduled, true))
+            ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
+
+        return true;
     }
 
     /// <summary>Stops the loop, and completes all unfinished requests as lost (outcome unknown).</summary>

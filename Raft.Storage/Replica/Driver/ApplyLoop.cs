@@ -131,8 +131,8 @@ public abstract class ApplyLoop : IDisposable
     public void Signal()
     {
         Affinity.Forbid(ThreadRole.Consensus);
-        if (HasQueuedWork)
-            _executor?.Signal();
+        if (HasQueuedWork && _executor is { } executor && (executor.IsBusy || !TryDeferSignal()))
+            executor.Signal();
     }
 
     /// <summary>
@@ -306,6 +306,18 @@ public abstract class ApplyLoop : IDisposable
     /// <summary>Called after an exception has stopped the loop and failed the replica.</summary>
     protected virtual void OnFailed()
     {
+    }
+
+    /// <summary>
+    /// Called when the idle loop gets work. True if another thread will call <see cref="SignalInline"/> for it.
+    /// </summary>
+    private protected virtual bool TryDeferSignal() => false;
+
+    /// <inheritdoc cref="SerialExecutor.SignalInline"/>
+    private protected void SignalInline()
+    {
+        if (HasQueuedWork)
+            _executor!.SignalInline();
     }
 
     /// <summary>After <see cref="Dispose()"/>: waits for the dedicated thread. False after the timeout.</summary>

@@ -120,6 +120,19 @@ public abstract class ApplyLoop<TWork> : ApplyLoop
     /// <returns>How many of the items were prefetched; at least one.</returns>
     protected virtual int Prefetch(ReadOnlySpan<TWork> upcoming) => upcoming.Length;
 
+    /// <summary>Whether all queued items meet a condition, and are few enough to run inline.</summary>
+    private protected bool CanRunInline(Func<TWork, bool> condition)
+    {
+        lock (_lock)
+        {
+            int count = 0;
+            while (count < Math.Min(_queueLength, InlineBudget) && condition(_queue[count]))
+                count++;
+
+            return count == _queueLength;
+        }
+    }
+
     /// <summary>
     /// Visits all items that may be unfinished. Callable from any thread, so the visitor may also see items that have
     /// just finished or have been reset to their default value.

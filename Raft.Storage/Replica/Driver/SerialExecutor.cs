@@ -30,6 +30,7 @@ internal sealed class SerialExecutor : IDisposable
     private readonly Wakeup? _wakeup;
     private readonly Thread? _thread;
     private readonly SharedJob? _job;
+    private Action? _runInline;
     private volatile bool _isStopped;
     private int _state;
     private int _isHandedOver;
@@ -83,6 +84,13 @@ internal sealed class SerialExecutor : IDisposable
 
         using SocketLoop.InlineWorkScope inlineWork = SocketLoop.BeginInlineWork();
         Run(isInline: true);
+    }
+
+    /// <summary>Like <see cref="Signal"/>, but always begins inline. For an executor with shared threads.</summary>
+    public void SignalInline()
+    {
+        if (Interlocked.Exchange(ref _state, Signalled) == Idle)
+            _job!.TryRun(_runInline ??= () => Run(isInline: true));
     }
 
     /// <summary>After <see cref="Dispose"/>: waits for the dedicated thread to end. False after the timeout.</summary>
