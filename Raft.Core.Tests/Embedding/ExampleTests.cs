@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using Embedding;
 using NUnit.Framework;
 using Raft.Core.Tests.Packages;
+using Raft.Storage;
 
 namespace Raft.Core.Tests.Embedding;
 
@@ -34,6 +35,21 @@ public sealed class ExampleTests
     {
         using TemporaryDirectory directory = new();
         await KeyValueProcesses.CheckAsync(ProgramOf("KeyValueStore"), directory.Path);
+    }
+
+    [Test]
+    public void KeyValueStore_completes_a_bootstrap_of_which_only_the_term_reached_the_disk()
+    {
+        using TemporaryDirectory directory = new();
+        string data = directory["key-value"];
+        using (DataDirectory disk = DataDirectory.Open(Path.Combine(data, "node-1"), new PosixDisk()))
+        using (MetadataFile metadata = MetadataFile.Open(disk))
+            metadata.Save(metadata.Current with { Term = 2, VotedFor = 1 });
+
+        File.WriteAllText(Path.Combine(data, "forming"), "");
+        using ExampleProcess example = new(ProgramOf("KeyValueStore"), TestCluster.FreeAddresses(3), directory.Path);
+        example.Expect("Ready");
+        Assert.That(example.Ask("set color blue", ""), Is.EqualTo("OK"));
     }
 
     [Test]

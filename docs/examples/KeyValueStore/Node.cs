@@ -153,11 +153,15 @@ internal sealed class Node : IRaftCallbacks, IDisposable
     /// </summary>
     private string Bootstrap()
     {
-        if (_server.Term > 0)
+        try
+        {
+            _server.Bootstrap(_transport.Address); // possible again if a crash has lost the first entry
+            return "OK";
+        }
+        catch (InvalidOperationException)
+        {
             return "ERROR this node already belongs to a cluster";
-
-        _server.Bootstrap(_transport.Address);
-        return "OK";
+        }
     }
 
     private string? Read(string key, Reply reply)
