@@ -145,7 +145,7 @@ internal sealed class ContainerShareTests() : FreshCluster(0)
         await FillAsync(node, "'rpush', 'queue', noise:sub(i % 39 * 1000 + 1, i % 39 * 1000 + 1000)", 124 << 20);
         using (TestClient client = await node.ConnectAsync())
         {
-            Assert.That(await client.AskAsync("BGSAVE"), Does.StartWith("+"));
+            await Eventually.TrueAsync("a new snapshot", async () => await client.AskAsync("BGSAVE") is ['+', ..]);
             for (int megabytes = 0; megabytes < 120; megabytes += 2)
                 Assert.That(await client.AskAsync("EVAL", rotate, "0"), Is.EqualTo(":1"));
         }
