@@ -127,8 +127,8 @@ internal sealed class IncomingDataTests() : FreshCluster(0, "--raft.log-fsync", 
     }
 
     [TestCase(28, "+OK", "")]
-    [TestCase(42, "-OOM", "160")]
-    [TestCase(120, null, "176")]
+    [TestCase(42, "-OOM", "144")]
+    [TestCase(120, null, "144")]
     [Category("Long")]
     public async Task InPlaceOfRedis_ANodeTakesWrites_OrNamesTheLimitItNeeds(int megabytes, string? reply, string limit)
     {
