@@ -80,7 +80,7 @@ internal sealed partial class EpollTransport : SocketTransport
     /// <summary>Waits until <see cref="TryReceive"/> may succeed.</summary>
     public ValueTask WaitUntilReadableAsync() => _readable.WaitAsync();
 
-    /// <summary>Receives without waiting. Returns false if no bytes have arrived and the stream has not ended.</summary>
+    /// <summary>Receives without waiting. Returns false if neither bytes nor the end have arrived.</summary>
     public bool TryReceive(Span<byte> buffer, out int received)
     {
         received = _readable.TryReset() ? Receive(buffer) : -1;

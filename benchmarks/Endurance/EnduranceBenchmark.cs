@@ -2,13 +2,15 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Text.Json;
 using Benchmarks.Measuring;
+using Redis.Server.Tests.Harness;
 using Redis.Server.Tools;
 
 namespace Benchmarks.Endurance;
 
 /// <summary>
-/// Checks that the memory of three nodes stays flat during an hour of load with constant data size, and measures GC
-/// pauses. The run is compared in sixths, of which the first is warm-up.
+/// Checks that the heap, resident memory, handles and threads of three nodes stay level during an hour of load with
+/// constant data size, while <see cref="AgeingLoad"/> ages them. It also measures GC pauses. The run is compared in
+/// sixths, of which the first is warm-up.
 /// </summary>
 internal static class EnduranceBenchmark
 {
@@ -16,18 +18,44 @@ internal static class EnduranceBenchmark
     private static readonly TimeSpan SampleEvery = TimeSpan.FromSeconds(5);
     private static readonly JsonSerializerOptions Indented = new() { WriteIndented = true };
 
-    /// <summary>Returns the exit code: 0 if all measurements completed, whatever their results.</summary>
+    /// <summary>Returns the exit code: 2 if a node has grown, and otherwise 0.</summary>
     public static int Run(IReadOnlyList<string> arguments)
     {
         EndurancePlan plan = EndurancePlan.Parse(arguments);
         return Scratch.Use("endurance", directory =>
         {
-            using MeasuredCluster cluster = MeasuredCluster.StartObserved(plan.Server, directory);
+            string backups = Directory.CreateDirectory(Path.Combine(directory, "backups")).FullName;
+            using MeasuredCluster cluster = MeasuredCluster.StartObserved(
+                plan.Server, Path.Combine(directory, "nodes"), AgeingLoad.Options(backups));
             LocalNode leader = cluster.Leader;
+            Task<List<string>> ageing = Task.Factory.StartNew(
+                () => Age(cluster.Nodes, TimeSpan.FromMinutes(plan.Minutes)), TaskCreationOptions.LongRunning);
             List<MemorySample>[] samples = Measure(plan, cluster, leader.Port, out long answered);
+            List<string> growth = ageing.GetAwaiter().GetResult();
             Report(plan, samples, leader.Number, answered);
-            return 0;
+            growth.ForEach(Console.WriteLine);
+            return growth.Count > 0 ? 2 : 0;
         });
+    }
+
+    /// <summary>Returns what has grown between the second sixth and the end.</summary>
+    private static List<string> Age(IReadOnlyList<LocalNode> nodes, TimeSpan time)
+    {
+        using AgeingLoad load = new(nodes);
+        long start = Stopwatch.GetTimestamp();
+        List<ProcessVitals> warm = AgeUntil(2 * time / Parts), old = AgeUntil(time);
+        return [.. nodes.Index().SelectMany(node => old[node.Index].FindGrowthSince(warm[node.Index])
+            .Select(growth => $"node {node.Item.Number}: {growth}"))];
+
+        List<ProcessVitals> AgeUntil(TimeSpan end)
+        {
+            while (Stopwatch.GetElapsedTime(start) < end)
+                load.RunRound();
+
+            List<ProcessVitals> vitals = [.. nodes.Select(ProcessVitals.Of)];
+            Console.WriteLine($"After {end}: {string.Join("; ", vitals)}");
+            return vitals;
+        }
     }
 
     private static List<MemorySample>[] Measure(EndurancePlan plan, MeasuredCluster cluster, int port,
@@ -66,7 +94,7 @@ internal static class EnduranceBenchmark
                 CultureInfo.InvariantCulture, $"{answered:N0} requests in {plan.Minutes:0.#} minutes, {answered / seconds:N0} a second. Megabytes, means of each sixth of the time:"));
         for (int node = 0; node < samples.Length; node++)
         {
-            Console.WriteLine($"node {node + 1}{(node + 1 == leader ? ", leader" : "")}");
+            Console.WriteLine($"node {node + 1}{(node + 1 == leader ? ", with the steady load" : "")}");
             Say("resident", samples[node], seconds, s => s.Resident);
             Say("generation 2", samples[node], seconds, s => s.Old);
             Say("large objects", samples[node], seconds, s => s.Large);

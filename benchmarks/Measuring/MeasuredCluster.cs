@@ -31,11 +31,11 @@ internal sealed class MeasuredCluster : IDisposable
 
     /// <summary>Starts three nodes, each with a metrics port.</summary>
     /// <exception cref="IOException">A node did not start.</exception>
-    public static MeasuredCluster StartObserved(string program, string directory)
+    public static MeasuredCluster StartObserved(string program, string directory, params string[] options)
     {
         const int nodes = 3;
         int ports = FreePorts.Next(2 * nodes);
-        return Start(new(nodes, ports, directory, [], "") { Program = [program], MetricsPort = ports + nodes });
+        return Start(new(nodes, ports, directory, options, "") { Program = [program], MetricsPort = ports + nodes });
     }
 
     /// <summary>Reads the metrics of a node that has a metrics port.</summary>

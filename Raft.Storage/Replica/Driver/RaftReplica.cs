@@ -360,7 +360,8 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// If an installed snapshot may contain a pending proposal, reports that proposal as lost (outcome unknown). Called
     /// within a step.
     /// </summary>
-    internal abstract void FailProposalsInSnapshot(EntryId last, ClusterConfiguration members, AppliedProposals applied);
+    internal abstract void FailProposalsInSnapshot(
+        EntryId last, ClusterConfiguration members, AppliedProposals applied);
 
     private protected abstract void StartDriver(Func<IRaftCallbacks, RaftServer> create);
 

@@ -1,0 +1,118 @@
+using System.Text.Json;
+using NUnit.Framework;
+using Raft.Storage;
+using Raft.Storage.Driver;
+using Raft.Storage.Node;
+
+namespace Raft.Core.Tests.Storage.Node;
+
+/// <summary>The tables of a node stay level at ten times their usual use. docs/architecture.md lists them.</summary>
+internal sealed class NodeGrowthTests
+{
+    private const long Node = 2L << 32;
+
+    // The dictionary's history and the log's pools have limits that this use does not reach. The test cluster records
+    // all entries for its check of determinism.
+    private static readonly string[] NotYetFull =
+    [
+        "DictionaryState.<History>k__BackingField", "DictionaryChange.<Key>k__BackingField",
+        "DictionaryChange.<Value>k__BackingField", "EntryTable._spareEntries", "PayloadBlock._bytes",
+        "DeterminismCheck`1._entries", "LogEntry.<Payload>k__BackingField",
+    ];
+
+    [Test]
+    [Category("Long")]
+    public async Task Calls_watches_and_changes_of_leader_leave_nothing()
+    {
+        const int usual = 200;
+        RaftDictionary<int>[] maps = new RaftDictionary<int>[3];
+        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
+            maps.Length, node => maps[node] = new RaftDictionary<int>(JsonSerializerOptions.Default),
+            options => options with { Raft = options.Raft with { ElectionTimeout = TimeSpan.FromSeconds(5) } });
+        Footprint before = await UseAsync(0, usual);
+        Footprint after = await UseAsync(usual, 10 * usual);
+        Assert.That(after.Total - before.Total, Is.LessThan(192 * 1024), after.DescribeGrowthSince(before));
+
+        async Task<Footprint> UseAsync(int first, int end)
+        {
+            for (int number = first; number < end; number++)
+            {
+                (RaftNode<long> node, RaftDictionary<int> map) = (cluster[number % 3], maps[number % 3]);
+                using CancellationTokenSource stop = new();
+                _ = node.Watch(stop.Token);
+                await using (IAsyncEnumerator<ClusterEvent> events = node.WatchClusterAsync().GetAsyncEnumerator())
+                    await events.MoveNextAsync();
+
+                await map.SetAsync($"key{number}", number);
+                Assert.That((await map.GetAsync($"key{number}"))?.Value, Is.EqualTo(number));
+                await map.RemoveAsync($"key{number}");
+                await stop.CancelAsync();
+                if (number % 100 == 0)
+                    await cluster[await cluster.LeaderAsync()].HandOverAsync();
+            }
+
+            for (int node = 0; node < cluster.Count; node++)
+                await cluster[node].TakeSnapshotAsync();
+
+            return Footprint.Of(Enumerable.Range(0, cluster.Count).Select(node => cluster[node])).Without(NotYetFull);
+        }
+    }
+
+    [Test]
+    public void Expired_tokens_leave_no_capacity()
+    {
+        TokenResults<long> results = new(format: null);
+        Footprint empty = Footprint.Of(results);
+        for (int i = 0; i < 10_000; i++)
+            results.AddEncoded(new Guid(i, 0, 0, new byte[8]), now: i, [7]);
+
+        results.Expire((long)TimeSpan.FromMinutes(10).TotalMilliseconds + 9998);
+        Assert.That(results.Contains(new Guid(9999, 0, 0, new byte[8])));
+        Assert.That(Footprint.Of(results).Total - empty.Total, Is.LessThan(1024));
+    }
+
+    [Test]
+    public void A_node_that_keeps_restarting_displaces_only_its_own_oldest_sessions()
+    {
+        const long other = 3L << 32;
+        const int kept = AppliedProposals.SessionsPerNode;
+        ProposalDeduplicator leader = new();
+        Begin(other).RecordAppended(1);
+        long level = 0;
+        for (int run = 1; run <= 10 * kept; run++)
+        {
+            Begin(Node + run).RecordAppended(1);
+            level = run == kept ? Footprint.Of(leader).Total : level;
+        }
+
+        Assert.That(Footprint.Of(leader).Total, Is.EqualTo(level));
+        Assert.That(new[] { other, Node + (9 * kept) + 1 }.Select(id => Begin(id).IsNew(1, out _)), Has.All.False);
+
+        ProposerSession Begin(long session) => leader.Begin(term: 1, session, oldest: 1, isFirst: true)!;
+    }
+
+    [Test]
+    public void The_applied_proposals_of_a_removed_node_are_dropped_but_not_those_of_a_joining_one()
+    {
+        AppliedProposals proposals = new();
+        long[] sessions = [1L << 32, Node, 3L << 32];
+        Array.ForEach(sessions, session => proposals.Add(session, 7));
+        proposals.ForgetRemoved(
+            ClusterConfiguration.Empty.With(new Member(1, true, "a:1")).With(new Member(2, true, "b:1")).Without(2));
+        Assert.That(sessions.Select(proposals.Latest), Is.EqualTo(new long[] { 7, 0, 7 }));
+    }
+
+    [Test]
+    public void Ever_new_messages_are_logged_once_and_not_kept()
+    {
+        LoggedMessages messages = new();
+        long level = 0;
+        for (int i = 1; i <= 10 * LoggedMessages.Capacity; i++)
+        {
+            Assert.That((messages.Add($"{i:D4}"), messages.Add($"{i:D4}")), Is.EqualTo((true, false)));
+            level = i == LoggedMessages.Capacity ? Footprint.Of(messages).Total : level;
+        }
+
+        Assert.That(Footprint.Of(messages).Total, Is.EqualTo(level));
+    }
+}
