@@ -55,8 +55,6 @@ internal sealed class DeploymentWalkTests
         await _machines.FollowAsync(1, join);
         await _machines.FollowAsync(1, join.With("node2", "node3"));
         await EverybodyVotesAsync(1, 3);
-        await FollowAsync(2, ByHand, "redis-cli -c -h node2.example SET");
-        await FollowAsync(3, ByHand, "redis-cli -c -h node3.example GET");
         await KeepsDataAsync(1, "three nodes");
     }
 
@@ -64,8 +62,9 @@ internal sealed class DeploymentWalkTests
     {
         foreach (int machine in (int[])[4, 5])
             await StartAsync(machine);
-        await FollowAsync(4, Growing, "redis-cli -h node4.example RAFT.CLUSTER JOIN");
-        await FollowAsync(5, Growing, "redis-cli -h node5.example RAFT.CLUSTER JOIN");
+        Example join = _page.Find(Growing, "redis-cli -h node4.example RAFT.CLUSTER JOIN");
+        await _machines.FollowAsync(4, join);
+        await _machines.FollowAsync(5, join.With("node4", "node5"));
         await EverybodyVotesAsync(1, 5);
         await KeepsDataAsync(5, "five nodes");
     }
@@ -84,7 +83,6 @@ internal sealed class DeploymentWalkTests
         await _machines.FollowAsync(2, WithoutNames(_page.Find(BackingUp, "redis-raft-server restore")));
         await EverybodyVotesAsync(2, 3);
         await KeepsDataAsync(2, "restored");
-        Assert.That(await _machines.TypeAsync(2, "redis-cli -c -h node2.example GET greeting"), Does.StartWith("hello"));
     }
 
     /// <summary>Ids of groups and backups differ in each run.</summary>

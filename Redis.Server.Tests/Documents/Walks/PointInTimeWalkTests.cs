@@ -16,7 +16,8 @@ internal sealed class PointInTimeWalkTests
     {
         const string section = "All machines are gone";
         Page page = Page.ReadAll("backups.md");
-        Example oneGroup = page.Find(section, "redis-raft-server restore node1.example:6379,");
+        Example oneGroup = page.Find(section, "redis-raft-server restore node1.example:6379 --from")
+            .With("node1.example:6379", "node1.example:6379,node2.example:6379,node3.example:6379");
         Example twoGroups = page.Find(section, "redis-raft-server restore node1.example:6379 node4");
         int[] nodes = isSharded ? [1, 4] : [1, 2, 3];
         using Machines machines = await Machines.StartAsync(4, machine => $"10.0.0.{machine}");

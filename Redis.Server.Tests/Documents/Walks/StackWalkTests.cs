@@ -96,7 +96,7 @@ internal sealed partial class StackWalkTests
         machines.Wipe(1);
         await DeployAsync(1);
         await machines.ExpectAsync(1, "redis-cli INFO raft", "raft_num_voting_nodes:2");
-        Assert.That(page.NotFollowed(Swarm), Has.All.StartsWith("docker ").Or.Contains(".redisraft.host"));
+        Assert.That(page.NotFollowed(Swarm), Has.All.StartsWith("docker "));
     }
 
     /// <summary>As in a Swarm, a task's names resolve only while it runs.</summary>

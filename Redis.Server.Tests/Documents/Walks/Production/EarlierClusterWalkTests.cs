@@ -59,7 +59,8 @@ internal sealed class EarlierClusterWalkTests
             await cluster.SettleAsync();
             await cluster.Ledger.ProgressAsync();
             Assert.That((await cluster.RunAsync($"redis-cli -h node{node}.example INFO server", isQuiet: true))
-                .Contains($"redis_on_raft_version:{ServerVersion.Text}", StringComparison.Ordinal), Is.EqualTo(!isRollback));
+                .Contains($"redis_on_raft_version:{ServerVersion.Text}", StringComparison.Ordinal),
+                Is.EqualTo(!isRollback));
         }
     }
 
@@ -80,7 +81,8 @@ internal sealed class EarlierClusterWalkTests
         {
             await cluster.RunAsync($"cp node{node}.crt node.crt; cp node{node}.key node.key; "
                 + $"deliver node{node}.example ca.crt node.crt node.key");
-            await cluster.RunOnAsync($"node{node}", "mv /etc/redis-raft/{ca.crt,node.crt,node.key} /var/lib/redis-raft");
+            await cluster.RunOnAsync(
+                $"node{node}", "mv /etc/redis-raft/{ca.crt,node.crt,node.key} /var/lib/redis-raft");
             await cluster.FollowAsync(page.Find(section, "redis-cli").With("node1", $"node{node}"));
         }
 

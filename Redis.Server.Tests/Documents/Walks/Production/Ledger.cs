@@ -23,7 +23,7 @@ internal sealed class Ledger(ProductionCluster cluster, string path)
     /// <summary>The number of outcomes so far.</summary>
     public int Position => Read().Length;
 
-    /// <summary>Starts an application whose client is the variable "redis" of this code, and returns its name.</summary>
+    /// <summary>Starts an application whose client is this code's variable "redis", and returns its name.</summary>
     public async Task<string> StartAsync(string sample)
     {
         string name = $"app{++_started}";

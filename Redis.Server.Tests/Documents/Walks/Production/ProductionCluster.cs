@@ -50,8 +50,11 @@ internal sealed partial class ProductionCluster : IDisposable
                 Assert.Ignore($"{needed} is not installed.");
         }
 
-        if (!File.Exists(Ledger.Python) || (await InstalledProgram.RunAsync(Ledger.Python, "-c", "import redis")).Code != 0)
+        if (!File.Exists(Ledger.Python)
+            || (await InstalledProgram.RunAsync(Ledger.Python, "-c", "import redis")).Code != 0)
+        {
             Assert.Ignore("redis-py is not installed (python3-redis).");
+        }
 
         ProductionCluster cluster = new(await Machines.StartAsync(NewRedis, machine => $"10.0.0.{machine}"));
         try
@@ -73,7 +76,7 @@ internal sealed partial class ProductionCluster : IDisposable
         }
     }
 
-    /// <summary>Leaves the operator in a directory that looks like the unpacked archive of a server's release.</summary>
+    /// <summary>Leaves the operator in a directory that looks like the unpacked archive of a release.</summary>
     public async Task UnpackAsync(string server)
     {
         string release = $"release-{Guid.NewGuid():N}";
@@ -94,13 +97,13 @@ internal sealed partial class ProductionCluster : IDisposable
         }
     }
 
-    /// <summary>Waits until the page's status command shows three voters, and all of them are ready.</summary>
+    /// <summary>Waits until the page's status command shows three voters and no warning, and all are ready.</summary>
     public async Task SettleAsync()
     {
         foreach (int node in Nodes)
             await ExpectAsync($"redis-cli -h node{node}.example RAFT.HEALTH", " ready");
         Example status = Page.Find(NodeSection, "redis-raft-server status");
-        await FollowAsync(status with { Output = Regex.Replace(status.Output, @"(?m)^\d .*", "… yes …") });
+        await FollowAsync(status with { Output = "cluster …\nnode …\n… yes …\n… yes …\n… yes …" });
     }
 
     public async Task<int> LeaderAsync() => int.Parse(await Eventually.GetAsync("a leader", async () =>
@@ -204,7 +207,8 @@ internal sealed partial class ProductionCluster : IDisposable
     private static partial Regex Variable();
 
     /// <summary>redis-cli exits with 0 after an error reply.</summary>
-    [GeneratedRegex("^(ERR|NOPERM|NOAUTH|WRONGPASS|READONLY|CLUSTERDOWN|TIMEOUT|TRYAGAIN|Could not) ", RegexOptions.Multiline)]
+    [GeneratedRegex("^(ERR|NOPERM|NOAUTH|WRONGPASS|READONLY|CLUSTERDOWN|TIMEOUT|TRYAGAIN|Could not) ",
+        RegexOptions.Multiline)]
     private static partial Regex ErrorReply();
 
     [GeneratedRegex("server status |backup log |--dry-run| PING| SET greeting")]

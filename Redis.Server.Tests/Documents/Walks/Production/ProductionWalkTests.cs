@@ -64,14 +64,16 @@ internal sealed class ProductionWalkTests
         await StartRedisAsync("old", "--port 6379 --repl-diskless-sync-delay 0");
         await Cluster.RunOnAsync("old", """
             redis-server --port 6381 --replicaof old.example 6379 --daemonize yes --pidfile ~/replica.pid
-            printf 'sentinel monitor mymaster 10.0.0.7 6379 1\nsentinel down-after-milliseconds mymaster 3000\n' > s.conf
+            printf 'sentinel %s\n' 'monitor mymaster 10.0.0.7 6379 1' 'down-after-milliseconds mymaster 3000' > s.conf
             redis-server s.conf --sentinel --daemonize yes --protected-mode no --pidfile ~/sentinel.pid
             """);
         await Ledger.StartAsync("redis = Sentinel([('old.example', 26379)]).master_for('mymaster')");
 
-        await Cluster.FollowAsync(page.Steps(section, "redis-cli -h node1.example CONFIG SET"));
+        await Cluster.FollowAsync(page.Find(section, "redis-cli -h node1.example REPLICAOF old"));
         int leader = await Cluster.LeaderAsync();
-        await Cluster.ExpectAsync($"redis-cli -h node{leader}.example INFO replication", "master_link_status:up");
+        Assert.That(
+            await Cluster.ExpectAsync($"redis-cli -h node{leader}.example INFO replication", "master_link_status:up"),
+            Does.Contain("slave_priority:0"));
         await Ledger.ProgressAsync();
         await Cluster.FollowAsync(Plain(page.Find(section, "redis-cli -h old.example -p 26379 SENTINEL REMOVE")));
         await Cluster.FollowAsync(Plain(page.Find(section, "redis-cli -h old.example CLIENT PAUSE")));
@@ -116,8 +118,9 @@ internal sealed class ProductionWalkTests
         string program = $$"""
             const Redis = require('ioredis'), { createClient } = require('redis'), { readFileSync } = require('fs');
             {{Page.ReadAll("clients.md").Block("TLS and passwords", "const tls")}}
-            const sentinel = new Redis({ name: 'mymaster', sentinels: [{ host: 'node2.example', port: 6379 }], tls, ...login,
-                enableTLSForSentinelMode: true, sentinelTLS: tls, sentinelUsername: 'app', sentinelPassword: login.password });
+            const sentinel = new Redis({ name: 'mymaster', sentinels: [{ host: 'node2.example', port: 6379 }],
+                tls, ...login, enableTLSForSentinelMode: true, sentinelTLS: tls,
+                sentinelUsername: 'app', sentinelPassword: login.password });
             (async () => {
                 await client.connect();
                 await io.multi().set('js', 1).incr('js').exec();
@@ -149,7 +152,7 @@ internal sealed class ProductionWalkTests
         Assert.That(Cluster.Sample, Does.Contain("socket_timeout=25"));
         string patient = await Ledger.StartAsync(
             Cluster.Sample.Replace("socket_timeout=25", "socket_timeout=None", StringComparison.Ordinal));
-        await Ledger.StartAsync($"import os\n{Page.ReadAll("clients.md").Block("TLS and passwords", "secure")}");
+        await Ledger.StartAsync(SentinelSample());
         int leader = await Cluster.LeaderAsync();
         await Cluster.SetConnectedAsync(leader, false);
         await ServedWithinAsync(patient, TimeSpan.FromSeconds(30));
@@ -180,6 +183,7 @@ internal sealed class ProductionWalkTests
         await Cluster.FollowAsync(page.Steps(section, "openssl req"));
         await Cluster.FollowAsync(page.Steps(section, "for n in"));
         await Cluster.FollowAsync(page.Steps(section, "for node in node1 node2 node3; do redis-cli --cacert"));
+        await Cluster.FollowAsync(page.Steps(section, "openssl req")[^1]);
         await Ledger.ProgressAsync();
         Assert.That(Ledger.FailuresSince(before), Is.Empty);
 
@@ -207,7 +211,7 @@ internal sealed class ProductionWalkTests
         Assert.That(await Cluster.RunOnAsync("node2", "ls /var/lib/redis-raft"), Does.Contain($"removed-node-{id}"));
         Cluster.MoveToSpare(2);
         await Cluster.SetUpNodesAsync(2);
-        await Cluster.FollowAsync(page.Steps(section, "sed"));
+        await Cluster.FollowAsync(page.Steps(section, "ssh"));
         await Cluster.ExpectAsync($"{ThroughBalancer} CONFIG GET raft.addr", "node2.example");
         await FinishAsync(page, section, mayLoseJobsInTransit: true);
     }
@@ -223,8 +227,10 @@ internal sealed class ProductionWalkTests
         await Cluster.RunAsync($"({ThroughBalancer} SET fatal:overflow 1 >/dev/null 2>&1 &)");
         foreach (int node in Nodes)
             await Cluster.ExpectAsync($"redis-cli -h node{node}.example RAFT.HEALTH", "held", 3 * Eventually.Limit);
+        await Cluster.ExpectAsync($"{ThroughBalancer} PING", "SSL_connect failed"); // /ready admits no new client
         string index = Regex.Match(await Cluster.RunAsync(Request("RAFT.HELD SHOW")), @"index\n(\d+)").Groups[1].Value;
-        await Cluster.ExpectAsync(Request("RAFT.HELD SKIP").Replace("SKIP 8", $"SKIP {index}", StringComparison.Ordinal), "OK");
+        await Cluster.ExpectAsync(
+            Request("RAFT.HELD SKIP").Replace("SKIP 8", $"SKIP {index}", StringComparison.Ordinal), "OK");
         await FinishAsync(mayLoseJobsInTransit: true);
         Assert.That(await Cluster.RunAsync($"{ThroughBalancer} EXISTS fatal:overflow"), Is.EqualTo("0\n"));
     }
@@ -302,7 +308,8 @@ internal sealed class ProductionWalkTests
         Page page = Page.ReadAll("migration.md");
         await Ledger.StartAsync(Cluster.Sample);
         await StartRedisAsync("new", "--port 6379");
-        await Cluster.RunAsync("for file in ca.crt client.crt client.key; do scp $file root@new.example:/var/lib/redis-raft; done");
+        await Cluster.RunAsync(
+            "for file in ca.crt client.crt client.key; do scp $file root@new.example:/var/lib/redis-raft; done");
         await Cluster.RunOnAsync("new", "chown redis /var/lib/redis-raft/*");
         await Cluster.FollowAsync(page.Steps(section, "redis-cli -h node1.example ACL").Select(Plain));
         const string replica = "env -u REDISCLI_AUTH redis-cli -h new.example";
@@ -316,7 +323,8 @@ internal sealed class ProductionWalkTests
         await Eventually.TrueAsync("the offsets to be equal", async () =>
             await OffsetAsync(replica, "slave_repl_offset")
             == await OffsetAsync($"redis-cli -h node{leader}.example", "master_repl_offset"));
-        await Cluster.FollowAsync(Plain(new Example($"redis-cli -h new.example {page.Inline(section, "REPLICAOF NO")}", "OK")));
+        await Cluster.FollowAsync(
+            Plain(new Example($"redis-cli -h new.example {page.Inline(section, "REPLICAOF NO")}", "OK")));
         await Cluster.RunOnAsync("redis", "systemctl stop haproxy");
         foreach (int node in Nodes)
             await Cluster.RunOnAsync($"node{node}", "systemctl stop redis-raft");
@@ -336,6 +344,15 @@ internal sealed class ProductionWalkTests
     private static Example Plain(Example step) => Regex.IsMatch(step.Command, "^redis-cli -h (old|new)")
         ? step with { Command = $"env -u REDISCLI_AUTH {step.Command}" } : step;
 
+    /// <summary>The Sentinel client of clients.md, with the production page's settings twice, as it advises.</summary>
+    private string SentinelSample()
+    {
+        string secure = Regex.Match(Cluster.Sample, @"(?s)username=.*app\.key""").Value;
+        string sample = Page.ReadAll("clients.md").Block("Libraries", "# redis-py");
+        return "import os\n" + Regex.Replace(
+            Regex.Replace(sample, @"node\d", "$0.example"), "socket_timeout=", $"{secure}, $0");
+    }
+
     private async Task StartRedisAsync(string host, string options)
     {
         if (InstalledProgram.Find("redis-server") is not { } program)
@@ -346,8 +363,9 @@ internal sealed class ProductionWalkTests
 
         await Cluster.RunOnAsync(host, $"""
             useradd --uid 999 redis && install {Machines.Quoted(program)} /usr/local/bin/redis-server
-            printf '%s\n' User=redis StateDirectory=redis-raft StateDirectoryMode=750 > /etc/systemd/system/redis-server.service \
-                'ExecStart=/usr/local/bin/redis-server --dir /var/lib/redis-raft --protected-mode no {options}'
+            printf '%s\n' User=redis StateDirectory=redis-raft StateDirectoryMode=750 \
+                'ExecStart=/usr/local/bin/redis-server --dir /var/lib/redis-raft --protected-mode no {options}' \
+                > /etc/systemd/system/redis-server.service
             systemctl start redis-server
             """);
     }
@@ -356,7 +374,8 @@ internal sealed class ProductionWalkTests
     {
         long start = Stopwatch.GetTimestamp();
         await Ledger.ProgressAsync([application], limit);
-        await TestContext.Out.WriteLineAsync($"served again after {Stopwatch.GetElapsedTime(start).TotalSeconds:0.0} s");
+        await TestContext.Out.WriteLineAsync(
+            $"served again after {Stopwatch.GetElapsedTime(start).TotalSeconds:0.0} s");
     }
 
     /// <summary>Waits until the archive has everything that was committed before this call.</summary>
