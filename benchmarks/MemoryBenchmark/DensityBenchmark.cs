@@ -98,9 +98,11 @@ internal static class DensityBenchmark
         return log.Contains("abandoned", StringComparison.Ordinal)
             ? throw new IOException($"{item.Name}: the snapshot was abandoned") : (items, data, peak.Bytes);
 
-        MeasuredCluster Start(string variable, string name) => MeasuredCluster.Start(
-            new LocalClusterPlan(1, FreePorts.Next(1), Path.Combine(place, name), [], "").Resolve(ModuleList.All)
-                with { Program = ["env", variable, server] });
+        MeasuredCluster Start(string variable, string name)
+        {
+            LocalClusterPlan plan = new(1, FreePorts.Next(1), Path.Combine(place, name), [], "");
+            return MeasuredCluster.Start(plan.Resolve(ModuleList.All) with { Program = ["env", variable, server] });
+        }
     }
 
     private static void Fill(int port, Item item)

@@ -101,7 +101,8 @@ internal sealed class PeerHandshakeTests
         }
 
         private ValueTask<int> Receive(Memory<byte> buffer) => ValueTask.FromResult(
-            _answers.TryDequeue(out string? answer) ? Encoding.ASCII.GetBytes(answer, buffer.Span) : 0);
+            !buffer.IsEmpty && _answers.TryDequeue(out string? answer)
+                ? Encoding.ASCII.GetBytes(answer, buffer.Span) : 0);
 
         private ValueTask Send(ReadOnlyMemory<byte> bytes)
         {
