@@ -1,4 +1,5 @@
 using NUnit.Framework;
+using Redis.Server.Protocol;
 using Redis.Server.Tools;
 using TemporaryDirectory = Raft.Core.Tests.Harness.TemporaryDirectory;
 
@@ -36,6 +37,29 @@ internal sealed class AgeingTests
             }
         });
     }
+
+    /// <summary>No collection is forced here, because its finalizers would hide what a connection has left.</summary>
+    [Test]
+    [Platform("Linux")]
+    public void FinishedTlsConnections_LeaveNoNativeMemory() => WithCluster(1, [], nodes =>
+    {
+        long before = MeasureNativeAfter(300), after = MeasureNativeAfter(3000);
+        TestContext.Out.WriteLine($"{before} to {after}");
+        Assert.That(after - before, Is.LessThan(16 << 20));
+
+        long MeasureNativeAfter(int connections)
+        {
+            for (int i = 0; i < connections; i++)
+            {
+                using RespClient visitor = nodes[0].Connect(AgeingLoad.Timeout);
+                Assert.That(visitor.Call("PING").Text, Is.EqualTo("PONG"));
+            }
+
+            return 1024 * long.Parse(File.ReadLines($"/proc/{nodes[0].ProcessId}/status")
+                    .Single(line => line.StartsWith("RssAnon:", StringComparison.Ordinal))[8..^2],
+                System.Globalization.CultureInfo.InvariantCulture);
+        }
+    });
 
     private static void WithCluster(int count, string[] options, Action<IReadOnlyList<LocalNode>> test)
     {
