@@ -37,7 +37,7 @@ public sealed class GeneratorCoverageTests
         ("Generated groups get their slots from the reshard tool", "raft.external-sharding raft.slot-config"),
         ("It concerns only the files of redis-cli --rdb", "rdb-field-times"),
         ("It has only one valid value", "rdma-port cluster-enabled replicaof"),
-        ("It is only reported", "save appendonly appendfsync"),
+        ("It is only reported", "save appendonly appendfsync replica-priority replica-announced"),
         ("It gives up a guarantee that the rules check", "raft.log-fsync raft.ignored-commands"),
         ("It unlocks commands that are not generated", "enable-debug-command enable-protected-configs"),
         ("The model of a client expects the default", "raft.follower-proxy raft.follower-role databases"),
