@@ -7,7 +7,7 @@ namespace Redis.Server.Tests.Simulation;
 
 /// <summary>
 /// All that the checkers accept although a rule forbids it. Each public method is one exemption, and the soak prints
-/// how often it has applied. A "known limit" is a fault of the product that docs/reliability.md lists.
+/// how often it has applied. A "known limit" is a fault of the product that the manual lists.
 /// </summary>
 internal static class Exemptions
 {

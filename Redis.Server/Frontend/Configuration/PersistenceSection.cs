@@ -13,7 +13,8 @@ internal sealed class PersistenceSection(OptionTable table)
         "No effect: every write is in the Raft log, whose size decides when a snapshot is due.", CheckSavePoints));
 
     private readonly YesNoOption _appendOnly = table.Add(new YesNoOption(
-        "appendonly", true, OptionFlags.None, "No effect: the Raft log is the append-only file, and is always on."));
+        "appendonly", true, OptionFlags.None,
+        "Only chooses the file to import from Redis: the Raft log is always on."));
 
     private readonly ChoiceOption _appendFsync = table.Add(new ChoiceOption(
         "appendfsync", "always", ["everysec", "always", "no"], OptionFlags.None,

@@ -33,6 +33,14 @@ internal sealed class SubcommandSyntax
         Cli.ParseResult result = invocation.Result = program.Parse(
             [subcommand.Name, .. Normalize(arguments, invocation)],
             new Cli.ParserConfiguration { EnablePosixBundling = false, ResponseFileTokenReplacer = null });
+
+        // The help of "backup list" would otherwise show the arguments of "backup", which it does not take.
+        if (result.CommandResult.Parent is Cli.Parsing.CommandResult parent)
+        {
+            foreach (Cli.Argument argument in parent.Command.Arguments)
+                argument.Hidden = true;
+        }
+
         return result.Errors.Count > 0
             ? throw invocation.Invalid(string.Join('\n', result.Errors.Select(error => error.Message).Distinct()))
             : result.Invoke(new() { Output = context.Output, EnableDefaultExceptionHandler = false });
