@@ -228,7 +228,10 @@ internal sealed class ProductionWalkTests
         foreach (int node in Nodes)
             await Cluster.ExpectAsync($"redis-cli -h node{node}.example RAFT.HEALTH", "held", 3 * Eventually.Limit);
         await Cluster.ExpectAsync($"{ThroughBalancer} PING", "SSL_connect failed"); // /ready admits no new client
-        string index = Regex.Match(await Cluster.RunAsync(Request("RAFT.HELD SHOW")), @"index\n(\d+)").Groups[1].Value;
+
+        // A held node may try the entry once more by itself, and be down again meanwhile.
+        string shown = await Cluster.ExpectAsync(Request("RAFT.HELD SHOW"), "index");
+        string index = Regex.Match(shown, @"index\n(\d+)").Groups[1].Value;
         await Cluster.ExpectAsync(
             Request("RAFT.HELD SKIP").Replace("SKIP 8", $"SKIP {index}", StringComparison.Ordinal), "OK");
         await FinishAsync(mayLoseJobsInTransit: true);
