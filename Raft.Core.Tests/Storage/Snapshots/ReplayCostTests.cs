@@ -45,6 +45,21 @@ internal sealed class ReplayCostTests
         Assert.That(await SnapshotIndexAsync(cluster[0]), Is.Zero);
     }
 
+    [Test]
+    public async Task AnUnlimitedInterval_KeepsSnapshotsOff()
+    {
+        await using RaftTestCluster<int> cluster = await RaftTestCluster.StartAsync(
+            1, _ => new SlowMachine(_time, saveSeconds: 0), options => options with
+            {
+                TimeProvider = _time,
+                Timeout = TimeSpan.FromMinutes(10),
+                SnapshotInterval = long.MaxValue,
+            });
+        await cluster[0].ProposeAsync(new byte[] { 20 });
+
+        Assert.That(await SnapshotIndexAsync(cluster[0]), Is.Zero);
+    }
+
     private Task<RaftTestCluster<int>> StartAsync(int saveSeconds) => RaftTestCluster.StartAsync(
         1, _ => new SlowMachine(_time, saveSeconds),
         options => options with { TimeProvider = _time, Timeout = TimeSpan.FromMinutes(10) });

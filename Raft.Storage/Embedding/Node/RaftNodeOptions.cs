@@ -103,8 +103,9 @@ public sealed record RaftNodeOptions
     /// <summary>
     /// The log growth in bytes that triggers a snapshot; at least 1. Nodes take snapshots one at a time, so the log may
     /// grow further while a node waits. Low disk space triggers a snapshot earlier, and so do commands that have
-    /// together taken five seconds and ten times as long as the latest snapshot. Default: 64 MiB or 1.5 times the
-    /// latest snapshot, whichever is more, so that a large state is not rewritten for a few changes.
+    /// together taken five seconds and ten times as long as the latest snapshot, unless the interval is
+    /// <see cref="long.MaxValue"/>. Default: 64 MiB or 1.5 times the latest snapshot, whichever is more, so that a
+    /// large state is not rewritten for a few changes.
     /// </summary>
     public long SnapshotInterval
     {

@@ -39,6 +39,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     private readonly Watchers<TResult> _watchers;
     private readonly ILogger _logger;
     private readonly Action<LogEntry>? _observer;
+    private readonly bool _limitsReplayTime;
     private TimeSpan _stopTimeout;
     private RefusalRecord? _refusals;
     // The latest read that ran on the thread pool, until its answer is processed.
@@ -67,6 +68,9 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         _durable = machine is IDurableStateMachine<TResult> durable ? new(durable, Version, options) : null;
         Snapshots = new StateMachineSnapshots<TResult>(
             machine, _durable, Version, _results, watchers, Watchdog, () => Replica, options);
+
+        // A database of its own needs no replay. A program that has turned snapshots off may not implement Save.
+        _limitsReplayTime = _durable is null && options.SnapshotInterval < long.MaxValue;
     }
 
     /// <summary>Whether the node has stopped while the state machine was still running.</summary>
@@ -160,7 +164,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
             Interlocked.Exchange(ref _answered, null)?.Schedule(); // its caller must not wait for this read
         }
 
-        MeasureEntries(work.Entry.Index != 0 && _durable is null); // a database of its own needs no replay
+        MeasureEntries(work.Entry.Index != 0 && _limitsReplayTime);
         if (_isStopped)
         {
             work.Request?.Lose();
