@@ -46,6 +46,13 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
 
     public HeapPressure Heap { get; } = new();
 
+    /// <summary>
+    /// The heap that limits incoming data. During an upgrade it is that of the earlier release, which other members
+    /// still run and which this one may return to. Thread-safe.
+    /// </summary>
+    public long HeapForCopies => context.Version < GroupVersion.LargerShares
+        ? options.EarlierProcessMemory ?? HeapBudget.Memory : HeapBudget.Memory;
+
     private bool CanEvict => context.Budget.CanEvict(options.Data.Evicts);
 
     /// <summary>The limits for a script that starts now.</summary>
@@ -88,7 +95,7 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     /// </summary>
     public bool HasMemoryFor(long bytes, IncomingCopy? copy = null, long? limit = null) =>
         copy is not { IsTooLarge: true }
-        && bytes <= (limit ?? HeapBudget.DataCapacity(HeapBudget.Memory)) - UsedMemory - (copy?.UsedMemory ?? 0);
+        && bytes <= (limit ?? HeapBudget.DataCapacity(HeapForCopies)) - UsedMemory - (copy?.UsedMemory ?? 0);
 
     /// <summary>Whether the members' disks have space for such data. Thread-safe.</summary>
     public bool HasDiskSpaceFor(int bytes) => replica().Read(_ => replica().Disk.HasSpaceForData(bytes), true);

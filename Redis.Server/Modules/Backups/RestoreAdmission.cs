@@ -74,7 +74,7 @@ internal sealed class RestoreAdmission(ModuleContext node)
     /// <summary>The error if so many bytes do not fit beside the present data and the earlier chunks.</summary>
     private byte[]? CheckMemory(IncomingCopy? copy, long bytes)
     {
-        long capacity = HeapBudget.DataCapacity(HeapBudget.Memory);
+        long capacity = HeapBudget.DataCapacity(node.Capacity.HeapForCopies);
         return node.Capacity.HasMemoryFor(bytes, copy) ? null : Encoding.ASCII.GetBytes(
             $"-OOM this node has memory for {InfoText.HumanBytes(capacity)} of data, which the backup and the present data "
             + "exceed. Cancel the restore with RAFT.RESTORE ABORT\r\n");

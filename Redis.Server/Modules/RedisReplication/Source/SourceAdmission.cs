@@ -47,7 +47,7 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
             .Select(member => AskAsync(member.Address))).ConfigureAwait(false);
 
         // The leader must be among that majority, because it loads a full sync before it completes it.
-        long memory = Math.Min(HeapBudget.Memory, GroupMemory.MajorityOf([.. others, HeapBudget.Memory]));
+        long own = node.Capacity.HeapForCopies, memory = Math.Min(own, GroupMemory.MajorityOf([.. others, own]));
         return new SourceAdmission(node, HeapBudget.DataCapacity(memory));
 
         async Task<long> AskAsync(string address)
