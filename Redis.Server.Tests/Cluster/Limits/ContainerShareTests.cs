@@ -39,6 +39,17 @@ internal sealed class ContainerShareTests() : FreshCluster(0)
     }
 
     [Test]
+    public async Task AStorageProgram_KeepsTheQuarterOfTheContainerThatItHadBefore()
+    {
+        Cluster = new TestCluster(Options);
+        Cluster.Variables["DOTNET_GCTotalPhysicalMemory"] = $"{Container:X}";
+        TestNode node = await Cluster.AddAsync("--backup-to", "/bin/true");
+        await Cluster.FormAsync();
+
+        Assert.That(await NumberAsync(node, "total_system_memory"), Is.EqualTo(Container / 4 * 3));
+    }
+
+    [Test]
     public async Task DuringAnUpgrade_TheGroupStoresOnlyWhatThePreviousReleaseHolds()
     {
         Cluster = new TestCluster(TestCluster.Steady) { Program = await ReleaseBuild.ServerAsync(Previous) };

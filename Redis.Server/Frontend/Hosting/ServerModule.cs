@@ -26,6 +26,9 @@ internal abstract class ServerModule : IOptionSource
     {
     }
 
+    /// <summary>Whether the module starts other programs, which need memory in the node's container.</summary>
+    public virtual bool RunsPrograms(ServerOptions options) => false;
+
     /// <summary>Adjusts defaults that depend on the module's options, once the command line has been read.</summary>
     public virtual void OnOptionsLoaded(ServerOptions options)
     {

@@ -23,6 +23,8 @@ internal sealed class BackupsModule : ServerModule, ISubcommandSource
         ];
     }
 
+    public override bool RunsPrograms(ServerOptions options) => File.Exists(options.Backups.Destination);
+
     public override void AddState(CommandContext context)
     {
         context.State.SnapshotParts.Add(BackupTimes.Of(context));
