@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using NUnit.Framework;
+using NUnit.Framework.Constraints;
 using Raft.Storage.Links;
 
 namespace Raft.Core.Tests.Storage.Links;
@@ -83,8 +84,8 @@ internal sealed class SocketLoopTests
         Task<byte[]> receiving = ReceiveAsync(100);
         Task sending = _transport.SendAsync(new byte[20_000_000]).AsTask();
         _transport.Close();
-        Assert.That(async () => await receiving, Throws.InstanceOf<ObjectDisposedException>());
-        Assert.That(async () => await sending.WaitAsync(MaxWait), Throws.InstanceOf<ObjectDisposedException>());
+        Assert.That(async () => await receiving, Fails<ObjectDisposedException>());
+        Assert.That(async () => await sending.WaitAsync(MaxWait), Fails<ObjectDisposedException>());
     }
 
     [Test]
@@ -114,7 +115,7 @@ internal sealed class SocketLoopTests
         {
             for (int i = 0; i < 100; i++)
                 await _transport.SendAsync(new byte[100_000]);
-        }, Throws.InstanceOf<SocketException>());
+        }, Fails<SocketException>());
     }
 
     [Test]
@@ -183,6 +184,10 @@ internal sealed class SocketLoopTests
             putOff += SocketLoop.TryDefer(turn) ? 1 : 0;
         return turn.Ends;
     }
+
+    /// <summary>With RAFT_EPOLL=0, the runtime's stream wraps the errors of its socket.</summary>
+    private Constraint Fails<TException>() => _transport is EpollTransport
+        ? Throws.InstanceOf<TException>() : Throws.InstanceOf<IOException>().Or.InstanceOf<TException>();
 
     private async Task<byte[]> ReceiveAsync(int room)
     {
