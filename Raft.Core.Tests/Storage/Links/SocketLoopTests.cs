@@ -186,7 +186,8 @@ internal sealed class SocketLoopTests
     }
 
     /// <summary>With RAFT_EPOLL=0, the runtime's stream wraps the errors of its socket.</summary>
-    private Constraint Fails<TException>() => _transport is EpollTransport
+    private InstanceOfTypeConstraint<TException> Fails<TException>()
+        where TException : Exception => _transport is EpollTransport
         ? Throws.InstanceOf<TException>() : Throws.InstanceOf<IOException>().Or.InstanceOf<TException>();
 
     private async Task<byte[]> ReceiveAsync(int room)
