@@ -41,6 +41,27 @@ public sealed class SimulatedMembershipTests
         Assert.That(cluster[1].Warnings, Has.Some.Contains("has a copy of its data directory"));
     }
 
+    [Test]
+    public void AUserFromBeforeAJoin_IsDeletedWithTheGroupsUserOfThatName()
+    {
+        using SimulatedCluster cluster = new(new ClusterSettings { Nodes = 2, Formation = Formation.ByHand });
+        SimulatedNode joiner = cluster[2];
+        cluster[1].Start();
+        joiner.Start();
+        cluster.RunFor(100);
+        Assert.That(cluster[1].Call("RAFT.CLUSTER INIT"), Does.StartWith("OK"));
+        cluster.RunFor(1000);
+        Assert.That(cluster[1].Call("ACL SETUSER ann on >pw ~* +@all"), Is.EqualTo("OK"));
+        Assert.That(joiner.Connect().Pipeline("ACL SETUSER ann on >pw ~* +@all", "ACL SETUSER bob on >pw +@all",
+            $"RAFT.CLUSTER JOIN {cluster[1].Address}"), Is.All.EqualTo("OK"));
+        cluster.RunUntil(() => joiner.Voters == 2);
+
+        Assert.That(cluster[1].Call("ACL DELUSER ann"), Is.EqualTo("1"));
+
+        Assert.That(joiner.Call("AUTH ann pw"), Does.StartWith("-WRONGPASS"));
+        Assert.That(joiner.Call("AUTH bob pw"), Is.EqualTo("OK"));
+    }
+
     [TestCase(0, 4)]
     [TestCase(20_000, 3)]
     public void AReplacedMemberIsRemovedOnlyAfterTheConfiguredTime(int removeAfter, int votersInTheEnd)

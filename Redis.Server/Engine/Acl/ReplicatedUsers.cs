@@ -82,6 +82,9 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         return found;
     }
 
+    /// <summary>Whether the user exists, and the group knows of no local user of that name.</summary>
+    public bool HidesNoLocalUser(string name) => _users.GetValueOrDefault(name) is { HidesLocal: false };
+
     /// <summary>The error for a command that the user may not run, or empty. Null if there is no such user.</summary>
     public byte[]? DenialOf(string name, CommandArgs args, int version)
     {

@@ -69,7 +69,7 @@ internal sealed class AclCommands(CommandTable commands, UserDirectory users)
         }
         else
         {
-            users.SetLocal(name, rights);
+            users.SetLocal(name, rights, isCommand: true);
             reply.Ok();
         }
     }

@@ -20,6 +20,9 @@ internal sealed class UserDirectory
     private readonly SortedDictionary<string, AclRights> _local = new(StringComparer.Ordinal);
     private readonly SortedDictionary<string, AclUser> _users = new(StringComparer.Ordinal);
 
+    // The local users that only ACL SETUSER has created, before this node became a member.
+    private readonly HashSet<string> _unconfigured = new(StringComparer.Ordinal);
+
     public UserDirectory(CommandTable table, SecuritySection options)
     {
         Table = table;
@@ -112,10 +115,15 @@ internal sealed class UserDirectory
             && user.Rights.Selectors.Exists(selector => selector.Commands.Has(set));
 
     /// <summary>Creates or updates a local user.</summary>
-    public void SetLocal(string name, AclRights rights)
+    public void SetLocal(string name, AclRights rights, bool isCommand = false)
     {
         lock (_lock)
+        {
+            if (isCommand && !UsesFile && !_local.ContainsKey(name))
+                _unconfigured.Add(name);
+
             _local[name] = rights;
+        }
 
         Refresh(name);
     }
@@ -125,7 +133,10 @@ internal sealed class UserDirectory
     {
         bool existed;
         lock (_lock)
+        {
             existed = name != DefaultName && _local.Remove(name);
+            _unconfigured.Remove(name);
+        }
 
         Refresh(name);
         return existed;
@@ -161,6 +172,10 @@ internal sealed class UserDirectory
         AclRights? before = null;
         lock (_lock)
         {
+            // The group does not know of this local user, so deleting its own would leave no tombstone to hide it.
+            if (Replicated.HidesNoLocalUser(name) && _unconfigured.Remove(name))
+                _local.Remove(name);
+
             AclRights? rights = !UsesFile && Replicated.TryFind(name, out AclRights? replicated)
                 ? replicated : _local.GetValueOrDefault(name);
             AclUser? user = _users.GetValueOrDefault(name);
