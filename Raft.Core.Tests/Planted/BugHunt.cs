@@ -16,8 +16,9 @@ internal sealed class BugHunt(Func<PlantedBug, IReadOnlyList<string>, string?> b
     /// <param name="bug">The bug to plant.</param>
     /// <param name="projects">The projects to compile.</param>
     /// <param name="checks">Run in order until one fails. Each returns its failure, or null.</param>
-    public (bool IsCaught, string How) Run(
-        PlantedBug bug, IReadOnlyList<string> projects, IReadOnlyList<Func<string?>> checks)
+    /// <param name="sharedControl">A check that includes these, so that one control run serves many bugs.</param>
+    public (bool IsCaught, string How) Run(PlantedBug bug, IReadOnlyList<string> projects,
+        IReadOnlyList<Func<string?>> checks, Func<string?>? sharedControl = null)
     {
         if (build(bug, projects) is { } problem)
             return (false, problem);
@@ -27,7 +28,7 @@ internal sealed class BugHunt(Func<PlantedBug, IReadOnlyList<string>, string?> b
             if (check() is not { } failure)
                 continue;
 
-            return RunControl(projects, check) is { } control
+            return RunControl(projects, sharedControl ?? check) is { } control
                 ? (false, $"the check fails without the bug too, so the build may be stale: {control}")
                 : (true, failure);
         }

@@ -55,6 +55,17 @@ public sealed class BugHuntTests
         Assert.That(string.Join(' ', build.Numbers), Is.EqualTo("1 0 2"));
     }
 
+    [Test]
+    public void BugsWithTestsOfTheirOwnShareAControlRun()
+    {
+        FakeBuild build = new();
+        BugHunt hunt = new(build.Compile);
+
+        Assert.That(hunt.Run(Bug, ["Engine"], [() => "fails"], build.Check).IsCaught, Is.True);
+        Assert.That(hunt.Run(Bug with { Number = "2" }, ["Engine"], [() => "fails"], build.Check).IsCaught, Is.True);
+        Assert.That(string.Join(' ', build.Numbers), Is.EqualTo("1 0 2"));
+    }
+
     [TestCase("1", Description = "with the bug")]
     [TestCase("0", Description = "in the control run")]
     public void ACompilerErrorIsNoCatch(string broken)

@@ -3,10 +3,15 @@ namespace Raft.Core.Tests.Planted;
 /// <summary>
 /// A known bug as a change to the source: in one file, one passage becomes another. The list is a text file: <c>##
 /// NUMBER TITLE</c> begins a bug; then <c>file: PATH</c>, the passage between lines <c>find:</c> and <c>replace:</c>,
-/// and the new passage up to the next bug.
+/// and the new passage up to the next bug. A line <c>test: CLASS.METHOD</c> may precede the first file.
 /// </summary>
 internal sealed record PlantedBug(string Number, string Title, IReadOnlyList<SourceChange> Changes)
 {
+    private const string TestLabel = "test: ";
+
+    /// <summary>The test that must fail with this bug, and the only one that is run; null if any may find it.</summary>
+    public string? Test { get; init; }
+
     public static IReadOnlyList<PlantedBug> ReadAll(string file)
     {
         List<PlantedBug> bugs = [];
@@ -14,12 +19,21 @@ internal sealed record PlantedBug(string Number, string Title, IReadOnlyList<Sou
         {
             int lineEnd = section.IndexOf('\n', StringComparison.Ordinal);
             string[] heading = section[..lineEnd].Split(' ', 2);
-            string body = section[(lineEnd + 1)..];
-            bugs.Add(new(heading[0], heading[1], [.. body.Split("file: ").Skip(1).Select(SourceChange.Parse)]));
+            string[] body = section[(lineEnd + 1)..].Split("file: ");
+            bugs.Add(new(heading[0], heading[1], [.. body.Skip(1).Select(SourceChange.Parse)])
+            {
+                Test = body[0].StartsWith(TestLabel, StringComparison.Ordinal)
+                    ? body[0][TestLabel.Length..].Trim() : null,
+            });
         }
 
         return bugs;
     }
+
+    /// <summary>Whether the bug names no test, or one that is in the source of a test project.</summary>
+    public bool HasTestIn(string project) => Test is null || (Test.Split('.') is [string fixture, string method]
+        && Directory.EnumerateFiles(project, $"{fixture}.cs", SearchOption.AllDirectories)
+            .Any(file => File.ReadAllText(file).Contains($" {method}(", StringComparison.Ordinal)));
 }
 
 /// <summary>A passage of one file and its replacement.</summary>

@@ -6,7 +6,7 @@ namespace Raft.Core.Tests.Planted;
 /// <summary>
 /// Plants each bug in a copy of the source, builds the library, and swaps it into a copy of these tests. The simulation
 /// runs first, and the test suite if the simulation misses the bug. A bug that an exhaustive search names must
-/// also be found by that search.
+/// also be found by that search. A bug that names a test must be found by that test, and nothing else is run.
 /// </summary>
 internal sealed class PlantedBugRunner
 {
@@ -36,6 +36,7 @@ internal sealed class PlantedBugRunner
         bool isOnlySearches = numbers.Contains("searches");
         bool IsNamed(PlantedBug bug) => numbers.Count == (isOnlySearches ? 1 : 0) || numbers.Contains(bug.Number);
         bool IsChosen(PlantedBug bug) => !isOnlySearches && IsNamed(bug);
+        static bool NamesTest(PlantedBug bug) => bug.Test is not null;
 
         PlantedBugRunner runner = new();
         BugHunt inLibraries = new(runner.BuildLibraries);
@@ -51,11 +52,13 @@ internal sealed class PlantedBugRunner
             }
         }
 
-        foreach (PlantedBug bug in PlantedBug.ReadAll(ListFile).Where(IsChosen))
-            survivors += runner.PlantInLibraries(inLibraries, bug) ? 0 : 1;
+        ILookup<bool, PlantedBug> ofLibraries = PlantedBug.ReadAll(ListFile).Where(IsChosen).ToLookup(NamesTest);
+        survivors += runner.PlantForNamedTests(inLibraries, [.. ofLibraries[true]], Tests);
+        survivors += ofLibraries[false].Count(bug => !runner.PlantInLibraries(inLibraries, bug));
 
-        foreach (PlantedBug bug in PlantedBug.ReadAll(ServerListFile).Where(IsChosen))
-            survivors += runner.PlantInServer(inServer, bug) ? 0 : 1;
+        ILookup<bool, PlantedBug> ofServer = PlantedBug.ReadAll(ServerListFile).Where(IsChosen).ToLookup(NamesTest);
+        survivors += runner.PlantForNamedTests(inServer, [.. ofServer[true]], ServerTests);
+        survivors += ofServer[false].Count(bug => !runner.PlantInServer(inServer, bug));
 
         Console.WriteLine();
         runner._table.ForEach(Console.WriteLine);
@@ -70,7 +73,9 @@ internal sealed class PlantedBugRunner
     public static int CheckList()
     {
         PlantedBug[] bugs = [.. PlantedBug.ReadAll(ListFile), .. PlantedBug.ReadAll(ServerListFile)];
-        string? failure = PrepareSource(bugs) ?? LibraryCompiler.Check(Path.Combine(Work, "source"), "Redis.Server");
+        string? failure = FindMissingTest(ListFile, "Raft.Core.Tests")
+            ?? FindMissingTest(ServerListFile, "Redis.Server.Tests")
+            ?? PrepareSource(bugs) ?? LibraryCompiler.Check(Path.Combine(Work, "source"), "Redis.Server");
         Console.WriteLine(failure ?? $"All {bugs.Length} bugs can be planted, and compile.");
         return failure is null ? 0 : 1;
     }
@@ -89,7 +94,26 @@ internal sealed class PlantedBugRunner
 
     /// <summary>Only the projects with a change are compiled; the others come from the regular build.</summary>
     private bool PlantInServer(BugHunt hunt, PlantedBug bug) =>
-        Tell(bug, hunt.Run(bug, [.. bug.Changes.Select(change => ProjectOf(change.File)).Distinct()], ServerChecks));
+        Tell(bug, hunt.Run(bug, ProjectsOf(bug), ServerChecks));
+
+    /// <summary>Each bug costs one compilation and one test. Returns the number of survivors.</summary>
+    private int PlantForNamedTests(BugHunt hunt, PlantedBug[] bugs, string tests)
+    {
+        Func<string?> control = () => HuntByTests(string.Join('|', bugs.Select(FilterOf)), tests);
+        return bugs.Count(bug =>
+            !Tell(bug, hunt.Run(bug, ProjectsOf(bug), [() => HuntByTests(FilterOf(bug), tests)], control)));
+
+        // The arguments of a fixture come between its name and the method's.
+        static string FilterOf(PlantedBug bug) =>
+            $"({string.Join('&', bug.Test!.Split('.').Select(name => $"FullyQualifiedName~.{name}"))})";
+    }
+
+    private static string? FindMissingTest(string list, string project) =>
+        PlantedBug.ReadAll(list).Where(bug => !bug.HasTestIn(Path.Combine(SourceTree.Root, project)))
+            .Select(bug => $"The test of {bug.Number} is not in {project}: {bug.Test}").FirstOrDefault();
+
+    private static string[] ProjectsOf(PlantedBug bug) =>
+        [.. bug.Changes.Select(change => ProjectOf(change.File)).Distinct()];
 
     private string? BuildLibraries(PlantedBug bug, IReadOnlyList<string> projects)
     {
