@@ -170,6 +170,79 @@ internal sealed class SimulatedTokenTests
         Assert.That(client.Call("GET n"), Is.EqualTo("1"));
     }
 
+    [TestCase("RAFT.ONCE t INCR n", "SELECT 1;RAFT.ONCE t INCR n")]
+    [TestCase("MULTI;RAFT.ONCE t;INCR n;EXEC", "SELECT 1;MULTI;RAFT.ONCE t;INCR n;EXEC")]
+    [TestCase("MULTI;RAFT.ONCE t;EVAL \"return redis.call('INCR', 'n')\" 0;EXEC",
+        "AUTH guest x;MULTI;RAFT.ONCE t;EVAL \"return redis.call('INCR', 'n')\" 0;EXEC")]
+    public void AToken_IsRefused_InAnotherDatabase_OrForTheScriptOfAnotherUser(string first, string second)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 1 });
+        cluster[1].Call("ACL SETUSER guest on nopass ~public* +@all");
+
+        Assert.That(cluster[1].Connect().Pipeline(first.Split(';'))[^1], Is.AnyOf("1", "[OK, 1]"));
+        Assert.That(cluster[1].Connect().Pipeline(second.Split(';'))[^1], Does.StartWith("-ERR the token"));
+    }
+
+    [TestCase("FLUSHALL")]
+    [TestCase("SWAPDB 0 1")]
+    [TestCase("CONFIG SET maxmemory 1")]
+    [TestCase("CONFIG SET once-retention 7200")]
+    public void AStoredReply_Outlasts(string command)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 1 });
+
+        Assert.That(cluster[1].Connect().Pipeline("SET n 4", "RAFT.ONCE t INCR n", command),
+            Is.EqualTo(["OK", "5", "OK"]));
+        Assert.That(cluster[1].Call("RAFT.ONCE t INCR n"), Is.EqualTo("5"));
+    }
+
+    [Test]
+    public void ARequestThatFoundNoMemory_RunsAtItsRetry()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 1 });
+        using SimulatedClient client = cluster[1].Connect();
+        client.Call("SET k v");
+        client.Call("CONFIG SET maxmemory 1");
+        Assert.That(client.Call("RAFT.ONCE t INCR n"), Does.StartWith("-OOM"));
+
+        client.Call("CONFIG SET maxmemory 0");
+        Assert.That(client.Call("RAFT.ONCE t INCR n"), Is.EqualTo("1"));
+    }
+
+    [Test]
+    public void AWaitersToken_IsKnownToANodeThatStartsFromASnapshot()
+    {
+        const string pop = "RAFT.ONCE t BLPOP jobs 0";
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        using SimulatedClient worker = cluster[1].Connect();
+        worker.Send(pop);
+        cluster.RunFor(100);
+        cluster[2].Compact();
+        cluster[2].Restart();
+        cluster.Converge();
+        cluster[1].Call("RPUSH jobs a b");
+
+        Assert.That(new[] { worker.Read(), cluster[2].Call(pop) }, Is.All.EqualTo("[jobs, a]"));
+        Assert.That(cluster[2].Call("LRANGE jobs 0 -1"), Is.EqualTo("[b]"));
+    }
+
+    [Test]
+    public void ARetryOfAWaiter_TakesItsPlace()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 1 });
+        using SimulatedClient first = cluster[1].Connect(), retry = cluster[1].Connect();
+        foreach (SimulatedClient worker in (SimulatedClient[])[first, retry])
+        {
+            worker.Send("RAFT.ONCE t BLPOP jobs 0");
+            cluster.RunFor(50);
+        }
+
+        cluster[1].Call("RPUSH jobs a b");
+
+        Assert.That(first.Read(), Does.StartWith("-UNBLOCKED"));
+        Assert.That((retry.Read(), cluster[1].Call("LRANGE jobs 0 -1")), Is.EqualTo(("[jobs, a]", "[b]")));
+    }
+
     [Test]
     public void ARepeatedGrant_DoesNotUndoALaterRevocation()
     {

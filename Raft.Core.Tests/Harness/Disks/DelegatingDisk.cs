@@ -15,7 +15,7 @@ internal abstract class DelegatingDisk(IDisk disk) : IDisk
 
     public virtual void Rename(string from, string to) => disk.Rename(from, to);
 
-    public void Delete(string path) => disk.Delete(path);
+    public virtual void Delete(string path) => disk.Delete(path);
 
     public virtual void SyncDirectory(string path) => disk.SyncDirectory(path);
 

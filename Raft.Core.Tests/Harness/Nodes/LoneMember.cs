@@ -14,7 +14,7 @@ internal sealed class LoneMember : INodeNetwork, IPeerLink, IDigestSource
     private readonly StateMachineLoop<long> _loop;
     private readonly LoneDriver.Wire _sent = new();
 
-    public LoneMember()
+    public LoneMember(RaftOptions? raft = null)
     {
         Options = new RaftNodeOptions
         {
@@ -25,6 +25,7 @@ internal sealed class LoneMember : INodeNetwork, IPeerLink, IDigestSource
             Schedule = Pool.Enqueue,
             ConfigureLog = static log => log with { HasThread = false, Schedule = static _ => { } },
         };
+        Options = raft is null ? Options : Options with { Raft = raft };
         _loop = new StateMachineLoop<long>(new TestCounters(), new Watchers<long>(), Options, NullLogger.Instance);
         Member = new NodeMember(Options, (_, _) => this, _loop, _loop.Snapshots, NullLogger.Instance, digests: this);
     }

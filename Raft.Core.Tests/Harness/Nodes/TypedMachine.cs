@@ -17,12 +17,15 @@ internal sealed class TypedMachine<TState, TCommand, TResult>(
         set => State = value;
     }
 
-    /// <summary>Sets a timer that is due at once.</summary>
-    public TResult Schedule(TCommand command)
+    /// <summary>Sets a timer that is by default due at once.</summary>
+    public TResult Schedule(TCommand command, TimeSpan delay = default)
     {
-        SetTimer("soon", TimeSpan.Zero, command);
+        SetTimer("soon", delay, command);
         return default!;
     }
+
+    /// <summary>Cancels that timer, and returns whether it was set.</summary>
+    public bool Unschedule() => CancelTimer("soon");
 
     public byte[] Save()
     {

@@ -98,12 +98,64 @@ internal sealed class OwnDigestTests : IDigestSource, IDisposable
 
         _node.Member.Step(server => server.SnapshotTaken(newer));
         Assert.That(RequestSnapshot().SnapshotSize, Is.EqualTo(newer.Size));
+    }
 
-        PeerStatus RequestSnapshot()
+    [TestCase("none", ExpectedResult = false)]
+    [TestCase("agrees", ExpectedResult = true)]
+    [TestCase("agreed, but is now disputed", ExpectedResult = false)]
+    public bool ALeader_RepairsOthersOnlyWithAStateThatTheMajorityHas(string verdict)
+    {
+        Request(this);
+        _computing.Single()(LoneMember.DigestAt(_node.Applied));
+        if (verdict != "none")
+            ReceiveVerdict();
+
+        if (verdict == "agreed, but is now disputed")
+            ReceiveVerdict(new(ComparisonOutcome.NoMajority, _node.Applied + 1, [], [1, 2, 3]), majority: null);
+
+        SnapshotId snapshot = StoreSnapshot(_node.Member.Replica.Loop.LastApplied);
+        _node.Member.Step(server => server.SnapshotTaken(snapshot));
+        return RequestSnapshot().SnapshotSize is not null;
+    }
+
+    [TestCase("equal", ExpectedResult = StateConfirmation.FileName)]
+    [TestCase("other digest", ExpectedResult = StateDigests.MarkerFileName)]
+    [TestCase("other version", ExpectedResult = "")]
+    [TestCase("other entry", ExpectedResult = "")]
+    [TestCase("no majority", ExpectedResult = "")]
+    [TestCase("no own digest", ExpectedResult = "")]
+    public string AMember_IsConfirmedOnlyByTheMajoritysEqualDigest(string verdict)
+    {
+        _node.Disk.Delete($"/data/{StateConfirmation.FileName}");
+        _node.Disk.ReportedFreeBytes = 0; // so that a diverged member copies nothing
+        StateDigests digests = Request(this);
+        ComputedDigest own = LoneMember.DigestAt(_node.Applied);
+        _computing.Single()(verdict == "no own digest" ? null : own);
+        long index = _node.Applied + (verdict == "other entry" ? 1 : 0);
+        ReceiveVerdict(new(ComparisonOutcome.Equal, index, [1, 2, 3], []), verdict switch
         {
-            _node.Receive(2, queue => DigestCodec.WriteEmpty(queue, PeerFrame.ReloadWanted));
-            return _node.Member.Inspect(server => server.Status().Peers, []).Single(peer => peer.Id == 2);
-        }
+            "other digest" => own with { Value = 0 },
+            "other version" => own with { Version = 1 },
+            "no majority" => null,
+            _ => own,
+        });
+
+        digests.JoinCopyThread(TimeSpan.FromMinutes(1));
+        return string.Concat(
+            _node.Disk.List("/data").Where(name => name is StateConfirmation.FileName or StateDigests.MarkerFileName));
+    }
+
+    [Test]
+    public void ADivergedMember_KeepsItsMarker_UntilItsStateIsReplaced()
+    {
+        _node.Disk.ReportedFreeBytes = 0;
+        StateDigests digests = _node.Member.Replica.Digests;
+        _node.Member.Step(digests.Reload);
+        digests.JoinCopyThread(TimeSpan.FromMinutes(1));
+        _node.Disk.ReportedFreeBytes = null;
+        _node.Time.Advance(TimeSpan.FromSeconds(2));
+        _node.Member.Replica.Tick();
+        Assert.That((digests.IsDiverged, _node.Disk.Exists("/data/raft.diverged")), Is.EqualTo((true, true)));
     }
 
     [TestCase(2, ExpectedResult = true)]
@@ -169,6 +221,15 @@ internal sealed class OwnDigestTests : IDigestSource, IDisposable
         _node.RunApplyLoop();
     }
 
-    private void ReceiveVerdict() => _node.Receive(2, queue => DigestCodec.WriteVerdict(queue, new DigestVerdict(
-        new(ComparisonOutcome.Equal, _node.Applied, [2, 3], []), LoneMember.DigestAt(_node.Applied), TimeSpan.Zero)));
+    private PeerStatus RequestSnapshot()
+    {
+        _node.Receive(2, queue => DigestCodec.WriteEmpty(queue, PeerFrame.ReloadWanted));
+        return _node.Member.Inspect(server => server.Status().Peers, []).Single(peer => peer.Id == 2);
+    }
+
+    private void ReceiveVerdict() =>
+        ReceiveVerdict(new(ComparisonOutcome.Equal, _node.Applied, [2, 3], []), LoneMember.DigestAt(_node.Applied));
+
+    private void ReceiveVerdict(StateComparison comparison, ComputedDigest? majority) => _node.Receive(
+        2, queue => DigestCodec.WriteVerdict(queue, new DigestVerdict(comparison, majority, TimeSpan.Zero)));
 }

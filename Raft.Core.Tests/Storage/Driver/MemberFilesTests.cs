@@ -123,6 +123,46 @@ internal sealed class MemberFilesTests
     }
 
     [Test]
+    public void A_database_commits_only_after_the_results_of_its_tokens_are_durable([Range(1, 6)] int step)
+    {
+        ReplicaFiles files = CreateMember(out FaultyDisk disk);
+        using Affinity.Scope role = Affinity.Enter(ThreadRole.Apply);
+        RaftNodeOptions options = new() { Directory = "/data", Address = "n1:1", Disk = disk };
+        DurableListMachine database = new(1, new EntryLedger(), []);
+        using DurableState<long> state =
+            new(database, new VersionState(options, _ => { }, NullLogger.Instance), options);
+        state.Open(files);
+        state.AddResult(2, [7]);
+        disk.CutAt = disk.Steps + step;
+        Assert.That(() => state.Commit(new EntryId(1, 2)),
+            step < 6 ? Throws.TypeOf<PowerCutException>() : Throws.Nothing);
+
+        disk.Crash(CrashKind.Lost, new Random(1));
+        using ResultJournal journal = new(Open(disk).Directory);
+        journal.Load();
+        Assert.That((database.ReadCheckpoint() is not null, journal.TryFind(2, out _)),
+            Is.EqualTo((step == 6, step == 6)));
+    }
+
+    [Test]
+    public void A_journal_drops_only_the_results_in_the_snapshot_and_appends_behind_no_torn_one()
+    {
+        using ReplicaFiles files = CreateMember(out FaultyDisk disk);
+        using Affinity.Scope role = Affinity.Enter(ThreadRole.Apply);
+        using ResultJournal first = new(files.Directory), second = new(files.Directory), third = new(files.Directory);
+        foreach (int index in (int[])[1, 2, 3])
+            first.Add(index, [7]);
+
+        first.Sync(snapshotIndex: 1);
+        disk["/data/raft.results"].Replace(disk["/data/raft.results"].Content()[..^1]);
+        second.Load();
+        second.Add(4, null);
+        second.Sync(snapshotIndex: 0);
+        third.Load();
+        Assert.That(Enumerable.Range(1, 4).Where(index => third.TryFind(index, out _)), Is.EqualTo([2, 4]));
+    }
+
+    [Test]
     public void A_database_that_disagrees_with_the_log_or_the_results_stops_the_replay()
     {
         using ReplicaFiles files = CreateMember(out FaultyDisk disk);

@@ -105,6 +105,106 @@ internal sealed class SkipRequestTests : IHoldHost, IDisposable
         Assert.That((_holds.Retry(), _holds.Retry(), _holds.Reload()), Is.EqualTo((true, false, false)));
     }
 
+    [TestCase(0, 0, ExpectedResult = false)]
+    [TestCase(-1, 0, ExpectedResult = true)]
+    [TestCase(0, 1, ExpectedResult = true)]
+    public bool APromise_OutlastsAPollOfAnotherTerm_OrOneThatMayFollowAnUnseenSkip(int terms, int unseen)
+    {
+        Poll(5, promise: _index);
+        _node.Member.Step(server => _holds.OnPoll(server, new(server.Term + terms, 6, _index + unseen, 0, 0)));
+        return new HoldFile(Files).Promise.Index == _index;
+    }
+
+    [Test]
+    public void APollOfATermThatTheMemberHasNotReached_GetsNoPromise()
+    {
+        _node.Member.Step(server => _holds.OnPoll(server, new(server.Term + 1, 5, 0, _index, 0)));
+        Assert.That(new HoldFile(Files).Promise.Index, Is.Zero);
+    }
+
+    /// <summary>A closed gate throws where an open one would wait for the decision.</summary>
+    [Test]
+    public void APromise_KeepsARunningCommandFromBeingConfirmed([Values] bool isRestarted)
+    {
+        Poll(5, promise: _index);
+        if (isRestarted)
+        {
+            Gate.Promise(0);
+            StartHolds();
+        }
+
+        Gate.Close();
+        Assert.Throws<OperationCanceledException>(() => Gate.Confirm(_index, 0));
+    }
+
+    [Test]
+    public void APromise_HoldsBackAnEntry_AtAMemberThatIsNotHeld()
+    {
+        _holds.Retry();
+        Poll(5, promise: _index + 1);
+        _node.Member.Step(server => server.Propose(TestCounters.Add(1, 1), out _));
+        _node.Commit();
+        Assert.That(_node.Member.Inspect(static server => server.HeldAt, 0), Is.EqualTo(_index + 1));
+
+        Poll(6, promise: 0);
+        _node.RunApplyLoop();
+        Assert.That(_node.Applied, Is.EqualTo(_index + 1));
+    }
+
+    [Test]
+    public void ASkip_IsAcknowledgedOnlyWhenItIsCommitted_AndInTheFile()
+    {
+        Task<(SkipOutcome, int)> call = _holds.SkipAsync(_index, isForced: false);
+        Receive(2, Consent);
+        Receive(3, Consent);
+        Assert.That((Files.Log!.Last.Index, call.IsCompleted), Is.EqualTo((_index + 1, false)));
+        Assert.That(new HoldFile(Files).Promise.Index, Is.EqualTo(_index));
+
+        Run(2000);
+        Assert.That(call.IsCompleted, Is.True);
+        LoggedSkip skip = new HoldFile(Files).Skips.Single();
+        Assert.That((skip.Part.Index, skip.LoggedAt), Is.EqualTo((_index, _index + 1)));
+    }
+
+    [Test]
+    public void ARecordedSkip_BindsTheNextStart_BeforeTheLogShowsIt()
+    {
+        HoldFile file = new(Files);
+        file.Skips.Add(new LoggedSkip(new(_index + 1, 0), LoggedAt: _index + 9));
+        file.Save();
+        StartHolds();
+        Assert.That((Gate.IsSkipped(_index + 1), _holds.IsBeforeItsSkip(_index + 8)), Is.EqualTo((true, true)));
+    }
+
+    [Test]
+    public void Force_DoesNotSkipWhatAMembersStateIncludes()
+    {
+        Task<(SkipOutcome Outcome, int Member)> call = _holds.SkipAsync(_index, isForced: true);
+        Receive(2, Consent);
+        Receive(3, Consent with { Reached = EntryPart.PositionOf(_index, 0) });
+        Assert.That((Files.Log!.Last.Index, call.IsCompleted), Is.EqualTo((_index, true)));
+    }
+
+    [Test]
+    public void Force_WaitsForASlowMember_UntilTheDeadline()
+    {
+        _ = _holds.SkipAsync(_index, isForced: true);
+        Receive(2, Consent);
+        Assert.That(Files.Log!.Last.Index, Is.EqualTo(_index));
+
+        _node.Time.Advance(3 * _node.Options.Raft.ElectionTimeout);
+        Receive(2, Consent);
+        Assert.That(Files.Log.Last.Index, Is.EqualTo(_index + 1));
+    }
+
+    [TestCase(-1, ExpectedResult = false)]
+    [TestCase(0, ExpectedResult = true)]
+    public bool AHeldMember_ReloadsOnlyFromALeaderThatHasAppliedTheEntry(int distance)
+    {
+        _node.Member.Step(server => _holds.OnPoll(server, new(server.Term, 5, 0, 0, _index + distance)));
+        return _holds.Reload();
+    }
+
     [Test]
     public void AnOfflineReplay_SkipsWhatIsRequestedOrLogged()
     {

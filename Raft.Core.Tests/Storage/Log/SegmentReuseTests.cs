@@ -152,6 +152,44 @@ internal sealed class SegmentReuseTests
         Assert.That(Spares(disk), Is.Empty, "none is kept while room is short");
     }
 
+    /// <summary>One of the two is about to change a spare file when another thread begins the other.</summary>
+    [Test]
+    public void ASpare_IsEitherReusedOrDeleted([Values] bool isReusedFirst)
+    {
+        FaultyDisk disk = new();
+        SpareWatchingDisk watching = new(disk);
+        RaftLog log = RaftLog.Open(DataDirectory.Open("/data", watching), StorageNode.Options);
+        Append(log, 11);
+        log.Syncer.SyncOnce();
+        log.CompactThrough(log.Last);
+        log.Syncer.SyncOnce();
+
+        Task? other = null;
+        bool? isStillThere = null;
+        watching.BeforeNextChange = spare =>
+        {
+            other = RunUntilBlocked(isReusedFirst ? log.Segments.DeleteSpares : AddSegments);
+            isStillThere = disk.Exists(spare);
+        };
+        Action first = isReusedFirst ? AddSegments : log.Segments.DeleteSpares;
+        Assert.Multiple(() =>
+        {
+            Assert.DoesNotThrow(() => first());
+            Assert.That(isStillThere, Is.True);
+        });
+        other!.GetAwaiter().GetResult();
+
+        disk.Crash(CrashKind.Lost, new Random(1));
+        using RaftLog reopened = RaftLog.Open(DataDirectory.Open("/data", disk), StorageNode.Options);
+        Assert.That(reopened.Last.Index, Is.EqualTo(16));
+
+        void AddSegments()
+        {
+            Append(log, 5);
+            log.Syncer.SyncOnce();
+        }
+    }
+
     [Test]
     public void Stale_data_in_a_reused_segment_is_not_a_torn_record()
     {
@@ -226,6 +264,16 @@ internal sealed class SegmentReuseTests
         log.StartSync();
     }
 
+    /// <summary>Starts work on a thread of its own, and returns when it has ended or waits for a lock.</summary>
+    private static Task RunUntilBlocked(Action work)
+    {
+        Task task = new(work);
+        Thread thread = new(task.RunSynchronously) { IsBackground = true };
+        thread.Start();
+        WaitUntil(() => task.IsCompleted || thread.ThreadState.HasFlag(ThreadState.WaitSleepJoin));
+        return task;
+    }
+
     private static void WaitUntil(Func<bool> done) =>
         Assert.That(SpinWait.SpinUntil(done, TimeSpan.FromSeconds(20)), "it takes too long");
 
@@ -235,4 +283,31 @@ internal sealed class SegmentReuseTests
     private static IEnumerable<string> Segments(FaultyDisk disk) =>
         disk.Paths.Where(path => SegmentFile.TryParseName("log", Path.GetFileName(path), out _)
             && SegmentContent.RecordsOf(disk, path).Length > 0);
+
+    private sealed class SpareWatchingDisk(IDisk disk) : DelegatingDisk(disk)
+    {
+        /// <summary>Called once, with the next spare file that is about to be renamed or deleted.</summary>
+        public Action<string>? BeforeNextChange { get; set; }
+
+        public override void Rename(string from, string to)
+        {
+            Announce(from);
+            base.Rename(from, to);
+        }
+
+        public override void Delete(string path)
+        {
+            Announce(path);
+            base.Delete(path);
+        }
+
+        private void Announce(string path)
+        {
+            if (path.EndsWith(SegmentFile.SpareSuffix, StringComparison.Ordinal) && BeforeNextChange is { } action)
+            {
+                BeforeNextChange = null;
+                action(path);
+            }
+        }
+    }
 }

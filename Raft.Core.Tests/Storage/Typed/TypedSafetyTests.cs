@@ -310,6 +310,22 @@ public sealed class TypedSafetyTests
     }
 
     [Test]
+    public async Task AnInstance_BringsNoTimerToItsNextNode()
+    {
+        TypedMachine<int, bool, bool> machine =
+            new(0, (self, sets) => sets ? self.Schedule(false, TimeSpan.FromDays(1)) : self.Unschedule());
+        await using (await StartAsync(machine))
+        {
+            await machine.ProposeAsync(true);
+            Assert.That(await machine.ProposeAsync(false), Is.True);
+            await machine.ProposeAsync(true);
+        }
+
+        await using RaftNode<bool> next = await StartAsync(machine, _options with { Disk = new MemoryDisk() });
+        Assert.That(await machine.ProposeAsync(false), Is.False, "no entry of this node has set the timer");
+    }
+
+    [Test]
     public async Task ASkippedTick_DropsItsTimer()
     {
         Counter machine = new(0, (self, divisor) => divisor == 1 ? self.Schedule(0) : 10 / divisor);

@@ -148,6 +148,71 @@ internal sealed class MembershipTests : FreshSimulation
     }
 
     [Test]
+    public void AMember_DoesNotTakeSilenceForItsRemoval()
+    {
+        Cluster[1].Crash();
+        Cluster[3].Crash();
+
+        Assert.That(Cluster[2].Call("RAFT.NODESHUTDOWN 2"), Does.StartWith("-ERR node 2 is a member"));
+        Assert.That(Cluster[2] is { IsRemoved: false, IsUp: true }, Is.True);
+    }
+
+    [TestCase("ROLE 2 LEARNER")]
+    [TestCase("ROLE 1 LEARNER")]
+    [TestCase("REMOVE 1")]
+    public void NoVoteThatTheMajorityNeeds_IsTakenAway(string change)
+    {
+        Cluster[3].Crash();
+
+        Assert.That(Cluster[1].Call($"RAFT.NODE {change}"), Does.StartWith("-").And.Contain("no majority"));
+        Assert.That((Cluster[1].Voters, Cluster[1].Call("SET k v")), Is.EqualTo((3, "OK")));
+    }
+
+    [Test]
+    public void ALearner_DoesNotCountTowardsTheRemainingMajority()
+    {
+        SimulatedNode learner = StartNode();
+        Cluster[1].Call($"RAFT.NODE ADD 0 {learner.Address} LEARNER");
+        Assert.That(learner.Call($"RAFT.CLUSTER JOIN {Cluster[1].Address}"), Is.EqualTo("OK"));
+        Cluster.RunFor(1000);
+        Cluster[3].Crash();
+
+        Assert.That(Cluster[1].Call("RAFT.NODE REMOVE 2"), Does.StartWith("-").And.Contain("no majority"));
+    }
+
+    [TestCase("ADD 9 10.0.0.9:6379")]
+    [TestCase("REMOVE 3 FORCE")]
+    public void AChangeThatTheNextLeaderOverwrites_IsNotAcknowledged(string change)
+    {
+        using SimulatedClient client = Cluster[1].Connect();
+        long last = SettledIndex();
+        Cluster.Network.Partition(1);
+        client.Send($"RAFT.NODE {change}");
+        Cluster.RunUntil(() => Cluster[1].LastIndex > last);
+        Cluster.RunUntil(() => Cluster[2].IsLeader || Cluster[3].IsLeader);
+        Cluster.Network.Heal();
+        Cluster.Converge();
+
+        Assert.That(client.Read(), Does.StartWith("-"));
+        Assert.That(Cluster[1].Info().Number("raft_num_nodes"), Is.EqualTo(3));
+    }
+
+    /// <summary>With the voter's id, it could vote a second time in a term.</summary>
+    [Test]
+    public void AnEmptyNodeAtAVotersAddress_DoesNotGetItsId([Values(0, 3)] int wanted)
+    {
+        SimulatedNode node = Cluster[3];
+        node.ReplaceDisk();
+        (node.Options, node.Arguments) = ($"--raft.id {wanted}", ["--raft.bootstrap", ""]);
+        node.Start();
+        Cluster.RunFor(2000);
+
+        string instance = node.Call("RAFT.NODE INSTANCE");
+        Assert.That(Cluster[1].Ask("RAFT.NODE", "ADD", $"{wanted}", node.Address, instance),
+            Does.StartWith(wanted == 0 ? "[:4, " : "-ERR node id has already been used"));
+    }
+
+    [Test]
     public void AMembersAddress_CanOnlyBeChangedToWhereItRuns()
     {
         SimulatedNode leader = Cluster.Leader, other = Cluster.Followers[0];

@@ -1,4 +1,5 @@
 using NUnit.Framework;
+using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Scripting;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
@@ -71,6 +72,22 @@ internal sealed class ScriptDeterminismTests
         }
 
         Assert.That(Digest.Of(used.Keyspace), Is.EqualTo(Digest.Of(fresh.Keyspace)));
+    }
+
+    /// <summary>The node gets a snapshot instead. Until then, nothing may build on the half of the script.</summary>
+    [Test]
+    public void A_transaction_ends_with_its_abandoned_script()
+    {
+        using LocalExecutor node = new();
+        node.Scripts.Monitor.Host = new ScriptedVerdicts(() => ScriptVerdict.Abandoned);
+        string[] commands = ["SET before 1", "EVAL \"while true do end\" 0", "SET after 1"];
+
+        node.ApplyPayload(
+            TransactionPayload.Build([.. commands.Select(line => TestClient.Encode(Request.Parse(line)))]));
+
+        Assert.That(node.Context.Step.IsAbandoned, Is.True);
+        Assert.That((node.Keyspace.Peek("before"u8).IsNone, node.Keyspace.Peek("after"u8).IsNone),
+            Is.EqualTo((false, true)));
     }
 
     /// <summary>The leader decides. A follower checks at the same points and stops where the leader did.</summary>

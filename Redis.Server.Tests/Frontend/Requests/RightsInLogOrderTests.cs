@@ -54,6 +54,69 @@ internal sealed class RightsInLogOrderTests(int lagging)
         AssertUnchanged();
     }
 
+    [TestCase("-set", "RAFT.ONCE t;SET k after")]
+    [TestCase("-get", "GET k")]
+    [TestCase("-set", "EVAL \"return redis.call('SET', 'k', 'after')\" 0")]
+    public void ATransactionOfAnyKind_GetsTheCurrentRights(string rule, string commands)
+    {
+        string[] replies = AfterChange($"ACL SETUSER ann {rule}", _ann, ["MULTI", .. commands.Split(';'), "EXEC"]);
+
+        Assert.That(replies[^1], Does.Contain("no permissions"));
+        AssertUnchanged();
+    }
+
+    [Test]
+    public void EachWriteOfAPipeline_IsCheckedByItself()
+    {
+        string[] replies = AfterChange("ACL SETUSER ann -set", _ann, "INCR n", "SET k after", "INCR n", "SET k after");
+
+        Assert.That(replies.Select(reply => reply.Split(' ')[0]), Is.EqualTo(["1", "-NOPERM", "2", "-NOPERM"]));
+        AssertUnchanged();
+    }
+
+    [Test]
+    public void ARequest_IsNotCheckedAsTheUserOfThePreviousOne()
+    {
+        SimulatedClient admin = _cluster[lagging].Connect();
+        Assert.That(admin.Call("SET other v"), Is.EqualTo("OK"));
+
+        Assert.That(AfterChange("ACL SETUSER ann -set", _ann, "SET k after")[0], Does.StartWith("-NOPERM"));
+        Assert.That(admin.Call("EVAL \"return redis.call('SET', 'other', 'w')\" 0"), Is.EqualTo("OK"));
+    }
+
+    [Test]
+    public void AStoredReply_NeedsThePermission_AndARefusalIsNotStored()
+    {
+        const string request = "RAFT.ONCE t GETSET k before";
+        Assert.That(_ann.Call(request), Is.EqualTo("before"));
+
+        Assert.That(AfterChange("ACL SETUSER ann resetkeys", _ann, request, "RAFT.ONCE u INCR n"),
+            Is.All.StartWith("-NOPERM"));
+        Assert.That(AfterChange("ACL SETUSER ann ~*", _ann, request, "RAFT.ONCE u INCR n"),
+            Is.EqualTo(["before", "1"]));
+    }
+
+    /// <summary>The waiter's own node cannot object in time, so the other nodes must know the user.</summary>
+    [Test]
+    public void AWaiter_IsNotServedAfterARevocation([Values("", "RAFT.ONCE t ")] string token, [Values] bool restarts)
+    {
+        _ann.Send($"{token}BLPOP list 0");
+        _cluster.RunFor(100);
+        if (restarts)
+        {
+            _cluster[3].Compact();
+            _cluster[3].Restart();
+            _cluster.Converge();
+        }
+
+        _cluster[lagging].WithholdEntries();
+        Assert.That(_cluster[3].Connect().Pipeline("ACL SETUSER ann -blpop", "RPUSH list job", "LLEN list"),
+            Is.EqualTo(["OK", "1", "1"]));
+        _cluster[lagging].WithholdEntries(false);
+
+        Assert.That(_ann.Read(), Does.StartWith("-NOPERM"));
+    }
+
     [Test]
     public void TheFirstRestrictionOfTheDefaultUser_Holds()
     {

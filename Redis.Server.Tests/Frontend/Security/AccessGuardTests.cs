@@ -80,6 +80,21 @@ internal sealed class AccessGuardTests() : FreshSimulation("--raft.cluster-user 
         Assert.That((late.Read()[..7], admin.Call("GET k")), Is.EqualTo(("-NOAUTH", "nil")));
     }
 
+    [Test]
+    public void ASnapshot_KeepsTheMomentFromWhichAPasswordIsRequired()
+    {
+        ReplicatedUsers users = new(Workload.Table, _ => { }) { EntryTime = () => 1000 };
+        users.Adopt("default", "on >pw +@all");
+        users.EntryTime = () => 2000;
+        users.Adopt("ann", "on");
+        RdbExtras extras = [];
+        users.Save(extras);
+
+        ReplicatedUsers restored = new(Workload.Table, _ => { });
+        restored.Restore(extras);
+        Assert.That((restored.LocksOut(1000), restored.LocksOut(1001)), Is.EqualTo((false, true)));
+    }
+
     [TestCase("ann", "on >pw +get", "pw", ExpectedResult = null)]
     [TestCase("bob", "on >pw +get", "pw", ExpectedResult = "NOAUTH")]
     [TestCase("ann", "on >pw +get", "", ExpectedResult = "NOAUTH")]

@@ -35,6 +35,39 @@ internal sealed class UserCommandTests() : FreshSimulation("--user own on >pw %R
     }
 
     [Test]
+    public void ADeletedUser_StaysDeleted_AtANodeThatStartsFromASnapshot([Values] bool wasChanged)
+    {
+        if (wasChanged)
+            Cluster[1].Call("ACL SETUSER own +set");
+
+        Assert.That(Cluster[1].Call("ACL DELUSER own"), Is.EqualTo("1"));
+        Cluster.Converge();
+        Cluster[2].Compact();
+        Cluster[2].Restart();
+        Cluster.Converge();
+
+        Assert.That(Cluster[2].Call("AUTH own pw"), Does.StartWith("-WRONGPASS"));
+    }
+
+    [Test]
+    public void ADeletionThatArrivesInASnapshot_EndsTheUsersConnections()
+    {
+        Cluster[1].Call("ACL SETUSER ann on >pw ~* +@all");
+        SimulatedClient ann = Cluster[2].Connect();
+        Assert.That(ann.Call("AUTH ann pw"), Is.EqualTo("OK"));
+        Cluster.Network.Hold(1, 2);
+        Cluster[1].Call("ACL DELUSER ann");
+        Cluster[1].Compact();
+        Cluster.Network.Reset(1, 2);
+        Cluster.Network.Heal();
+        Cluster.Converge();
+        Cluster.RunFor(100);
+
+        Assert.That((Cluster[2].Server.Host.Snapshots.ReceivedCount > 0, ann.IsClosed), Is.EqualTo((true, true)));
+        Assert.That(Cluster[2].Call("AUTH ann pw"), Does.StartWith("-WRONGPASS"));
+    }
+
+    [Test]
     public void AChangeOfAConfiguredUser_KeepsItsOtherRules()
     {
         Assert.That(Cluster[2].Call("ACL SETUSER own '' ~b &c (~* &* +@all)"), Is.EqualTo("OK"));

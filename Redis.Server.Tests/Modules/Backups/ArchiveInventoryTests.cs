@@ -94,6 +94,23 @@ internal sealed class ArchiveInventoryTests
         return string.Join(' ', _store.Archive.Select(file => $"{file.First}-{file.Last}"));
     }
 
+    [TestCase("backup", 4, false, ExpectedResult = "5-6 7-8")]
+    [TestCase("backup", 5, false, ExpectedResult = "5-6 7-8")]
+    [TestCase("backup", 8, false, ExpectedResult = "7-8")]
+    [TestCase("backup", 4, true, ExpectedResult = "1-2 3-4 5-6 7-8")]
+    [TestCase("foreign", 4, false, ExpectedResult = "1-2 3-4 5-6 7-8")]
+    [TestCase("base", 4, false, ExpectedResult = "4-4 5-6 7-8")]
+    [TestCase("base", 4, true, ExpectedResult = "1-2 3-4 4-4 5-6 7-8")]
+    public string Trimming_TakesWhatAnIntactStartCovers_ButNotTheNewestFile(string start, int index, bool isDamaged)
+    {
+        for (int first = 1; first < 8; first += 2)
+            AddSegment(first, first + 1);
+
+        Damage(start == "base" ? AddBase(index) : AddBackup(index, start == "foreign" ? 'b' : 'a'), isDamaged);
+        Refreshed().DeleteOldest();
+        return string.Join(' ', _store.Archive.Select(file => $"{file.First}-{file.Last}"));
+    }
+
     [TestCase(".log", ".log.bak")]
     [TestCase(".log", ".txt")]
     [TestCase("-000000000001-", "-1-")]

@@ -199,6 +199,31 @@ internal sealed class BackupCatalogTests(bool isAtomic)
         return string.Join(' ', new BackupCatalog(_store).Archive.Select(file => $"{file.Group[0]}{file.Last}"));
     }
 
+    [TestCase(1, ExpectedResult = "4 5")]
+    [TestCase(2, ExpectedResult = "3 4 5")]
+    [TestCase(3, ExpectedResult = "2 3 4 5")]
+    [TestCase(4, ExpectedResult = "1 2 3 4 5")]
+    public string TheArchive_IsPrunedToTheOldestKeptBackup_OnceThereAreEnough(int keep)
+    {
+        for (int index = 1; index <= 5; index++)
+            _store.Files[$"{new ArchiveName("aaaaaaaa", index, index, index, index, 1, IsBase: false)}"] = [];
+
+        string[] backups = [Add("a"), Add("a"), Add("a")];
+        Prune(backups[2], keep);
+        Assert.That(_store.Files.Keys.Where(BackupName.IsBackup), Is.EquivalentTo(backups.TakeLast(keep)));
+        return string.Join(' ', new BackupCatalog(_store).Archive.Select(file => file.Last));
+    }
+
+    [TestCase(2, ExpectedResult = true)]
+    [TestCase(1, ExpectedResult = false)]
+    public bool AnUploadInProgress_StaysWhileItIsAmongTheNewest(int keep)
+    {
+        string part = Add("a");
+        (_store.Files[part], _store.Files[part + BackupName.Unfinished]) = ([1, 2, 3], []);
+        Prune(Add("a"), keep);
+        return _store.Files.ContainsKey(part);
+    }
+
     [Test]
     public void APartThatCannotBeDeleted_KeepsItsMarker()
     {

@@ -36,6 +36,38 @@ internal sealed class BackupRunTests : FreshSimulation
     }
 
     [Test]
+    public void ABackupThatTheStoreHasDamaged_Fails_IsNotRecorded_AndReplacesNoOlderOne()
+    {
+        Assert.That(BackUp(keep: 1), Is.Null);
+        Cluster.Converge();
+        (string older, long recordedAt) = (Backups.Single(), BackupTimes.Of(Cluster[1].Server.Context).LastAt);
+        Cluster.RunFor(2000);
+        Cluster.Store.Writing = (_, bytes) => bytes[^1] ^= 1;
+
+        Assert.That(BackUp(keep: 1), Does.Contain("fails verification"));
+        Cluster.Converge();
+        Assert.That(Backups, Does.Contain(older));
+        Assert.That(BackupTimes.Of(Cluster[1].Server.Context).LastAt, Is.Positive.And.EqualTo(recordedAt));
+    }
+
+    [Test]
+    public void ABackupFromALaggingFollower_HasEveryAcknowledgedWrite()
+    {
+        Cluster.Converge();
+        Cluster[2].WithholdEntries();
+        Cluster[3].WithholdEntries();
+        Assert.That(Cluster[1].Call(Write), Is.EqualTo("OK"));
+
+        Assert.That(BackUp(meanwhile: _ =>
+        {
+            Cluster.RunFor(300);
+            Cluster[2].WithholdEntries(false);
+            Cluster[3].WithholdEntries(false);
+        }), Is.Null);
+        Assert.That(GroupsWithTheKey(), Has.Count.EqualTo(1));
+    }
+
+    [Test]
     public void AFollowerThatIsDown_IsSkipped([Values(2, 3)] int id)
     {
         Cluster[1].Call(Write);
@@ -174,9 +206,10 @@ internal sealed class BackupRunTests : FreshSimulation
     private void Schedule() =>
         ArchiveSteps.Configure(Cluster, [("backup-archive-every", "0"), .. BackupSteps.OptionsOf("0", seconds: 100)]);
 
-    private string? BackUp(NodeAccess? access = null, Action<SimulatedNode>? meanwhile = null) => FailureOf(
-        () => new BackupRun(access ?? NodeAccess.Plain, [Cluster[1].Address], Cluster.Store, _output.Add, default)
-            .Run(keep: 0), meanwhile);
+    private string? BackUp(NodeAccess? access = null, Action<SimulatedNode>? meanwhile = null, int keep = 0) =>
+        FailureOf(
+            () => new BackupRun(access ?? NodeAccess.Plain, [Cluster[1].Address], Cluster.Store, _output.Add, default)
+                .Run(keep), meanwhile);
 
     private string? TryHold(NodeAccess access) => FailureOf(() =>
     {

@@ -97,6 +97,50 @@ internal sealed class LogArchiveTests
     }
 
     [Test]
+    public void AFileThatTheStoreHasDamaged_NeitherCountsNorSupersedesTheEarlierOne()
+    {
+        Simulation.SimulatedStore store = new();
+        using ArchiveWriter writer = new(store, GroupId, 1, default, default);
+        writer.Add(Entry(1));
+        writer.Flush();
+        int announced = 0;
+        writer.Stored += (_, _) => announced++;
+        store.Writing = (_, bytes) => bytes[^1] ^= 1;
+        writer.Add(Entry(2));
+        using MemoryStream snapshot = new(RestoreInputs.Snapshot('a', 2));
+
+        Assert.Throws<InvalidDataException>(() => writer.Flush());
+        Assert.Throws<InvalidDataException>(() => writer.WriteBase(snapshot, LogPoint.Of(Entry(2))));
+        Assert.That((writer.Position.Index, announced), Is.EqualTo((1L, 0)));
+        Assert.That(store.Archive.Select(file => file.Last), Does.Contain(1L));
+    }
+
+    [Test]
+    public void AFileFromBeforeAGap_IsNotSupersededByTheOneAfterIt()
+    {
+        using ArchiveWriter writer = new(Store, GroupId, 1, default, default);
+        writer.Add(Entry(1));
+        writer.Flush();
+        writer.MoveTo(LogPoint.Of(Entry(4)));
+        writer.Add(Entry(5));
+        writer.Flush();
+        Assert.That(Files.Select(file => (file.First, file.Last)), Is.EqualTo(new[] { (1L, 1L), (5L, 5L) }));
+    }
+
+    /// <summary>Entries may share a time, and a new cluster with the same id repeats the indexes.</summary>
+    [TestCase(4, 4, ExpectedResult = true)]
+    [TestCase(5, 4, ExpectedResult = false)]
+    [TestCase(4, 5, ExpectedResult = false)]
+    public bool ABackup_MakesAFileObsolete_OnlyIfItCoversItsIndexAndItsTime(int last, int time)
+    {
+        ArchiveName file = new(Group, 1, last, Epoch, Epoch + time, 1, IsBase: false);
+        bool isObsolete = ArchiveCatalog.Obsolete(ArchiveListing.Sort([file, file with { First = 9, Last = 9 }]),
+            new Dictionary<string, LogPoint> { [Group] = LogPoint.Of(Entry(4)) }, new HashSet<string>()).Any();
+        Assert.That(new ArchiveStart(4, Epoch + 4, () => true).Supersedes(file), Is.EqualTo(isObsolete));
+        return isObsolete;
+    }
+
+    [Test]
     public void TheTruncatedFileOfAKilledLeader_IsCoveredByItsSuccessor()
     {
         Write(term: 1, after: 0, through: 2);

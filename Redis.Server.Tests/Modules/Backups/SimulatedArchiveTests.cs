@@ -60,6 +60,27 @@ internal sealed class SimulatedArchiveTests
     }
 
     [Test]
+    public void WhileTheStoreIsDown_NothingCountsAsArchived_AndEveryNodeKeepsItsLog([Values(1, 2)] int nextLeader)
+    {
+        Write(1);
+        Store.IsDown = true;
+        Write(2);
+        Assert.That(_cluster[3].Info().Number("raft_archived_index"), Is.AtMost(Store.Archive.Max(file => file.Last)));
+
+        foreach (SimulatedNode node in _cluster.Nodes)
+            node.Compact();
+
+        if (nextLeader != 1)
+            Lead(nextLeader);
+
+        Store.Heal();
+        _cluster.RunFor(3000);
+        AssertRestorable();
+        Assert.That(Store.Archive.Where(file => file.IsBase), Is.Empty);
+        Assert.That(ArchiveCatalog.Ranges(Store.Archive).Single().First, Is.EqualTo(1));
+    }
+
+    [Test]
     public void ARestore_CannotHaveAToken() => Assert.That(
         _cluster.Leader.Call("RAFT.ONCE token RAFT.RESTORE CHECK 1"), Does.Contain("cannot have a token"));
 
