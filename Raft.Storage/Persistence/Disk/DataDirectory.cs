@@ -8,6 +8,9 @@ public sealed class DataDirectory : IDisposable
     /// <summary>Name of the lock file.</summary>
     internal const string LockName = "raft.lock";
 
+    /// <summary>The suffix of a file while <see cref="Replace"/> writes it. A crash may leave it behind.</summary>
+    internal const string TemporarySuffix = ".tmp";
+
     private readonly IDisposable _lock;
 
     private DataDirectory(string path, IDisk disk, IDisposable held)
@@ -64,4 +67,38 @@ public sealed class DataDirectory : IDisposable
 
     /// <summary>Releases the lock.</summary>
     public void Dispose() => _lock.Dispose();
+
+    /// <summary>Durably creates or replaces a small file. A crash leaves either its old or its new content.</summary>
+    /// <param name="name">The file's name.</param>
+    /// <param name="content">All of its bytes.</param>
+    /// <param name="closeOld">Called just before the rename, because Windows cannot replace an open file.</param>
+    internal void Replace(string name, ReadOnlySpan<byte> content, Action? closeOld = null)
+    {
+        string temporary = PathOf(name + TemporarySuffix);
+        using (IDiskFile file = Disk.Open(temporary, DiskOpen.Create))
+        {
+            file.Write(content, 0);
+            file.Sync();
+        }
+
+        closeOld?.Invoke();
+        Disk.Rename(temporary, PathOf(name));
+        Disk.SyncDirectory(Path);
+    }
+
+    /// <summary>Durably creates an empty file, unless it exists.</summary>
+    internal void CreateMarker(string name)
+    {
+        if (!Disk.Exists(PathOf(name)))
+            Disk.Open(PathOf(name), DiskOpen.Create).Dispose();
+
+        Disk.SyncDirectory(Path);
+    }
+
+    /// <summary>Durably deletes a file, if it exists.</summary>
+    internal void Delete(string name)
+    {
+        Disk.Delete(PathOf(name));
+        Disk.SyncDirectory(Path);
+    }
 }

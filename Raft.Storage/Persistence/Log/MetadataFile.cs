@@ -70,7 +70,7 @@ public sealed class MetadataFile : IDisposable
         try
         {
             if (!directory.Disk.Exists(path))
-                Create(directory, path);
+                directory.Replace(FileName, EncodeBoth(new Metadata(0, 0, 0, "", NewStoreId()), 0));
 
             IDiskFile opened = directory.Disk.Open(path, DiskOpen.ReadWrite);
             try
@@ -145,16 +145,18 @@ public sealed class MetadataFile : IDisposable
 
             string path = _file.Path;
             _directory.EnsurePresent();
-            string temporary = WriteTemporary(_directory, path, Current, _generation);
+            bool isOldClosed = false;
             try
             {
-                _file.Dispose(); // Windows cannot replace an open file
-                _directory.Disk.Rename(temporary, path);
-                _directory.Disk.SyncDirectory(_directory.Path);
+                _directory.Replace(FileName, EncodeBoth(Current, _generation), closeOld: () =>
+                {
+                    isOldClosed = true;
+                    _file.Dispose();
+                });
                 _file = _directory.Disk.Open(path, DiskOpen.ReadWrite);
                 Damage = null;
             }
-            catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+            catch (Exception e) when (isOldClosed && e is IOException or UnauthorizedAccessException)
             {
                 // It is unknown which file a restart would find, so no later vote could be made durable.
                 _failure = new StorageException($"The metadata file '{path}' could not be written: {e.Message}", e);
@@ -198,23 +200,13 @@ public sealed class MetadataFile : IDisposable
         Current = metadata;
     }
 
-    private static void Create(DataDirectory directory, string path)
-    {
-        string temporary = WriteTemporary(directory, path, new Metadata(0, 0, 0, "", NewStoreId()), 0);
-        directory.Disk.Rename(temporary, path);
-        directory.Disk.SyncDirectory(directory.Path);
-    }
-
-    /// <summary>Writes and syncs a complete file beside the path, and returns its name.</summary>
-    private static string WriteTemporary(DataDirectory directory, string path, Metadata metadata, ulong generation)
+    /// <summary>The content of a whole file.</summary>
+    private static byte[] EncodeBoth(Metadata metadata, ulong generation)
     {
         byte[] bytes = new byte[CopyOffset * 2];
         Encode(bytes, metadata, generation);
         Encode(bytes.AsSpan(CopyOffset), metadata, generation);
-        using IDiskFile file = directory.Disk.Open(path + ".tmp", DiskOpen.Create);
-        file.Write(bytes, 0);
-        file.Sync();
-        return file.Path;
+        return bytes;
     }
 
     /// <summary>

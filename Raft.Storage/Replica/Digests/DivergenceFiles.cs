@@ -32,29 +32,15 @@ internal sealed class DivergenceFiles(RaftReplica replica)
     /// <summary>Whether <see cref="Folder"/> lacks copies. The metadata file is copied last.</summary>
     public bool IsIncomplete => !Disk.Exists(Path.Combine(Folder, MetadataFile.FileName));
 
-    public bool IsMarked => Disk.Exists(Marker);
+    public bool IsMarked => Disk.Exists(Files.Directory.PathOf(StateDigests.MarkerFileName));
 
     private ReplicaFiles Files => replica.Files!;
 
     private IDisk Disk => Files.Directory.Disk;
 
-    private string Marker => Files.Directory.PathOf(StateDigests.MarkerFileName);
+    public void Mark() => Files.Directory.CreateMarker(StateDigests.MarkerFileName);
 
-    public void Mark()
-    {
-        if (!IsMarked)
-            Disk.Open(Marker, DiskOpen.Create).Dispose();
-
-        Disk.SyncDirectory(Files.Path);
-    }
-
-    public void Unmark()
-    {
-        if (IsMarked)
-            Disk.Delete(Marker);
-
-        Disk.SyncDirectory(Files.Path);
-    }
+    public void Unmark() => Files.Directory.Delete(StateDigests.MarkerFileName);
 
     /// <summary>
     /// Copies the snapshot and the log into a folder. Then exports the in-memory state too, because the

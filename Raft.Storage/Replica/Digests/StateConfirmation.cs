@@ -47,8 +47,7 @@ internal sealed class StateConfirmation(RaftReplica replica, ILogger logger)
         IsConfirmed = true;
         try
         {
-            Directory.Disk.Open(Directory.PathOf(FileName), DiskOpen.Create).Dispose();
-            Directory.Disk.SyncDirectory(Directory.Path);
+            Directory.CreateMarker(FileName);
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
         {

@@ -41,22 +41,13 @@ internal sealed class NumberFile(ReplicaFiles files, string name, string subject
     {
         if (number == 0)
         {
-            Disk.Delete(Path);
-        }
-        else
-        {
-            byte[] bytes = new byte[Size];
-            ByteWriter writer = new ByteWriter(bytes).Put(files.Identity.StoreId).Put(number);
-            writer.Put((int)Crc32C.Of(bytes.AsSpan(..^4))).End();
-            using (IDiskFile file = Disk.Open(Path + ".tmp", DiskOpen.Create))
-            {
-                file.Write(bytes, 0);
-                file.Sync();
-            }
-
-            Disk.Rename(Path + ".tmp", Path);
+            files.Directory.Delete(name);
+            return;
         }
 
-        Disk.SyncDirectory(files.Path);
+        byte[] bytes = new byte[Size];
+        ByteWriter writer = new ByteWriter(bytes).Put(files.Identity.StoreId).Put(number);
+        writer.Put((int)Crc32C.Of(bytes.AsSpan(..^4))).End();
+        files.Directory.Replace(name, bytes);
     }
 }

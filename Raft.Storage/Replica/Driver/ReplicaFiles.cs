@@ -22,14 +22,16 @@ public sealed class ReplicaFiles : IDisposable
     internal const string VersionName = "raft.version";
     private const string WitnessName = "raft.witness";
 
+    // The files that are written with DataDirectory.Replace.
+    private static readonly string[] ReplacedNames =
+        [MetadataFile.FileName, ResultsName, HoldFile.FileName, LeaseFile.FileName, VersionName];
+
     // The files that a node makes besides its log, its snapshot and its lock.
     private static readonly string[] FixedNames =
     [
-        MetadataFile.FileName, MetadataFile.FileName + ".tmp", ResultsName, ResultsName + ".tmp",
+        .. ReplacedNames, .. ReplacedNames.Select(static name => name + DataDirectory.TemporarySuffix),
         StateDigests.MarkerFileName, StateConfirmation.FileName, RefusalsName, WitnessName,
-        ApplyMark.FileName, HoldFile.FileName, HoldFile.FileName + ".tmp",
-        LeaseFile.FileName, LeaseFile.FileName + ".tmp", SnapshotStamp.FileName,
-        VersionName, VersionName + ".tmp",
+        ApplyMark.FileName, SnapshotStamp.FileName,
     ];
 
     private readonly DataDirectory _directory;
@@ -111,22 +113,18 @@ public sealed class ReplicaFiles : IDisposable
     /// </summary>
     internal bool IsWitness
     {
-        get => _directory.Disk.Exists(WitnessMarker);
+        get => _directory.Disk.Exists(_directory.PathOf(WitnessName));
         set
         {
             if (value == IsWitness)
                 return;
 
             if (value)
-                _directory.Disk.Open(WitnessMarker, DiskOpen.Create).Dispose();
+                _directory.CreateMarker(WitnessName);
             else
-                _directory.Disk.Delete(WitnessMarker);
-
-            _directory.Disk.SyncDirectory(Path);
+                _directory.Delete(WitnessName);
         }
     }
-
-    private string WitnessMarker => System.IO.Path.Combine(Path, WitnessName);
 
     /// <summary>The path of the data directory.</summary>
     public string Path => _directory.Path;
@@ -148,12 +146,8 @@ public sealed class ReplicaFiles : IDisposable
     public void SaveIdentity(string clusterId, int nodeId, bool isFounding)
     {
         // A new member must not inherit the confirmation of an earlier node in this directory.
-        string confirmation = _directory.PathOf(StateConfirmation.FileName);
-        if (_directory.Disk.Exists(confirmation))
-        {
-            _directory.Disk.Delete(confirmation);
-            _directory.Disk.SyncDirectory(Path);
-        }
+        if (_directory.Disk.Exists(_directory.PathOf(StateConfirmation.FileName)))
+            _directory.Delete(StateConfirmation.FileName);
 
         MetadataFile.Save(Identity with { ClusterId = clusterId, NodeId = nodeId, IsFounding = isFounding });
     }

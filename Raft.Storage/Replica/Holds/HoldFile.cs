@@ -81,13 +81,6 @@ internal sealed class HoldFile
             writer = writer.Put(skip.Part.Position).Put(skip.LoggedAt);
 
         writer.Put((int)Crc32C.Of(bytes.AsSpan(..^4))).End();
-        using (IDiskFile file = Disk.Open(Path + ".tmp", DiskOpen.Create))
-        {
-            file.Write(bytes, 0);
-            file.Sync();
-        }
-
-        Disk.Rename(Path + ".tmp", Path);
-        Disk.SyncDirectory(_files.Path);
+        _files.Directory.Replace(FileName, bytes);
     }
 }

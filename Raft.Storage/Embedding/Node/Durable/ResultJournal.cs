@@ -101,18 +101,8 @@ internal sealed class ResultJournal(DataDirectory directory) : IDisposable
                 Encode(index, result);
         }
 
-        IDisk disk = directory.Disk;
-        string temporary = _path + ".tmp";
-        using (IDiskFile file = disk.Open(temporary, DiskOpen.Create))
-        {
-            file.Write(_unwritten.WrittenSpan, 0);
-            file.Sync();
-        }
-
-        _file?.Dispose();
-        disk.Rename(temporary, _path);
-        disk.SyncDirectory(directory.Path);
-        (_file, _length, _compactedThrough) = (disk.Open(_path, DiskOpen.ReadWrite), 0, snapshotIndex);
+        directory.Replace(FileName, _unwritten.WrittenSpan, closeOld: Dispose);
+        (_file, _length, _compactedThrough) = (directory.Disk.Open(_path, DiskOpen.ReadWrite), 0, snapshotIndex);
     }
 
     private void Encode(long index, byte[]? result)
