@@ -33,6 +33,14 @@ internal sealed class FileReplacementTests
         Assert.That(File.ReadAllText(file), Is.EqualTo("port 1"));
     }
 
+    [Test]
+    public void TheDirectoryOfTheFile_IsSyncedAfterTheRename()
+    {
+        List<(string Directory, string Content)> syncs = [];
+        AtomicFile.Write(_file, "new"u8, directory => syncs.Add((directory, File.ReadAllText(_file))));
+        Assert.That(syncs, Is.EqualTo(new[] { (_directory, "new") }));
+    }
+
     [TestCase(UnixFileMode.UserRead | UnixFileMode.UserWrite)]
     [TestCase(UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.GroupRead | UnixFileMode.GroupWrite |
         UnixFileMode.OtherRead | UnixFileMode.OtherWrite)]

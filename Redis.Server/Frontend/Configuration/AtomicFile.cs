@@ -8,11 +8,14 @@ namespace Redis.Server.Frontend.Configuration;
 /// </summary>
 internal static class AtomicFile
 {
+    /// <param name="path">The file.</param>
+    /// <param name="content">All of its bytes.</param>
+    /// <param name="syncDirectory">For tests: replaces the sync of the file's directory.</param>
     /// <exception cref="IOException">
     /// The write could not be made durable. The file has either its old or its new content.
     /// </exception>
     /// <exception cref="UnauthorizedAccessException">This process may not write the file.</exception>
-    public static void Write(string path, ReadOnlySpan<byte> content)
+    public static void Write(string path, ReadOnlySpan<byte> content, Action<string>? syncDirectory = null)
     {
         bool isLink = new FileInfo(path).LinkTarget is not null; // the file itself may have been deleted
         string target = isLink ? File.ResolveLinkTarget(path, returnFinalTarget: true)!.FullName : path;
@@ -28,7 +31,8 @@ internal static class AtomicFile
             throw;
         }
 
-        new PosixDisk().SyncDirectory(Path.GetDirectoryName(Path.GetFullPath(target))!);
+        syncDirectory ??= new PosixDisk().SyncDirectory;
+        syncDirectory(Path.GetDirectoryName(Path.GetFullPath(target))!);
     }
 
     /// <summary>

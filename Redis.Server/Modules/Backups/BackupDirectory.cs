@@ -11,6 +11,12 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
     // An unfinished file that has not changed for this long was abandoned by its writer.
     private static readonly TimeSpan AbandonedAfter = TimeSpan.FromHours(1);
 
+    /// <summary>Makes a file's content durable. Tests replace it to see what a power cut would leave.</summary>
+    public Action<FileStream> SyncFile { get; init; } = FileSync.Sync;
+
+    /// <summary>Makes a directory's names durable. Tests replace it likewise.</summary>
+    public Action<string> SyncDirectory { get; init; } = new PosixDisk().SyncDirectory;
+
     public bool IsAtomic => true;
 
     public long? FreeBytes => DiskSpace.FreeBytes(directory) is >= 0 and long free ? free : null;
@@ -34,7 +40,7 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
                 {
                     using SyncingStream synced = new(file);
                     write(synced);
-                    FileSync.Sync(file);
+                    SyncFile(file);
                 }
 
                 using (FileStream readBack = File.OpenRead(unfinished))
@@ -42,7 +48,7 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
 
                 File.Move(unfinished, path);
                 written = path;
-                new PosixDisk().SyncDirectory(directory);
+                SyncDirectory(directory);
                 return true;
             }
             catch
