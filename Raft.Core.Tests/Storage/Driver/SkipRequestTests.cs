@@ -166,6 +166,16 @@ internal sealed class SkipRequestTests : IHoldHost, IDisposable
         Assert.That((skip.Part.Index, skip.LoggedAt), Is.EqualTo((_index, _index + 1)));
     }
 
+    /// <summary>Unlike the requester, such a member has no other reason to write its file.</summary>
+    [Test]
+    public void AMemberThatRequestedNothing_RecordsASkipToo()
+    {
+        _holds.Retry();
+        _node.Member.Step(server => server.Propose(HoldCodec.SkipEntry(7, new(_index, 0)), out _));
+        _node.Commit();
+        Assert.That(new HoldFile(Files).Skips.Select(skip => skip.Part.Index), Is.EqualTo([_index]));
+    }
+
     [Test]
     public void ARecordedSkip_BindsTheNextStart_BeforeTheLogShowsIt()
     {
