@@ -81,6 +81,15 @@ internal sealed class AccessGuardTests() : FreshSimulation("--raft.cluster-user 
     }
 
     [Test]
+    public void AUserThatHidAConfiguredOne_LeavesATombstone_AlsoIfTheDeletingNodeConfiguresNone()
+    {
+        ReplicatedUsers users = new(Workload.Table, _ => { });
+        users.Adopt("ann", "on");
+        users.Delete("ann", isLocal: false);
+        Assert.That((users.TryFind("ann", out AclRights? rights), rights is null), Is.EqualTo((true, true)));
+    }
+
+    [Test]
     public void ASnapshot_KeepsTheMomentFromWhichAPasswordIsRequired()
     {
         ReplicatedUsers users = new(Workload.Table, _ => { }) { EntryTime = () => 1000 };
