@@ -27,6 +27,9 @@ internal static class AllocationCheck
     // a benchmark together. With a thousand operations in a call, that is one byte for each.
     private const double Noise = 32_000;
 
+    // Now and then they add more. They never subtract, so every benchmark is measured this often, and the least counts.
+    private const int Measurements = 2;
+
     private static readonly JsonSerializerOptions Indented = new() { WriteIndented = true, NewLine = "\n" };
 
     /// <summary>Returns the exit code: 1 if a benchmark has crashed, allocates more, or has no record.</summary>
@@ -101,8 +104,12 @@ internal static class AllocationCheck
         // One class at a time, because BenchmarkDotNet runs nothing if any class is invalid.
         return [.. classes.SelectMany(info =>
         {
-            Summary summary = BenchmarkRunner.Run(info);
-            return info.BenchmarksCases.Select(one => ToRow(one, summary.HasReport(one) ? summary[one] : null));
+            Summary[] summaries = [.. Enumerable.Range(0, Measurements).Select(_ => BenchmarkRunner.Run(info))];
+
+            // A crash in any of them counts.
+            return info.BenchmarksCases.Select(one => summaries
+                .Select(summary => ToRow(one, summary.HasReport(one) ? summary[one] : null))
+                .MinBy(row => row.Bytes ?? -1)!);
         })];
     }
 
