@@ -7,12 +7,19 @@ namespace Redis.Server.Runtime;
 /// <summary>
 /// Lets a node survive the replacement of its program. The runtime loads each assembly of a single-file program at its
 /// first use, by the file's path and a fixed offset, where a new program has other bytes. An assembly that is loaded
-/// stays mapped to the old file. So the node loads all that it could need at its start.
+/// stays mapped to the old file. So the node loads all that it could need at its start, unless it is short of
+/// descriptors or memory: each assembly takes two descriptors, and some pages.
 /// </summary>
 internal static class AssemblyPreload
 {
     // The runtime loads this one by name, for the text of an exception.
     private const string StackTraces = "System.Diagnostics.StackTrace";
+
+    // Only the hosted library validates options, and this assembly would bring XML and HTTP.
+    private const string Unused = "System.ComponentModel.Annotations";
+
+    private const long MinOpenFiles = 1024;
+    private const long MinMemory = 128 << 20;
 
     [UnconditionalSuppressMessage("SingleFile", "IL3000", Justification = "An empty location marks a single file.")]
     [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "What was trimmed away is never needed.")]
@@ -22,7 +29,10 @@ internal static class AssemblyPreload
         if (!RuntimeFeature.IsDynamicCodeSupported || program.Location.Length > 0)
             return; // a native program has no assemblies, and the others do not have them in the program's file
 
-        HashSet<string?> seen = [];
+        if (OpenFiles.RaiseLimit() < MinOpenFiles || HeapBudget.Memory < MinMemory)
+            return;
+
+        HashSet<string?> seen = [Unused];
         Stack<AssemblyName> pending = new([program.GetName(), new AssemblyName(StackTraces)]);
         while (pending.TryPop(out AssemblyName? name))
         {
