@@ -488,6 +488,8 @@ internal sealed class ContainerTests
             ["DOTNET_GCHeapHardLimit"] = (limit * 3 / 4).ToString("X",
             CultureInfo.InvariantCulture)
         }, "--raft.bootstrap", node.Address);
+        using ResidentPeak peak = new();
+        peak.Watch(node.Process.Id);
         await node.ReadyAsync();
         using TestClient client = await node.ConnectAsync();
         await Eventually.TrueAsync("a cluster of one", async () => await client.AskAsync("SET", "first", "1") == "+OK");
@@ -499,12 +501,8 @@ internal sealed class ContainerTests
         Assert.That(await client.AskAsync("GET", "first"), Is.EqualTo("$1"));
         Assert.That(await client.AskAsync("FLUSHALL"), Is.EqualTo("+OK"));
         Assert.That(await client.AskAsync("SET", "key", value), Is.EqualTo("+OK"));
-        long peak = File.ReadLines($"/proc/{node.Process.Id}/status")
-            .Where(line => line.StartsWith("VmHWM:", StringComparison.Ordinal))
-            .Select(line => long.Parse(line.Split(' ', StringSplitOptions.RemoveEmptyEntries)[^2],
-                CultureInfo.InvariantCulture) << 10).Single();
-        TestContext.Out.WriteLine($"peak of resident memory: {peak >> 20} MB");
-        Assert.That(peak, Is.LessThan(limit));
+        TestContext.Out.WriteLine($"peak of the memory that the kernel cannot drop: {peak.Bytes >> 20} MB");
+        Assert.That(peak.Bytes, Is.InRange(1, ResidentPeak.AllowedIn(limit)));
     }
 
     [Test]
