@@ -12,12 +12,12 @@ internal sealed class NodeGrowthTests
     private const long Node = 2L << 32;
 
     // The dictionary's history and the log's pools have limits that this use does not reach. The test cluster records
-    // all entries for its check of determinism.
+    // all entries for its check of determinism. The scrubber allocates its one buffer when its timer first fires.
     private static readonly string[] NotYetFull =
     [
         "DictionaryState.<History>k__BackingField", "DictionaryChange.<Key>k__BackingField",
         "DictionaryChange.<Value>k__BackingField", "EntryTable._spareEntries", "PayloadBlock._bytes",
-        "DeterminismCheck`1._entries", "LogEntry.<Payload>k__BackingField",
+        "DeterminismCheck`1._entries", "LogEntry.<Payload>k__BackingField", "DiskScrubber._buffer",
     ];
 
     [Test]

@@ -17,7 +17,8 @@ internal sealed class OracleConnection : IDisposable
 
     public OracleConnection(int port, int version)
     {
-        _socket.ReceiveTimeout = 30_000;
+        // Some scripts take Redis seconds of processor time, which it shares with the servers of other fixtures.
+        _socket.ReceiveTimeout = (int)(4 * Eventually.Limit.TotalMilliseconds);
         _socket.Connect(IPAddress.Loopback, port);
         if (version == 3)
             Run([new Request("HELLO", "3")]);
