@@ -158,7 +158,13 @@ internal sealed class ProductionWalkTests
         await ServedWithinAsync(patient, TimeSpan.FromSeconds(30));
         await Ledger.ProgressAsync();
         await Cluster.SetConnectedAsync(leader, true);
-        await FinishAsync(mayLoseJobsInTransit: true);
+        await Cluster.SettleAsync();
+        await Ledger.ProgressAsync();
+        await Ledger.StopAsync();
+
+        // TCP may still retransmit the pops that clients have abandoned. They must not take the jobs of a later test.
+        await Cluster.RunAsync($"redis-cli -h node{leader}.example CLIENT KILL USER app");
+        await Ledger.CheckAsync(ThroughBalancer, mayLoseJobsInTransit: true);
     }
 
     [Test]
