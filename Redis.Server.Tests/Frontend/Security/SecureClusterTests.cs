@@ -126,23 +126,25 @@ internal sealed class SecureClusterTests() : FreshCluster(0)
             Is.EqualTo(ExitCode.Success));
 
         (string foreignCert, string foreignKey) = _foreign.IssueFiles("operator");
-        string[][] refused =
+        const string login = "answers: (NOAUTH|WRONGPASS).* set REDISCLI_AUTH";
+        const string files = "does not answer. If it runs, check --cacert and --cert";
+        (string Advice, string[] Arguments)[] refused =
         [
-            [leader, .. certificate],
-            [leader, .. certificate, "--password", "wrong"],
-            [leader, "--password", "admin's secret"],
-            [leader, "--tls", "--cacert", _authority.CaFile, "--password", "admin's secret"],
-            [leader, "--tls", "--cacert", _foreign.CaFile, "--cert", cert, "--key", key, "--password",
-                "admin's secret"],
-            [leader, "--tls", "--cacert", _authority.CaFile, "--cert", foreignCert, "--key", foreignKey, "--password",
-                "admin's secret"],
+            (login, [leader, .. certificate]),
+            (login, [leader, .. certificate, "--password", "wrong"]),
+            ("does not answer. If it needs TLS, add --tls", [leader, "--password", "admin's secret"]),
+            ("does not answer. If it needs a client certificate, add --cert",
+                [leader, "--tls", "--cacert", _authority.CaFile, "--password", "admin's secret"]),
+            (files, [leader, "--tls", "--cacert", _foreign.CaFile, "--cert", cert, "--key", key, "--password",
+                "admin's secret"]),
+            (files, [leader, "--tls", "--cacert", _authority.CaFile, "--cert", foreignCert, "--key", foreignKey,
+                "--password", "admin's secret"]),
         ];
-        foreach (string[] arguments in refused)
+        foreach ((string advice, string[] arguments) in refused)
         {
             (int exit, string reason) = Status(arguments);
             Assert.That(exit, Is.EqualTo(ExitCode.CommandFailed), string.Join(' ', arguments));
-            Assert.That(reason, Does.StartWith($"{leader} does not answer. If it needs TLS, add --tls")
-                .Or.Match($"^{leader} answers: (NOAUTH|WRONGPASS).* set REDISCLI_AUTH"));
+            Assert.That(reason, Does.Match($"^{leader} {advice}"));
         }
 
         static (int Code, string Text) Status(string[] arguments)
