@@ -305,9 +305,11 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
         if (Peer._windowOpened is not null)
             Peer.WakeLater();
 
-        if (count == 0)
+        // A read into an empty buffer only waits for bytes.
+        bool isEnd = count == 0 && _received.Count == 0;
+        if (isEnd)
             EndReadAt ??= _cluster.Now;
 
-        return count == 0 && _isBroken && !_hasReceivedEnd ? -1 : count;
+        return isEnd && _isBroken && !_hasReceivedEnd ? -1 : count;
     }
 }
