@@ -85,6 +85,45 @@ internal sealed class CoordinatorTests
     }
 
     [Test]
+    public void OldTombstonesAreForgotten_UnlessTheyHideAConfiguredUser_AndALaggingGroupStillLosesTheUser()
+    {
+        _shards = SimulatedShards.Start(new ClusterSettings { Options = "--user ann on >secret +@all" });
+        Assert.That(_shards[1].Call(Bob), Is.EqualTo("OK"));
+        Assert.That(_shards[1].Call("ACL DELUSER ann"), Is.EqualTo("1"));
+        _shards[2].Stop();
+        Assert.That(_shards[0].Call("ACL DELUSER bob"), Does.StartWith("-ERR done in this shard group"));
+        int round = 0;
+        while (round < 13)
+            CreateAndDelete(round++);
+
+        Assert.That(_shards[0].State.SharedItems.OldestBasis, Is.Positive);
+
+        _shards[2].Start();
+        _shards.Settle();
+        Assert.That(Logins(), Is.All.StartWith("-WRONGPASS"));
+        for (int last = 10 * round; round < last; round++)
+            CreateAndDelete(round);
+
+        _shards.Settle();
+        const int most = (SharedItems.KeptVersions + SharedItems.Period) / 2;
+        foreach (SimulatedNode node in _shards.Cluster.Nodes)
+        {
+            Assert.That(SimulatedShards.StateOf(node)!.SharedItems.Stamps, Has.Count.InRange(900, most + 10));
+            Assert.That(ReplicatedUsers.Of(node.Server.Context).Names, Has.Count.AtMost(most));
+            Assert.That(node.Call("AUTH ann secret"), Does.StartWith("-WRONGPASS"));
+        }
+
+        void CreateAndDelete(int number)
+        {
+            using SimulatedClient client = _shards[0].Leader!.Connect();
+            client.Pipeline(["MULTI", .. Enumerable.Range(100 * number, 100).SelectMany(name => name % 10 == 0
+                ? [$"FUNCTION LOAD \"#!lua name=l{name}\\nredis.register_function('f', function() end)\"",
+                    $"FUNCTION DELETE l{name}"]
+                : new[] { $"ACL SETUSER u{name} on", $"ACL DELUSER u{name}" }), "EXEC"]);
+        }
+    }
+
+    [Test]
     public void TheRoleMovesByCommand()
     {
         Start();

@@ -298,6 +298,9 @@ internal static class GroupVersion
     /// <summary>The announced options and the applied proposals of a removed member leave the state.</summary>
     public const int ForgottenMembers = 8;
 
+    /// <summary>Shard groups forget the old tombstones of users and libraries.</summary>
+    public const int ForgottenTombstones = 8;
+
     /// <summary>The memory of a majority of the voters sets the limits, not that of the smallest member.</summary>
     public const int MajorityMemory = 7;
 

@@ -102,7 +102,8 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
                 IsGossiping = true;
                 return "";
             case ShardAction.Sync:
-                return ApplySync(reader.Position(), reader.Position(), reader.Items(), isAwaited: reader.Flag());
+                return ApplySync(reader.Position(), reader.Position(), reader.Items(), isAwaited: reader.Flag(),
+                    listsTombstones: !reader.IsAtEnd && reader.Flag());
             case ShardAction.Merge when _epoch.Owner == state.Table!.Own.Id:
                 return state.SharedItems.Merge(reader.Items(), isOrdered: true);
             case ShardAction.CaughtUp:
@@ -131,12 +132,14 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     public ShardWriter SyncFor(GroupDigest theirs)
     {
         // If the lagging group is the coordinator, its disks must have been rolled back. It may have reused version
-        // numbers since then, so send it all items instead of a delta.
-        MetadataPosition basis = theirs.Position!.Coordinator == theirs.Group && theirs.Position.IsSameEpoch(_epoch)
+        // numbers since then, so send it all items instead of a delta. The same holds for a group that is far behind.
+        MetadataPosition basis = theirs.Position!.IsSameEpoch(_epoch)
+            && (theirs.Position.Coordinator == theirs.Group || theirs.Position.Version < state.SharedItems.OldestBasis)
             ? theirs.Position with { Version = 0 } : theirs.Position;
         return new ShardWriter(ShardAction.Sync).Text(state.Table!.Own.Id).Position(basis).Position(Position)
             .Items(state.SharedItems.ChangesAfter(basis.IsSameEpoch(_epoch) ? basis.Version : 0))
-            .Flag(state.Table.Find(theirs.Group) is { Ranges.Count: > 0 });
+            .Flag(state.Table.Find(theirs.Group) is { Ranges.Count: > 0 })
+            .Flag(state.SharedItems.ListsTombstonesAfter(basis.Version)); // releases up to 0.6.0 ignore it
     }
 
     /// <summary>Called when an operator makes this group serve slots before it has caught up.</summary>
@@ -219,7 +222,8 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         });
     }
 
-    private string ApplySync(MetadataPosition basis, MetadataPosition next, List<SharedItem> items, bool isAwaited)
+    private string ApplySync(
+        MetadataPosition basis, MetadataPosition next, List<SharedItem> items, bool isAwaited, bool listsTombstones)
     {
         MetadataPosition own = Position;
         if (own.Includes(next))
@@ -237,7 +241,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         // over as coordinator.
         MayBeStale |= !isAwaited && own.Branch != next.Branch && state.Table!.Own.ServesSlots;
         (_epoch, IsGossiping) = (next, false);
-        return state.SharedItems.Sync(items, next.Version, isComplete: !isDelta);
+        return state.SharedItems.Sync(items, next.Version, isComplete: !isDelta, listsTombstones);
     }
 
     private void BeginBranch(IEnumerable<MetadataPosition> alsoSuperseded)

@@ -13,8 +13,22 @@ internal readonly record struct SharedItem(SharedItemKind Kind, string Name, lon
 /// gossip instead: each change has a timestamp (stamp), and the later one wins. The record of a deleted user or library
 /// remains as a tombstone. Replicated state; apply thread only.
 /// </summary>
+/// <remarks>
+/// Once in each period of versions, the coordinator drops the old tombstones that hide none of its configured users.
+/// The next delta to each group lists all that remain, and that group drops the others. A group that lags by more than
+/// the kept versions gets all items instead.
+/// </remarks>
 internal sealed class SharedItems(CommandContext context, ShardState state) : ISharedItemObserver, ISnapshotPart
 {
+    /// <summary>The versions between two searches for old tombstones. It is part of the protocol.</summary>
+    public const int Period = 500;
+
+    /// <summary>A tombstone stays for at least this many versions. It is part of the protocol.</summary>
+    public const int KeptVersions = 2000;
+
+    // The latest tombstones stay at any age, so that a former group that joins again does not bring their items back.
+    private const int KeptTombstones = 1000;
+
     private const string Field = "raft-common";
 
     // The stamp of a change that the coordinator has ordered. It is the maximum, so no gossiped or merged change wins.
@@ -28,6 +42,11 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
 
     /// <summary>The stamp of each record, for the digest of a gossiping group.</summary>
     public Dictionary<string, long> Stamps => _changes.ToDictionary(pair => pair.Key, pair => pair.Value.Stamp);
+
+    /// <summary>A delta from an earlier version might lack deletions.</summary>
+    public long OldestBasis => (Latest / Period * Period) - KeptVersions;
+
+    private bool ForgetsTombstones => context.Version >= GroupVersion.ForgottenTombstones;
 
     private Scripts Scripts => Scripts.Of(context);
 
@@ -54,6 +73,8 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
                 && (kind != SharedItemKind.Script || !_changes.ContainsKey(key)))
         {
             Record(key, context.Now, repeats: Coordination.IsOrdered ? (state.Table?.Groups.Count ?? 1) - 1 : 0);
+            if (Coordination.IsOrdered && ForgetsTombstones && Latest % Period == 0)
+                ForgetOldTombstones();
         }
     }
 
@@ -118,9 +139,14 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         state.OnLocalChange();
     }
 
+    /// <summary>Whether the changes after a version come with all tombstones, as some may be forgotten.</summary>
+    public bool ListsTombstonesAfter(long version) => ForgetsTombstones && version / Period < Latest / Period;
+
     /// <summary>The items that changed after a version; all items for version 0.</summary>
     public List<SharedItem> ChangesAfter(long version) => Export(
-        version == 0 ? AllKeys : _changes.Where(pair => pair.Value.Version > version).Select(pair => pair.Key),
+        version == 0 ? AllKeys : _changes
+            .Where(pair => pair.Value.Version > version || (ListsTombstonesAfter(version) && IsTombstone(pair.Key)))
+            .Select(pair => pair.Key),
         change => change.Version);
 
     /// <summary>
@@ -163,10 +189,12 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     /// <param name="items">The changed items.</param>
     /// <param name="version">This group's version once the changes are applied.</param>
     /// <param name="isComplete">Whether users and libraries that are missing from the items must be removed.</param>
-    public string Sync(List<SharedItem> items, long version, bool isComplete)
+    /// <param name="listsTombstones">Whether tombstones that are missing from the items may be removed.</param>
+    public string Sync(List<SharedItem> items, long version, bool isComplete, bool listsTombstones)
     {
         Latest = version;
-        IEnumerable<string> known = isComplete ? AllKeys.Where(key => !IsScript(key)) : [];
+        IEnumerable<string> known = isComplete ? AllKeys.Where(key => !IsScript(key))
+            : listsTombstones && ForgetsTombstones ? _changes.Keys.Where(IsTombstone) : [];
         foreach (string key in known.Except(items.Select(item => KeyOf(item))).ToArray())
         {
             _changes.Remove(key);
@@ -223,6 +251,25 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     private static SharedItemKind KindOf(string key) => (SharedItemKind)(key[0] - '0');
 
     private static bool IsScript(string key) => KindOf(key) == SharedItemKind.Script;
+
+    private bool IsTombstone(string key) => KindOf(key) switch
+    {
+        SharedItemKind.User => !ReplicatedUsers.Of(context).TryFind(key[1..], out AclRights? rights) || rights is null,
+        SharedItemKind.Library => ValueOf(SharedItemKind.Library, key[1..]) is null,
+        _ => false,
+    };
+
+    /// <summary>A deleted user that <see cref="ReplicatedUsers"/> still has may hide a configured one.</summary>
+    private void ForgetOldTombstones()
+    {
+        string[] old = [.. _changes.Keys.Where(IsTombstone).OrderByDescending(key => _changes[key].Version)
+            .Skip(KeptTombstones).Where(key => _changes[key].Version <= OldestBasis)];
+        foreach (string key in old)
+        {
+            if (KindOf(key) != SharedItemKind.User || !ReplicatedUsers.Of(context).TryFind(key[1..], out _))
+                _changes.Remove(key);
+        }
+    }
 
     private bool IsLater(string key, long stamp) => !_changes.TryGetValue(key, out Change known) || stamp > known.Stamp;
 
