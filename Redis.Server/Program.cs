@@ -82,16 +82,7 @@ internal static class Program
     {
         using EarlyStop stop = new();
         ServerOptions options = CommandLine.Parse(ModuleList.All, args, input);
-
-        // The files of a tmpfs, or a storage program, need the rest of the container.
-        long? directoryBytes = MemoryDirectory.SizeOf(options.Directory);
-        if (directoryBytes is null && !ModuleList.All.Any(module => module.RunsPrograms(options)))
-            ContainerHeap.Enlarge(mayReexecute: input.Text.Length == 0);
-
-        HeapBudget.Apply(options, HeapBudget.Limit, ContainerHeap.EarlierLimit);
-        if (directoryBytes is { } size)
-            MemoryDirectory.Apply(options, size);
-
+        ContainerHeap.Apply(options, ModuleList.All, mayReexecute: input.Text.Length == 0);
         foreach (ServerModule module in ModuleList.All)
             module.OnOptionsLoaded(options);
 

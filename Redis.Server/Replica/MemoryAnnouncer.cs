@@ -20,8 +20,7 @@ internal sealed class MemoryAnnouncer(
 
     private GroupMemory Members => context.Budget.Members;
 
-    private long OwnMemory => context.Version < GroupVersion.LargerShares && options.EarlierProcessMemory is { } earlier
-        ? earlier : options.ProcessMemory;
+    private long OwnMemory => options.EarlierMemoryIn(context.Version) ?? options.ProcessMemory;
 
     /// <summary>Called at each tick, once an entry of the current term is applied.</summary>
     public void OnTick()

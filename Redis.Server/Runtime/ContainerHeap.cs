@@ -14,7 +14,7 @@ internal static class ContainerHeap
     private const string EarlierLimitVariable = "REDIS_RAFT_EARLIER_HEAP";
 
     /// <summary>The limit that the runtime had chosen, if the heap has been enlarged.</summary>
-    public static long? EarlierLimit { get; private set; } = long.TryParse(
+    private static long? EarlierLimit { get; set; } = long.TryParse(
         Environment.GetEnvironmentVariable(EarlierLimitVariable), CultureInfo.InvariantCulture, out long bytes)
             ? bytes : null;
 
@@ -24,6 +24,22 @@ internal static class ContainerHeap
             || name.StartsWith("COMPlus_GCHeapHardLimit", StringComparison.Ordinal))
         || AppContext.GetData("System.GC.HeapHardLimit") is not null
         || AppContext.GetData("System.GC.HeapHardLimitPercent") is not null;
+
+    /// <summary>Sizes a node's heap, and sets the defaults that follow from it.</summary>
+    /// <param name="options">The node's options.</param>
+    /// <param name="modules">Its modules.</param>
+    /// <param name="mayReexecute">Whether a new run of the program would get the same input.</param>
+    public static void Apply(ServerOptions options, IEnumerable<ServerModule> modules, bool mayReexecute)
+    {
+        // The files of a tmpfs, or a storage program, need the rest of the container.
+        long? directoryBytes = MemoryDirectory.SizeOf(options.Directory);
+        if (directoryBytes is null && !modules.Any(module => module.RunsPrograms(options)))
+            Enlarge(mayReexecute);
+
+        HeapBudget.Apply(options, HeapBudget.Limit, EarlierLimit);
+        if (directoryBytes is { } size)
+            MemoryDirectory.Apply(options, size);
+    }
 
     /// <summary>Call it before anything is sized by the heap.</summary>
     /// <param name="mayReexecute">Whether a new run of the program would get the same input.</param>

@@ -55,9 +55,7 @@ internal sealed class AgeingTests
                 Assert.That(visitor.Call("PING").Text, Is.EqualTo("PONG"));
             }
 
-            return 1024 * long.Parse(File.ReadLines($"/proc/{nodes[0].ProcessId}/status")
-                    .Single(line => line.StartsWith("RssAnon:", StringComparison.Ordinal))[8..^2],
-                System.Globalization.CultureInfo.InvariantCulture);
+            return ResidentPeak.Measure(nodes[0].ProcessId);
         }
     });
 

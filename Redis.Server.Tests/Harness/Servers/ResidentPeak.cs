@@ -26,6 +26,12 @@ internal sealed class ResidentPeak : IDisposable
     /// <summary>The most that leaves a container 8 MB and 2 % for the program's code and its sockets.</summary>
     public static long AllowedIn(long container) => container - (container / 50) - (8 << 20);
 
+    /// <summary>What a process has now.</summary>
+    public static long Measure(int process) => 1024 * File.ReadLines($"/proc/{process}/status")
+        .Select(line => line.Split([' ', '\t'], StringSplitOptions.RemoveEmptyEntries))
+        .Where(words => words is ["RssAnon:" or "RssShmem:", ..])
+        .Sum(words => long.Parse(words[1], CultureInfo.InvariantCulture));
+
     public void Watch(int process) => _processes[process] = true;
 
     public void Dispose()
@@ -42,11 +48,7 @@ internal sealed class ResidentPeak : IDisposable
             {
                 try
                 {
-                    long kilobytes = File.ReadLines($"/proc/{process}/status")
-                        .Select(line => line.Split([' ', '\t'], StringSplitOptions.RemoveEmptyEntries))
-                        .Where(words => words is ["RssAnon:" or "RssShmem:", ..])
-                        .Sum(words => long.Parse(words[1], CultureInfo.InvariantCulture));
-                    Volatile.Write(ref _bytes, Math.Max(_bytes, kilobytes << 10));
+                    Volatile.Write(ref _bytes, Math.Max(_bytes, Measure(process)));
                 }
                 catch (IOException)
                 {

@@ -230,6 +230,12 @@ internal sealed class ServerOptions(OptionTable table)
     public long? EarlierProcessMemory { get; set; }
 
     /// <summary>
+    /// The heap that counts in a group version, if that is not this node's own. During an upgrade it is that of the
+    /// earlier release, which other members still run and which this one may return to.
+    /// </summary>
+    public long? EarlierMemoryIn(int version) => version < GroupVersion.LargerShares ? EarlierProcessMemory : null;
+
+    /// <summary>
     /// The paths from loadmodule directives. This server cannot load Redis modules, so it only logs the paths.
     /// </summary>
     public List<string> LoadedModules { get; } = [];

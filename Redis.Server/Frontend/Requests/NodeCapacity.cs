@@ -46,12 +46,8 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
 
     public HeapPressure Heap { get; } = new();
 
-    /// <summary>
-    /// The heap that limits incoming data. During an upgrade it is that of the earlier release, which other members
-    /// still run and which this one may return to. Thread-safe.
-    /// </summary>
-    public long HeapForCopies => context.Version < GroupVersion.LargerShares
-        ? options.EarlierProcessMemory ?? HeapBudget.Memory : HeapBudget.Memory;
+    /// <summary>The heap that limits incoming data. Thread-safe.</summary>
+    public long HeapForCopies => options.EarlierMemoryIn(context.Version) ?? HeapBudget.Memory;
 
     private bool CanEvict => context.Budget.CanEvict(options.Data.Evicts);
 
