@@ -47,11 +47,14 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         ServerDigests digests = new(ApplyLoop, context, options.Raft);
         engine.Observers.Allocating = Capacity.Heap.MakeSpaceFor;
         engine.Observers.ScriptAllocating = Capacity.Heap.MakeNativeSpaceFor;
+        engine.Observers.ZerosAllocated = ResidentLimit.OfProcess is null ? null : ResidentLimit.Touch;
         ApplyLoop.EntriesApplied += SnapshotFormat.KeepPace;
         RespWriter reply = context.Reply;
         reply.HasMemoryFor = HeapPressure.HasSpaceFor;
         Capacity.Heap.Add(() => context.Budget.NextString.IsHeld, context.Budget.NextString.Release);
         Capacity.Heap.AddKeeper(() => digests.IsRunning, digests.Abandon);
+        Capacity.Heap.AddKeeper(() => SnapshotFormat.IsCapturing, SnapshotFormat.WriteFrozenValues);
+        Capacity.Heap.AddKeeper(() => SnapshotFormat.IsCapturing, SnapshotFormat.Finish);
         Capacity.Heap.AddKeeper(() => SnapshotFormat.IsCapturing, () =>
         {
             _logger.LogWarning("The snapshot is abandoned: the values that it still needs leave no memory for writes");

@@ -103,7 +103,8 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
     {
         RdbReader reader = new(file, ReadOptions(file))
         {
-            Allocating = fields is null ? new HeapGuard().OnAllocating : null,
+            Allocating = fields is null ? new HeapGuard().OnAllocating
+                : static bytes => ResidentLimit.OfProcess?.MakeSpaceFor(bytes),
             KeyRead = new LoadingDelay(() => options.Raft.Failures.KeyLoadDelay).KeyLoaded,
             Loader = static () => Platform.IsSimulated ? new DirectKeyLoader() : new KeyLoader(),
             DatabaseLimit = fields is null ? options.Data.Databases : int.MaxValue,

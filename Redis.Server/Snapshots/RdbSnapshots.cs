@@ -15,9 +15,10 @@ internal sealed class RdbSnapshots(
     // About a third of a millisecond of work, which is how long a request may have to wait for a slice.
     private const int SliceBytes = 64 * 1024;
 
-    // The longest delay of the apply loop for a snapshot that must keep pace, and for one whose disk makes no progress.
-    private static readonly TimeSpan MaxPacingTime = TimeSpan.FromSeconds(2);
-    private static readonly TimeSpan MaxSinkWait = TimeSpan.FromMilliseconds(250);
+    // The longest delay of the apply loop for a snapshot, in all and while its disk makes no progress: to keep pace,
+    // and in a heap that is full, where the snapshot would otherwise be abandoned.
+    private static readonly Patience ForPace = new(TimeSpan.FromSeconds(2), TimeSpan.FromMilliseconds(250));
+    private static readonly Patience ForFullHeap = new(TimeSpan.FromSeconds(10), TimeSpan.FromSeconds(3));
 
     // The snapshot in progress. It keeps the keys alive, so nothing else may refer to it. Apply thread only.
     private SnapshotView? _view;
@@ -60,7 +61,14 @@ internal sealed class RdbSnapshots(
     {
         _view?.Dispose();
         _view = null;
+        applyLoop.IsSlowed = false;
     }
+
+    /// <summary>Writes the large values that are frozen. Apply thread only, also within a command.</summary>
+    public void WriteFrozenValues() => Advance(static view => view.HoldsFrozenValues, ForFullHeap);
+
+    /// <summary>Writes the rest of the snapshot. Apply thread only, also within a command.</summary>
+    public void Finish() => Advance(static _ => true, ForFullHeap);
 
     /// <summary>
     /// In a nearly full heap, advances the snapshot in proportion to what writes have allocated. That slows a burst
@@ -71,19 +79,19 @@ internal sealed class RdbSnapshots(
         if (_view is not { IsFinished: false } view)
             return;
 
-        long allocated = GC.GetTotalAllocatedBytes() - _pacedAllocation, started = Platform.Timestamp;
+        long allocated = GC.GetTotalAllocatedBytes() - _pacedAllocation;
         if (allocated < SliceBytes)
             return;
 
-        long goal = view.BytesWritten + (allocated * HeapPressure.SnapshotPaceFor(context.Databases.UsedMemory));
-        for (long progressed = started; view.BytesWritten < goal && Platform.ElapsedSince(started) < MaxPacingTime
-            && Platform.ElapsedSince(progressed) < MaxSinkWait && !view.Step(SliceBytes);)
+        long pace = HeapPressure.SnapshotPaceFor(context.Databases.UsedMemory);
+        if (pace > 0 && !applyLoop.IsSlowed)
         {
-            if (view.IsWaitingForSink)
-                Platform.Sleep(1);
-            if (!view.IsWaitingForSink)
-                progressed = Platform.Timestamp;
+            applyLoop.IsSlowed = true; // this may be a network thread, so the next batch makes up for this one
+            return;
         }
+
+        if (pace > 0)
+            AdvanceTo(view.BytesWritten + (allocated * pace));
 
         _pacedAllocation = GC.GetTotalAllocatedBytes();
     }
@@ -99,6 +107,7 @@ internal sealed class RdbSnapshots(
         bool isForOldVersions = context.Version == GroupVersion.Oldest;
         RdbExtras extras = Extras(new SnapshotFields(last, time, self.ClusterId, members));
         _view = SnapshotView.Begin(context.Databases, extras, sink, compress: true, isForOldVersions);
+        applyLoop.IsSlowed = HeapPressure.SnapshotPaceFor(context.Databases.UsedMemory) > 0;
         applyLoop.OnSnapshotCaptured();
         return new SnapshotCapture(file => Write(sink, keys, file), IsConcurrent: true, Release: ReleaseView);
     }
@@ -179,6 +188,24 @@ internal sealed class RdbSnapshots(
             part.Restore(reader.Extras);
     }
 
+    private void AdvanceTo(long bytes) => Advance(view => view.BytesWritten < bytes, ForPace);
+
+    private void Advance(Func<SnapshotView, bool> isBehind, Patience patience)
+    {
+        long started = Platform.Timestamp, progressed = started;
+        while (_view is { } view && isBehind(view) && Platform.ElapsedSince(started) < patience.Total)
+        {
+            bool isWaiting = view.IsWaitingForSink;
+            if (view.Step(SliceBytes) || (isWaiting && Platform.ElapsedSince(progressed) > patience.WithoutProgress))
+                return;
+
+            if (isWaiting)
+                Platform.Sleep(1);
+            else
+                progressed = Platform.Timestamp;
+        }
+    }
+
     private RdbExtras Extras(SnapshotFields fields)
     {
         RdbExtras extras = [];
@@ -232,4 +259,6 @@ internal sealed class RdbSnapshots(
         while (Platform.ElapsedSince(started).TotalMicroseconds < options.Raft.Failures.KeySaveDelay * keys)
             Platform.Sleep(1);
     }
+
+    private readonly record struct Patience(TimeSpan Total, TimeSpan WithoutProgress);
 }

@@ -174,6 +174,58 @@ internal sealed class ContainerShareTests() : FreshCluster(0)
         AssertFits(peak);
     }
 
+    /// <summary>No pace between entries can help here, because one entry copies all that the snapshot keeps.</summary>
+    [TestCase(1000, "for i = 1, redis.call('llen', 'queue') do redis.call('rpoplpush', 'queue', 'queue') end")]
+    [TestCase(300_000, "for i = 1, redis.call('llen', 'queue') do redis.call('rpoplpush', 'queue', 'queue') end")]
+    [TestCase(1000, "for i = 0, redis.call('llen', 'queue') - 1, 7 do redis.call('lset', 'queue', i, '') end")]
+    [TestCase(1000, "redis.call('lrem', 'queue', 0, 'done')")]
+    public async Task AFullQueue_IsRewrittenByOneScript_AndItsSnapshotFinishesUnchanged(int jobLength, string script)
+    {
+        const string fill = "local n = '' for i = 1, 8000 do n = n .. redis.sha1hex(i) end for i = 1, ARGV[2] do "
+            + "redis.call('rpush', 'queue', n:sub(i % 19 * 1000 + 1, i % 19 * 1000 + ARGV[1]), 'done') end return 1";
+        Cluster = new TestCluster(Options);
+        using ResidentPeak peak = new();
+        TestNode node = await StartAsync(peak, HeapBudget.HeapFor(Container));
+        Assert.That(await node.AskAsync("EVAL", fill, "0", $"{jobLength}", $"{(115 << 20) / jobLength}"),
+            Is.EqualTo(":1"));
+        await Eventually.TrueAsync("a new snapshot", async () => await node.AskAsync("BGSAVE") is ['+', ..]);
+        Assert.That(await node.AskAsync("EVAL", script + " return 1", "0"), Is.EqualTo(":1"));
+
+        await Eventually.TrueAsync("the snapshot", async () => await NumberAsync(node, "rdb_bgsave_in_progress") == 0);
+        Assert.That(node.Output, Does.Not.Contain("abandoned"));
+        AssertFits(peak);
+
+        // The script is replayed on top of the snapshot.
+        string digest = await node.DigestAsync();
+        node.Process.Kill();
+        node.Start(Cluster.Variables);
+        await node.ReadyAsync();
+        await Cluster.SettledAsync();
+        Assert.That(await node.DigestAsync(), Is.EqualTo(digest));
+    }
+
+    /// <summary>Unwritten pages would become resident all at once, when a collection moves them.</summary>
+    [Test]
+    public async Task TheGapsOfSparseStrings_CountAsResidentAtOnce()
+    {
+        Cluster = new TestCluster(Options);
+        using ResidentPeak peak = new();
+        TestNode node = await StartAsync(peak, HeapBudget.HeapFor(Container));
+        for (int i = 0; i < 60; i++)
+            Assert.That(await node.AskAsync("SETRANGE", $"k{i}", $"{2 << 20}", "x"), Does.StartWith(":"));
+
+        Assert.That(ResidentPeak.Measure(node.Process.Id), Is.AtLeast(120 << 20));
+
+        // Each of these makes an equal string garbage.
+        for (int i = 0; i < 1000; i++)
+        {
+            Assert.That(await node.AskAsync("EVAL", "redis.call('del', KEYS[1]) "
+                + "return redis.call('setrange', KEYS[1], 2e6, 'x')", "1", $"k{i % 60}"), Does.StartWith(":"));
+        }
+
+        AssertFits(peak);
+    }
+
     private static void AssertFits(ResidentPeak peak)
     {
         TestContext.Out.WriteLine($"The peak was {peak.Bytes >> 20} MB");

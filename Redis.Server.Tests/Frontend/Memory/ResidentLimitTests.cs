@@ -3,14 +3,15 @@ using Redis.Server.Frontend.Memory;
 
 namespace Redis.Server.Tests.Frontend.Memory;
 
-/// <summary>A process in a container of 256 MB, of which the kernel needs 8.</summary>
+/// <summary>A process in a container of 256 MB, of which the kernel needs a little over 13.</summary>
 internal sealed class ResidentLimitTests
 {
-    [TestCase(200, 30, 5, 0, true)]
+    [TestCase(200, 25, 5, 0, true)]
+    [TestCase(200, 26, 5, 1, true)]
     [TestCase(150, 80, 40, 1, true)]
     [TestCase(150, 90, 0, 1, true)]
-    [TestCase(200, 30, 48, 1, true)]
-    [TestCase(200, 30, 49, 1, false)]
+    [TestCase(200, 30, 42, 1, true)]
+    [TestCase(200, 30, 43, 1, false)]
     public void Garbage_GivesWayOnlyNearTheLimit(int live, int garbage, long wanted, int releases, bool fits)
     {
         Process process = new() { Live = live, Garbage = garbage };

@@ -27,6 +27,9 @@ internal class NodeObservers
     /// <summary>The same for Lua's memory, which is outside the managed heap. It must not throw.</summary>
     public virtual void OnScriptAllocating(long bytes) { }
 
+    /// <summary>Called with new memory that a command may leave unwritten, such as the gap of SETRANGE.</summary>
+    public virtual void OnZerosAllocated(Span<byte> zeros) { }
+
     /// <summary>Called after an entry that leaves the data above maxmemory, with keys to evict.</summary>
     public virtual void OnEvictionDue() { }
 

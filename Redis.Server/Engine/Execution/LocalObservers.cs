@@ -34,6 +34,9 @@ internal sealed class LocalObservers(CommandContext context) : NodeObservers
     /// <inheritdoc cref="NodeObservers.OnScriptAllocating"/>
     public Action<long>? ScriptAllocating { get; set; }
 
+    /// <inheritdoc cref="NodeObservers.OnZerosAllocated"/>
+    public Action<Span<byte>>? ZerosAllocated { get; set; }
+
     /// <inheritdoc cref="NodeObservers.OnEvictionDue"/>
     public Action? EvictionDue { get; set; }
 
@@ -96,6 +99,8 @@ internal sealed class LocalObservers(CommandContext context) : NodeObservers
     public override void OnAllocating(long bytes) => Allocating?.Invoke(bytes);
 
     public override void OnScriptAllocating(long bytes) => ScriptAllocating?.Invoke(bytes);
+
+    public override void OnZerosAllocated(Span<byte> zeros) => ZerosAllocated?.Invoke(zeros);
 
     public override void OnEvictionDue() => EvictionDue?.Invoke();
 

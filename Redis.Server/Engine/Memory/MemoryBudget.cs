@@ -33,8 +33,9 @@ internal sealed class MemoryBudget(CommandContext context)
     private const int ReportIntervalBytes = 1 << 20;
     private const int MaxUncheckedEntry = 1 << 20;
 
-    // A snapshot or digest keeps old values, so that a short request such as LMOVE may take many times its charge.
+    // A snapshot or digest keeps old values, so that the shortest change may copy a node of several kilobytes.
     private const int FrozenReportIntervalBytes = 128 << 10;
+    private const int MinFrozenBytes = 1 << 10;
 
     private readonly Databases _databases = context.Databases;
 
@@ -233,8 +234,8 @@ internal sealed class MemoryBudget(CommandContext context)
     /// <summary>Tells the node that memory is about to be allocated, so that it can free some.</summary>
     public void Announce(long bytes)
     {
-        _unreportedBytes += bytes;
         bool isFrozen = _databases.FrozenStrings is not null || _databases.FrozenDigestStrings is not null;
+        _unreportedBytes += isFrozen ? Math.Max(bytes, MinFrozenBytes) : bytes;
         if (_unreportedBytes < (isFrozen ? FrozenReportIntervalBytes : ReportIntervalBytes))
             return;
 
@@ -287,7 +288,12 @@ internal sealed class MemoryBudget(CommandContext context)
         if (length > capacity)
             Announce(bytes);
 
-        return Retry((value, length, asRedis), static call => call.value.Resize(call.length, call.asRedis));
+        RedisValue resized =
+            Retry((value, length, asRedis), static call => call.value.Resize(call.length, call.asRedis));
+        if (length > capacity && length > RecordHeader.MaxBytes)
+            context.Observers.OnZerosAllocated(resized.Buffer[(value.IsNone ? 0 : value.Length)..]);
+
+        return resized;
     }
 
     /// <summary>Charges and allocates an array of zeros.</summary>

@@ -79,6 +79,9 @@ internal sealed class SnapshotView : IDisposable
     /// <summary>Whether <see cref="Step"/> would write nothing now.</summary>
     public bool IsWaitingForSink => _sink.IsFull;
 
+    /// <summary>Whether large values wait to be written, whose old contents may take memory of their own.</summary>
+    public bool HoldsFrozenValues => IsWritingLargeValue || _frozen.Count > 0;
+
     /// <summary>Keys saved so far.</summary>
     public int KeysSaved { get; private set; }
 
@@ -113,7 +116,10 @@ internal sealed class SnapshotView : IDisposable
         return view;
     }
 
-    /// <summary>Writes about <paramref name="budget"/> more bytes, or nothing while the sink is full.</summary>
+    /// <summary>
+    /// Writes about <paramref name="budget"/> more bytes, or nothing while the sink is full. A command may be running:
+    /// the keys that it changes are saved already, and saving the others does not disturb a reader.
+    /// </summary>
     /// <returns>True once the snapshot is finished or aborted (see <see cref="ISnapshotSink.IsAborted"/>).</returns>
     public bool Step(int budget)
     {

@@ -58,8 +58,12 @@ internal static class HeapBudget
     /// <summary>The collector needs 1/12 of the heap.</summary>
     public const int HeadroomDivisor = 12;
 
-    /// <summary>The kernel's memory for this process counts towards a container's limit, and gets 1/32 of it.</summary>
-    public const int KernelDivisor = 32;
+    // The kernel's memory for this process counts towards a container's limit, and gets 1/32 of it.
+    private const int KernelDivisor = 32;
+
+    // In a small container that is too little: the pages of the program, and 1/50 for page tables and sockets.
+    private const long ProgramBytes = 8 << 20;
+    private const int KernelTablesDivisor = 50;
 
     private const long NativeBytes = 40 << 20;
     private const int LogCacheDivisor = 24;
@@ -89,6 +93,10 @@ internal static class HeapBudget
     /// <summary>The heap for a container's limit. It is never less than the runtime's three quarters.</summary>
     public static long HeapFor(long container) =>
         Math.Max(container / 4 * 3, container - (container / KernelDivisor) - NativeBytes);
+
+    /// <summary>The most that the heap and native memory may take together.</summary>
+    public static long ResidentFor(long container) =>
+        container - Math.Max(container / KernelDivisor, ProgramBytes + (container / KernelTablesDivisor));
 
     /// <summary>The container in which the runtime chooses this heap.</summary>
     public static long ContainerOfDefault(long heap) => heap / 3 * 4;

@@ -26,6 +26,7 @@ internal sealed class HeapGuard
         if (_uncheckedBytes < CheckIntervalBytes)
             return;
 
+        ResidentLimit.OfProcess?.MakeSpaceFor(_uncheckedBytes);
         _uncheckedBytes = 0;
         long headroom =
             Math.Min(_memory / SmallHeadroomDivisor, Math.Clamp(_memory / HeadroomDivisor, MinHeadroom, MaxHeadroom));

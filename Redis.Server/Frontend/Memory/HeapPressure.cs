@@ -97,7 +97,8 @@ internal sealed class HeapPressure
             return;
 
         // With little to gain, a collection for each small allocation would only stall the node.
-        bool mayGain = MeasureUnusedBytes(bytes) > Headroom || _holders.Exists(static one => one.IsHolding());
+        bool mayGain = MeasureUnusedBytes(bytes) > Headroom || MayHaveGarbage()
+            || _holders.Exists(static one => one.IsHolding());
         if ((bytes >= LargeBytes || mayGain) && !HasSpaceFor(bytes))
             ReleaseUntil(HasSpaceFor, bytes);
     }
@@ -177,6 +178,13 @@ internal sealed class HeapPressure
 
     private static bool IsFull() => GC.GetTotalMemory(false) > FullAt(HeapBudget.Memory);
 
+    /// <summary>
+    /// Garbage must not be left to the runtime, which lets large objects take the last byte below the limit. The next
+    /// small allocation may then fail on any thread, and end the process.
+    /// </summary>
+    private static bool MayHaveGarbage() =>
+        HeapBudget.Memory <= MaxSmallHeap && GC.GetTotalMemory(false) - MeasureSurvivors() > Headroom / 2;
+
     private static long MeasureSurvivors()
     {
         GCMemoryInfo background = GC.GetGCMemoryInfo(GCKind.Background), full = GC.GetGCMemoryInfo(GCKind.FullBlocking);
@@ -186,8 +194,12 @@ internal sealed class HeapPressure
     private static bool IsBelowLimit(long bytes) =>
         bytes <= HeapBudget.Memory - Headroom - GC.GetTotalMemory(false) - MeasureUnusedBytes(bytes);
 
-    /// <summary>The committed memory without objects after the last collection, if it counts for these bytes.</summary>
+    /// <summary>
+    /// The committed memory without objects, if it counts for these bytes. That is what the last collection has left,
+    /// and what a background collection has freed since.
+    /// </summary>
     private static long MeasureUnusedBytes(long bytes) =>
         (bytes >= LargeBytes || HeapBudget.Memory <= MaxSmallHeap) && GC.GetGCMemoryInfo(GCKind.Any) is var last
-            ? last.TotalCommittedBytes - last.HeapSizeBytes + last.FragmentedBytes : 0;
+            ? last.TotalCommittedBytes - Math.Min(last.HeapSizeBytes - last.FragmentedBytes, GC.GetTotalMemory(false))
+            : 0;
 }

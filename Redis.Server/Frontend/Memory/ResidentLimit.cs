@@ -17,6 +17,7 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
     // Announced bytes between two checks, and all that the process may grow meanwhile.
     private const long CheckIntervalBytes = 1 << 20;
     private const long UncheckedBytes = 12 << 20;
+    private const int PageBytes = 4096;
 
     // Another release is worth its pause only after the process has grown by this part of the container.
     private const int GrowthDivisor = 64;
@@ -25,7 +26,7 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
     private const int OutgrownDivisor = 4;
 
     private readonly Lock _gate = new();
-    private readonly long _ceiling = container - (container / HeapBudget.KernelDivisor);
+    private readonly long _ceiling = HeapBudget.ResidentFor(container);
 
     // No memory is released again below this resident size.
     private long _next;
@@ -66,6 +67,16 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
         }
     }
 
+    /// <summary>
+    /// Makes new memory resident. Otherwise the process would seem small, until a collection moves these pages and
+    /// makes it grow by all of them at once.
+    /// </summary>
+    public static void Touch(Span<byte> zeros)
+    {
+        for (long at = 0; at < zeros.Length; at += PageBytes)
+            zeros[(int)at] = 0;
+    }
+
     private long NextAfter(long resident) =>
         resident + (container / (resident > container ? OutgrownDivisor : GrowthDivisor));
 
@@ -99,10 +110,11 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
 
     private static unsafe void Release()
     {
-        GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, blocking: true, compacting: true);
-
         // glibc keeps the small blocks that Lua and OpenSSL have freed. Other C libraries lack the function.
         if (NativeLibrary.TryGetExport(NativeLibrary.GetMainProgramHandle(), "malloc_trim", out nint trim))
             _ = ((delegate* unmanaged<nuint, int>)trim)(0);
+
+        // This comes second, because a collection takes memory before it returns any.
+        GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, blocking: true, compacting: true);
     }
 }

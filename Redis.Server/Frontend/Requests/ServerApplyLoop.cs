@@ -85,6 +85,9 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// <summary>raft.log-delay-apply: a sleep before each entry. Thread-safe.</summary>
     public TimeSpan ApplyDelay { get; set; }
 
+    /// <summary>Whether entries may wait for a snapshot, which a network thread must not. Apply thread only.</summary>
+    public bool IsSlowed { get; set; }
+
     /// <summary>The claims and reports of subscribers since a snapshot last began. Apply thread only.</summary>
     public long BookkeepingEntries => _runner.BookkeepingEntries;
 
@@ -314,7 +317,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             _meter.Pause();
         }
 
-        if (isInline && _requestsInBatch >= MaxInlineRequests)
+        if (isInline && (_requestsInBatch >= MaxInlineRequests || IsSlowed))
             return false;
 
         _context.State.Waiting.SessionId = work.Proposal.Session;

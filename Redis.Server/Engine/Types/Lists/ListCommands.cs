@@ -189,6 +189,7 @@ internal static class ListCommands
                 cursor = isForward ? cursor.Next() : cursor.Previous();
                 continue;
             }
+            context.Budget.Announce(0); // a node that a snapshot shares is copied
             cursor = list.Remove(cursor, isForward);
             removed++;
             left--;

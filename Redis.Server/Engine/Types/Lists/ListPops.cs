@@ -112,6 +112,7 @@ internal static class ListPops
         if (!context.TryWrite(destination, out QuickList? target))
             return true;
         byte[] element = list.At(from).Element.ToArray();
+        context.Budget.Announce(element.Length); // a snapshot keeps the element in its old place too
         list.Remove(list.At(from));
         if (target == null)
         {
