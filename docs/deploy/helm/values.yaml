@@ -66,7 +66,7 @@ resources:
   requests: {cpu: 250m, memory: 256Mi}
   limits: {memory: 1Gi}
 storage:
-  # At least four times the data. Up to eight times makes snapshots rarer.
+  # That section also says how much disk the data needs. The size is hard to change later.
   size: 2Gi
   # Empty: the default class.
   className: ""
