@@ -1,5 +1,6 @@
 using System.Text;
 using Redis.Server.Frontend.Configuration;
+using Redis.Server.Replica;
 
 namespace Redis.Server.Tests.Documents;
 
@@ -18,6 +19,7 @@ internal static class ConfigurationReference
         | any time | at run time, with immediate effect on this node |
         | any time, group | at run time at any node; [the group has one value](operations.md#change-options-at-run-time) |
         | start | in the file or on the command line only |
+        | start, group | by editing one node's configuration and restarting it; the group has one value |
         | before init/join | until the node belongs to a cluster |
         | protected | at run time only if `enable-protected-configs` allows it |
 
@@ -38,7 +40,8 @@ internal static class ConfigurationReference
         | `stop-writes-on-bgsave-error` | Writes are refused only when [the disks fill](troubleshooting.md#full-disks) |
         | `replica-serve-stale-data`, `replica-read-only` | Every node serves writes and linearizable reads |
 
-        `loadmodule PATH` has no effect either, nor have `list-max-ziplist-entries`, `list-max-ziplist-value` and
+        `appenddirname` and `appendfilename` only name the files to import from Redis.
+        `loadmodule PATH` has no effect, nor have `list-max-ziplist-entries`, `list-max-ziplist-value` and
         `lua-replicate-commands` of older files. `include PATH` reads another file, or all files that match a pattern.
         """;
 
@@ -115,7 +118,8 @@ internal static class ConfigurationReference
             ? option.DefaultText : option.Accepts;
 
     private static string When(Option option) =>
-        option.Has(OptionFlags.Immutable) ? "start"
+        option.Name == GroupDatabases.Name ? "start, group"
+        : option.Has(OptionFlags.Immutable) ? "start"
         : option.Has(OptionFlags.Protected) ? "protected"
         : option.Has(OptionFlags.FixedAfterInit) ? "before init/join"
         : option.Has(OptionFlags.Group) ? "any time, group"

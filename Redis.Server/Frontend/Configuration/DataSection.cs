@@ -29,7 +29,8 @@ internal sealed class DataSection(OptionTable table)
     public EvictionScope Evicts => _maxMemory.Value > 0 ? Eviction.Scope : EvictionScope.None;
 
     private readonly IntegerOption _databases = table.Add(new IntegerOption(
-        "databases", 16, 1, int.MaxValue, "", OptionFlags.Immutable, "Number of databases; the same on all nodes."));
+        "databases", 16, 1, int.MaxValue, "", OptionFlags.Immutable,
+        "Number of databases. CONFIG GET shows this node's setting, even if the group has another."));
 
     public int Databases => (int)_databases.Value;
 

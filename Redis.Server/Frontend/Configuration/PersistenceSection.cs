@@ -10,7 +10,7 @@ internal sealed class PersistenceSection(OptionTable table)
 {
     private readonly WordsOption _save = table.BeginSection(OptionSection.Data).Add(new WordsOption(
         "save", [], ' ', "seconds changes ...", OptionFlags.Cumulative,
-        "No effect: every write is in the Raft log, whose size decides when a snapshot is due.", CheckSavePoints));
+        "No effect: every write is in the Raft log, and snapshots are taken as it grows.", CheckSavePoints));
 
     private readonly YesNoOption _appendOnly = table.Add(new YesNoOption(
         "appendonly", true, OptionFlags.None,
