@@ -52,6 +52,21 @@ internal sealed class ForwardingRecoveryTests
         Assert.That(_node.Outcomes, Is.EqualTo(new[] { "a lost: Unknown" }));
     }
 
+    /// <summary>A leader that has deferred a proposal drops the later frames, until one is marked as first.</summary>
+    [Test]
+    public void A_write_after_an_abandoned_one_is_marked_as_first()
+    {
+        _node.Follow(2);
+        _node.Propose("a");
+        _node.Pass(LoneDriver.MaxWait + Margin, () => _node.Follow(2));
+        Assert.That(_node.Outcomes, Is.EqualTo(new[] { "a lost: Unknown" }));
+        _node.TakeSent();
+
+        _node.Propose("b");
+        _node.Propose("c");
+        Assert.That(_node.TakeSent(), Is.EqualTo(new[] { "> 2b", "3c" }));
+    }
+
     [Test]
     public void A_write_at_a_leader_that_cannot_commit_times_out()
     {

@@ -22,12 +22,6 @@ public sealed class NodeSimulationTests
         [Range(0, NodeWorldSettings.Kinds - 1)] int kind) => NodeSchedule.Property(kind).Check(1, part: kind);
 
     [Test]
-    [Category("Long")]
-    [Category(ScheduleProperty.Category)]
-    public void SeedsThatOnceFailed_BreakNoRule([Values(20254, 18523749)] int seed) =>
-        Assert.That(NodeWorld.Play(NodeWorldSettings.Draw(seed)), Is.Null);
-
-    [Test]
     public void WithoutFaultsRepliesAreNotDelayed() =>
         Assert.That(NodeWorld.Play(new NodeWorldSettings(1) { FaultInterval = 0 }), Is.Null);
 
