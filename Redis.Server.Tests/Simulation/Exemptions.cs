@@ -163,16 +163,6 @@ internal static class Exemptions
     public static bool ClosedInsteadOfError(ClientHistory client) => Use(client.Awaited.Any(one => one.GetsNoError
         && (one.MetSnapshot || one.Met(Condition.Held) || (one.Met(Condition.Overloaded) && one.Met(Outage)))));
 
-    /// <summary>Nor can it if a script has made its node BUSY, and that node cannot commit.</summary>
-    public static bool ClosedInsteadOfBusy(ClientHistory client) => Use(client.Awaited.Any(one => one.GetsNoError
-        && one.Met(Condition.Busy) && one.Met(Outage)
-        && one.Met(Condition.Leaderless | Condition.Overdue | Condition.ScriptOverdue)));
-
-    /// <summary>A node that starts or loads a snapshot lets requests wait for only one timeout.</summary>
-    public static bool ClosedWhileCatchingUp(ClientHistory client) =>
-        Use(client.Awaited.Any(one => one.GetsNoError && one.Met(Outage))
-            && client.Node.Past.Was(Condition.Loading, client.EndedAt - (2 * Timeout), client.EndedAt - Timeout));
-
     /// <summary>Libraries repeat a subscription only on a new connection.</summary>
     public static bool ClosedAfterRefusedSubscription(ClientHistory client) =>
         Use(LastErrors(client).Any(one => one.Subscribes));
@@ -200,14 +190,6 @@ internal static class Exemptions
             && (one.Reply is not { Kind: ':' } || one.Answered.Committed > client.Operations[0].Sent.Applied)));
 
     // The rotation of passwords.
-
-    /// <summary>
-    /// A lagging node may refuse the new password. As in Redis, a long request after that is a protocol error, and the
-    /// reset that unread input causes may discard both errors.
-    /// </summary>
-    public static bool ResetAfterFailedLogin(ClientHistory client) =>
-        Use(client is { LastAnswered: null, Pending: { } login } && IsEarlyLogin(login) && client.Operations.Exists(
-            one => one.Request.Args.Length > 10 || one.Request.Args.Any(arg => arg.Length > 16384)));
 
     /// <summary>Known limit: a node that lacks the entry with a new password knows it only as that of nodes.</summary>
     public static bool ClientTakenForNode(ClientHistory client, Reply reply) =>

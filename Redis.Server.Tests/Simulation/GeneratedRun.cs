@@ -273,9 +273,7 @@ internal sealed class GeneratedRun : IDisposable
         if (node is { IsLeader: true, MayFailOnDisk: true } && !node.Server.Host.Replica.Disk.HasSpaceForChanges(256))
             _cluster.Nodes.ToList().ForEach(member => member.Past.Note(Condition.FullDisk));
 
-        OutageStage stage = node.Server.Host.Consensus.Group.Outage;
-        node.Past.Note(Condition.Overdue, stage != OutageStage.None);
-        if (stage != OutageStage.Expired)
+        if (node.Server.Host.Consensus.Group.Outage != OutageStage.Expired)
             return;
 
         // A node sends its clients away only when it or the cluster has been disturbed for twice the timeout.

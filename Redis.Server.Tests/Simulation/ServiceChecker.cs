@@ -77,10 +77,8 @@ internal static class ServiceChecker
         if (!(Exemptions.ClosedWithNode(client) || Exemptions.ClosedByOperator(client)
             || Exemptions.ClosedAfterTwoTimeouts(client) || Exemptions.ClosedBehindScript(client)
             || Exemptions.ClosedInsteadOfError(client) || Exemptions.ClosedAfterRefusedSubscription(client)
-            || Exemptions.ClosedInsteadOfBusy(client) || Exemptions.ClosedWhileCatchingUp(client)
             || Exemptions.ClosedForMissedMessages(client) || Exemptions.ClosedForOutputLimit(client, history)
-            || Exemptions.ClosedForNewRole(client) || Exemptions.ClosedWithUser(client, history)
-            || Exemptions.ResetAfterFailedLogin(client)))
+            || Exemptions.ClosedForNewRole(client) || Exemptions.ClosedWithUser(client, history)))
         {
             history.ReportLateness(client.Node, client.EndedAt, client.EndedAt, "connection closed",
                 $"n{client.Node.Id} closed {client.Name} at {client.EndedAt.TotalMilliseconds:0.000} ms, after "

@@ -36,17 +36,14 @@ internal enum Condition
     /// <summary>Its queue of writes is full, and has not shrunk for the timeout.</summary>
     Overloaded = 1 << 15,
 
-    /// <summary>It has been unable to commit for one timeout or more.</summary>
-    Overdue = 1 << 16,
-
     /// <summary>Some node has a maxmemory of one byte, or no healthy leader has replaced that value yet.</summary>
-    NoMemory = 1 << 17,
+    NoMemory = 1 << 16,
 
     /// <summary>A fault or an operator's procedure affects some node, or the cluster still recovers from one.</summary>
-    Fault = 1 << 18,
+    Fault = 1 << 17,
 
     /// <summary>The leader's disk has no space for any entry, not even for a deletion.</summary>
-    FullDisk = 1 << 19,
+    FullDisk = 1 << 18,
 }
 
 /// <summary>When a node was in which condition.</summary>
