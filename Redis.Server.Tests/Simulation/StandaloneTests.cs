@@ -21,6 +21,19 @@ public sealed class StandaloneTests
         Assert.That(node.Warnings, Is.Empty);
     }
 
+    [TestCase("", "waiting for RAFT.CLUSTER INIT")]
+    [TestCase(Seeds, "looking for the nodes of raft.bootstrap")]
+    [TestCase($"--raft.bootstrap {SimulatedNameServers.AllNodes}:6379/3", "looking for the nodes of raft.bootstrap")]
+    public void ANodeThatDoesNotFormAlone_SaysWhatItWaitsFor(string options, string expected)
+    {
+        List<string> lines = [];
+        using SimulatedCluster cluster = new(new ClusterSettings { Nodes = 0, Options = options, Trace = lines.Add });
+        cluster.AddNode().Start();
+        cluster.RunFor(100);
+        Assert.That(lines.Single(line => line.Contains("No cluster yet: waiting for RAFT", StringComparison.Ordinal)
+            || line.Contains("No cluster yet: looking", StringComparison.Ordinal)), Does.Contain(expected));
+    }
+
     [Test]
     public void ANode_CrashingWhileItForms_FormsAtItsNextStart([Range(0, 6, 2)] int milliseconds)
     {

@@ -52,7 +52,10 @@ internal sealed class NodeStartup(
         else
         {
             _loaded.TrySetResult();
-            logger.LogInformation("No cluster yet: waiting for RAFT.CLUSTER INIT or RAFT.CLUSTER JOIN");
+            if (options.Raft is { Bootstrap: [], BootstrapName: null })
+                logger.LogInformation("No cluster yet: waiting for RAFT.CLUSTER INIT or RAFT.CLUSTER JOIN");
+            else
+                logger.LogInformation("No cluster yet: looking for the nodes of raft.bootstrap");
         }
     }
 
