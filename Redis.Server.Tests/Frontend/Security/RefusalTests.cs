@@ -2,7 +2,6 @@ using System.Net;
 using System.Net.Sockets;
 using System.Security.Authentication;
 using System.Security.Cryptography.X509Certificates;
-using Microsoft.Extensions.Logging;
 using NUnit.Framework;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Peers;
@@ -93,7 +92,7 @@ internal sealed class RefusalTests() : FreshCluster(0)
     {
         List<string> lines = [];
         long now = 0;
-        PeerRefusalLog refusals = new(new ServerOptions(ModuleList.All), () => now, new Lines(lines));
+        PeerRefusalLog refusals = new(new ServerOptions(ModuleList.All), () => now, new ListLogger(lines));
         refusals.LogHandshake("10.0.0.1:5000", "one");
         refusals.LogHandshake("10.0.0.1:5001", "two");
         refusals.LogCertificate("10.0.0.1:5002", "three");
@@ -123,15 +122,4 @@ internal sealed class RefusalTests() : FreshCluster(0)
     }
 
     private Task SaidAsync(params string[] parts) => Cluster.Nodes[0].PrintedAsync(parts);
-
-    private sealed class Lines(List<string> lines) : ILogger
-    {
-        public IDisposable? BeginScope<TState>(TState state) where TState : notnull => null;
-
-        public bool IsEnabled(LogLevel logLevel) => true;
-
-        public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception,
-            Func<TState, Exception?, string> formatter) =>
-            lines.Add(formatter(state, exception));
-    }
 }

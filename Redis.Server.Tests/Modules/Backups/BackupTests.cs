@@ -141,7 +141,7 @@ internal sealed class BackupTests() : SharedCluster(1)
         await Cluster.LeaderAsync();
         Assert.That(await One.AskAsync("SET", "key", "lost"), Does.StartWith("-READONLY "));
         Assert.That(Status(), Does.Contain("a restore is unfinished").And.Contain("RAFT.RESTORE ABORT"));
-        await One.PrintedAsync("A restore from a backup has begun");
+        await One.PrintedAsync("Replaying the log: a restore from a backup began");
         Assert.That(await One.AskAsync("RAFT.RESTORE", "ABORT"), Is.EqualTo("+OK"));
         Assert.That(Status(), Does.Not.Contain("restore"));
         await One.PrintedAsync("The restore has ended: it was aborted");

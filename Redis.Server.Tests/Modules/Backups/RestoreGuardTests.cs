@@ -108,6 +108,45 @@ internal sealed class RestoreGuardTests : FreshSimulation
     }
 
     [Test]
+    public void AReplay_ThatMakesProgress_IsNotStalled()
+    {
+        List<string> lines = [];
+        long muchLater = Cluster[1].Server.Context.Now + 3_600_000;
+        using RestoreLog log = new(Cluster[1].Server.Context, () => muchLater, new ListLogger(lines));
+        string id = Restore("BEGIN REPLACE");
+        for (int offset = 0; offset < 3; offset++)
+        {
+            Piece(id, offset, [FileWith()[offset]]);
+            log.WarnIfStalled();
+        }
+
+        Assert.That(lines, Is.Empty);
+        log.WarnIfStalled();
+        Assert.That(lines, Has.One.Contains("No progress"));
+    }
+
+    [Test]
+    public void AReplayedRestore_IsNotLoggedAsNew()
+    {
+        List<string> lines = [];
+        Cluster.Dispose();
+        Cluster = SimulatedCluster.Start(new ClusterSettings { Trace = lines.Add });
+        string id = Restore("BEGIN");
+        Piece(id, 0, FileWith());
+        Restore($"END {id}");
+        Cluster.RunFor(1000);
+        Assert.That(lines, Has.One.Contains("n2 A restore from a backup has begun"));
+        Assert.That(lines, Has.One.Contains("n2 The restore has ended"));
+
+        lines.Clear();
+        Cluster[2].Restart();
+        AssertAlike();
+        Assert.That(lines, Has.One.Contains("n2 Replaying the log: a restore from a backup began at "));
+        Assert.That(lines, Has.One.Contains("n2 Replaying the log: the restore replaced the data at "));
+        Assert.That(lines, Has.None.Match("backup has begun|restore has ended"));
+    }
+
+    [Test]
     public void AFailedRestore_KeepsKeysAndUsers([Values("truncated", "damaged", "library", "aborted")] string fault)
     {
         Cluster[1].Call("ACL SETUSER ann on");

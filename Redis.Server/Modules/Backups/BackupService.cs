@@ -21,8 +21,7 @@ internal sealed class BackupService : IModuleService
         _backups = new ScheduledBackups(node, node.Loggers.CreateLogger<ScheduledBackups>());
         _archiver = new LogArchiver(node, node.Loggers.CreateLogger<LogArchiver>());
         _restoreLog = new RestoreLog(
-            RestoreState.Of(node.Engine), () => node.Group.Time,
-            node.Loggers.CreateLogger<RestoreLog>()).Attach();
+            node.Engine, () => node.Group.Time, node.Loggers.CreateLogger<RestoreLog>()).Attach();
         RestoreAdmission.Attach(node);
         BackupMetrics.Register(node, _archiver);
         node.Hooks.InfoRows.Add("raft_warnings", WriteWarnings);
