@@ -141,8 +141,8 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
                     || !_socket.TryAppendReceived(
                         await _socket.ReceiveAsync(_pipeline.NeededBytes).ConfigureAwait(false))))
             {
-                client.OnInputEnded();
                 client.End(ConnectionState.Closing);
+                client.OnInputEnded();
             }
         }
     }

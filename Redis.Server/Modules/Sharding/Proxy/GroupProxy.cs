@@ -75,6 +75,9 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
         }
 
         link.Flush();
+        if (queue.Lifecycle.HasInputEnded)
+            link.Notify(queue, ProxyNote.End); // a blocking command must not wait for a client that has left
+
         if (hasLocalRequests)
             applyLoop.Add(Work.Advance(queue));
 

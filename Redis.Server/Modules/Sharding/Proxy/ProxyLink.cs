@@ -110,6 +110,14 @@ internal sealed class ProxyLink : IPeerReceiver
             if (!_byClient.TryGetValue(queue, out ProxySession? session))
                 return false;
 
+            // A client that has only closed its sending side keeps its session, and with it its watched keys and the
+            // order of its requests, until one of them may block or the connection ends.
+            if (note == ProxyNote.End && queue.Lifecycle.MayBeginRequest
+                && !session.Calls.Any(static one => one.MayWait))
+            {
+                return false;
+            }
+
             isWaiting = session.Calls.TryPeek(out ProxiedCall call) && call.MayWait;
             ProxyCodec.WriteNote(_output, session.Id, note);
             if (note == ProxyNote.End)
