@@ -2,6 +2,7 @@ using System.Globalization;
 using NUnit.Framework;
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Modules.Backups;
 using Redis.Server.Tests.Modules.Sharding;
 
 namespace Redis.Server.Tests.Simulation;
@@ -158,6 +159,39 @@ internal sealed class TimeTests : FreshSimulation
         Assert.That(Cluster[1].Info().Field("raft_time_warning"), Is.Empty);
         Assert.That(Ask(Cluster[1].Connect(), Write) / 1000,
             Is.EqualTo((SimulatedTime.Start + Cluster.Now).ToUnixTimeMilliseconds()).Within(5));
+    }
+
+    [Test]
+    public void WhileClusterTimeIsAhead_ARedisReplicaStaysConnected([Values(1, 2)] int node)
+    {
+        SetClocksBack();
+        SimulatedSocket replica = Cluster.Network.TryConnect(null, node)!;
+        _ = replica.SendAsync("PSYNC ? -1\r\n"u8.ToArray()).AsTask();
+        Cluster.RunFor(2000);
+
+        Cluster[1].Call("SET k v");
+        Cluster.RunFor(500);
+
+        Assert.That((Cluster[node].Server.Context.State.FeedsReplicas, replica.Peer.IsClosed),
+            Is.EqualTo((true, false)));
+    }
+
+    [Test]
+    public void WhileClusterTimeIsAhead_AFollowerKeepsItsScheduleOfBackups()
+    {
+        SetClocksBack();
+        BackupTimes times = BackupTimes.Of(Cluster[2].Server.Context);
+        Cluster[1].Call("RAFT.BACKUP DONE");
+        Cluster.RunFor(10_000);
+        long last = times.LastAt;
+        Assert.That(Cluster.Nodes.Select(node => node.Server.Host.Hooks.Metrics.Read("raft.backup.age.seconds")),
+            Is.All.EqualTo(5.0).Within(1.0));
+
+        foreach ((string name, string value) in BackupSteps.OptionsOf(keep: "2"))
+            Cluster[2].Configure(name, value);
+
+        Cluster.RunFor(5000);
+        Assert.That(times.LastAt, Is.GreaterThan(last));
     }
 
     [Test]

@@ -22,7 +22,8 @@ internal static class BackupMetrics
         // Readable by name within the server, but not published to metrics collectors.
         metrics.Unexported("raft.backup.last.age.seconds", SinceLastBackup);
 
-        double? SinceLastBackup() => times.LastAt > 0 ? SecondsSince(times.LastAt) : null;
+        double? SinceLastBackup() =>
+            times.LastAt > 0 ? Math.Max(0, node.Group.Clock.Estimate - times.LastAt) / 1000.0 : null;
 
         double? Interval() => node.Options.Backups.Interval is { Ticks: > 0 } every ? every.TotalSeconds : null;
 

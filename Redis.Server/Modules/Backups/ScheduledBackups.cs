@@ -29,7 +29,7 @@ internal sealed partial class ScheduledBackups(ModuleContext node, ILogger logge
     private TimeSpan Interval => Options.Backups.Interval;
 
     private bool IsDue => Interval > TimeSpan.Zero && node.Status.State == NodeState.Up
-        && node.Group.Time - BackupTimes.Of(node.Engine).LastAt >= Interval.TotalMilliseconds;
+        && node.Group.Clock.Estimate - BackupTimes.Of(node.Engine).LastAt >= Interval.TotalMilliseconds;
 
     /// <summary>Starts the schedule now, or later when backup-every is set.</summary>
     public void Start()

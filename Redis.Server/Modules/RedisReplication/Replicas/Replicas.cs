@@ -109,7 +109,8 @@ internal sealed class Replicas : IDisposable
     /// <summary>Proposes a renewal of the feed's lease. Has no effect unless this node is the leader.</summary>
     public void ProposeRenewal()
     {
-        byte[] payload = FeedPayload.Build(Platform.UnixMilliseconds + (long)Lease.TotalMilliseconds);
+        // The lease ends by cluster time, which may be ahead of this node's clock by more than its length.
+        byte[] payload = FeedPayload.Build(_group.Clock.Estimate + (long)Lease.TotalMilliseconds);
         _proposer.ProposeAsLeader(payload, static _ => { });
     }
 
