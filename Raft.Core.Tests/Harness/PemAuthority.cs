@@ -1,4 +1,3 @@
-using System.Net;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 
@@ -21,19 +20,14 @@ internal sealed record PemPair(string Certificates, string Key)
 /// <summary>A root and an intermediate authority, as companies have them, which issue PEM files for loopback.</summary>
 internal sealed class PemAuthority : IDisposable
 {
-    public const string ServerUsage = "1.3.6.1.5.5.7.3.1";
-    public const string ClientUsage = "1.3.6.1.5.5.7.3.2";
-
     private static readonly DateTimeOffset Now = DateTimeOffset.UtcNow;
 
     private readonly X509Certificate2 _issuer;
 
     public PemAuthority()
     {
-        using ECDsa rootKey = NewKey(), key = NewKey();
-        using X509Certificate2 root = Authority("root", rootKey).CreateSelfSigned(Now.AddDays(-9), Now.AddDays(900));
-        using X509Certificate2 issued = Authority("issuer", key).Create(root, Now.AddDays(-8), Now.AddDays(800), [1]);
-        (Root, _issuer) = (root.ExportCertificatePem() + "\n", issued.CopyWithPrivateKey(key));
+        using X509Certificate2 root = TestCertificates.Authority();
+        (Root, _issuer) = (root.ExportCertificatePem() + "\n", TestCertificates.Intermediate(root));
     }
 
     public string Root { get; }
@@ -44,19 +38,9 @@ internal sealed class PemAuthority : IDisposable
     public PemPair Issue(
         string name, int from = -1, int to = 90, string? usage = null, bool hasChain = true, bool namesLoopback = true)
     {
-        using ECDsa key = NewKey();
-        CertificateRequest request = new($"CN={name}", key, HashAlgorithmName.SHA256);
-        SubjectAlternativeNameBuilder names = new();
-        names.AddDnsName(namesLoopback ? "localhost" : "elsewhere.example");
-        if (namesLoopback)
-            names.AddIpAddress(IPAddress.Loopback);
-
-        request.CertificateExtensions.Add(names.Build());
-        if (usage is not null)
-            request.CertificateExtensions.Add(new X509EnhancedKeyUsageExtension([new Oid(usage)], critical: false));
-
-        using X509Certificate2 issued =
-            request.Create(_issuer, Now.AddDays(from), Now.AddDays(to), Guid.NewGuid().ToByteArray());
+        using ECDsa key = TestCertificates.NewKey();
+        using X509Certificate2 issued = TestCertificates.Certify(
+            key, name, _issuer, Now.AddDays(from), Now.AddDays(to), TestCertificates.UsageOf(usage), namesLoopback);
         return new PemPair(
             issued.ExportCertificatePem() + "\n" + (hasChain ? Intermediate : ""), key.ExportPkcs8PrivateKeyPem());
     }
@@ -77,21 +61,12 @@ internal sealed class PemAuthority : IDisposable
             "expired" => Issue("new", from: -3, to: -1),
             "early" => Issue("new", from: 1),
             "foreign" => other.Issue("new"),
-            "server only" => Issue("new", usage: ServerUsage),
-            "client only" => Issue("new", usage: ClientUsage),
+            "server only" => Issue("new", usage: TestCertificates.ServerUsage),
+            "client only" => Issue("new", usage: TestCertificates.ClientUsage),
             "other host" => Issue("new", namesLoopback: false),
             _ => throw new ArgumentOutOfRangeException(nameof(fault)),
         };
     }
 
     public void Dispose() => _issuer.Dispose();
-
-    private static ECDsa NewKey() => ECDsa.Create(ECCurve.NamedCurves.nistP256);
-
-    private static CertificateRequest Authority(string name, ECDsa key)
-    {
-        CertificateRequest request = new($"CN={name} {Guid.NewGuid()}", key, HashAlgorithmName.SHA256);
-        request.CertificateExtensions.Add(new X509BasicConstraintsExtension(true, false, 0, critical: true));
-        return request;
-    }
 }

@@ -139,7 +139,7 @@ internal sealed class CertificateRenewalTests : IDisposable, ILogger
     [TestCase("expired", "CN=client")]
     public void TheClientCertificate_IsRenewedByItself_AndEachPairNeedsOnlyItsOwnUsage(string kind, string loaded)
     {
-        _authority.Issue("client", usage: PemAuthority.ClientUsage).Write(_directory["client"]);
+        _authority.Issue("client", usage: TestCertificates.ClientUsage).Write(_directory["client"]);
         Start(["--tls-cluster", "yes", .. ClientFiles]);
         _authority.IssueFaulty("server only").Write(_directory["node"]);
         Renew("client", _authority.IssueFaulty(kind));

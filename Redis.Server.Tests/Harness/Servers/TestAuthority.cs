@@ -1,6 +1,6 @@
-using System.Net;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using Raft.Core.Tests.Harness;
 
 namespace Redis.Server.Tests.Harness;
 
@@ -10,19 +10,12 @@ internal sealed class TestAuthority : IDisposable
     private static readonly DateTimeOffset Start = DateTimeOffset.UtcNow.AddDays(-1);
     private static readonly DateTimeOffset End = DateTimeOffset.UtcNow.AddDays(2);
 
-    private readonly ECDsa _key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
     private readonly X509Certificate2 _root;
     private readonly string _directory = Directory.CreateTempSubdirectory("authority").FullName;
-    private byte _serial;
 
     public TestAuthority(string name)
     {
-        CertificateRequest request = new($"CN={name}", _key, HashAlgorithmName.SHA256);
-        request.CertificateExtensions.Add(
-            new X509BasicConstraintsExtension(certificateAuthority: true, false, 0, critical: true));
-        request.CertificateExtensions.Add(
-            new X509KeyUsageExtension(X509KeyUsageFlags.KeyCertSign | X509KeyUsageFlags.CrlSign, critical: true));
-        _root = request.CreateSelfSigned(Start, End);
+        _root = TestCertificates.Authority(name, Start, End);
         CaFile = Write("ca.crt", _root.ExportCertificatePem());
         CaDirectory = Directory.CreateDirectory(Path.Combine(_directory, "authorities")).FullName;
         File.Copy(CaFile, Path.Combine(CaDirectory, "ca.pem"));
@@ -46,12 +39,7 @@ internal sealed class TestAuthority : IDisposable
     /// </summary>
     public X509Certificate2 IssueWithGap(string name, string address)
     {
-        using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
-        CertificateRequest request = new("CN=in between", key, HashAlgorithmName.SHA256);
-        request.CertificateExtensions.Add(
-            new X509BasicConstraintsExtension(certificateAuthority: true, false, 0, critical: true));
-        using X509Certificate2 issued = request.Create(_root, Start, End.AddHours(-1), [++_serial]);
-        using X509Certificate2 between = issued.CopyWithPrivateKey(key);
+        using X509Certificate2 between = TestCertificates.Intermediate(_root);
         return Issue(
             name,
             between,
@@ -60,35 +48,21 @@ internal sealed class TestAuthority : IDisposable
             CertificateRevocationListBuilder.BuildCrlDistributionPointExtension([$"{address}/revoked.crl"]));
     }
 
-    private X509Certificate2 Issue(string name, X509Certificate2 issuer, DateTimeOffset end,
+    private static X509Certificate2 Issue(string name, X509Certificate2 issuer, DateTimeOffset end,
         params X509Extension[] extensions)
     {
-        using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
-        using X509Certificate2 issued = Certify(key, name, issuer, end, extensions);
+        using ECDsa key = TestCertificates.NewKey();
+        using X509Certificate2 issued = TestCertificates.Certify(key, name, issuer, Start, end, extensions);
         using X509Certificate2 withKey = issued.CopyWithPrivateKey(key);
         return X509CertificateLoader.LoadPkcs12(withKey.Export(X509ContentType.Pkcs12), null);
-    }
-
-    private X509Certificate2 Certify(ECDsa key, string name, X509Certificate2 issuer, DateTimeOffset end,
-        params X509Extension[] extensions)
-    {
-        CertificateRequest request = new($"CN={name}", key, HashAlgorithmName.SHA256);
-        request.CertificateExtensions.Add(new X509BasicConstraintsExtension(false, false, 0, critical: true));
-        foreach (X509Extension extension in extensions)
-            request.CertificateExtensions.Add(extension);
-        SubjectAlternativeNameBuilder names = new();
-        names.AddDnsName("localhost");
-        names.AddIpAddress(IPAddress.Loopback);
-        request.CertificateExtensions.Add(names.Build());
-        return request.Create(issuer, Start, end, [++_serial]);
     }
 
     /// <summary>Writes a certificate and its private key to files.</summary>
     public (string CertFile, string KeyFile) IssueFiles(string name, string? passphrase = null)
     {
         // Only Linux exports the key of a certificate that was loaded, so this one is written directly.
-        using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
-        using X509Certificate2 certificate = Certify(key, name, _root, End.AddHours(-1));
+        using ECDsa key = TestCertificates.NewKey();
+        using X509Certificate2 certificate = TestCertificates.Certify(key, name, _root, Start, End.AddHours(-1), []);
         string pem = passphrase is null
             ? key.ExportPkcs8PrivateKeyPem()
             : key.ExportEncryptedPkcs8PrivateKeyPem(passphrase,
@@ -105,7 +79,6 @@ internal sealed class TestAuthority : IDisposable
 
     public void Dispose()
     {
-        _key.Dispose();
         _root.Dispose();
         Directory.Delete(_directory, recursive: true);
     }
