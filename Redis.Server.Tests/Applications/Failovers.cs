@@ -37,7 +37,7 @@ internal abstract class Failovers(int kills, params string[] options)
     [OneTimeSetUp]
     public async Task RunAsync()
     {
-        using TestCluster cluster = await TestCluster.FormAsync(3, options);
+        using TestCluster cluster = await TestCluster.FormAsync(3, [.. TestCluster.ProductTiming, .. options]);
         long firstTerm = await TermAsync(cluster);
         using Relay balancer = new(long.MaxValue) { Target = (await cluster.FollowerAsync()).Port };
         balancer.Begin();

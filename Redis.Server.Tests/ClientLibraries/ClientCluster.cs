@@ -11,7 +11,7 @@ internal abstract class ClientCluster : SharedCluster
     }
 
     private ClientCluster(ClientSecurityMode entrance)
-        : base(3, entrance.Profile, entrance.ServerOptions) => Entrance = entrance;
+        : base(3, entrance.Profile, [.. TestCluster.ProductTiming, .. entrance.ServerOptions]) => Entrance = entrance;
 
     protected ClientSecurityMode Entrance { get; }
 

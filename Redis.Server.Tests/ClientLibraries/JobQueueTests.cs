@@ -10,7 +10,7 @@ namespace Redis.Server.Tests.ClientLibraries;
 [Category("Long")]
 [Category("Nightly")]
 [TestFixture]
-internal sealed class JobQueueTests() : SharedCluster(3)
+internal sealed class JobQueueTests() : SharedCluster(3, TestCluster.ProductTiming)
 {
     private const int Jobs = 100;
 

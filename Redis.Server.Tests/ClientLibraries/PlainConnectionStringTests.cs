@@ -6,7 +6,7 @@ namespace Redis.Server.Tests.ClientLibraries;
 /// <summary>StackExchange.Redis needs nothing but an address, and other clients still see who leads.</summary>
 [TestFixture]
 [Category("Long")]
-internal sealed class PlainConnectionStringTests() : SharedCluster(3, TestCluster.Steady)
+internal sealed class PlainConnectionStringTests() : SharedCluster(3)
 {
     private const string Timeouts = "connectTimeout=30000,asyncTimeout=30000";
 
@@ -76,7 +76,8 @@ internal sealed class PlainConnectionStringTests() : SharedCluster(3, TestCluste
     [Test]
     public async Task ANodeWithoutALeader_IsAReplicaUntilItHasOne()
     {
-        using TestCluster cluster = await TestCluster.FormAsync(2, "--raft.proxy-response-timeout", "300");
+        using TestCluster cluster =
+            await TestCluster.FormAsync(2, [.. TestCluster.ProductTiming, "--raft.proxy-response-timeout", "300"]);
         (TestNode leader, TestNode follower) = (await cluster.LeaderAsync(), await cluster.FollowerAsync());
         using TestClient early = await follower.ConnectAsync();
         Assert.That(await early.AskAsync("INFO", "replication"), Does.Contain("role:master"));

@@ -33,8 +33,7 @@ internal sealed class RedisCliTests(bool isSecure)
         }
 
         _cli = cli;
-        _cluster =
-            await TestCluster.FormAsync(3, _entrance.Profile, [.. TestCluster.Steady, .. _entrance.ServerOptions]);
+        _cluster = await TestCluster.FormAsync(3, _entrance.Profile, _entrance.ServerOptions);
         _leader = await _cluster.LeaderAsync();
         using TestClient client = await _leader.ConnectAsync();
         await client.PipelineAsync([

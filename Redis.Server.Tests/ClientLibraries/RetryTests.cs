@@ -12,7 +12,7 @@ namespace Redis.Server.Tests.ClientLibraries;
 /// </summary>
 [Category("Long")]
 [TestFixture]
-internal sealed class RetryTests() : SharedCluster(3)
+internal sealed class RetryTests() : SharedCluster(3, TestCluster.ProductTiming)
 {
     private const int Calls = 250;
     private const string Script = "return redis.call('INCR', KEYS[1])";

@@ -14,7 +14,7 @@ internal sealed class BalancerTests
     [Test]
     public async Task Clients_StayConnectedThroughASlowCommand_AndALeadersDeath()
     {
-        using TestCluster cluster = await TestCluster.FormAsync(3, TestCluster.Steady);
+        using TestCluster cluster = await TestCluster.FormAsync(3);
         using HaProxy balancer = await HaProxy.StartAsync(cluster);
         int port = balancer.Port;
 
@@ -43,7 +43,8 @@ internal sealed class BalancerTests
     {
         string text = await File.ReadAllTextAsync(SourceTree.PathOf("docs", "deploy", $"{Name}.cfg"));
         string check = Regex.Match(text, "tcp-check expect .*rstring \"(.*)\"").Groups[1].Value;
-        using TestCluster cluster = await TestCluster.FormAsync(2, "--raft.proxy-response-timeout", "600000");
+        using TestCluster cluster =
+            await TestCluster.FormAsync(2, [.. TestCluster.ProductTiming, "--raft.proxy-response-timeout", "600000"]);
         TestNode follower = await cluster.FollowerAsync();
         Task SaysAsync(string health) =>
             Eventually.TrueAsync(health, async () => await follower.AskAsync("RAFT.HEALTH") == health);

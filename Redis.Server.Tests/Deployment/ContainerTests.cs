@@ -392,7 +392,7 @@ internal sealed class ContainerTests
     public async Task InSwarm_ANodeThatCatchesUpStaysHealthy_AndARemovedOneIsNot()
     {
         NeedsCli();
-        using TestCluster cluster = await TestCluster.FormAsync(1);
+        using TestCluster cluster = await TestCluster.FormAsync(1, TestCluster.ProductTiming);
         TestNode leader = cluster.Nodes[0];
         Assert.That(await leader.AskAsync("SET", "a", new string('x', 100)), Is.EqualTo("+OK"));
         Assert.That(await leader.AskAsync("RAFT.DEBUG", "COMPACT"), Is.EqualTo("+OK"));
@@ -422,7 +422,7 @@ internal sealed class ContainerTests
     public async Task ANode_CannotStop_WhileTheMajorityNeedsIt()
     {
         Fake("redis-raft-server", $"exec \"{ServerProcess.Program}\" \"$@\"");
-        using TestCluster cluster = await TestCluster.FormAsync(3);
+        using TestCluster cluster = await TestCluster.FormAsync(3, TestCluster.ProductTiming);
         TestNode node = cluster.Nodes[0];
         cluster.Nodes[2].Process.Kill();
         await Eventually.TrueAsync("it to have to wait", async () => await HealthAsync("can-stop", node) == 1);

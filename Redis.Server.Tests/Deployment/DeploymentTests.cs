@@ -6,7 +6,7 @@ namespace Redis.Server.Tests.Deployment;
 /// <summary>The statements of docs/deployment.md other than its steps, which DeploymentWalkTests covers.</summary>
 [TestFixture]
 [Category("Long")]
-internal sealed class DeploymentTests() : FreshCluster(0)
+internal sealed class DeploymentTests() : FreshCluster(0, TestCluster.ProductTiming)
 {
     [Test]
     public async Task ANodeThatLostItsDisk_IsRefusedUnderItsOldId_AndToldHowToRejoin()

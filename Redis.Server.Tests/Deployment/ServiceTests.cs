@@ -18,7 +18,7 @@ internal sealed class ServiceTests
     public async Task Systemd_IsNotifiedWhenClientsAreServed_AndWhenTheNodeStops()
     {
         string directory = Directory.CreateTempSubdirectory("notify").FullName;
-        using TestCluster cluster = new();
+        using TestCluster cluster = new(TestCluster.ProductTiming);
         try
         {
             string path = Path.Combine(directory, "socket");

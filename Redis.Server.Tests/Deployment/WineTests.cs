@@ -16,7 +16,7 @@ internal sealed class WineTests
     public async Task ACluster_TakesSnapshots_CatchesUpAFollower_RemovesANode_AndRunsAScript()
     {
         await using WinePrefix wine = await WinePrefix.CreateAsync();
-        using TestCluster cluster = new() { Program = wine.Server };
+        using TestCluster cluster = new(TestCluster.ProductTiming) { Program = wine.Server };
         try
         {
             await cluster.AddAsync(3);

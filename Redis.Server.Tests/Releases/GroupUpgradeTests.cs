@@ -16,7 +16,7 @@ internal sealed class GroupUpgradeTests
 
     [SetUp]
     public async Task FormAsync() => _groups = await TestGroups.FormAsync(await ReleaseBuild.ServerAsync("238df452"),
-        2, 3, "--raft.shardgroup-update-interval", "500");
+        2, 3, [.. TestCluster.ProductTiming, "--raft.shardgroup-update-interval", "500"]);
 
     [TearDown]
     public void Stop()

@@ -33,8 +33,8 @@ internal sealed class OrdinaryUseTests
         Assert.That(expected, Has.None.Match("-[A-Z]{3,} "));
         await AssertServesAsync(redis.ConnectAsync, "Redis");
 
-        using TestCluster cluster = new([.. TestCluster.Steady, "--maxmemory", $"{MaxMemory}",
-            "--raft.proxy-response-timeout", "60000", "--enable-debug-command", "yes"])
+        using TestCluster cluster = new("--maxmemory", $"{MaxMemory}",
+            "--raft.proxy-response-timeout", "60000", "--enable-debug-command", "yes")
         {
             Program = await ReleaseBuild.ServerAsync(Previous),
         };

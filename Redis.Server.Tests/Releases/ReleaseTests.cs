@@ -11,7 +11,7 @@ namespace Redis.Server.Tests.Releases;
 /// </summary>
 [TestFixture]
 [Category("Long")]
-internal sealed class ReleaseTests() : FreshCluster(0, "--enable-debug-command", "yes")
+internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTiming, "--enable-debug-command", "yes"])
 {
     private const int FirstPort = 10_971; // members know each other by their addresses
     private const string DigestOf040 = "+6498bf30aa0a6f5354afdf1bfb94445c519e2b0f"; // as that release computes it

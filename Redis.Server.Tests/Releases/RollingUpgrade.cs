@@ -15,7 +15,10 @@ internal abstract class RollingUpgrade(string release)
     public async Task FormAsync()
     {
         Earlier = await ReleaseBuild.ServerAsync(release);
-        Cluster = new TestCluster("--enable-debug-command", "yes") { Program = Earlier };
+        Cluster = new TestCluster([.. TestCluster.ProductTiming, "--enable-debug-command", "yes"])
+        {
+            Program = Earlier
+        };
         await Cluster.AddAsync(3);
         await Cluster.FormAsync();
     }

@@ -8,7 +8,7 @@ namespace Redis.Server.Tests.Tools;
 /// </summary>
 [TestFixture]
 [Category("Long")]
-internal sealed class ClusterStatusTests() : FreshCluster(3, TestCluster.Steady)
+internal sealed class ClusterStatusTests() : FreshCluster(3)
 {
     [Test]
     public async Task AnotherServerAtAMembersAddress_IsNotShownAsTheMember()

@@ -6,7 +6,7 @@ namespace Redis.Server.Tests.Tools;
 /// <summary>recover asks for confirmation first, and never modifies the survivor's files.</summary>
 [TestFixture]
 [Category("Long")]
-internal sealed class RecoveryTests() : FreshCluster(1)
+internal sealed class RecoveryTests() : FreshCluster(1, TestCluster.ProductTiming)
 {
     [Test]
     public async Task WithoutConfirmation_NothingChanges()
@@ -89,7 +89,7 @@ internal sealed class RecoveryTests() : FreshCluster(1)
 
     private async Task<TestNode> FillAsync(string[] options, int database, bool saves)
     {
-        Cluster = await TestCluster.FormAsync(1, options);
+        Cluster = await TestCluster.FormAsync(1, [.. TestCluster.ProductTiming, .. options]);
         TestNode node = Cluster.Nodes[0];
         using (TestClient client = await node.ConnectAsync())
         {

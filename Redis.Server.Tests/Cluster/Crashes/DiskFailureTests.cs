@@ -118,7 +118,7 @@ internal sealed class DiskFailureTests
     [Test]
     public async Task ALeaderWhoseDiskIsFull_TransfersLeadership()
     {
-        _others = await TestCluster.FormAsync(2);
+        _others = await TestCluster.FormAsync(2, TestCluster.ProductTiming);
         TestNode leader = await StartOnSmallDiskAsync();
         await JoinAndLeadAsync(leader, _others);
         int acknowledged = await WriteUntilItFailsAsync(leader);
@@ -153,7 +153,7 @@ internal sealed class DiskFailureTests
     {
         const int writes = 20;
         _disk = SmallDisk.MountImage(128);
-        _others = await TestCluster.FormAsync(2);
+        _others = await TestCluster.FormAsync(2, TestCluster.ProductTiming);
         TestNode leader = await StartOnDiskAsync();
         await JoinAndLeadAsync(leader, _others);
         for (int i = 0; i < writes; i++)
@@ -174,7 +174,7 @@ internal sealed class DiskFailureTests
     [Test]
     public async Task AVanishedDirectory_StopsTheNode()
     {
-        _others = await TestCluster.FormAsync(1);
+        _others = await TestCluster.FormAsync(1, TestCluster.ProductTiming);
         TestNode node = _others.Nodes[0];
         Directory.Move(node.Directory, $"{node.Directory}.moved");
         using TestClient client = await node.ConnectAsync();

@@ -17,7 +17,7 @@ internal sealed class HeldProcessTests
     [Test]
     public async Task ThreeNodesThatOverflowTheirStacks_StartHeld_AndServeAfterTheSkip()
     {
-        using TestCluster cluster = await TestCluster.FormAsync(3, Options);
+        using TestCluster cluster = await TestCluster.FormAsync(3, [.. TestCluster.ProductTiming, .. Options]);
         TestNode leader = await cluster.LeaderAsync();
         Assert.That(await leader.AskAsync("SET", "kept", "1"), Is.EqualTo("+OK"));
         using TestClient client = await leader.ConnectAsync();
@@ -55,7 +55,7 @@ internal sealed class HeldProcessTests
     [Test]
     public async Task AScriptThatHasWritten_IsUndone_ByARestartOfTheSameProcess()
     {
-        using TestCluster cluster = await TestCluster.FormAsync(1, Options);
+        using TestCluster cluster = await TestCluster.FormAsync(1, [.. TestCluster.ProductTiming, .. Options]);
         TestNode node = cluster.Nodes[0];
         Assert.That(await node.AskAsync("SET", "kept", "1"), Is.EqualTo("+OK"));
         using TestClient client = await node.ConnectAsync();
@@ -73,7 +73,7 @@ internal sealed class HeldProcessTests
     [Test]
     public async Task AStoppedNode_SkipsOffline_ForItsNextStartOrForRecover([Values] bool recovers)
     {
-        using TestCluster cluster = await TestCluster.FormAsync(1, Options);
+        using TestCluster cluster = await TestCluster.FormAsync(1, [.. TestCluster.ProductTiming, .. Options]);
         TestNode node = cluster.Nodes[0];
         Assert.That(await node.AskAsync("SET", "kept", "1"), Is.EqualTo("+OK"));
         long index = await cluster.IndexAsync() + 1;
@@ -98,7 +98,7 @@ internal sealed class HeldProcessTests
     [Test]
     public async Task ANodeThatIsKilledTwiceWhileItHangs_StartsHeld_AndTriesAgainWithOtherMemory()
     {
-        using TestCluster cluster = await TestCluster.FormAsync(1, Options);
+        using TestCluster cluster = await TestCluster.FormAsync(1, [.. TestCluster.ProductTiming, .. Options]);
         TestNode node = cluster.Nodes[0];
         using TestClient client = await node.ConnectAsync();
         await client.SendAsync("SET kept 1\r\nSET fatal:hang x\r\n");

@@ -26,8 +26,8 @@ internal sealed class KillLoopTests() : FreshCluster(0)
     public async Task SetUp()
     {
         Cluster = new TestCluster(
-            "--raft.log-max-file-size", $"{LogMaxFileSize}", "--raft.log-max-cache-size", "100000",
-            "--raft.snapshot-req-max-size", "16384");
+            [.. TestCluster.ProductTiming, "--raft.log-max-file-size", $"{LogMaxFileSize}",
+            "--raft.log-max-cache-size", "100000", "--raft.snapshot-req-max-size", "16384"]);
         await Cluster.AddAsync(3);
         _witness = (await Cluster.AddAsync(1, "--raft.snapshot-disable", "yes"))[0];
         await Cluster.FormAsync();

@@ -7,7 +7,7 @@ namespace Redis.Server.Tests.Cluster.Crashes;
 /// Operator mistakes that silently endanger data. Each is detected and reported, and no data is lost.
 /// </summary>
 [Category("Long")]
-internal sealed class OperatorMistakeTests() : FreshCluster(3, TestCluster.Steady)
+internal sealed class OperatorMistakeTests() : FreshCluster(3)
 {
     [Test]
     public async Task A_leader_whose_clock_is_an_hour_ahead_deletes_no_lock_and_steps_down()

@@ -10,9 +10,9 @@ namespace Redis.Server.Tests.Cluster.Crashes;
 /// Validation of a node's files at startup: each defect stops the node with a specific message and changes nothing.
 /// </summary>
 [Category("Long")]
-internal sealed class StartUpTests() : FreshCluster(0)
+internal sealed class StartUpTests() : FreshCluster(0, TestCluster.ProductTiming)
 {
-    private readonly TestCluster _made = new();
+    private readonly TestCluster _made = new(TestCluster.ProductTiming);
 
     /// <summary>A stopped single-node cluster whose data is in a snapshot and whose log starts after it.</summary>
     [OneTimeSetUp]

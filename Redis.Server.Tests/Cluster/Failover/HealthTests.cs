@@ -10,7 +10,7 @@ internal sealed class HealthTests
     [Test]
     public async Task ItIsAnswered_WhileACommandRuns()
     {
-        using TestCluster cluster = await TestCluster.FormAsync(2, TestCluster.Steady);
+        using TestCluster cluster = await TestCluster.FormAsync(2);
         TestNode leader = await cluster.LeaderAsync();
         TestNode follower = await cluster.FollowerAsync();
         await SaysAsync(leader, "+leader ready");

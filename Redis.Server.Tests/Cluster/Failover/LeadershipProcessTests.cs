@@ -7,8 +7,7 @@ namespace Redis.Server.Tests.Cluster.Failover;
 /// <summary>Changes of leadership that involve signals or real sockets.</summary>
 [TestFixture]
 [Category("Long")]
-internal sealed class LeadershipProcessTests()
-    : SharedCluster(3, [.. TestCluster.Steady, "--raft.follower-proxy", "no"])
+internal sealed class LeadershipProcessTests() : SharedCluster(3, "--raft.follower-proxy", "no")
 {
     [Test]
     public async Task AClientThatQueriedTheRole_IsDisconnectedWhenItChanges()

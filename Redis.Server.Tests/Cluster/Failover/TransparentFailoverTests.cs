@@ -8,8 +8,7 @@ namespace Redis.Server.Tests.Cluster.Failover;
 /// pause: no error, no closed connection, and every request takes effect once.
 /// </summary>
 [Category("Long")]
-internal sealed class TransparentFailoverTests()
-    : FreshCluster(3, [.. TestCluster.Steady, "--raft.proxy-response-timeout", "60000"])
+internal sealed class TransparentFailoverTests() : FreshCluster(3, "--raft.proxy-response-timeout", "60000")
 {
     private readonly int[] _steps = new int[12];
     private volatile TestNode? _dying;

@@ -4,7 +4,8 @@ namespace Redis.Server.Tests.Cluster.Lifecycle;
 
 /// <summary>An operator copies last night's dump.rdb back, which is how a Redis is restored.</summary>
 [Category("Long")]
-internal sealed class CopiedBackSnapshotTests() : FreshCluster(0, "--raft.standalone", "yes")
+internal sealed class CopiedBackSnapshotTests()
+    : FreshCluster(0, [.. TestCluster.ProductTiming, "--raft.standalone", "yes"])
 {
     private const string Warning = "restores nothing";
 

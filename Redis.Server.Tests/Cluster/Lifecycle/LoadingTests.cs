@@ -8,7 +8,7 @@ namespace Redis.Server.Tests.Cluster.Lifecycle;
 /// <summary>A node's replies while it loads its snapshot, slowed down by key-load-delay.</summary>
 [TestFixture]
 [Category("Long")]
-internal sealed class LoadingTests() : FreshCluster(1)
+internal sealed class LoadingTests() : FreshCluster(1, TestCluster.ProductTiming)
 {
     private const int Keys = 4000;
 

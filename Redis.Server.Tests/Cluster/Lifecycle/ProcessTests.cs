@@ -6,7 +6,7 @@ namespace Redis.Server.Tests.Cluster.Lifecycle;
 
 /// <summary>The life of the process: exit codes, the data directory's lock, restarts, damage.</summary>
 [Category("Long")]
-internal sealed class ProcessTests() : FreshCluster(0)
+internal sealed class ProcessTests() : FreshCluster(0, TestCluster.ProductTiming)
 {
     private delegate void SpanAction(Span<byte> bytes);
 
@@ -99,8 +99,8 @@ internal sealed class ProcessTests() : FreshCluster(0)
     [Test]
     public async Task ASecondSignal_EndsTheProcessAtOnce()
     {
-        TestNode node =
-            await Cluster.AddAsync([.. TestCluster.Steady, "--pidfile", "redis.pid", "--shutdown-timeout", "1000"]);
+        Cluster = new TestCluster(); // its longer election timeout keeps the leader waiting
+        TestNode node = await Cluster.AddAsync("--pidfile", "redis.pid", "--shutdown-timeout", "1000");
         TestNode other = await Cluster.AddAsync();
         await Cluster.FormAsync();
         Assert.That(await node.AskAsync("ROLE"), Does.StartWith("[$master"));

@@ -21,7 +21,7 @@ internal sealed class SnapshotDeliveryTests() : FreshCluster(0)
     [SetUp]
     public void SetUp()
     {
-        Cluster = new TestCluster("--raft.snapshot-req-max-size", "4096");
+        Cluster = new TestCluster([.. TestCluster.ProductTiming, "--raft.snapshot-req-max-size", "4096"]);
         _relay = new Relay(Halfway);
     }
 

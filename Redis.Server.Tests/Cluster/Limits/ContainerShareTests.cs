@@ -52,7 +52,7 @@ internal sealed class ContainerShareTests() : FreshCluster(0)
     [Test]
     public async Task DuringAnUpgrade_TheGroupStoresOnlyWhatThePreviousReleaseHolds()
     {
-        Cluster = new TestCluster(TestCluster.Steady) { Program = await ReleaseBuild.ServerAsync(Previous) };
+        Cluster = new TestCluster() { Program = await ReleaseBuild.ServerAsync(Previous) };
         Cluster.Variables["DOTNET_GCTotalPhysicalMemory"] = $"{Container:X}";
         await Cluster.AddAsync(3);
         await Cluster.FormAsync();

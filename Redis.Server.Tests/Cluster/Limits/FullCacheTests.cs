@@ -19,9 +19,9 @@ internal sealed class FullCacheTests() : FreshCluster(0)
     [Category("Nightly")]
     public async Task ThreeNodesOf512MB_ServeShiftingTypesAndSizes_ThroughAFailover()
     {
-        Cluster = new TestCluster([.. TestCluster.Steady, "--maxmemory", "1gb", "--maxmemory-policy",
+        Cluster = new TestCluster("--maxmemory", "1gb", "--maxmemory-policy",
             "allkeys-lru", "--raft.proxy-response-timeout", "60000", "--busy-reply-threshold", "60000",
-            "--raft.digest-interval", "0"]);
+            "--raft.digest-interval", "0");
         Cluster.Variables["DOTNET_GCHeapHardLimit"] = $"{HeapBudget.HeapFor(512 << 20):X}";
         await Cluster.AddAsync(3);
         await Cluster.FormAsync();
@@ -35,7 +35,7 @@ internal sealed class FullCacheTests() : FreshCluster(0)
     {
         const long container = 256 << 20;
         using TestAuthority authority = new("cache");
-        Cluster = new TestCluster([.. TestCluster.Steady, .. authority.ServerOptions("node"), "--tls-cluster", "yes",
+        Cluster = new TestCluster([.. authority.ServerOptions("node"), "--tls-cluster", "yes",
             "--maxmemory", "1gb", "--maxmemory-policy", "allkeys-lru", "--raft.proxy-response-timeout", "60000",
             "--busy-reply-threshold", "60000", "--raft.digest-interval", "0"])
         {

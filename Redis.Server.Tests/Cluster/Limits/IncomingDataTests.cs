@@ -13,7 +13,7 @@ namespace Redis.Server.Tests.Cluster.Limits;
 
 /// <summary>Data that does not fit is refused on every way in, and the cluster keeps its own.</summary>
 [TestFixture]
-internal sealed class IncomingDataTests() : FreshCluster(0, "--raft.log-fsync", "no")
+internal sealed class IncomingDataTests() : FreshCluster(0, [.. TestCluster.ProductTiming, "--raft.log-fsync", "no"])
 {
     private const int Megabyte = 1 << 20;
 

@@ -12,8 +12,7 @@ internal sealed class LongCommandTests
     [Test]
     public async Task ALeaderThatRunsALongCommand_KeepsLeadership()
     {
-        using TestCluster cluster =
-            await TestCluster.FormAsync(3, [.. TestCluster.Steady, "--raft.proxy-response-timeout", "60000"]);
+        using TestCluster cluster = await TestCluster.FormAsync(3, "--raft.proxy-response-timeout", "60000");
         TestNode leader = await cluster.LeaderAsync(), follower = await cluster.FollowerAsync();
         RaftInfo before = await leader.InfoAsync();
         using TestClient slow = await leader.ConnectAsync();
@@ -45,7 +44,7 @@ internal sealed class LongCommandTests
     [Test]
     public async Task ANodeThatRunsALongCommand_Votes()
     {
-        using TestCluster cluster = await TestCluster.FormAsync(3, TestCluster.Steady);
+        using TestCluster cluster = await TestCluster.FormAsync(3);
         TestNode leader = await cluster.LeaderAsync();
         TestNode[] others = [.. cluster.Nodes.Where(node => node != leader)];
         using TestClient busy = await others[0].ConnectAsync();

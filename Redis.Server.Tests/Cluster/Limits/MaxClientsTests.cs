@@ -14,7 +14,8 @@ internal sealed class MaxClientsTests
     [Test]
     public async Task ClientsCannotBlockPeerConnections()
     {
-        using TestCluster cluster = await TestCluster.FormAsync(2, "--maxclients", $"{Places}");
+        using TestCluster cluster =
+            await TestCluster.FormAsync(2, [.. TestCluster.ProductTiming, "--maxclients", $"{Places}"]);
         TestNode full = cluster.Nodes[0];
         TestNode restarted = cluster.Nodes[1];
         List<TestClient> crowd = [];

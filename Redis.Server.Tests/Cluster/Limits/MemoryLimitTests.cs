@@ -49,7 +49,7 @@ internal sealed class MemoryLimitTests() : FreshCluster(0)
     [Test]
     public async Task AFullLeader_RefusesTheWritesOfAFollowersClient_InEveryDatabase()
     {
-        using TestCluster cluster = await TestCluster.FormAsync(2, TestCluster.Steady);
+        using TestCluster cluster = await TestCluster.FormAsync(2);
         using TestClient client = await (await cluster.FollowerAsync()).ConnectAsync();
         await Eventually.TrueAsync("databases", async () => await client.AskAsync("SELECT", "3") == "+OK");
         Assert.That(await client.AskAsync("SET", "large", new string('x', 10_000)), Is.EqualTo("+OK"));

@@ -4,7 +4,7 @@ namespace Redis.Server.Tests.Cluster.Membership;
 
 /// <summary>RAFT.CLUSTER INIT and JOIN with real threads and the system's name resolver.</summary>
 [Category("Long")]
-internal sealed class FormationProcessTests() : FreshCluster(0)
+internal sealed class FormationProcessTests() : FreshCluster(0, TestCluster.ProductTiming)
 {
     [Test]
     public async Task AJoinByANameThatDoesNotExist_FailsAtOnce()

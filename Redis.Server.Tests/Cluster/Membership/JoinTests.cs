@@ -6,7 +6,7 @@ namespace Redis.Server.Tests.Cluster.Membership;
 /// <summary>Which cluster a new node joins, and as which member.</summary>
 [Category("Long")]
 [TestFixture]
-internal sealed class JoinTests() : FreshCluster(1)
+internal sealed class JoinTests() : FreshCluster(1, TestCluster.ProductTiming)
 {
     private TestNode Leader => Cluster.Nodes[0];
 

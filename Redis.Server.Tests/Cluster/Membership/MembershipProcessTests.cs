@@ -5,7 +5,7 @@ namespace Redis.Server.Tests.Cluster.Membership;
 
 /// <summary>The exit code and the files of a process that is removed.</summary>
 [Category("Long")]
-internal sealed class MembershipProcessTests() : FreshCluster(3, TestCluster.Steady)
+internal sealed class MembershipProcessTests() : FreshCluster(3)
 {
     [Test]
     public async Task ANodeThatWasDownWhenItWasRemoved_LearnsItFromTheOthers()

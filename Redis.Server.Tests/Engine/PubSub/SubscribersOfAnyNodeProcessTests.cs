@@ -4,7 +4,7 @@ namespace Redis.Server.Tests.Engine.PubSub;
 
 /// <summary>Subscribers of real processes, before and after all of them are killed.</summary>
 [Category("Long")]
-internal sealed class SubscribersOfAnyNodeProcessTests() : FreshCluster(3, TestCluster.Steady)
+internal sealed class SubscribersOfAnyNodeProcessTests() : FreshCluster(3)
 {
     [Test]
     public async Task MessagesFromMultiAndScripts_AreDeliveredOnce_AndNotOnReplay()

@@ -15,7 +15,7 @@ internal sealed class BusyScriptTests
     [Test]
     public async Task A_kill_ends_a_script_on_all_nodes_alike()
     {
-        using TestCluster cluster = await TestCluster.FormAsync(3, TestCluster.Steady);
+        using TestCluster cluster = await TestCluster.FormAsync(3);
         TestNode leader = await cluster.LeaderAsync();
         using TestClient runs = await leader.ConnectAsync(), other = await leader.ConnectAsync();
         await other.AskAsync("CONFIG", "SET", "busy-reply-threshold", "20", "script-max-instructions", "100000000000");
@@ -131,7 +131,7 @@ internal sealed class BusyScriptTests
     [Test]
     public async Task A_script_that_has_written_ends_by_itself_also_under_a_new_leader()
     {
-        using TestCluster cluster = await TestCluster.FormAsync(3);
+        using TestCluster cluster = await TestCluster.FormAsync(3, TestCluster.ProductTiming);
         TestNode leader = await cluster.LeaderAsync();
         using TestClient runs = await leader.ConnectAsync(), other = await leader.ConnectAsync();
         await other.AskAsync("CONFIG", "SET", "busy-reply-threshold", "20", "script-max-instructions", "30000000");

@@ -34,7 +34,7 @@ internal sealed class ScriptClusterTests() : FreshCluster(0)
     [Category("Smoke")]
     public async Task Replicas_agree_and_caches_survive()
     {
-        using TestCluster cluster = await TestCluster.FormAsync(3, TestCluster.Steady);
+        using TestCluster cluster = await TestCluster.FormAsync(3);
         TestNode leader = await cluster.LeaderAsync();
         string sha =
             (await leader.AskAsync("SCRIPT", "LOAD",

@@ -7,7 +7,7 @@ namespace Redis.Server.Tests.Frontend.Requests;
 /// <summary>CLUSTER shows the group as one shard with every slot, so that cluster clients find the leader.</summary>
 [TestFixture]
 [Category("Long")]
-internal sealed class ClusterCommandTests() : SharedCluster(3, TestCluster.Steady)
+internal sealed class ClusterCommandTests() : SharedCluster(3)
 {
     [Test]
     public async Task Slots_ListTheLeaderFirst_OnEveryNode()

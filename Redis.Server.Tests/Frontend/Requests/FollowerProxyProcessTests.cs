@@ -6,7 +6,8 @@ namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>raft.follower-proxy with real processes. These tests hold whichever node leads.</summary>
 [Category("Long")]
-internal sealed class FollowerProxyProcessTests() : SharedCluster(3, "--raft.follower-proxy", "yes")
+internal sealed class FollowerProxyProcessTests()
+    : SharedCluster(3, [.. TestCluster.ProductTiming, "--raft.follower-proxy", "yes"])
 {
     /// <summary>
     /// Tries every command, mostly with meaningless arguments. As in RedisRaft, administrative commands for the leader

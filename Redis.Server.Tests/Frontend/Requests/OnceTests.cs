@@ -8,7 +8,7 @@ namespace Redis.Server.Tests.Frontend.Requests;
 [TestFixture]
 [Category("Long")]
 internal sealed class OnceTests()
-    : SharedCluster(3, "--enable-debug-command", "yes", "--raft.follower-proxy", "yes")
+    : SharedCluster(3, [.. TestCluster.ProductTiming, "--enable-debug-command", "yes", "--raft.follower-proxy", "yes"])
 {
     [Test]
     public async Task EveryNode_AnswersTheSame_WhateverHappensToTheLeader()
@@ -83,8 +83,8 @@ internal sealed class OnceTests()
     public async Task ManyAnswers_AreNotSavedAgainAndAgain()
     {
         const int batches = 20, batch = 500;
-        using TestCluster alone = await TestCluster.FormAsync(1, "--raft.log-max-file-size", "50000",
-            "--raft.periodic-interval", "5");
+        using TestCluster alone = await TestCluster.FormAsync(1,
+            [.. TestCluster.ProductTiming, "--raft.log-max-file-size", "50000", "--raft.periodic-interval", "5"]);
         using TestClient client = await alone.Nodes[0].ConnectAsync();
         foreach (int first in Enumerable.Range(0, batches).Select(number => number * batch))
         {
@@ -114,7 +114,7 @@ internal sealed class OnceTests()
     [Test]
     public async Task ANodeWithoutX86Intrinsics_KeepsThousandsOfAnswers()
     {
-        using TestCluster alone = new();
+        using TestCluster alone = new(TestCluster.ProductTiming);
         TestNode node = alone.Place("plain", LoopbackPorts.Next());
         Directory.CreateDirectory(node.Directory);
         node.Start(new Dictionary<string, string> { ["DOTNET_EnableHWIntrinsic"] = "0" });

@@ -5,7 +5,7 @@ namespace Redis.Server.Tests.Frontend.Requests;
 /// <summary>Group-wide options between real processes. GroupOptionTests has what depends on who leads.</summary>
 [TestFixture]
 [Category("Long")]
-internal sealed class SharedOptionTests() : SharedCluster(3, [.. TestCluster.Steady])
+internal sealed class SharedOptionTests() : SharedCluster(3)
 {
     [Test]
     public async Task AThreshold_HoldsOnAllNodes_AndStatusShowsThatTheirFilesDiffer()

@@ -8,7 +8,7 @@ namespace Redis.Server.Tests.Frontend.Security;
 /// difference is reported to operators.
 /// </summary>
 [Category("Long")]
-internal sealed class AccessTests() : FreshCluster(3, [.. TestCluster.Steady, "--raft.cluster-password", "secret"])
+internal sealed class AccessTests() : FreshCluster(3, "--raft.cluster-password", "secret")
 {
     [Test]
     [Category("Nightly")]

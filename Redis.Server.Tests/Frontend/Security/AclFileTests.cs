@@ -17,7 +17,7 @@ internal sealed class AclFileTests() : FreshCluster(0)
     {
         _file = Path.GetTempFileName();
         await File.WriteAllTextAsync(_file, Start);
-        Cluster = await TestCluster.FormAsync(1, "--aclfile", _file);
+        Cluster = await TestCluster.FormAsync(1, [.. TestCluster.ProductTiming, "--aclfile", _file]);
     }
 
     [TearDown]

@@ -194,7 +194,7 @@ internal sealed class CertificateRenewalTests : IDisposable, ILogger
         string backups = Directory.CreateDirectory(_directory["backups"]).FullName;
         ClientProfile admin = new(authority, authority.Issue("admin"));
         using TestCluster cluster = await TestCluster.FormAsync(2, admin,
-            [.. files, .. TestCluster.Steady, "--tls-cluster", "yes", "--backup-to", backups]);
+            [.. files, "--tls-cluster", "yes", "--backup-to", backups]);
         (string certificate, string key) = authority.IssueFiles("new");
         File.Copy(certificate, files[1], overwrite: true);
         await cluster.Nodes[0].PrintedAsync("is not loaded", "is not its key");

@@ -9,7 +9,7 @@ internal sealed class LaterPasswordTests() : FreshCluster(0)
     [Test]
     public async Task RestartedNodes_ReconnectToTheOthers()
     {
-        Cluster = await TestCluster.FormAsync(2);
+        Cluster = await TestCluster.FormAsync(2, TestCluster.ProductTiming);
         foreach (TestNode node in Cluster.Nodes)
         {
             Assert.That(await node.AskAsync("CONFIG", "SET", "requirepass", "secret"), Is.EqualTo("+OK"));

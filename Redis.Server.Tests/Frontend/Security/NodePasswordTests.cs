@@ -19,9 +19,9 @@ internal sealed class NodePasswordTests() : FreshCluster(0)
         Cluster = await TestCluster.FormAsync(
             3,
             new ClientProfile(null, null, Admin),
-            "--requirepass", Admin, "--user", "nodes", "on", ">old", "-@all", "+raft.peer", "+raft.node",
-            "+raft.nodeshutdown",
-            "--raft.cluster-user", "nodes", "--raft.cluster-password", "old");
+            [.. TestCluster.ProductTiming, "--requirepass", Admin,
+            "--user", "nodes", "on", ">old", "-@all", "+raft.peer", "+raft.node", "+raft.nodeshutdown",
+            "--raft.cluster-user", "nodes", "--raft.cluster-password", "old"]);
     }
 
     [TestCase(false, TestName = "{m}FromTheLog")]

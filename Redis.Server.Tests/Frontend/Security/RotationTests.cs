@@ -27,6 +27,7 @@ internal sealed class RotationTests
     {
         ClientProfile profile = new(_old, _old.Issue("client"), "first");
         using TestCluster cluster = new([
+            .. TestCluster.ProductTiming,
             .. _old.ServerOptions("node"), "--tls-cluster", "yes", "--requirepass", "first",
             "--user", "nodes", "on", ">first", "-@all", "+raft.peer", "+raft.node", "+raft.nodeshutdown",
             "--raft.cluster-user", "nodes", "--raft.cluster-password", "first"])

@@ -31,7 +31,7 @@ internal sealed class SecureClusterTests() : FreshCluster(0)
     public async Task StartAsync()
     {
         _admin = new ClientProfile(_authority, _authority.Issue("admin"), "admin's secret");
-        Cluster = new TestCluster(Options) { Profile = _admin };
+        Cluster = new TestCluster([.. TestCluster.ProductTiming, .. Options]) { Profile = _admin };
         await Cluster.AddAsync(3);
         await Cluster.FormAsync();
     }

@@ -16,7 +16,7 @@ internal sealed class TlsPortTests() : FreshCluster(0)
         Cluster = await TestCluster.FormAsync(
             2,
             ["--tls-port", TestNode.SecondPortPlaceholder, "--raft.follower-proxy", "no",
-                .. TestCluster.Steady, .. authority.ServerOptions("node")]);
+                .. authority.ServerOptions("node")]);
         TestNode leader = await Cluster.LeaderAsync(), follower = await Cluster.FollowerAsync();
         using TestClient plain = await follower.ConnectAsync();
         using TestClient secure = await TestClient.ConnectAsync(
@@ -63,7 +63,7 @@ internal sealed class TlsPortTests() : FreshCluster(0)
     {
         using TestAuthority authority = new("ours");
         ClientProfile secure = new(authority, authority.Issue("client"));
-        Cluster = await TestCluster.FormAsync(3);
+        Cluster = await TestCluster.FormAsync(3, TestCluster.ProductTiming);
         foreach (TestNode node in Cluster.Nodes)
         {
             string[] files = [.. authority.ServerOptions("node").Select(word => word.TrimStart('-'))];

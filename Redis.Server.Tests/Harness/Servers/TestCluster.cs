@@ -1,5 +1,6 @@
 using NUnit.Framework;
 using NUnit.Framework.Interfaces;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Harness;
@@ -12,14 +13,22 @@ internal sealed class TestCluster : IDisposable
     private readonly List<TestNode> _nodes = [];
     private readonly string[] _options;
 
-    /// <param name="options">Options for every node.</param>
-    public TestCluster(params string[] options) => _options = options;
+    /// <param name="options">Options for every node. They follow <see cref="Steady"/>, and so override it.</param>
+    public TestCluster(params string[] options) => _options = [.. Steady, .. options];
 
     /// <summary>
-    /// For tests that rely on who leads, or on a transfer. A busy machine may stall a process for the default election
-    /// timeout. The death of a leader is still noticed at once, by its closed connections.
+    /// The timing of every cluster, so that its leader changes only when the test wants it. A busy machine may stall a
+    /// process for the product's election timeout. The death of a leader is still noticed at once, by its closed
+    /// connections.
     /// </summary>
     public static string[] Steady => ["--raft.election-timeout", "4000"];
+
+    /// <summary>
+    /// Restores the product's election timeout, for tests that stop or restart a leader or a majority, or that wait for
+    /// something that this timeout determines.
+    /// </summary>
+    public static string[] ProductTiming =>
+        ["--raft.election-timeout", $"{(long)new ServerOptions([]).Raft.ElectionTimeout.TotalMilliseconds}"];
 
     /// <summary>The parent directory of the nodes' data directories.</summary>
     public string Root { get; } = Directory.CreateTempSubdirectory("redis-raft").FullName;

@@ -7,7 +7,7 @@ namespace Redis.Server.Tests.Modules.Backups;
 /// <summary>backup and restore of one group, and what may be in their way.</summary>
 [TestFixture]
 [Category("Long")]
-internal sealed class BackupTests() : SharedCluster(1)
+internal sealed class BackupTests() : SharedCluster(1, TestCluster.ProductTiming)
 {
     private string _directory = "";
 

@@ -32,8 +32,8 @@ internal sealed class InterruptedBackupTests
     {
         const int megabytes = 24; // more than sockets hold
         ClientProfile profile = new(_authority, _authority.Issue("admin"), Password);
-        TestCluster cluster = _cluster = await TestCluster.FormAsync(3, profile,
-            [.. _authority.ServerOptions("node"), "--requirepass", Password, "--tls-cluster", "yes"]);
+        TestCluster cluster = _cluster = await TestCluster.FormAsync(3, profile, [.. TestCluster.ProductTiming,
+            .. _authority.ServerOptions("node"), "--requirepass", Password, "--tls-cluster", "yes"]);
         TestNode leader = await cluster.LeaderAsync();
         byte[] noise = new byte[3 << 18];
         for (int i = 0; i < megabytes; i++)

@@ -22,7 +22,7 @@ internal sealed class LostClusterTests
     {
         const int keys = 500;
         string script;
-        using (TestGroups lost = await TestGroups.FormAsync(2, 3, TestCluster.Steady))
+        using (TestGroups lost = await TestGroups.FormAsync(2, 3))
         {
             await lost.AssignAsync("0 99 1 0, 9000 16383 1 0", "100 8999 1 0");
             foreach (int key in Enumerable.Range(0, keys))
@@ -36,7 +36,7 @@ internal sealed class LostClusterTests
                 Does.Contain("slots 0-99 9000-16383, ").And.Contain("slots 100-8999, "));
         }
 
-        using TestCluster nodes = new([.. TestCluster.Steady, "--raft.sharding", "yes"]);
+        using TestCluster nodes = new("--raft.sharding", "yes");
         await nodes.AddAsync(6);
         string[] addresses = [.. nodes.Nodes.Select(node => node.Address)];
         Assert.That(await Tool.RunAsync(ExitCode.Success, "restore", string.Join(',', addresses[..3]),

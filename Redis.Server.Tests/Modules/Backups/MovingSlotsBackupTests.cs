@@ -23,8 +23,8 @@ internal sealed class MovingSlotsBackupTests
     [SetUp]
     public async Task FormAsync()
     {
-        _groups = await TestGroups.FormAsync(2, 1, "--raft.scan-size", "10");
-        _fresh = new TestCluster("--raft.sharding", "yes");
+        _groups = await TestGroups.FormAsync(2, 1, [.. TestCluster.ProductTiming, "--raft.scan-size", "10"]);
+        _fresh = new TestCluster([.. TestCluster.ProductTiming, "--raft.sharding", "yes"]);
         await _groups.AssignAsync("100 16383 1 0", "0 99 1 0");
     }
 

@@ -21,7 +21,7 @@ internal sealed class PointInTimeTests
     [SetUp]
     public void CreateArchive()
     {
-        (_target, _cluster) = (new TestCluster(), null);
+        (_target, _cluster) = (new TestCluster(TestCluster.ProductTiming), null);
         _archive = Directory.CreateDirectory(Path.Combine(_target.Root, "archive")).FullName;
     }
 
@@ -36,7 +36,7 @@ internal sealed class PointInTimeTests
     [Test]
     public async Task AcrossAChangeOfLeader_EveryWriteIsRestoredOnce_AndTheRestoreCanBeUndone()
     {
-        _cluster = await TestCluster.FormAsync(3, Archiving);
+        _cluster = await TestCluster.FormAsync(3, [.. TestCluster.ProductTiming, .. Archiving]);
         TestNode leader = await _cluster.LeaderAsync();
         await leader.AskAsync("ACL", "SETUSER", "app", "on", ">secret", "+@all", "~*");
         await IncrementAsync(leader, 50);
@@ -75,7 +75,7 @@ internal sealed class PointInTimeTests
     [Test]
     public async Task FromANodesDirectory_AScriptGetsTheAnswersThatItGotThen()
     {
-        _cluster = await TestCluster.FormAsync(1);
+        _cluster = await TestCluster.FormAsync(1, TestCluster.ProductTiming);
         TestNode node = _cluster.Nodes[0];
         await IncrementAsync(node, 3);
         Assert.That(await node.AskAsync("RAFT.DEBUG", "COMPACT"), Does.StartWith("+OK"));
@@ -111,8 +111,8 @@ internal sealed class PointInTimeTests
             case $1 in put) cat > "$2" ;; get) cat "$2" ;; list) ls ;; delete) rm "$2" ;; esac
             """);
         File.SetUnixFileMode(program, UnixFileMode.UserRead | UnixFileMode.UserExecute);
-        _cluster = await TestCluster.FormAsync(1,
-            "--backup-to", program, "--backup-archive-every", "1", "--raft.log-max-file-size", $"{limit}");
+        _cluster = await TestCluster.FormAsync(1, [.. TestCluster.ProductTiming,
+            "--backup-to", program, "--backup-archive-every", "1", "--raft.log-max-file-size", $"{limit}"]);
         TestNode node = _cluster.Nodes[0];
         await IncrementAsync(node, 1);
         string before = await ArchivedAsync(node);
@@ -154,7 +154,7 @@ internal sealed class PointInTimeTests
     [Category("Nightly")]
     public async Task Keep_DeletesTheArchiveBeforeTheOldestBackup_AndDamageIsRefused()
     {
-        _cluster = await TestCluster.FormAsync(1, Archiving);
+        _cluster = await TestCluster.FormAsync(1, [.. TestCluster.ProductTiming, .. Archiving]);
         TestNode node = _cluster.Nodes[0];
         List<string> times = [];
         for (int round = 0; round < 3; round++)
@@ -185,7 +185,8 @@ internal sealed class PointInTimeTests
     [Test]
     public async Task ALogThatWasCompactedBeforeArchivingBegan_StartsWithASnapshot()
     {
-        _cluster = await TestCluster.FormAsync(1, "--backup-to", _archive, "--backup-archive-every", "0");
+        _cluster = await TestCluster.FormAsync(1,
+            [.. TestCluster.ProductTiming, "--backup-to", _archive, "--backup-archive-every", "0"]);
         TestNode node = _cluster.Nodes[0];
         await IncrementAsync(node, 1);
         Assert.That(await node.AskAsync("RAFT.DEBUG", "COMPACT"), Does.StartWith("+OK"));
@@ -203,7 +204,7 @@ internal sealed class PointInTimeTests
     [Test]
     public async Task SeveralGroups_GoToTheSameTime_WithTheSlotsThatTheyHadThen()
     {
-        using TestGroups groups = await TestGroups.FormAsync(2, 1, Archiving);
+        using TestGroups groups = await TestGroups.FormAsync(2, 1, [.. TestCluster.ProductTiming, .. Archiving]);
         await groups.AssignAsync("8192 16383 1 0", "0 8191 1 0");
         Assert.That(await groups[0].AskAsync("SET", "a", "1"), Is.EqualTo("+OK"));
         Assert.That(await groups[1].AskAsync("SET", "b", "1"), Is.EqualTo("+OK"));
@@ -272,7 +273,7 @@ internal sealed class PointInTimeTests
     [Test]
     public async Task AGroupThatWasRetired_DoesNotBlockLaterMoments()
     {
-        using TestGroups groups = await TestGroups.FormAsync(2, 1, Archiving);
+        using TestGroups groups = await TestGroups.FormAsync(2, 1, [.. TestCluster.ProductTiming, .. Archiving]);
         await groups.AssignAsync("", "0 16383 1 0");
         await ArchivedAsync(groups[0]);
         await groups[0].TerminateAsync();

@@ -51,7 +51,7 @@ internal sealed class RefusedRestoreTests
     public async Task Without_memory_for_both_the_data_must_be_removed_first()
     {
         const int keys = 800;
-        using TestCluster cluster = await TestCluster.FormAsync(1);
+        using TestCluster cluster = await TestCluster.FormAsync(1, TestCluster.ProductTiming);
         TestNode node = cluster.Nodes[0];
         await node.TerminateAsync();
         node.Start(new Dictionary<string, string> { ["DOTNET_GCHeapHardLimit"] = "0xC000000" }, "--maxmemory", "115mb");

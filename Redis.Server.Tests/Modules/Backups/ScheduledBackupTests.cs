@@ -26,9 +26,9 @@ internal sealed class ScheduledBackupTests
     [Test]
     public async Task One_node_makes_them_and_another_goes_on_when_it_ends()
     {
-        TestCluster cluster = _cluster = await TestCluster.FormAsync(3, "--backup-every", "2", "--backup-keep", "3",
-            "--backup-to", _directory, "--raft.cluster-password", "of the nodes",
-            "--metrics-port", TestNode.SecondPortPlaceholder);
+        TestCluster cluster = _cluster = await TestCluster.FormAsync(3, [.. TestCluster.ProductTiming,
+            "--backup-every", "2", "--backup-keep", "3", "--backup-to", _directory,
+            "--raft.cluster-password", "of the nodes", "--metrics-port", TestNode.SecondPortPlaceholder]);
         Assert.That(await (await cluster.LeaderAsync()).AskAsync("SET", "key", "1"), Is.EqualTo("+OK"));
         TestNode first = await MakerAsync(cluster, except: null);
         await Eventually.TrueAsync("three backups, and no more", () => Task.FromResult(Kept.Length == 3));

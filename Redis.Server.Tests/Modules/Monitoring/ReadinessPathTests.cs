@@ -28,7 +28,8 @@ internal sealed class ReadinessPathTests
     {
         string[] options = ["--metrics-port", TestNode.SecondPortPlaceholder, "--requirepass", "secret",
             "--raft.cluster-password", "secret"];
-        using TestCluster cluster = new(options) { Profile = new ClientProfile(null, null, "secret") };
+        using TestCluster cluster =
+            new([.. TestCluster.ProductTiming, .. options]) { Profile = new ClientProfile(null, null, "secret") };
         using HttpClient http = new() { Timeout = Eventually.Limit };
         Task SaysAsync(TestNode node, string expected) => Eventually.TrueAsync(expected, async () =>
         {

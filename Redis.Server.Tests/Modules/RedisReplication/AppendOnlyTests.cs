@@ -8,7 +8,7 @@ namespace Redis.Server.Tests.Modules.RedisReplication;
 /// <summary>The data directory of a Redis with "appendonly yes" seeds a cluster with all its data.</summary>
 [TestFixture]
 [Category("Long")]
-internal sealed class AppendOnlyTests() : FreshCluster(0)
+internal sealed class AppendOnlyTests() : FreshCluster(0, TestCluster.ProductTiming)
 {
     private static readonly DateTime Earlier = DateTime.UtcNow.AddMinutes(-10);
 

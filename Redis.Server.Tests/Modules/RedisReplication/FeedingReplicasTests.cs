@@ -13,7 +13,7 @@ namespace Redis.Server.Tests.Modules.RedisReplication;
 [Category("Long")]
 [TestFixture]
 internal sealed class FeedingReplicasTests()
-    : FreshCluster(3, "--enable-debug-command", "yes", "--repl-backlog-size", "64mb")
+    : FreshCluster(3, [.. TestCluster.ProductTiming, "--enable-debug-command", "yes", "--repl-backlog-size", "64mb"])
 {
     // A pause between batches, so that a long run does not monopolize the machine.
     private static readonly TimeSpan SlowPace = TimeSpan.FromMilliseconds(50);

@@ -5,7 +5,8 @@ namespace Redis.Server.Tests.Modules.RedisReplication;
 /// <summary>A cluster follows a running redis-server (REPLICAOF), and becomes the owner of its data.</summary>
 [Category("Long")]
 [TestFixture]
-internal sealed class MovingInLiveTests() : FreshCluster(0, "--enable-debug-command", "yes")
+internal sealed class MovingInLiveTests()
+    : FreshCluster(0, [.. TestCluster.ProductTiming, "--enable-debug-command", "yes"])
 {
     [TestCase(RealRedis.RedisServer)]
     [TestCase(RealRedis.Valkey)]

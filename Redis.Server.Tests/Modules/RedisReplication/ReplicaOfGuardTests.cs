@@ -5,7 +5,7 @@ namespace Redis.Server.Tests.Modules.RedisReplication;
 /// <summary>Only an operator makes a cluster follow another server, and none makes it follow itself.</summary>
 [TestFixture]
 [Category("Long")]
-internal sealed class ReplicaOfGuardTests() : SharedCluster(3, TestCluster.Steady)
+internal sealed class ReplicaOfGuardTests() : SharedCluster(3)
 {
     private const string OnlyOperators = "-ERR only an operator can make this cluster follow another Redis, not a Sentinel";
 

@@ -10,7 +10,7 @@ namespace Redis.Server.Tests.Modules.RedisReplication;
 /// </summary>
 [Category("Long")]
 [TestFixture]
-internal sealed class SwitchoverTests() : FreshCluster(3, TestCluster.Steady)
+internal sealed class SwitchoverTests() : FreshCluster(3)
 {
     // It outlasts every wait of the test, so only the switchover lets the applications continue.
     private const string Pause = "600000";

@@ -8,7 +8,7 @@ namespace Redis.Server.Tests.Modules.RedisReplication;
 
 /// <summary>What a Redis's Sentinels and the operator see of a cluster that follows that Redis.</summary>
 [Category("Long")]
-internal sealed class TrialTests() : FreshCluster(3, TestCluster.Steady)
+internal sealed class TrialTests() : FreshCluster(3)
 {
     [Test]
     public async Task ThePriority_IsReportedByEveryNode()

@@ -6,7 +6,7 @@ namespace Redis.Server.Tests.Modules.Sentinel;
 [TestFixture]
 [Category("Long")]
 internal sealed class SentinelTests() : SharedCluster(
-    3, [.. TestCluster.Steady, "--sentinel-port", TestNode.SecondPortPlaceholder, "--raft.follower-proxy", "no"])
+    3, "--sentinel-port", TestNode.SecondPortPlaceholder, "--raft.follower-proxy", "no")
 {
     private const string NoSuchMaster = "-ERR No such master with that name";
 

@@ -16,7 +16,7 @@ internal sealed class GroupNewsTests
     [OneTimeSetUp]
     public async Task FormAsync()
     {
-        _groups = await TestGroups.FormAsync(3, 1);
+        _groups = await TestGroups.FormAsync(3, 1, TestCluster.ProductTiming);
         Assert.That(await _groups[0].AskAsync("FUNCTION", "LOAD", Library.Replace("mine", "old")), Is.EqualTo("$old"));
         Assert.That(await _groups[0].AskAsync("ACL", "SETUSER", "old", "on"), Is.EqualTo("+OK"));
         Assert.That(await _groups[1].AskAsync("ACL", "SETUSER", "old", "on", "+@all"), Is.EqualTo("+OK"));

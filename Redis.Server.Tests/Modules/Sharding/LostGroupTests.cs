@@ -19,7 +19,8 @@ internal sealed class LostGroupTests
     [SetUp]
     public async Task FormAsync()
     {
-        _groups = await TestGroups.FormAsync(2, 1, "--raft.shardgroup-update-interval", "500");
+        _groups = await TestGroups.FormAsync(2, 1,
+            [.. TestCluster.ProductTiming, "--raft.shardgroup-update-interval", "500"]);
         await RunAsync("rebalance", One.Address, Other.Address);
     }
 

@@ -17,8 +17,7 @@ internal sealed partial class PlainClientTests
     private TestGroups _groups = null!;
 
     [OneTimeSetUp]
-    public async Task FormAsync() =>
-        _groups = await TestGroups.FormAsync(2, 3, [.. TestCluster.Steady, "--raft.follower-proxy", "yes"]);
+    public async Task FormAsync() => _groups = await TestGroups.FormAsync(2, 3, "--raft.follower-proxy", "yes");
 
     [SetUp]
     public async Task ResetAsync()

@@ -14,7 +14,7 @@ internal sealed class ReshardTests
 
     [OneTimeSetUp]
     public async Task FormAsync() =>
-        _groups = await TestGroups.FormAsync(3, 3, [.. TestCluster.Steady, "--raft.shardgroup-update-interval", "100"]);
+        _groups = await TestGroups.FormAsync(3, 3, "--raft.shardgroup-update-interval", "100");
 
     [TearDown]
     public void Report() => _groups.ReportIfFailed();

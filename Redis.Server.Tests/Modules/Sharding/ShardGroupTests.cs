@@ -22,7 +22,8 @@ internal sealed class ShardGroupTests
     private TestNode Other => _groups[1];
 
     [OneTimeSetUp]
-    public async Task FormAsync() => _groups = await TestGroups.FormAsync(2, 1, "--raft.response-timeout", "4000");
+    public async Task FormAsync() =>
+        _groups = await TestGroups.FormAsync(2, 1, [.. TestCluster.ProductTiming, "--raft.response-timeout", "4000"]);
 
     [SetUp]
     public async Task ResetAsync()

@@ -28,7 +28,7 @@ internal sealed partial class AlertTests
     public async Task EachState_FiresItsAlert_AndNoOther()
     {
         int[] ports = [LoopbackPorts.Next(), LoopbackPorts.Next(), LoopbackPorts.Next(), LoopbackPorts.Next()];
-        using TestCluster cluster = new();
+        using TestCluster cluster = new(TestCluster.ProductTiming);
         for (int i = 0; i < 3; i++)
         {
             await cluster.AddAsync(
@@ -73,7 +73,7 @@ internal sealed partial class AlertTests
         using TestAuthority authority = new("ours"); // for two days
         int port = LoopbackPorts.Next();
         using TestCluster cluster = new(
-            [.. authority.ServerOptions("node"),
+            [.. TestCluster.ProductTiming, .. authority.ServerOptions("node"),
                 "--metrics-port", $"{port}"])
         { Profile = new ClientProfile(authority, authority.Issue("admin")) };
         TestNode node = await cluster.AddAsync();
@@ -140,7 +140,7 @@ internal sealed partial class AlertTests
     {
         using TestAuthority authority = new("ours");
         int port = LoopbackPorts.Next();
-        using TestCluster cluster = await TestCluster.FormAsync(2);
+        using TestCluster cluster = await TestCluster.FormAsync(2, TestCluster.ProductTiming);
         TestNode third = await cluster.AddAsync(
             [.. authority.ServerOptions("node"), "--tls-port", $"{LoopbackPorts.Next()}", "--metrics-port", $"{port}",
                 "--maxmemory", "1gb", "--backup-every", "86400", "--backup-to", "nowhere"]);

@@ -10,8 +10,7 @@ namespace Redis.Server.Tests.Modules.Monitoring.Page;
 /// <summary>http://NODE:9121/ of real nodes.</summary>
 [TestFixture]
 [Category("Long")]
-internal sealed class ClusterPageTests()
-    : SharedCluster(3, [.. TestCluster.Steady, "--metrics-port", TestNode.SecondPortPlaceholder])
+internal sealed class ClusterPageTests() : SharedCluster(3, "--metrics-port", TestNode.SecondPortPlaceholder)
 {
     private const string HostileKey = "<img src=x onerror=\"document.title='taken over'\"><b>bold</b>";
 
