@@ -355,6 +355,12 @@ internal sealed class SnapshotView : IDisposable
         if (_isEnded)
             return;
         _isEnded = true;
+
+        // The view outlives its end until the file is synced. It must not keep a flushed database alive meanwhile.
+        _sections.Clear();
+        _selectedSection = null;
+        _frozen.Clear();
+        _storedReplies.Clear();
         _strings.Clear();
         _databases.EndSnapshot(_strings);
         _output.Dispose();
