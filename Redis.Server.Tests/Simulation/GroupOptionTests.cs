@@ -151,6 +151,8 @@ internal sealed class GroupOptionTests
         cluster[2].Restart();
 
         AssertDatabases(cluster, 4);
+        Assert.That(cluster[1].Call("INFO raft"),
+            Does.Contain("databases '16' (the group has '4'). Give all nodes the same values in their files"));
     }
 
     [Test]

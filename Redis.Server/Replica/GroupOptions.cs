@@ -190,12 +190,16 @@ internal sealed class GroupOptions
     private void AdoptGroupValues()
     {
         List<string> differences = [];
+        bool canSetAll = true;
         foreach (Option option in Options)
         {
             string before = option.FullText, value = ValueOf(option.Name) ?? option.DefaultText;
             string configured = _own.Saved.GetValueOrDefault(option.Name, option.DefaultText);
             if (configured != value)
+            {
                 differences.Add($"{option.Name} '{configured}' (the group has '{value}')");
+                canSetAll &= option.Name != GroupDatabases.Name;
+            }
 
             if (value == before || option.Name == GroupDatabases.Name)
                 continue;
@@ -210,9 +214,10 @@ internal sealed class GroupOptions
                 "{Name} changes from '{Before}' to the group's value '{Value}'", option.Name, before, value);
         }
 
-        _status.OptionsWarning = differences.Count == 0 ? ""
-            : $"its configuration has {string.Join(", ", differences)}. CONFIG SET changes the group's value, and "
-                + "CONFIG REWRITE this node's file";
+        string advice = canSetAll ? "CONFIG SET changes the group's value, and CONFIG REWRITE this node's file"
+            : "Give all nodes the same values in their files, and restart those that you have edited";
+        _status.OptionsWarning =
+            differences.Count == 0 ? "" : $"its configuration has {string.Join(", ", differences)}. {advice}";
     }
 
     /// <summary>The value in effect; null for the default.</summary>
