@@ -67,7 +67,7 @@ internal sealed class TestGroups : IDisposable
     public static async Task DoAsync(TestCluster group, params string[] words)
     {
         string reply = await Eventually.GetAsync(words[0], async () =>
-            await (await LeaderAsync(group)).AskAsync(words) is var came && IsPassing(came) ? null : came);
+            await (await LeaderAsync(group)).AskAsync(words) is var came && IsTransientError(came) ? null : came);
         if (reply != "+OK")
             throw new InvalidOperationException($"'{string.Join(' ', words)}' is answered with {reply}");
     }
@@ -88,7 +88,8 @@ internal sealed class TestGroups : IDisposable
         return null;
     });
 
-    private static bool IsPassing(string reply) => reply.Split(' ')[0] is "-CLUSTERDOWN" or "-TRYAGAIN" or "-MOVED";
+    private static bool IsTransientError(string reply) =>
+        reply.Split(' ')[0] is "-CLUSTERDOWN" or "-TRYAGAIN" or "-MOVED";
 
     private static string Name(TestCluster group) =>
         group.Nodes[0].AskAsync("CLUSTER", "MYID").GetAwaiter().GetResult();
