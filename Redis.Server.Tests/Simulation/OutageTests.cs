@@ -667,6 +667,29 @@ internal sealed class OutageTests
         Assert.That(worker.Read(), Is.EqualTo("a"));
     }
 
+    [TestCase("SET n 1 NX PX 60000", "OK")]
+    [TestCase("MULTI; GET n; EXEC", "[nil]")]
+    [TestCase("MULTI; INCR n; EXEC", "[1]")]
+    [TestCase("SET n 1", "-TIMEOUT")]
+    [TestCase("RAFT.ONCE token SET n 1 NX PX 60000", "-TIMEOUT")]
+    [TestCase("MULTI; RAFT.ONCE token; INCR n; EXEC", "-TIMEOUT")]
+    public void ARelayedRequest_WaitsAsLongAsOneOfTheGroupsOwnClients(string lines, string reply)
+    {
+        StartShards(LongTimeout);
+        _cluster[5].Call("GET n");
+        _cluster[2].Pause();
+        _cluster[3].Pause();
+        SimulatedClient[] clients = [.. SendEach(1, lines.Replace(" n", " {n}own", StringComparison.Ordinal)
+            .Replace("token", "other", StringComparison.Ordinal)), .. SendEach(5, lines)];
+        _cluster.RunFor(8000);
+        _cluster[2].Pause(false);
+        _cluster[3].Pause(false);
+        _cluster.RunFor(4000);
+
+        Assert.That(clients.Select(one => one.IsClosed), Has.All.False);
+        Assert.That(clients.Select(one => Received(one)[^1]), Has.All.StartsWith(reply));
+    }
+
     [Test]
     public void AFollower_RedirectsOnlyWhatRedisRaftDoes()
     {

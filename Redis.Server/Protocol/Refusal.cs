@@ -59,6 +59,8 @@ internal sealed class Refusal
     public static readonly Refusal NoCluster = new("NOCLUSTER ", Unavailable, "No Raft Cluster");
     public static readonly Refusal Joining = new("NOCLUSTER ", Unavailable, "No Raft Cluster (joining now)");
     public static readonly Refusal InDoubt = new("TIMEOUT ", RefusalTraits.Transient, "not committed yet");
+    public static readonly Refusal NoQuorum = InDoubt.With("no quorum for read");
+    public static readonly Refusal NoReply = InDoubt.With("no reply from leader");
     public static readonly Refusal Busy = new("BUSY ", RefusalTraits.Transient);
     public static readonly Refusal NoSharding = Final("ERR RedisRaft sharding not enabled");
     public static readonly Refusal TooLarge = Final("ERR Command is too large for a log entry");
@@ -112,6 +114,15 @@ internal sealed class Refusal
         }
 
         return null;
+    }
+
+    /// <summary>For another group's reply. Scripts use TRYAGAIN and TIMEOUT too, so those must match in full.</summary>
+    public static Refusal? ParseRelayed(ReadOnlySpan<byte> reply)
+    {
+        Refusal? kind = Parse(reply);
+        bool isAmbiguous = kind == Overloaded || kind == InDoubt;
+        return !isAmbiguous || reply.StartsWith(kind!.Reply) || reply.StartsWith(NoQuorum.Reply)
+            || reply.StartsWith(NoReply.Reply) ? kind : null;
     }
 
     public bool Has(RefusalTraits traits) => (_traits & traits) == traits;

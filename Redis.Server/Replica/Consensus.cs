@@ -316,39 +316,35 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     /// command would otherwise pop an element that was pushed after the disconnection, and the element would be lost.
     /// Also true for any write that has outlasted an outage, or whose client this node has closed.
     /// </summary>
-    bool IReplicaHost<RaftWaiter>.IsWithdrawn(in RaftWaiter waiter)
+    bool IReplicaHost<RaftWaiter>.IsWithdrawn(in RaftWaiter waiter) => MustFindLeader(waiter)
+        || waiter is { Queue.Lifecycle.IsGone: true, Request.MayBlock: true } or { Queue.Lifecycle.MayPropose: false }
+            or { Request.Action: not OutageAction.Wait };
+
+    /// <summary>A deposed leader that does not forward has only waited for the outcome, and does not resend.</summary>
+    private bool MustFindLeader(in RaftWaiter waiter) => !_options.FollowerProxy && State.Role != RaftRole.Leader
+        && waiter.Request is { Policy: OutagePolicy.CloseInsteadOfError, MayBlock: false };
+
+    // For the server's own entries, giving up would lose the place of a subscription, or the elements of a claim.
+    bool IReplicaHost<RaftWaiter>.AwaitsOutcome(in RaftWaiter waiter, ReadOnlySpan<byte> payload, bool mayCommit) =>
+        Group.SupportsProposalIds && (waiter.Queue is { } queue ? OnOverdue(queue, waiter, mayCommit)
+            : payload is [EntryPayload.Subscribers, ..] || (mayCommit && payload is [EntryPayload.Claim, ..]));
+
+    /// <summary>Gives up on a client's entry if the outage has expired, and returns whether it is awaited.</summary>
+    private bool OnOverdue(RequestQueue queue, in RaftWaiter waiter, bool mayCommit)
     {
-        // A deposed leader that does not forward has only waited for the outcome. Its client must find the new leader.
-        if (!_options.FollowerProxy && State.Role != RaftRole.Leader
-            && waiter.Request is { Policy: OutagePolicy.NoError, MayBlock: false } overwritten)
-        {
-            overwritten.IsExpired = true;
-        }
-
-        return waiter is { Queue.Lifecycle.IsGone: true, Request.MayBlock: true }
-            or { Queue.Lifecycle.MayPropose: false } or { Request.IsExpired: true };
-    }
-
-    bool IReplicaHost<RaftWaiter>.AwaitsOutcome(in RaftWaiter waiter, ReadOnlySpan<byte> payload, bool mayCommit)
-    {
-        if (!Group.SupportsProposalIds)
-            return false;
-
-        // Giving up would lose the place of a subscription, or the elements of a claim.
-        if (waiter.Queue is not { } queue)
-            return payload is [EntryPayload.Subscribers, ..] || (mayCommit && payload is [EntryPayload.Claim, ..]);
-
         // The node that has relayed a request can try another member.
         if (queue.Lifecycle.IsGone || (!mayCommit && (queue.Client.IsProxied || queue.Blocking.IsWithdrawn)))
             return false;
 
-        if (!(waiter.Request!.IsExpired |= Group.Outage == OutageStage.Expired))
+        if (Group.Outage != OutageStage.Expired && waiter.Request!.Action == OutageAction.Wait)
             return OutageRules.Waits(OutageEvent.Timeout, waiter.Policy, mayCommit);
 
+        waiter.Request!.GiveUp(OutageEvent.Expiry);
+
         // Closing the connection would also lose the reply to a pop that is pipelined after this request.
-        OutageAction action = OutageRules.Decide(OutageEvent.Expiry, waiter.Policy, mayCommit);
-        return action == OutageAction.Wait || (action == OutageAction.Close && mayCommit
-            && OutageRules.AnyWaits(OutageEvent.Expiry, queue, waiter.Number));
+        bool precedesPop = mayCommit && waiter.Policy != OutagePolicy.Plain
+            && OutageRules.AnyWaits(OutageEvent.Expiry, queue, waiter.Number);
+        return OutageRules.Waits(OutageEvent.Expiry, precedesPop ? OutagePolicy.Pop : waiter.Policy, mayCommit);
     }
 
     void IReplicaHost<RaftWaiter>.OnCommitted(in LogEntry entry, ProposalId id, in RaftWaiter waiter) =>
@@ -374,29 +370,30 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
 
     void IReplicaHost<RaftWaiter>.OnRefused(in RaftWaiter waiter, ProposalRefusal reason)
     {
-        if (waiter.Queue is { } queue)
-        {
-            if (reason == ProposalRefusal.Withdrawn)
-                queue.Lifecycle.CloseIfGone();
-
-            DismissIfExpired(waiter);
-            byte[] reply = reason switch
-            {
-                ProposalRefusal.Aborted => queue.NullReply,
-                ProposalRefusal.Withdrawn when queue.Lifecycle.MayPropose && !waiter.Request!.IsExpired =>
-                    queue.NullReply,
-                ProposalRefusal.TooLarge => Refusal.TooLarge.Reply,
-                ProposalRefusal.DiskIsFull or ProposalRefusal.OutOfMemory =>
-                    _capacity.ReplyTo(waiter.Request!.Command, reason),
-                _ => Refusal.NoLeader.Reply,
-            };
-            for (int i = 0; i < waiter.Count; i++)
-                ApplyLoop.Add(Work.Resolve(queue, waiter.Number + i, reply));
-        }
-        else
+        if (waiter.Queue is not { } queue)
         {
             ApplyLoop.Add(Work.Run(BindFate(waiter.Done!, ProposalFate.Overwritten)));
+            return;
         }
+
+        ClientRequest write = waiter.Request!;
+        if (reason == ProposalRefusal.Withdrawn)
+            queue.Lifecycle.CloseIfGone();
+        if (reason == ProposalRefusal.Withdrawn && MustFindLeader(waiter))
+            write.GiveUp(OutageEvent.Expiry);
+
+        DismissIfGivenUp(waiter);
+        byte[] reply = reason switch
+        {
+            ProposalRefusal.Aborted => queue.NullReply,
+            ProposalRefusal.Withdrawn when queue.Lifecycle.MayPropose
+                && write is { MayBlock: true, Action: OutageAction.Wait } => queue.NullReply,
+            ProposalRefusal.TooLarge => Refusal.TooLarge.Reply,
+            ProposalRefusal.DiskIsFull or ProposalRefusal.OutOfMemory => _capacity.ReplyTo(write.Command, reason),
+            _ => [], // it has reached no leader
+        };
+        for (int i = 0; i < waiter.Count; i++)
+            ApplyLoop.Add(Work.Resolve(queue, waiter.Number + i, reply));
     }
 
     void IReplicaHost<RaftWaiter>.OnLost(in RaftWaiter waiter, ProposalFate fate)
@@ -414,15 +411,15 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
             return;
         }
 
-        DismissIfExpired(waiter);
+        DismissIfGivenUp(waiter);
         for (int i = 0; i < waiter.Count; i++)
             ApplyLoop.Add(new Work(WorkKind.FailWrite, waiter.Queue, waiter.Number + i));
     }
 
     /// <summary>Runs under the consensus lock, so that no later write of the connection is sent any more.</summary>
-    private static void DismissIfExpired(in RaftWaiter waiter)
+    private static void DismissIfGivenUp(in RaftWaiter waiter)
     {
-        if (waiter is { Request.IsExpired: true, Queue: { Client.IsProxied: false } queue })
+        if (waiter is { Request.Action: not OutageAction.Wait, Queue: { Client.IsProxied: false } queue })
             queue.Lifecycle.GiveUp();
     }
 
@@ -433,7 +430,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         bool waits = queue.Find(reader.Number) is { State: RequestState.Confirming } last
             && OutageRules.Waits(OutageEvent.Timeout, last.Policy) && OutageRules.MayRepeatRead(queue, Group)
             && Replica.TryRead(reader);
-        queue.FailUnconfirmedReads(waits ? reader.Number - 1 : reader.Number);
+        queue.FailReads(waits ? reader.Number - 1 : reader.Number, includesConfirmed: false);
     };
 
     void IReplicaHost<RaftWaiter>.OnProposalRequeued(in RaftWaiter waiter) =>

@@ -24,17 +24,7 @@ internal readonly record struct RaftWaiter(
     public ClientRequest? Request => Queue?[Number];
 
     /// <summary>The writes of one entry have one outcome, so the highest of their policies applies.</summary>
-    public OutagePolicy Policy
-    {
-        get
-        {
-            OutagePolicy policy = OutagePolicy.Plain;
-            for (int i = 0; i < Count; i++)
-                policy = OutageRules.Max(policy, Queue![Number + i].Policy);
-
-            return policy;
-        }
-    }
+    public OutagePolicy Policy => Queue!.PolicyOf(Number, Count);
 
     public static RaftWaiter Of(in WriteRun run) => new(run.Queue, run.First.Number, Count: run.Count);
 }

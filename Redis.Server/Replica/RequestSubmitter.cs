@@ -47,7 +47,7 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
     /// <summary>Does the slow parts outside the lock: encodes watched keys, and copies a large payload.</summary>
     private void PrepareWrite(RequestQueue queue, ClientRequest write)
     {
-        if (write.Takes)
+        if (write.ReplyHoldsRemovedData)
             write.Header = queue.HeaderOfPop(write.Header, group.AppliedVersion);
 
         if (write.Watches is { Count: > 0 } watches)
@@ -151,14 +151,8 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
     }
 
     /// <summary>Whether a batch is queued although no leader is expected. Its plain requests then fail soon.</summary>
-    private static bool WaitsForLeader(RequestQueue queue)
-    {
-        OutagePolicy policy = OutagePolicy.Plain;
-        for (long number = queue.LastPublished + 1; number <= queue.LastStaged; number++)
-            policy = OutageRules.Max(policy, queue[number].Policy);
-
-        return !queue.Client.IsProxied && OutageRules.Waits(OutageEvent.Timeout, policy, mayCommit: false);
-    }
+    private static bool WaitsForLeader(RequestQueue queue) => !queue.Client.IsProxied && OutageRules.Waits(
+        OutageEvent.Timeout, queue.PolicyOf(queue.LastPublished + 1, queue.StagedCount), mayCommit: false);
 
     /// <summary>
     /// Whether the requests are held up only because this node is still catching up after its start. If it had caught
@@ -210,13 +204,8 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
 
         WriteRun run = WriteRun.From(queue, write, group.AppliedVersion);
         forwards = forwards || capacity.Defers(server.Cursors.Last, write.Payload.Span, run.Length, isQueued: false);
-        if (ReplyInsteadOfEntry(run, forwards) is { } refusal)
-        {
-            for (int i = 0; i < run.Count; i++)
-                run[i].Resolve(refusal);
-
+        if (TryAnswerWithoutEntry(run, forwards))
             return;
-        }
 
         ProposeResult result = forwards ? ProposeResult.NotLeader : Append(run);
         if (result != ProposeResult.Accepted)
@@ -239,19 +228,20 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
             run[i].MarkProposed();
     }
 
-    /// <summary>The reply to a write that must not enter the log; otherwise null.</summary>
-    private byte[]? ReplyInsteadOfEntry(in WriteRun run, bool forwards)
+    /// <summary>Resolves writes that must not enter the log.</summary>
+    private bool TryAnswerWithoutEntry(in WriteRun run, bool forwards)
     {
-        (RequestQueue queue, ClientRequest write) = (run.Queue, run.First);
-        if (write.Watches is { AbortsExec: true })
-            return queue.NullReply;
-        if (!queue.Lifecycle.MayPropose)
-            return Refusal.NoLeader.Reply;
-        if (backpressure.IsOverdue)
-            return Refusal.Overloaded.Reply;
+        bool isAborted = run.First.Watches is { AbortsExec: true };
+        Refusal? refusal = isAborted ? null
+            : !run.Queue.Lifecycle.MayPropose ? Refusal.NoLeader
+            : backpressure.IsOverdue ? Refusal.Overloaded : null;
 
         // ForwardingRules checks the capacity for a forwarded write when the leader appends it.
-        return forwards ? null : capacity.RefusalOf(run);
+        byte[]? reply = isAborted ? run.Queue.NullReply : refusal?.Reply ?? (forwards ? null : capacity.RefusalOf(run));
+        for (int i = 0; reply is not null && i < run.Count; i++)
+            run[i].Resolve(reply, refusal);
+
+        return reply is not null;
     }
 
     private ProposeResult Append(in WriteRun run)
@@ -277,7 +267,7 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
 
     private static void Refuse(RequestQueue queue, ClientRequest request, Refusal refusal)
     {
-        request.Resolve(refusal.Reply);
+        request.Resolve(refusal.Reply, refusal);
         if (queue.StopsAtRefusal && refusal.Has(RefusalTraits.WholeNode))
             queue.Refusal = refusal;
     }

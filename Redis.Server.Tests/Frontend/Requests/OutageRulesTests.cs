@@ -3,7 +3,7 @@ using Redis.Server.Frontend.Requests;
 
 namespace Redis.Server.Tests.Frontend.Requests;
 
-/// <summary>Every cell of the table. The columns are the policies Plain, NoError, Script and Pop.</summary>
+/// <summary>Every cell of the table. The columns are the policies, in rising order.</summary>
 internal sealed class OutageRulesTests
 {
     [TestCase(OutageEvent.Timeout, false, "Error Wait Wait Wait")]

@@ -32,7 +32,7 @@ internal sealed class RequestLifeCycleTests
             [Submit(RequestKind.Read), Submit(RequestKind.Write), Submit(RequestKind.Read), Submit(RequestKind.Read)];
         _stream.ConfirmedThrough = 1;
 
-        _stream.FailUnconfirmedReads(through: 3);
+        _stream.FailReads(through: 3, includesConfirmed: false);
 
         Assert.That(requests.Select(request => request.State), Is.EqualTo(new[]
             { RequestState.Confirming, RequestState.Proposed, RequestState.Resolved, RequestState.Confirming }));

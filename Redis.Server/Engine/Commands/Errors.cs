@@ -60,12 +60,6 @@ internal static class Errors
         ? "OOM command not allowed when it needs more memory than the nodes have left."u8
         : "OOM command not allowed when it needs more memory than the smallest node has left."u8;
 
-    public static ReadOnlySpan<byte> NotCommitted => "TIMEOUT not committed yet"u8;
-
-    public static ReadOnlySpan<byte> NoQuorum => "TIMEOUT no quorum for read"u8;
-
-    public static ReadOnlySpan<byte> NoReplyFromLeader => "TIMEOUT no reply from leader"u8;
-
     public static ReadOnlySpan<byte> NanOrInfinity => "ERR increment would produce NaN or Infinity"u8;
 
     /// <summary>

@@ -70,10 +70,10 @@ internal sealed class PayloadCommands(CommandTable table) : ITransactionReader
     }
 
     /// <summary>Whether any command in the payload matches the predicate.</summary>
-    public bool Any(ReadOnlySpan<byte> payload, Predicate<Command> predicate)
+    public bool Any(ReadOnlySpan<byte> payload, Predicate<Command> predicate, bool unwrapsOnce = true)
     {
         payload = FramesIn(payload);
-        while (TryTake(ref payload, out Command? command, out _))
+        while (TryTake(ref payload, out Command? command, out _, unwrapsOnce))
         {
             if (command is not null && predicate(command))
                 return true;
@@ -83,20 +83,31 @@ internal sealed class PayloadCommands(CommandTable table) : ITransactionReader
     }
 
     /// <summary>Whether the request is or contains a pop. With a token it is none: a retry gets its reply.</summary>
-    public bool Takes(ReadOnlySpan<byte> payload, bool includesScripts = true, bool ignoresToken = false)
+    public bool Takes(ReadOnlySpan<byte> payload)
     {
         bool takes = false;
         payload = FramesIn(payload);
-        while (TryTake(ref payload, out Command? command, out CommandArgs args, unwrapsOnce: ignoresToken))
+        while (TryTake(ref payload, out Command? command, out CommandArgs args, unwrapsOnce: false))
         {
             if (command == OnceCommand.Row)
                 return false;
 
-            takes |= command?.Takes(args) == true
-                && (includesScripts || !command.Categories.HasFlag(AclCategories.Scripting));
+            takes |= command?.Takes(args) == true;
         }
 
         return takes;
+    }
+
+    /// <summary>Folds the commands into one value, beginning with the default.</summary>
+    public T Aggregate<T>(ReadOnlySpan<byte> payload, Func<T, Command, CommandArgs, T> add)
+        where T : struct
+    {
+        T result = default;
+        payload = FramesIn(payload);
+        while (TryTake(ref payload, out Command? command, out CommandArgs args))
+            result = command is null ? result : add(result, command, args);
+
+        return result;
     }
 
     int ITransactionReader.Count(ReadOnlySpan<byte> payload) => TransactionPayload.Read(payload).Count;
@@ -114,17 +125,8 @@ internal sealed class PayloadCommands(CommandTable table) : ITransactionReader
     /// <summary>
     /// Whether the request has an idempotency token. If so it may be a retry that only needs its stored reply.
     /// </summary>
-    public bool HasToken(ReadOnlySpan<byte> payload)
-    {
-        payload = FramesIn(payload);
-        while (TryTake(ref payload, out Command? command, out _, unwrapsOnce: false))
-        {
-            if (command == OnceCommand.Row)
-                return true;
-        }
-
-        return false;
-    }
+    public bool HasToken(ReadOnlySpan<byte> payload) =>
+        Any(payload, static command => command == OnceCommand.Row, unwrapsOnce: false);
 
     /// <summary>Strips the payload's headers, and returns its commands as consecutive RESP arrays.</summary>
     private static ReadOnlySpan<byte> FramesIn(ReadOnlySpan<byte> payload)

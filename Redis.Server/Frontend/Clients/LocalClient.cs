@@ -11,9 +11,6 @@ namespace Redis.Server.Frontend.Clients;
 /// </summary>
 internal sealed class LocalClient(ConnectionContext node, ClientConnection connection) : IRequester, ISubscriber
 {
-    private static readonly Refusal[] Outages =
-        [Refusal.NoLeader, Refusal.NotRelayed, Refusal.Transferring, Refusal.Held];
-
     private readonly OutputLimitTracker _outputLimitTracker = new();
 
     public string Address => connection.Session.Address;
@@ -56,6 +53,10 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     private RequestQueue Requests => connection.Requests;
 
     private bool ObservesLog => Subscriptions.Total > 0 || Requests.Tracking is not null;
+
+    // After an outage's error. Libraries repeat a subscription only on a new connection, whereas operators stay.
+    private bool IsSentAway => Requests.Head?.Command is LocalCommand local
+        ? local.Subscription is (_, true) : node.Group.Outage == OutageStage.Expired;
 
     private OutputBufferLimit OutputLimit => Subscriptions.Total > 0
         ? node.Options.OutputBufferLimits.PubSub : node.Options.OutputBufferLimits.Normal;
@@ -167,8 +168,8 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
             return;
         }
 
-        if (waits && !Requests.WantsNoReply && !ClosesOnFailure(Requests.Head!))
-            connection.Output.Append([(byte)'-', .. Errors.NotCommitted, .. "\r\n"u8]);
+        if (waits && !Requests.WantsNoReply && Requests.Head!.GiveUp(OutageEvent.Expiry) == OutageAction.Error)
+            connection.Output.Append(Refusal.InDoubt.Reply);
 
         connection.Output.Flush();
         Requests.Lifecycle.Abandon();
@@ -180,23 +181,25 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         if (!Requests.Lifecycle.SendsReplies)
             return; // the script's own reply was begun before, so it is not muted
 
-        Refusal? refusal = reply.Head is [(byte)'-', ..] ? Refusal.Parse(reply.Head) : null;
-        bool isOutage = refusal is not null && IsOutage(refusal, reply.Head);
-        if (isOutage && Requests.Head is { } request && ClosesInsteadOf(refusal!, request))
+        bool isError = reply.Head is [(byte)'-', ..];
+        OutageAction? action = isError && Requests.Head?.Refusal is { } refusal
+            ? OutageRules.Conclude(Requests, refusal, node.Group, node.Options.Raft.FollowerProxy, IsSentAway) : null;
+        if (action == OutageAction.Close)
         {
             Requests.Lifecycle.Abandon();
             return;
         }
 
-        // A MOVED or ASK reply may need a different port for this client.
-        if (refusal is not null && ClientPorts.RewriteRedirect(refusal, connection) is { } corrected)
+        // A MOVED or ASK reply, which the engine may have written, may need a different port for this client.
+        Refusal? redirect = isError ? Refusal.Parse(reply.Head) : null;
+        if (redirect is not null && ClientPorts.RewriteRedirect(redirect, connection) is { } corrected)
             connection.Output.Append(corrected);
         else
             reply.MoveTo(new ReplyQueue(connection.Output));
 
-        if (refusal?.Is(Refusal.Moved) == true)
+        if (redirect?.Is(Refusal.Moved) == true)
             node.Hooks.Moved?.Invoke(connection);
-        else if (refusal is not null && ClosesAfter(refusal, isOutage))
+        else if (action == OutageAction.ErrorThenClose)
             Requests.Lifecycle.GiveUp();
     }
 
@@ -263,41 +266,4 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
             connection.KillAtLimit(isOutput: true, "its output exceeds client-output-buffer-limit");
         }
     }
-
-    private static bool ClosesOnFailure(ClientRequest request) =>
-        OutageRules.Decide(OutageEvent.Expiry, request.Policy, mayCommit: false) == OutageAction.Close;
-
-    /// <summary>
-    /// A node that can commit answers LOADING and BUSY as Redis does. Scripts use codes such as TIMEOUT for their own
-    /// errors, so those are compared in full.
-    /// </summary>
-    private bool IsOutage(Refusal refusal, ReadOnlySpan<byte> reply) => Array.Exists(Outages, refusal.Is)
-        || (refusal.Is(Refusal.Busy) && node.Group.CannotCommit)
-        || (refusal.Is(Refusal.Loading) && (node.Group.Outage != OutageStage.None || Requests.Head!.WasRelayed))
-        || reply.StartsWith(Refusal.Overloaded.Reply) || reply[1..].StartsWith(Errors.NotCommitted)
-        || reply[1..].StartsWith(Errors.NoQuorum) || reply[1..].StartsWith(Errors.NoReplyFromLeader);
-
-    /// <summary>Whether the connection ends in place of the error of an outage.</summary>
-    private bool ClosesInsteadOf(Refusal refusal, ClientRequest request)
-    {
-        // A request that has run here is not Resolved, so a script's own error is always sent.
-        bool isRefused = request.State == RequestState.Resolved
-            || (request.State == RequestState.Ready && refusal.Is(Refusal.Busy));
-
-        // A node that does not forward refuses at once, so that its clients look for the leader.
-        bool hasWaited = request.WasRelayed || request.IsExpired
-            || (node.Group.CannotCommit && (node.Options.Raft.FollowerProxy || node.Group.Outage != OutageStage.None));
-
-        // An error that precedes the reply to a pop is sent, because closing would lose that reply.
-        return request.MayBlock || (isRefused && ClosesOnFailure(request) && (!Requests.Lifecycle.MayPropose
-            || (hasWaited && !OutageRules.AnyWaits(OutageEvent.Dismissal, Requests))));
-    }
-
-    /// <summary>
-    /// Libraries ignore the error of a subscription, and repeat it only on a new connection. The errors of other local
-    /// commands are for operators, who stay.
-    /// </summary>
-    private bool ClosesAfter(Refusal refusal, bool isOutage) => Requests.Head?.Command is LocalCommand local
-        ? local.Subscription is (_, true) && (isOutage || refusal.Has(RefusalTraits.NodeUnavailable))
-        : isOutage && node.Group.Outage == OutageStage.Expired;
 }

@@ -61,6 +61,10 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
         if (nodeStatus.State is (NodeState.Uninitialized or NodeState.Joining or NodeState.Held)
             && client.Session.ModulePort is null)
         {
+            // Libraries ignore the error of a subscription, and repeat it only on a new connection.
+            if (!reply.IsMuted)
+                client.Lifecycle.GiveUp();
+
             return reply.Refuse(group.RefusalFor(Need.Leader) ?? Refusal.NoLeader.Reply);
         }
 

@@ -117,15 +117,18 @@ internal sealed class ClientRequest
     /// <summary>Whether it is a blocking command. No later request is staged until it is answered.</summary>
     public bool MayBlock { get; set; }
 
-    public OutagePolicy Policy { get; set; }
+    public OutagePolicy Policy { get; private set; }
 
     /// <summary>Whether its reply may be the only copy of what it removes (<see cref="PopReplies"/>).</summary>
-    public bool Takes => Policy >= OutagePolicy.Script && !HasToken;
+    public bool ReplyHoldsRemovedData => Policy >= OutagePolicy.Script && !HasToken;
 
-    /// <summary>Whether <see cref="OutageRules"/> lets it wait no longer, so that it goes to no new leader.</summary>
-    public bool IsExpired { get; set; }
+    /// <summary>What follows if it fails. Unless this is still Wait, the request goes to no new leader.</summary>
+    public OutageAction Action { get; private set; }
 
-    /// <summary>Whether it is a single command with an idempotency token (RAFT.ONCE).</summary>
+    /// <summary>Why it has failed, if it was refused or its outcome is unknown.</summary>
+    public Refusal? Refusal { get; set; }
+
+    /// <summary>Whether it has an idempotency token (RAFT.ONCE).</summary>
     public bool HasToken { get; set; }
 
     /// <summary>
@@ -172,6 +175,20 @@ internal sealed class ClientRequest
 
     public void KeepArguments(in CommandArgs args) => _parsed.Set(args);
 
+    /// <summary>Assigns the policy. A token makes it plain, because the client can retry, unless it blocks.</summary>
+    /// <param name="ofCommands">The highest policy of its commands, which counts only if it writes.</param>
+    /// <param name="getsNoError">True for a transaction, a subscription and WAIT.</param>
+    public void Classify(OutagePolicy ofCommands, bool getsNoError = false)
+    {
+        OutagePolicy policy = Kind == RequestKind.Write || State == RequestState.Proposed ? ofCommands : default;
+        Policy = HasToken && !MayBlock ? OutagePolicy.Plain
+            : getsNoError || MayBlock ? OutageRules.Max(policy, OutagePolicy.CloseInsteadOfError) : policy;
+    }
+
+    /// <summary>Stores what the table decides for an event after which the request does not reach a leader.</summary>
+    public OutageAction GiveUp(OutageEvent what) =>
+        Action = Action == OutageAction.Wait ? OutageRules.Decide(what, Policy, mayCommit: false) : Action;
+
     /// <summary>Replaces the payload of a staged write by a copy that includes its headers.</summary>
     public void ReplacePayload(ReadOnlyMemory<byte> copy) => (Payload, Header, Database) = (copy, null, 0);
 
@@ -200,7 +217,7 @@ internal sealed class ClientRequest
     public void MarkBlocked(ReadOnlyMemory<byte> payload)
     {
         Become(RequestState.Blocked);
-        (Payload, IsExpired) = (payload, false);
+        (Payload, Action) = (payload, OutageAction.Wait);
     }
 
     /// <summary>
@@ -228,30 +245,32 @@ internal sealed class ClientRequest
     }
 
     /// <summary>Gives the request its reply without running it here.</summary>
-    public void Resolve(ReadOnlyMemory<byte> reply)
+    public void Resolve(ReadOnlyMemory<byte> reply, Refusal? refusal = null)
     {
         WasRelayed = State == RequestState.Relayed;
         Become(RequestState.Resolved);
-        Reply = reply;
+        (Reply, Refusal) = (reply, WasRelayed ? Refusal.ParseRelayed(reply.Span) : refusal);
     }
 
     /// <summary>
-    /// Like <see cref="Resolve"/>, for a timeout. The command may have run, so INFO must not count it as a rejected
-    /// call. To prevent that, this method clears <see cref="Command"/>.
+    /// Like <see cref="Resolve"/>, for a command that may have run, so that INFO must not count it as a rejected call.
+    /// To prevent that, this method clears <see cref="Command"/>.
     /// </summary>
-    public void Abandon(ReadOnlyMemory<byte> error)
+    public void Abandon(ReadOnlyMemory<byte> reply, Refusal? refusal = null)
     {
-        Resolve(error);
+        Resolve(reply, refusal);
         Command = null;
     }
+
+    public void Abandon(Refusal refusal) => Abandon(refusal.Reply, refusal);
 
     /// <summary>Frees the slot after the reply.</summary>
     public void Release()
     {
         Become(RequestState.Free);
         (Payload, Reply, Header, Watches, Database) = (default, default, null, null, 0);
-        Policy = OutagePolicy.Plain;
-        MayBlock = IsExpired = HasToken = UsesClusterTime = IsFailedCall = WasRelayed = false;
+        (Policy, Action, Refusal) = (OutagePolicy.Plain, OutageAction.Wait, null);
+        MayBlock = HasToken = UsesClusterTime = IsFailedCall = WasRelayed = false;
         _parsed.Clear();
         if (_rented is { } rented)
         {

@@ -68,8 +68,9 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     /// further unless this holds, so a rule that is missing here fails on both paths alike.
     /// </summary>
     private bool IsRestricted => client.Transaction.IsOpen || client.ApplySide.ReceivesPushes
-        || node.Capacity.IsOutOfMemory || DataReplacement.Of(node.Engine).IsReadOnly
-        || Scripts.Of(node.Engine).Monitor.BusyError is not null;
+        || node.Capacity.IsOutOfMemory || DataReplacement.Of(node.Engine).IsReadOnly || BusyError is not null;
+
+    private byte[]? BusyError => Scripts.Of(node.Engine).Monitor.BusyError;
 
     /// <summary>Whether data commands get LOADING. While a running node loads a snapshot, they wait at first.</summary>
     private bool IsLoading => node.Status.State == NodeState.Loading
@@ -117,7 +118,9 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         client.Session.LastCommand = command.FullName;
         ClientRequest staged = pipeline.Stage(command.EntersLog ? RequestKind.Write : RequestKind.Read, command, frame);
         staged.KeepArguments(args);
-        staged.Policy = OutageRules.PolicyOf(command, args);
+        if (OutageRules.PolicyOf(command, args) is not OutagePolicy.Plain and var policy)
+            staged.Classify(policy);
+
         return true;
     }
 
@@ -252,7 +255,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
             : RefusalOf(command, args, token.IsInFrame || client.Transaction.HasIdempotencyToken)
                 ?? node.Hooks.CheckRequest?.Invoke(client, command, args);
         if (refusal is not null)
-            pipeline.Transactions.Refuse(command, refusal);
+            pipeline.Transactions.Refuse(command, refusal, refusal == BusyError ? Refusal.Busy : null);
 
         return refusal is null;
     }
@@ -395,7 +398,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
             return null;
         }
 
-        return command.Has(CommandFlags.AllowBusy) ? null : Scripts.Of(node.Engine).Monitor.BusyError;
+        return command.Has(CommandFlags.AllowBusy) ? null : BusyError;
     }
 
     /// <summary>

@@ -9,7 +9,7 @@ internal enum OutagePolicy : byte
     Plain,
 
     /// <summary>A transaction, subscription, blocking command or lock: an error would be fatal, or ignored.</summary>
-    NoError,
+    CloseInsteadOfError,
 
     /// <summary>A script that writes, or a transaction with one. It may contain a pop.</summary>
     Script,
@@ -37,6 +37,11 @@ internal enum OutageAction : byte
 {
     Wait,
     Error,
+
+    /// <summary>The client gets the error, and is then sent away.</summary>
+    ErrorThenClose,
+
+    /// <summary>The connection ends in place of the error, unless that would lose the reply to a later pop.</summary>
     Close,
 }
 
@@ -46,20 +51,49 @@ internal static class OutageRules
     /// <summary>After so many times raft.proxy-response-timeout, clients are sent to another node.</summary>
     public const int TimeoutsUntilExpiry = 2;
 
+    private static readonly Refusal[] Outages =
+        [Refusal.NoLeader, Refusal.NotRelayed, Refusal.Transferring, Refusal.Held, Refusal.Overloaded, Refusal.InDoubt];
+
     /// <summary><paramref name="mayCommit"/> says whether the request's entry may be in a leader's log.</summary>
     public static OutageAction Decide(OutageEvent what, OutagePolicy policy, bool mayCommit) =>
         (what, policy, mayCommit) switch
         {
-            (OutageEvent.Timeout, >= OutagePolicy.NoError, _) => OutageAction.Wait,
+            (OutageEvent.Timeout, >= OutagePolicy.CloseInsteadOfError, _) => OutageAction.Wait,
             (OutageEvent.Expiry, OutagePolicy.Pop, true) => OutageAction.Wait,
             (OutageEvent.Snapshot or OutageEvent.Dismissal, >= OutagePolicy.Script, true) => OutageAction.Wait,
-            (OutageEvent.Expiry or OutageEvent.Snapshot, >= OutagePolicy.NoError, _) => OutageAction.Close,
+            (OutageEvent.Expiry or OutageEvent.Snapshot, >= OutagePolicy.CloseInsteadOfError, _) => OutageAction.Close,
             (OutageEvent.Dismissal, _, _) => OutageAction.Close,
             _ => OutageAction.Error,
         };
 
     public static bool Waits(OutageEvent what, OutagePolicy policy, bool mayCommit = true) =>
         Decide(what, policy, mayCommit) == OutageAction.Wait;
+
+    /// <summary>
+    /// What a local client gets for its oldest request, which was refused. Earlier requests may have delayed the error,
+    /// so this looks at the node and the connection as they are now. Apply thread only.
+    /// </summary>
+    public static OutageAction Conclude(
+        RequestQueue queue, Refusal refusal, IGroupView group, bool isFollowerProxy, bool isSentAway)
+    {
+        // A node that can commit answers LOADING and BUSY as Redis does.
+        ClientRequest request = queue.Head!;
+        bool isOutage = refusal.Is(Refusal.Busy) ? group.CannotCommit
+            : refusal.Is(Refusal.Loading) ? group.Outage != OutageStage.None || request.WasRelayed
+            : Array.Exists(Outages, refusal.Is);
+        if (!isOutage)
+            return OutageAction.Error;
+
+        // A node that does not forward refuses at once, so that its clients look for the leader.
+        bool isLast = request.MayBlock || !queue.Lifecycle.MayPropose;
+        if (isLast || request.WasRelayed || (isFollowerProxy ? group.CannotCommit : group.Outage != OutageStage.None))
+            request.GiveUp(OutageEvent.Expiry);
+
+        if (request.Action == OutageAction.Close && (isLast || !AnyWaits(OutageEvent.Dismissal, queue)))
+            return OutageAction.Close;
+
+        return isSentAway ? OutageAction.ErrorThenClose : OutageAction.Error;
+    }
 
     /// <summary>Whether a request from this number on waits, for a client that is there.</summary>
     public static bool AnyWaits(OutageEvent what, RequestQueue queue, long from = 0)
@@ -90,10 +124,10 @@ internal static class OutageRules
     public static OutageEvent EventAfter(long milliseconds, TimeSpan timeout) =>
         milliseconds >= TimeoutsUntilExpiry * timeout.TotalMilliseconds ? OutageEvent.Expiry : OutageEvent.Timeout;
 
-    /// <summary>The policy of a write. A token makes it plain instead, unless it blocks.</summary>
+    /// <summary>The policy of one command, which <see cref="ClientRequest.Classify"/> gives to its request.</summary>
     public static OutagePolicy PolicyOf(Command command, in CommandArgs args) =>
         command.Takes(args) ? command is ScriptCommand ? OutagePolicy.Script : OutagePolicy.Pop
-        : IsLock(command, args) ? OutagePolicy.NoError : OutagePolicy.Plain;
+        : IsLock(command, args) ? OutagePolicy.CloseInsteadOfError : OutagePolicy.Plain;
 
     public static OutagePolicy Max(OutagePolicy one, OutagePolicy other) => one > other ? one : other;
 

@@ -19,7 +19,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
     // Enough that a read rarely waits for another's round trip, and a bound while nothing is committed.
     private const int MaxTicksInFlight = 32;
 
-    private static readonly byte[] Loading = "-LOADING Redis is loading the dataset in memory\r\n"u8.ToArray();
+    private static readonly Refusal Loading = Refusal.Loading.With("Redis is loading the dataset in memory");
 
     private readonly CommandContext _context = runner.Context;
 
@@ -180,10 +180,10 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         ReadOnlySpan<byte> request = read.Payload.Span;
         UserPayload.Take(ref request, out _);
         byte[] user = read.Payload.Span[..^request.Length].ToArray();
-        read.Policy = read is { Command: not null, HasToken: false } ? OutagePolicy.Script : read.Policy;
-        byte[] payload = [.. (read.Takes ? queue.HeaderOfPop(user, _context.Version) : user) ?? [], .. request];
         read.MarkProposed();
-        submitter.ProposeAgain(queue, payload);
+        read.Classify(read.Command is null ? OutagePolicy.Plain : OutagePolicy.Script);
+        byte[]? header = read.ReplyHoldsRemovedData ? queue.HeaderOfPop(user, _context.Version) : user;
+        submitter.ProposeAgain(queue, [.. header ?? [], .. request]);
         return true;
     }
 

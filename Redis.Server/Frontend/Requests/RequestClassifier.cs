@@ -108,10 +108,8 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         Classify(command, args, token.IsInFrame ? OnceRules.WithLimits(node.Capacity, command, frame) : frame);
         ClientRequest staged = client.Requests[client.Requests.LastStaged];
         staged.HasToken = token.IsInFrame;
-        if (staged.Kind == RequestKind.Write && (!token.IsInFrame || staged.MayBlock))
-            staged.Policy = OutageRules.PolicyOf(command, args);
-        if (staged.MayBlock || role == LocalRole.Wait || command is LocalCommand { Subscription: not null })
-            staged.Policy = OutageRules.Max(staged.Policy, OutagePolicy.NoError);
+        staged.Classify(OutageRules.PolicyOf(command, args),
+            getsNoError: role == LocalRole.Wait || command is LocalCommand { Subscription: not null });
         if (changesUsers)
             pipeline.DrainAfterThis();
     }

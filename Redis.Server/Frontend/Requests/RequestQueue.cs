@@ -19,9 +19,6 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
     private const int InitialCapacity = 2;
     private const int KeptCapacity = 32;
 
-    private static readonly byte[] NotCommitted = [(byte)'-', .. Errors.NotCommitted, .. "\r\n"u8];
-    private static readonly byte[] NoQuorum = [(byte)'-', .. Errors.NoQuorum, .. "\r\n"u8];
-
     // Keeps TrimExcess from replacing the ring while a batch begins.
     private readonly Lock _lock = new();
     private volatile ClientRequest?[] _ring = new ClientRequest?[InitialCapacity];
@@ -100,6 +97,16 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
     /// <summary>The request in flight with this number; null if it has been answered.</summary>
     public ClientRequest? Find(long number) => number > LastAnswered && number <= LastPublished ? this[number] : null;
 
+    /// <summary>The highest policy of consecutive requests.</summary>
+    public OutagePolicy PolicyOf(long first, int count)
+    {
+        OutagePolicy policy = OutagePolicy.Plain;
+        for (int i = 0; i < count; i++)
+            policy = OutageRules.Max(policy, this[first + i].Policy);
+
+        return policy;
+    }
+
     /// <summary>Adds a request to the next batch. Network thread only.</summary>
     /// <param name="kind">How it is answered.</param>
     /// <param name="command">The command, if the request has one.</param>
@@ -157,15 +164,17 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
 
     /// <summary>
     /// Stores a reply that was produced elsewhere: the error for a refused write, another shard group's reply to a
-    /// relayed request, or a deferred reply. Apply thread only.
+    /// relayed request, or a deferred reply. A write without a reply has reached no leader. Apply thread only.
     /// </summary>
     public void Resolve(long number, ReadOnlyMemory<byte> reply)
     {
         // A relayed request may have been abandoned before its reply came (Responder.AdvanceTo).
-        if (Find(number) is { State: RequestState.Proposed or RequestState.Relayed } request)
-            request.Resolve(reply);
-        else if (Find(number) is { State: RequestState.Deferred } deferred)
-            deferred.Abandon(reply); // its call has been counted already
+        ClientRequest? request = Find(number);
+        Refusal? refusal = reply.IsEmpty ? Refusal.NoLeader : null;
+        if (request?.State is RequestState.Proposed or RequestState.Relayed)
+            request.Resolve(refusal?.Reply ?? reply, refusal);
+        else if (request?.State is RequestState.Deferred)
+            request.Abandon(reply); // its call has been counted already
     }
 
     /// <summary>
@@ -181,12 +190,23 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
 
         FailReads(number, includesConfirmed: true);
         write.Assert(write.State == RequestState.Proposed, "only a proposed request can lose its entry");
-        write.Abandon(reply.IsEmpty ? NotCommitted : reply);
+        Refusal? refusal = reply.IsEmpty ? Refusal.InDoubt : null;
+        write.Abandon(refusal?.Reply ?? reply, refusal);
     }
 
-    /// <summary>Fails the unconfirmed reads of a batch, and no other request. Apply thread only.</summary>
-    /// <param name="through">The number of the batch's last request.</param>
-    public void FailUnconfirmedReads(long through) => FailReads(through, includesConfirmed: false);
+    /// <summary>Fails the reads up to a request number, and no other request. Apply thread only.</summary>
+    public void FailReads(long through, bool includesConfirmed)
+    {
+        for (long number = _lastAnswered + 1; number <= Math.Min(through, LastPublished); number++)
+        {
+            ClientRequest request = this[number];
+            bool isUnconfirmed = request.State == RequestState.Confirming && number > ConfirmedThrough;
+            bool isUnanswered = request.Kind == RequestKind.Read
+                && request.State is RequestState.Confirming or RequestState.Ready or RequestState.Repeating;
+            if (includesConfirmed ? isUnanswered : isUnconfirmed)
+                request.Abandon(Refusal.NoQuorum);
+        }
+    }
 
     /// <summary>Whether a write waits for its entry. Apply thread only.</summary>
     public bool HasProposal => Any(static state => state == RequestState.Proposed);
@@ -213,19 +233,6 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
                 _ring = new ClientRequest?[InitialCapacity];
 
             _peak = 0;
-        }
-    }
-
-    private void FailReads(long through, bool includesConfirmed)
-    {
-        for (long number = _lastAnswered + 1; number <= Math.Min(through, LastPublished); number++)
-        {
-            ClientRequest request = this[number];
-            bool isUnconfirmed = request.State == RequestState.Confirming && number > ConfirmedThrough;
-            bool isUnanswered = request.Kind == RequestKind.Read
-                && request.State is RequestState.Confirming or RequestState.Ready or RequestState.Repeating;
-            if (includesConfirmed ? isUnanswered : isUnconfirmed)
-                request.Abandon(NoQuorum);
         }
     }
 

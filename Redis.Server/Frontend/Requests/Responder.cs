@@ -26,9 +26,6 @@ internal sealed class Responder
     // A follower estimates the leader's clock. Rounding can make that estimate early by at most this much.
     private static readonly TimeSpan ClockResolution = TimeSpan.FromMilliseconds(3);
 
-    // The error for a relayed request whose shard group has not replied.
-    private static readonly byte[] NoReplyFromGroup = [(byte)'-', .. Errors.NoReplyFromLeader, .. "\r\n"u8];
-
     private readonly ServerApplyLoop _loop;
     private readonly CommandContext _context;
     private readonly CommandMeter _meter;
@@ -101,7 +98,7 @@ internal sealed class Responder
         while (queue.Head is { } request && request != write)
         {
             if (request.State == RequestState.Relayed)
-                request.Abandon(NoReplyFromGroup);
+                request.Abandon(Refusal.NoReply);
 
             if (request.State == RequestState.Resolved)
                 AnswerResolved(queue, request);

@@ -194,9 +194,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     public void EndMissedWrite(MissedWrite write)
     {
         (RequestQueue queue, ClientRequest request) = (write.Queue, write.Queue[write.Number]);
-        byte[] reply = request is { Takes: true } ? _pops.Find(write) : [];
-        request.IsExpired |= reply.Length == 0
-            && OutageRules.Decide(OutageEvent.Snapshot, request.Policy, mayCommit: false) == OutageAction.Close;
+        byte[] reply = request.ReplyHoldsRemovedData ? _pops.Find(write) : [];
+        request.GiveUp(OutageEvent.Snapshot);
         Add(Work.FailWrite(queue, write.Number, reply));
 
         // What a script or a transaction has read there was not tracked here. A client drops its cache with its
@@ -488,9 +487,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
                 continue;
 
             // The snapshot brings no reply to a request with a token, so waiting for it would gain nothing.
-            OutageAction action = OutageRules.Decide(OutageEvent.Snapshot, write.Policy, mayCommit: !write.HasToken);
-            write.IsExpired |= action == OutageAction.Close;
-            if (action == OutageAction.Wait)
+            write.GiveUp(OutageEvent.Snapshot);
+            if (OutageRules.Waits(OutageEvent.Snapshot, write.Policy, mayCommit: !write.HasToken))
                 _discardedPops.Add(new MissedWrite(queue, number, work.Proposal, work.Entry.Id.Position, ordinal));
             else
                 queue.FailInDoubtWrite(number);

@@ -95,7 +95,7 @@ internal sealed class DebugPopulate
         }
         else if (fate != ProposalFate.Committed || !_proposer.ProposeViaLeader(NextEntry(), Continue))
         {
-            _client.Complete(reply => reply.Error(Errors.NotCommitted));
+            _client.Complete(reply => reply.Error(Refusal.InDoubt.Text));
         }
     }
 

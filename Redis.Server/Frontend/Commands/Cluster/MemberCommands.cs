@@ -249,7 +249,7 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
                 reply.Error(Refusal.Moved.To(slot: 0, HostPort.WithoutBrackets(outcome.Text)).Text);
                 break;
             case { Status: MembershipStatus.InDoubt }:
-                reply.Error(Errors.NotCommitted);
+                reply.Error(Refusal.InDoubt.Text);
                 break;
             case { Cause: { } cause }:
                 reply.Raw(cause.ToRefusal().Reply);

@@ -188,7 +188,8 @@ internal sealed class BlockedRequests : IWaiterReplies
         if (_queues.TryGetValue(waiter, out RequestQueue? queue))
         {
             queue.Lifecycle.CloseIfGone();
-            Begin(waiter).Error(Errors.NotCommitted);
+            queue.Head!.Refusal = Refusal.InDoubt;
+            Begin(waiter).Error(Refusal.InDoubt.Text);
             End(waiter);
         }
     }
@@ -323,7 +324,8 @@ internal sealed class BlockedRequests : IWaiterReplies
     /// </remarks>
     private void Resume(RequestQueue queue, ClientRequest request, BlockedClient waiter)
     {
-        byte[]? header = request.Takes ? queue.HeaderOfPop(queue.UserHeader, _context.Version) : queue.UserHeader;
+        byte[]? header = request.ReplyHoldsRemovedData
+            ? queue.HeaderOfPop(queue.UserHeader, _context.Version) : queue.UserHeader;
         byte[] payload = [.. header ?? [], .. ResumedPayload.Build(waiter, _context.Version)];
         request.MarkProposed();
         queue.Blocking.ForgetEntry(request.Number);
@@ -346,7 +348,7 @@ internal sealed class BlockedRequests : IWaiterReplies
             }
 
             queue.Lifecycle.CloseIfGone();
-            request.Resolve(queue.Lifecycle.IsGone ? queue.NullReply : Refusal.NoLeader.Reply);
+            queue.Resolve(request.Number, queue.Lifecycle.IsGone ? queue.NullReply : []);
             _responder.Advance(queue, isInline: false);
         }
     }

@@ -105,6 +105,7 @@ internal sealed class ScriptHost(ServerApplyLoop loop, CommandRunner runner, Res
                 _reply.Raw(request.Reply.Span);
                 return true;
             case RequestState.Ready when !mayRun:
+                request.Refusal = Refusal.Busy;
                 _reply.Raw(Scripts.Of(runner.Context).Monitor.BusyError);
                 return true;
             case RequestState.Ready when request.Kind == RequestKind.Read:

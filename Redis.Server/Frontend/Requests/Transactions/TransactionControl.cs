@@ -84,7 +84,7 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
     /// Stages an error reply. An open transaction is marked so that its EXEC fails. If the refused command is EXEC
     /// itself, the transaction ends.
     /// </summary>
-    public void Refuse(Command? command, byte[] reply)
+    public void Refuse(Command? command, byte[] reply, Refusal? kind = null)
     {
         if (command is not null && IsExec(command))
         {
@@ -95,7 +95,7 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         if (client.Transaction.IsOpen)
             client.Transaction.HasQueueError = true;
 
-        pipeline.Stage(RequestKind.Reply, command, reply);
+        pipeline.Stage(RequestKind.Reply, command, reply).Refusal = kind;
     }
 
     /// <summary>
@@ -180,8 +180,8 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
             queue.InFlight = (queue.Frames.Count, queue.Bytes);
             ClientRequest exec =
                 pipeline.StageEndOfWatch(queue.HasWrite ? RequestKind.Write : RequestKind.Read, null, payload);
-            exec.Policy = queue.HasIdempotencyToken ? OutagePolicy.Plain
-                : OutageRules.Max(queue.HasWrite ? queue.Policy : default, OutagePolicy.NoError);
+            exec.HasToken = queue.HasIdempotencyToken;
+            exec.Classify(queue.Policy, getsNoError: true);
             pipeline.DrainAfterThis(); // a queued HELLO or AUTH may change what follows
         }
 

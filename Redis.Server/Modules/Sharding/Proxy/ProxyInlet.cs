@@ -127,20 +127,14 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
         ClientRequest staged = queue.Stage(kind, null, payload);
         staged.Watches = execWatches;
         staged.MayBlock = (request.Traits & ProxyTraits.MayBlock) != 0;
-        staged.HasToken = staged.MayBlock && kind == RequestKind.Write && _commands.HasToken(payload.Span);
-        staged.Policy = kind == RequestKind.Write ? PolicyOf(payload.Span, staged.MayBlock) : OutagePolicy.Plain;
-    }
+        if (kind == RequestKind.Reply)
+            return;
 
-    private OutagePolicy PolicyOf(ReadOnlySpan<byte> write, bool mayBlock)
-    {
-        if (_commands.Takes(write, ignoresToken: mayBlock))
-        {
-            return _commands.Takes(write, includesScripts: false, ignoresToken: mayBlock)
-                ? OutagePolicy.Pop : OutagePolicy.Script;
-        }
-
-        return mayBlock || new Envelope(write).Request is [EntryPayload.Transaction, ..]
-            ? OutagePolicy.NoError : OutagePolicy.Plain;
+        OutagePolicy ofCommands = kind == RequestKind.Read ? default : _commands.Aggregate<OutagePolicy>(payload.Span,
+            static (most, command, args) => OutageRules.Max(most, OutageRules.PolicyOf(command, args)));
+        bool isTransaction = new Envelope(payload.Span).Request is [EntryPayload.Transaction, ..];
+        staged.HasToken = (ofCommands != OutagePolicy.Plain || isTransaction) && _commands.HasToken(payload.Span);
+        staged.Classify(ofCommands, getsNoError: isTransaction);
     }
 
     private void OnNote(long session, ProxyNote note, bool isAbandoned)

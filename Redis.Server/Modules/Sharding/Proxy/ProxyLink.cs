@@ -10,9 +10,6 @@ namespace Redis.Server.Modules.Sharding;
 /// </summary>
 internal sealed class ProxyLink : IPeerReceiver
 {
-    private static readonly byte[] NotProxied = Refusal.NotRelayed.Reply;
-    private static readonly byte[] NoReply = [(byte)'-', .. Errors.NoReplyFromLeader, .. "\r\n"u8];
-
     // A random start keeps a restarted process from reusing session ids that a leader still has.
     private static long _lastSession = BitConverter.ToInt64(RandomNumberGenerator.GetBytes(sizeof(long)));
 
@@ -63,7 +60,7 @@ internal sealed class ProxyLink : IPeerReceiver
                 foreach (ref readonly ProxyCandidate candidate in candidates)
                 {
                     _counters.OnSendFailed();
-                    _applyLoop.Add(Work.Resolve(queue, candidate.QueueNumber, NotProxied));
+                    _applyLoop.Add(Work.Resolve(queue, candidate.QueueNumber, Refusal.NotRelayed.Reply));
                 }
 
                 return;
@@ -153,7 +150,7 @@ internal sealed class ProxyLink : IPeerReceiver
             foreach (ProxySession session in timedOut)
             {
                 ProxyCodec.WriteAbandonment(_output, session.Id);
-                FailAll(session, NoReply);
+                FailAll(session, Refusal.NoReply);
                 Forget(session);
             }
 
@@ -261,14 +258,14 @@ internal sealed class ProxyLink : IPeerReceiver
         lock (_lock)
         {
             _isBroken = true;
-            byte[] reply = _transport.TryAbandon() ? NotProxied : NoReply;
-            bool isInDoubt = !_transport.WasRefused && reply != NotProxied;
+            Refusal refusal = _transport.TryAbandon() ? Refusal.NotRelayed : Refusal.NoReply;
+            bool isInDoubt = !_transport.WasRefused && refusal == Refusal.NoReply;
             foreach (ProxySession session in _byId.Values)
             {
                 if (isInDoubt && session.Calls.Count > 0)
                     _applyLoop.Add(Work.Run(session.OnLinkBroken));
 
-                FailAll(session, reply);
+                FailAll(session, refusal);
             }
 
             _byId.Clear();
@@ -276,16 +273,16 @@ internal sealed class ProxyLink : IPeerReceiver
         }
     }
 
-    private void FailAll(ProxySession session, byte[] reply)
+    private void FailAll(ProxySession session, Refusal refusal)
     {
         while (session.Calls.TryDequeue(out ProxiedCall call))
         {
-            if (reply == NotProxied)
+            if (refusal == Refusal.NotRelayed)
                 _counters.OnSendFailed();
             else
                 _counters.OnReplyLost();
 
-            _applyLoop.Add(Work.Resolve(session.Queue, call.QueueNumber, reply));
+            _applyLoop.Add(Work.Resolve(session.Queue, call.QueueNumber, refusal.Reply));
         }
     }
 
