@@ -167,6 +167,23 @@ public sealed class DivergenceTests
     }
 
     [Test]
+    public void ADifferenceWithoutAMajority_EndsOnceOnlyOneOfTheStatesIsLeft()
+    {
+        using SimulatedCluster cluster = StartWithBalance(OnDemand);
+        cluster[2].Call(Corruption);
+        cluster[3].Call("RAFT.DEBUG EXEC SET balance 5");
+        Assert.That(cluster[1].Call("RAFT.COMPARE"), Does.StartWith("[outcome, no-majority"));
+        foreach (SimulatedNode node in (SimulatedNode[])[cluster[3], cluster[2]])
+        {
+            Assert.That(cluster[1].Call("INFO raft"), Does.Contain("raft_digest_warning"));
+            Assert.That(cluster[1].Call($"RAFT.NODE REMOVE {node.MemberId}"), Is.EqualTo("OK"));
+            cluster.RunFor(1000);
+        }
+
+        Assert.That(cluster[1].Call("INFO raft"), Does.Not.Contain("raft_digest_warning"));
+    }
+
+    [Test]
     public void TwoNodesThatDiffer_AreNoMajorityOfThree()
     {
         using SimulatedCluster cluster = StartWithBalance(OnDemand);

@@ -56,6 +56,22 @@ internal sealed class OwnDigestTests : IDigestSource, IDisposable
         Assert.That((changes, digests.NeedsAttention), Is.EqualTo((1, true)));
     }
 
+    [TestCase(ComparisonOutcome.MinorityDiffers, ComparisonOutcome.Inconclusive, ExpectedResult = false)]
+    [TestCase(ComparisonOutcome.NoMajority, ComparisonOutcome.Inconclusive, ExpectedResult = true)]
+    [TestCase(ComparisonOutcome.NoMajority, ComparisonOutcome.Equal, ExpectedResult = false)]
+    public bool WhenDigestsGiveUp_OnlyADifferenceThatNobodyRepairsStaysOpen(
+        ComparisonOutcome found, ComparisonOutcome next)
+    {
+        StateDigests digests = Request(this);
+        ReceiveVerdict(found == ComparisonOutcome.NoMajority
+            ? new(found, _node.Applied, [], [2, 3]) : new(found, _node.Applied, [1, 2], [3]), majority: null);
+        _node.Member.Replica.Tick();
+        Assert.That(digests.OpenDifference?.Outcome, Is.EqualTo(found));
+
+        ReceiveVerdict(new(next, _node.Applied + 1, [], []), majority: null);
+        return digests.OpenDifference is not null;
+    }
+
     [Test]
     public void TheOnlyVoterThatIsNotDiverged_IsConfirmed_ButIsNoQuorum()
     {

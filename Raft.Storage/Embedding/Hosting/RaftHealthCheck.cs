@@ -33,7 +33,7 @@ public sealed class RaftHealthCheck<TResult>(IRaftNode<TResult> node) : IHealthC
             if (node is RaftNode<TResult> { SnapshotLoss: { } loss })
                 return HealthCheckResult.Degraded($"A snapshot would not restore the state, so the log grows: {loss}");
 
-            return Digests?.Latest is { Differing.Count: > 0 } found
+            return Digests?.OpenDifference is { } found
                 ? HealthCheckResult.Degraded(
                     $"The states of nodes {string.Join(", ", found.Differing)} differ at entry {found.Index}.")
                 : HealthCheckResult.Healthy();

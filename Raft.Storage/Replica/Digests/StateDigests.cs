@@ -86,8 +86,15 @@ public sealed class StateDigests
     /// Whether to raise an alert: states differ and no majority agrees, or this member's state has differed within the
     /// last hour. A repair takes only seconds, so the alert stays on for an hour in order to be noticed.
     /// </summary>
-    public bool NeedsAttention => _isDiverged || Latest?.Outcome == ComparisonOutcome.NoMajority
+    public bool NeedsAttention => _isDiverged || OpenDifference?.Outcome == ComparisonOutcome.NoMajority
         || _replica.Time.GetUtcNow() - DivergedAt < TimeSpan.FromHours(1);
+
+    /// <summary>
+    /// The difference between members that is believed to persist; null if there is none. A minority repairs itself, so
+    /// any later verdict ends its difference. Without a majority nothing is repaired, so that difference outlasts
+    /// inconclusive verdicts, until at most one of the differing states belongs to a member.
+    /// </summary>
+    internal StateComparison? OpenDifference { get; private set; }
 
     /// <summary>Whether this member had the majority's digest when it was last compared.</summary>
     internal bool AgreesWithMajority { get; private set; }
@@ -228,6 +235,12 @@ public sealed class StateDigests
         }
 
         Latest = comparison.Outcome == ComparisonOutcome.Inconclusive ? Latest : comparison;
+        if (comparison.Outcome != ComparisonOutcome.Inconclusive
+            || OpenDifference?.Outcome != ComparisonOutcome.NoMajority)
+        {
+            OpenDifference = comparison.Differing.Count > 0 ? comparison : null;
+        }
+
         AgreesWithMajority &= comparison.Differing.Count == 0 || comparison.Agreeing.Contains(server.NodeId);
         _confirmation.OnVerdict(server, verdict);
         _coordinator?.OnVerdict(verdict);
@@ -337,6 +350,9 @@ public sealed class StateDigests
     private void OnTick(RaftServer server)
     {
         EndRepairIfDone(server);
+        if (OpenDifference is { } difference && IsEndedByRemoval(difference, server.Configuration))
+            OpenDifference = null;
+
         _coordinator?.OnTick(server);
         if (_calls.Count > 0)
             CompleteCalls(call => Now >= call.Deadline, StateComparison.None);
@@ -344,6 +360,10 @@ public sealed class StateDigests
         if ((_isDiverged || _calls.Count > 0 || WantsConfirmation(server)) && Now >= _askAgainAt)
             AskLeader(server);
     }
+
+    private static bool IsEndedByRemoval(StateComparison difference, ClusterConfiguration members) =>
+        difference.Differing.Count(id => !members.HasRemoved(id))
+            < (difference.Outcome == ComparisonOutcome.NoMajority ? 2 : 1);
 
     private bool WantsConfirmation(RaftServer server) =>
         !_isDiverged && _confirmation.WantsComparison(server) && _source is { IsSupportedByAll: true };

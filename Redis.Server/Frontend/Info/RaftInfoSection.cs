@@ -83,12 +83,11 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
     /// A warning for the operator if members' data differs or has differed; otherwise null. Thread-safe.
     /// </summary>
     private static string? Warning(StateDigests digests) =>
-        digests.IsDiverged ? "its data differs from the majority's, and it serves nothing until it has reloaded it"
+        !digests.NeedsAttention ? null
+        : digests.IsDiverged ? "its data differs from the majority's, and it serves nothing until it has reloaded it"
         : digests.Latest is { Outcome: ComparisonOutcome.NoMajority } split
             ? $"the data of nodes {string.Join(", ", split.Differing)} differs, and no majority agrees"
-        : digests.NeedsAttention
-            ? "its data differed from the majority's and was reloaded; its earlier files are in the folder 'diverged'"
-        : null;
+        : "its data differed from the majority's and was reloaded; its earlier files are in the folder 'diverged'";
 
     private static void WriteDigests(StringBuilder text, StateDigests digests)
     {
