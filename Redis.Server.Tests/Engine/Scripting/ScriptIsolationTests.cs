@@ -29,7 +29,7 @@ internal sealed class ScriptIsolationTests
     // The order of object keys shows their addresses, which only Linux fixes. The clock shows the work.
     private static readonly string Report = $$"""
          local order, t = {}, {}
-        for i = 1, 20 do t[{{WastefulScripts.ObjectKey}}] = i end
+        for i = 1, 20 do t[{{WastefulScripts.ObjectKey("{}")}}] = i end
         for _, i in pairs(t) do order[#order + 1] = i end
         return {tostring(seen), order, string.format('%.17g', os.clock())}
         """;

@@ -27,8 +27,8 @@ internal sealed class WastefulScripts(Random random, int size)
 
     private static readonly string[] Fields = ["etag", "currency", "note", "owner", "city", "token", "items", "new"];
 
-    /// <summary>A table as a key, but a string where the order of such keys is not fixed.</summary>
-    public static string ObjectKey => OperatingSystem.IsLinux() ? "{}" : "'object'";
+    /// <summary>A table or a function as a key, but a string where the order of such keys is not fixed.</summary>
+    public static string ObjectKey(string expression) => OperatingSystem.IsLinux() ? expression : $"'{expression}'";
 
     /// <summary>A whole script, or the body of a function with the parameters KEYS and ARGV.</summary>
     public string Next() =>
@@ -38,8 +38,8 @@ internal sealed class WastefulScripts(Random random, int size)
 
     private int Rounds() => 1 + (int)Math.Pow(size, random.NextDouble());
 
-    private string Key() => Pick($"'{Pick(Fields)}'", $"'{Pick(Fields)}'", $"'{Pick(Fields)}'", "kept", "note",
-        $"{random.Next(9)}", "1.5", "string.rep('long key', 9)");
+    private string Key() => Pick($"'{Pick(Fields)}'", $"'{Pick(Fields)}'", $"'{Pick(Fields)}'",
+        ObjectKey("kept"), ObjectKey("note"), $"{random.Next(9)}", "1.5", "string.rep('long key', 9)");
 
     private string Statement(int depth)
     {
@@ -74,7 +74,7 @@ internal sealed class WastefulScripts(Random random, int size)
         "local x = nil .. s", "string.x = 1", "local t = {} setmetatable(t, {__call = t}) t()", "struct.pack('?')");
 
     private string Simple() => Pick(
-        $"doc[{Key()}] = nil", $"doc[{Key()}] = {random.Next(100)}", $"doc[{ObjectKey}] = true",
+        $"doc[{Key()}] = nil", $"doc[{Key()}] = {random.Next(100)}", $"doc[{ObjectKey("{}")}] = true",
         "doc[next(doc) or 1] = nil",
         $"for i = 1, {Rounds() / 20} do doc['f' .. i] = i end for i = 1, {Rounds()}, 2 do doc['f' .. i] = nil end",
         $"for i = 1, {Rounds()} do kept[#kept + 1] = {Pick("i", "{}", "'kept' .. i", "s")} end",
@@ -96,7 +96,7 @@ internal sealed class WastefulScripts(Random random, int size)
             + "table.remove(t, 1) note(table.concat(t, ',')) end",
         "note(loadstring('return {} -- a chunk with a name that Lua does not intern')())",
         "note(pcall(loadstring('return #ARGV')))", "list(_G)", $"list({Pick("cjson", "redis", "string", "math")})",
-        "doc[getmetatable(_G)] = 1", "doc[string.rep] = getmetatable('')",
+        $"doc[{ObjectKey("getmetatable(_G)")}] = 1", $"doc[{ObjectKey("string.rep")}] = getmetatable('')",
         "ARGV[#ARGV + 1] = doc note(#ARGV) ARGV[#ARGV] = nil",
         $"note(cjson.encode_number_precision()) cjson.encode_number_precision({random.Next(1, 15)})",
         $"redis.setresp({random.Next(2, 4)})", "note(collectgarbage('count'))",
