@@ -189,7 +189,7 @@ internal sealed class RaftSection(OptionTable table)
 
     private readonly MemoryOption _logMaxCacheSize = table.Add(new MemoryOption(
         "raft.log-max-cache-size", 64_000_000, 0, OptionFlags.None,
-        "Memory for log entries that connected nodes still lack."));
+        "Memory for log entries that connected nodes still lack. The default is at most 1/24 of a limited heap."));
 
     public long LogMaxCacheSize => _logMaxCacheSize.Value;
 
