@@ -18,7 +18,7 @@ internal sealed class RdbSnapshots(
     // The longest delay of the apply loop for a snapshot, in all and while its disk makes no progress: to keep pace,
     // and in a heap that is full, where the snapshot would otherwise be abandoned.
     private static readonly Patience ForPace = new(TimeSpan.FromSeconds(2), TimeSpan.FromMilliseconds(250));
-    private static readonly Patience ForFullHeap = new(TimeSpan.FromSeconds(10), TimeSpan.FromSeconds(3));
+    private static readonly Patience ForFullHeap = new(TimeSpan.FromSeconds(30), TimeSpan.FromSeconds(5));
 
     // The snapshot in progress. It keeps the keys alive, so nothing else may refer to it. Apply thread only.
     private SnapshotView? _view;
