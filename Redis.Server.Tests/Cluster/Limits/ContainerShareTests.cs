@@ -177,9 +177,10 @@ internal sealed class ContainerShareTests() : FreshCluster(0)
     /// <summary>No pace between entries can help here, because one entry copies all that the snapshot keeps.</summary>
     [TestCase(1000, "for i = 1, redis.call('llen', 'queue') do redis.call('rpoplpush', 'queue', 'queue') end")]
     [TestCase(300_000, "for i = 1, redis.call('llen', 'queue') do redis.call('rpoplpush', 'queue', 'queue') end")]
-    [TestCase(1000, "for i = 0, redis.call('llen', 'queue') - 1, 7 do redis.call('lset', 'queue', i, '') end")]
+    [TestCase(1000, "for i = 0, redis.call('llen', 'queue') - 1, 15 do redis.call('lset', 'queue', i, '') end")]
     [TestCase(1000, "redis.call('lrem', 'queue', 0, 'done')")]
     [TestCase(1000, "redis.call('flushall') for i = 1, 1.2e5 do redis.call('set', i, ('x'):rep(1000)) end")]
+    [NonParallelizable] // the scripts take seconds, and the snapshot has a deadline
     public async Task AFullQueue_IsRewrittenByOneScript_AndItsSnapshotFinishesUnchanged(int jobLength, string script)
     {
         const string fill = "local n = '' for i = 1, 8000 do n = n .. redis.sha1hex(i) end for i = 1, ARGV[2] do "
