@@ -72,7 +72,7 @@ internal sealed class RefusalTests() : FreshCluster(0)
         Assert.That(await other.AskAsync("SET", "a", "1"), Is.EqualTo("+OK"));
         await refused;
         Assert.That(issuer.Pending(), Is.False, "the address that the certificate gives was called");
-        await SaidAsync("its certificate 'CN=incomplete' was issued by 'CN=in between'",
+        await SaidAsync($"its certificate 'CN=incomplete' was issued by '{certificate.Issuer}'",
             "or its file lacks the certificates in between");
     }
 
