@@ -21,8 +21,9 @@ public sealed class SimulatedMembershipTests
         Assert.That(cluster[1].Call("RAFT.NODE REMOVE 3"), Is.EqualTo("OK"));
     }
 
-    [Test]
-    public void ACopyOfAFollower_DoesNotTakeItsAddress_WhileItLooksForTheOriginal()
+    [TestCase(0, Description = "The copy is still looking for the original")]
+    [TestCase(200, Description = "The copy has stopped when the leader has found the original")]
+    public void ACopyOfAFollower_DoesNotTakeItsAddress(int leadersDelay)
     {
         using SimulatedCluster cluster = SimulatedCluster.Start();
         SimulatedNode copy = cluster.AddNode();
@@ -32,9 +33,11 @@ public sealed class SimulatedMembershipTests
         cluster[3].Start();
         cluster.RunFor(1000);
         cluster.Network.Delay(copy.Id, 3, TimeSpan.FromMilliseconds(200));
+        cluster.Network.Delay(1, 3, TimeSpan.FromMilliseconds(leadersDelay));
 
         copy.Start();
         cluster.RunUntil(() => !copy.IsUp);
+        cluster.RunFor(3000);
 
         Assert.That(cluster[1].Server.Host.Consensus.Read((server, _) => server.Configuration.Find(3)!.Address, ""),
             Is.EqualTo(cluster[3].Address));

@@ -27,11 +27,13 @@ internal static class DuplicateIdentityCheck
             + "for good.");
     }
 
-    /// <summary>Whether two different processes answer as a member, at its address and at a new one.</summary>
-    public static async Task<bool> RunsTwiceAsync(MembershipContext context, Member member, string address) =>
+    /// <summary>
+    /// Whether a member still answers at its address, and that process does not answer at a new one. A copy stops as
+    /// soon as it finds the original, so it may be silent by now.
+    /// </summary>
+    public static async Task<bool> IsCopyAsync(MembershipContext context, Member member, string address) =>
         await FindInstanceAsync(context, member.Id, member.Address, default).ConfigureAwait(false) is { } original
-        && await FindInstanceAsync(context, member.Id, address, default).ConfigureAwait(false) is { } other
-        && original != other;
+        && await FindInstanceAsync(context, member.Id, address, default).ConfigureAwait(false) != original;
 
     /// <summary>The instance of a member at an address; null if it does not answer there, or hides it.</summary>
     private static async Task<string?> FindInstanceAsync(
