@@ -12,6 +12,7 @@ namespace Redis.Server.Tests.Cluster.Limits;
 /// </summary>
 [Category("Long")]
 [Platform("Linux")]
+[NonParallelizable] // the scripts take seconds, and a snapshot in a full heap has a deadline
 internal sealed class ContainerShareTests() : FreshCluster(0)
 {
     private const string Previous = "e2c6eb50";
@@ -180,7 +181,6 @@ internal sealed class ContainerShareTests() : FreshCluster(0)
     [TestCase(1000, "for i = 0, redis.call('llen', 'queue') - 1, 15 do redis.call('lset', 'queue', i, '') end")]
     [TestCase(1000, "redis.call('lrem', 'queue', 0, 'done')")]
     [TestCase(1000, "redis.call('flushall') for i = 1, 1.2e5 do redis.call('set', i, ('x'):rep(1000)) end")]
-    [NonParallelizable] // the scripts take seconds, and the snapshot has a deadline
     public async Task AFullQueue_IsRewrittenByOneScript_AndItsSnapshotFinishesUnchanged(int jobLength, string script)
     {
         const string fill = "local n = '' for i = 1, 8000 do n = n .. redis.sha1hex(i) end for i = 1, ARGV[2] do "
