@@ -77,7 +77,7 @@ public sealed class DivergenceTests
         Assert.That(StateIn("diverged-again"), Does.Contain("later"));
 
         string StateIn(string folder) => Encoding.Latin1.GetString(cluster[2].Disk[cluster[2].Disk.Paths.Single(
-            path => path.EndsWith(Path.Combine(folder, "state-in-memory"), StringComparison.Ordinal))].Content());
+            path => path.EndsWith($"/{folder}/state-in-memory", StringComparison.Ordinal))].Content());
     }
 
     [TestCase(false, "no snapshot was taken: raft.snapshot-fail is set")]
