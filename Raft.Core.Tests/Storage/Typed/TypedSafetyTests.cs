@@ -269,7 +269,7 @@ public sealed class TypedSafetyTests
     public async Task ANewBuild_StopsAtACommandThatWasRefused([Values] bool hasCrashed)
     {
         Counter counter = Limited(10);
-        string path = Path.Combine(_options.Directory, ReplicaFiles.RefusalsName);
+        string path = Path.GetFullPath(Path.Combine(_options.Directory, ReplicaFiles.RefusalsName));
         byte[] beforeTheStop = new byte[1000];
         await using (await StartAsync(counter))
         {
