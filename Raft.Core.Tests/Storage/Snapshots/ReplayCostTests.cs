@@ -69,9 +69,15 @@ internal sealed class ReplayCostTests
     {
         for (int step = 0; step < 40; step++)
         {
-            await node.ReadLocalAsync(static () => 0);
             await TestCluster.UntilAsync(() => !node.Member.Replica.Snapshots.IsInProgress);
-            _time.Advance(TimeSpan.FromMilliseconds(10));
+
+            // Time passes on the apply loop, where no snapshot can be charged for it.
+            await node.ReadLocalAsync(() =>
+            {
+                _time.Spend(TimeSpan.FromMilliseconds(10));
+                return 0;
+            });
+            _time.Advance(TimeSpan.Zero);
         }
 
         await node.ReadLocalAsync(static () => 0);
