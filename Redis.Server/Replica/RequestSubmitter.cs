@@ -62,7 +62,7 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
         if (write.Payload.Length >= LargePayload)
         {
             // Leave space in front for a proposal id, so that Pack can add one without copying again.
-            byte[] copy = BufferPool.Allocate(ProposalIdSize + write.Length);
+            byte[] copy = Protocol.BufferPool.Allocate(ProposalIdSize + write.Length);
             write.CopyTo(copy.AsSpan(ProposalIdSize));
             write.ReplacePayload(copy.AsMemory(ProposalIdSize));
         }
