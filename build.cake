@@ -8,6 +8,7 @@ using System.Xml.Linq;
 var targets = Arguments("target", "Help");
 var configuration = Argument("configuration", "Release");
 var solution = "RedisOnRaft.slnx";
+var longTests = "Redis.Server.Tests/Long/Redis.Server.Tests.Long.csproj";
 var artifacts = Directory("artifacts");
 var platforms = Argument("platforms", "linux-x64,linux-arm64,osx-arm64,win-x64").Split(',');
 
@@ -109,7 +110,7 @@ Task("LibraryBenchmark")
 Task("KillLoop")
     .Description("Kills one node after the other with -9 under load with snapshots, --rounds=N (100) times; --replica: kills, every 30 seconds, the leader of a cluster that feeds a redis-server, for --minutes=N (60).")
     .IsDependentOn("Build")
-    .Does(() => DotNetTest("Redis.Server.Tests/Redis.Server.Tests.csproj", new DotNetTestSettings
+    .Does(() => DotNetTest(longTests, new DotNetTestSettings
     {
         Configuration = configuration,
         NoBuild = true,
@@ -125,7 +126,7 @@ Task("KillLoop")
 Task("Failovers")
     .Description("Runs applications and client libraries while --kills=N (10) leaders are killed, and prints the pauses; --only=kue,Celery selects some.")
     .IsDependentOn("Build")
-    .Does(() => DotNetTest("Redis.Server.Tests/Redis.Server.Tests.csproj", new DotNetTestSettings
+    .Does(() => DotNetTest(longTests, new DotNetTestSettings
     {
         Configuration = configuration,
         NoBuild = true,
@@ -141,7 +142,7 @@ Task("Failovers")
 Task("Chaos")
     .Description("Injects faults into real processes for --minutes=N (60), and checks what clients saw; --groups=3 also moves slots between groups, empties and restores them; --seed=N, --options=\"--raft...\".")
     .IsDependentOn("Build")
-    .Does(() => DotNetTest("Redis.Server.Tests/Redis.Server.Tests.csproj", new DotNetTestSettings
+    .Does(() => DotNetTest(longTests, new DotNetTestSettings
     {
         Configuration = configuration,
         NoBuild = true,
@@ -183,7 +184,7 @@ Task("Differential")
     {
         var seed = DateTime.UtcNow.Ticks; // scripts use a range of seeds from here on
         Information($"REDIS_ORACLE_SEED={seed}");
-        DotNetTest("Redis.Server.Tests", new DotNetTestSettings
+        DotNetTest(solution, new DotNetTestSettings
         {
             Configuration = configuration,
             NoBuild = true,
@@ -484,7 +485,7 @@ Task("PublishCheck")
     var elsewhere = System.IO.Directory.CreateTempSubdirectory("published-").FullName;
     Unpack(elsewhere);
     string[] tests = ["PublishedProgramTests", "BootstrapTests", "ServiceTests", "ContainerTests", "ProcessTests", "DeploymentTests", "WalkTests", "ScriptClusterTests"];
-    DotNetTest("Redis.Server.Tests/Redis.Server.Tests.csproj", new DotNetTestSettings
+    DotNetTest(solution, new DotNetTestSettings
     {
         Configuration = configuration,
         NoBuild = true,
@@ -513,7 +514,7 @@ Task("Wine")
             .Append("--artifacts-path").AppendQuoted(output.Combine("build").FullPath)
             .Append("-p:IsOneFile=true -p:NuGetLockFilePath=obj/publish.lock.json"),
     });
-    DotNetTest("Redis.Server.Tests/Redis.Server.Tests.csproj", new DotNetTestSettings
+    DotNetTest(longTests, new DotNetTestSettings
     {
         Configuration = configuration,
         NoBuild = true,
@@ -535,7 +536,7 @@ Task("Arm64")
     var directory = MakeAbsolute(artifacts + Directory("arm64"));
     CleanDirectory(directory);
     Unpack(directory.FullPath, "linux-arm64");
-    DotNetTest("Redis.Server.Tests/Redis.Server.Tests.csproj", new DotNetTestSettings
+    DotNetTest(longTests, new DotNetTestSettings
     {
         Configuration = configuration,
         NoBuild = true,

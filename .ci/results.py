@@ -10,7 +10,10 @@ from pathlib import Path
 from xml.etree import ElementTree
 
 HERE = Path(__file__).resolve().parent
-PROJECTS = ["Raft.Core.Tests", "Redis.Server.Tests"]
+LIBRARIES, SERVER, LONG = "Raft.Core.Tests", "Redis.Server.Tests", "Redis.Server.Tests.Long"
+# The projects that have tests in each run.
+PROJECTS = {"newcomer": [LIBRARIES, SERVER], "default": [LIBRARIES, SERVER], "schedules": [LIBRARIES, SERVER],
+            "smoke": [LIBRARIES, LONG], "rest": [LIBRARIES, SERVER, LONG]}
 
 
 def read(directory, query):
@@ -50,8 +53,8 @@ def report(*directories):
     for directory in directories:
         assemblies = read(directory, ".//test-suite[@type='Assembly']")
         passed = {suite.get("name") for suite in assemblies if suite.get("passed") != "0"}
-        problems += [f"No test of {project} passed in {directory}." for project in PROJECTS
-                     if f"{project}.dll" not in passed]
+        problems += [f"No test of {project} passed in {directory}."
+                     for project in PROJECTS.get(Path(directory).name, [LIBRARIES]) if f"{project}.dll" not in passed]
         for suite in read(directory, ".//test-suite[@type='TestFixture']"):
             seconds[suite.get("fullname")] += float(suite.get("duration", 0))
             if suite.get("result") == "Failed" and suite.get("site") == "TearDown":

@@ -30,9 +30,10 @@ internal sealed record PlantedBug(string Number, string Title, IReadOnlyList<Sou
         return bugs;
     }
 
-    /// <summary>Whether the bug names no test, or one that is in the source of a test project.</summary>
+    /// <summary>Whether the bug names no test, or one in the source of a test project, outside its folder Long.</summary>
     public bool HasTestIn(string project) => Test is null || (Test.Split('.') is [string fixture, string method]
         && Directory.EnumerateFiles(project, $"{fixture}.cs", SearchOption.AllDirectories)
+            .Where(file => !file.StartsWith(Path.Combine(project, "Long"), StringComparison.Ordinal))
             .Any(file => File.ReadAllText(file).Contains($" {method}(", StringComparison.Ordinal)));
 }
 

@@ -1,0 +1,112 @@
+using NUnit.Framework;
+using Redis.Server.Tests.Simulation;
+
+namespace Redis.Server.Tests.Cluster.Membership;
+
+/// <summary>raft.standalone: a node in place of one Redis, and a group that appears as one.</summary>
+public sealed class StandaloneTests
+{
+    private const string Seeds = "--raft.bootstrap 10.0.0.1:6379,10.0.0.2:6379,10.0.0.3:6379";
+
+    private static readonly ClusterSettings Unformed = new() { Nodes = 0, Options = "--raft.standalone yes" };
+
+    [Test]
+    public void ANode_ServesItsFirstRequest_AndKeepsItsData()
+    {
+        using SimulatedCluster cluster = new(Unformed);
+        SimulatedNode node = cluster.AddNode();
+        node.Start();
+        Assert.That(FirstCall(cluster, node, "INCR a"), Is.EqualTo("1"));
+        node.Restart();
+        Assert.That(FirstCall(cluster, node, "INCR a"), Is.EqualTo("2"));
+        Assert.That(node.Warnings, Is.Empty);
+    }
+
+    [TestCase("", "waiting for RAFT.CLUSTER INIT")]
+    [TestCase(Seeds, "looking for the nodes of raft.bootstrap")]
+    [TestCase($"--raft.bootstrap {SimulatedNameServers.AllNodes}:6379/3", "looking for the nodes of raft.bootstrap")]
+    public void ANodeThatDoesNotFormAlone_SaysWhatItWaitsFor(string options, string expected)
+    {
+        List<string> lines = [];
+        using SimulatedCluster cluster = new(new ClusterSettings { Nodes = 0, Options = options, Trace = lines.Add });
+        cluster.AddNode().Start();
+        cluster.RunFor(100);
+        Assert.That(lines.Single(line => line.Contains("No cluster yet: waiting for RAFT", StringComparison.Ordinal)
+            || line.Contains("No cluster yet: looking", StringComparison.Ordinal)), Does.Contain(expected));
+    }
+
+    [Test]
+    public void ANode_CrashingWhileItForms_FormsAtItsNextStart([Range(0, 6, 2)] int milliseconds)
+    {
+        using SimulatedCluster cluster = new(Unformed);
+        SimulatedNode node = cluster.AddNode();
+        node.Start();
+        cluster.RunFor(milliseconds);
+        node.Restart();
+        Assert.That(FirstCall(cluster, node, "INCR a"), Is.EqualTo("1"));
+    }
+
+    [Test]
+    public void EveryNodeOfAGroup_AppearsAsAStandaloneMaster()
+    {
+        using SimulatedCluster cluster =
+            SimulatedCluster.Start(new ClusterSettings { Options = "--raft.standalone member" });
+        string[] refused = ["CLUSTER INFO", "CLUSTER SLOTS", "CLUSTER NODES", "CLUSTER SHARDS", "CLUSTER MYID",
+            "CLUSTER KEYSLOT a", "CLUSTER COUNTKEYSINSLOT 1", "READONLY", "READWRITE", "ASKING"];
+        foreach (SimulatedNode node in cluster.Nodes)
+        {
+            Assert.That(node.Call("INFO").Split("\r\n"), Is.SupersetOf(new[]
+            {
+                "redis_mode:standalone", "cluster_enabled:0", "role:master", "connected_slaves:0", "aof_enabled:1",
+            }));
+            Assert.That(node.Call("ROLE"), Does.StartWith("[master").And.EndWith("[]]"));
+            Assert.That(refused.Select(node.Call), Is.All.EqualTo("-ERR This instance has cluster support disabled"));
+        }
+    }
+
+    [Test]
+    public void AnEvictionPolicyKeptFromRedis_GivesWayToALimit_OnAllNodes()
+    {
+        using SimulatedCluster cluster =
+            SimulatedCluster.Start(new ClusterSettings { Options = "--maxmemory-policy allkeys-lru" });
+        Assert.That(cluster[1].Call("CONFIG SET maxmemory 1g maxmemory-policy noeviction"), Is.EqualTo("OK"));
+        cluster.Converge();
+        Assert.That(cluster[2].Call("CONFIG GET maxmemory"), Is.EqualTo("[maxmemory, 1000000000]"));
+    }
+
+    [TestCase(Seeds)]
+    [TestCase("--raft.standalone member")]
+    public void ANodeThatOthersHaveJoined_FormsNoSecondCluster_OnceItFollowsTheWarning(string advice)
+    {
+        using SimulatedCluster cluster = new(Unformed);
+        SimulatedNode[] nodes = [cluster.AddNode(), cluster.AddNode(), cluster.AddNode()];
+        nodes[1].Options = nodes[2].Options = Seeds;
+        nodes[0].Start();
+        Assert.That(FirstCall(cluster, nodes[0], "SET a 1"), Is.EqualTo("OK"));
+        cluster.Form();
+        Assert.That(nodes[2].Call("GET a"), Is.EqualTo("1"));
+        Assert.That(nodes[0].Warnings, Has.One.Contains("a second, empty cluster"));
+
+        Array.ForEach(nodes, node => node.Crash());
+        nodes[0].Options = advice;
+        nodes[0].ReplaceDisk();
+        nodes[0].Start();
+        cluster.RunFor(5000);
+
+        Assert.That(nodes[0].Call("GET a"), Does.StartWith("-NOCLUSTER"));
+    }
+
+    /// <summary>Sends a command on the first connection that the node accepts.</summary>
+    private static string FirstCall(SimulatedCluster cluster, SimulatedNode node, string line)
+    {
+        for (int attempt = 0; attempt < 50_000; attempt++)
+        {
+            using SimulatedClient client = node.Connect();
+            if (client.Socket is not null)
+                return client.Call(line);
+            cluster.RunFor(TimeSpan.FromMicroseconds(100));
+        }
+
+        return "the port stays closed";
+    }
+}
