@@ -4,11 +4,8 @@ namespace Redis.Server.Tests.Simulation;
 /// Complete nodes in this process, on simulated time, disks and connections. The same settings and calls always have
 /// the same outcome. Time passes only in the methods that say so; they throw if a node stops without cause.
 /// </summary>
-internal sealed class SimulatedCluster : IDisposable
+internal sealed class SimulatedCluster : SimulatedWorld
 {
-    /// <summary>The simulated time after which a test gives up waiting.</summary>
-    public static readonly TimeSpan DefaultLimit = TimeSpan.FromSeconds(60);
-
     private const int FirstOutsiderId = 50;
 
     private readonly List<SimulatedNode> _nodes = [];
@@ -16,11 +13,8 @@ internal sealed class SimulatedCluster : IDisposable
 
     /// <summary>Creates the nodes without starting them.</summary>
     public SimulatedCluster(ClusterSettings settings)
+        : base(settings)
     {
-        Settings = settings;
-        Random = new Random(settings.Seed);
-        Network = new SimulatedNetwork(this);
-        NameServers = new SimulatedNameServers(this);
         for (int id = 1; id <= settings.Nodes; id++)
             _nodes.Add(new SimulatedNode(this, id));
     }
@@ -28,21 +22,13 @@ internal sealed class SimulatedCluster : IDisposable
     /// <summary>Raised after each event in a node, between any two of which its state is consistent.</summary>
     public event Action<SimulatedNode>? Stepped;
 
-    public ClusterSettings Settings { get; }
-
-    public Scheduler Scheduler { get; } = new();
-
-    public SimulatedNetwork Network { get; }
-
-    public SimulatedNameServers NameServers { get; }
+    public override ClusterSettings Settings => (ClusterSettings)base.Settings;
 
     /// <summary>Added to the command line of every node at its next start.</summary>
     public string Options { get; set; } = "";
 
     /// <summary>What backup-to stands for, on nodes without a store of their own.</summary>
     public SimulatedStore Store { get; } = new();
-
-    public Random Random { get; }
 
     /// <summary>The group version beyond which no leader goes, as while a member runs an older release.</summary>
     public int VersionLimit
@@ -55,12 +41,14 @@ internal sealed class SimulatedCluster : IDisposable
         }
     } = Redis.Server.Engine.Formats.GroupVersion.Newest;
 
-    public TimeSpan Now => Scheduler.Now;
-
     public IReadOnlyList<SimulatedNode> Nodes => _nodes;
 
     /// <summary>The other machines in the network: those of tools, of a Redis, or of another group.</summary>
     public IReadOnlyList<SimulatedNode> Outsiders => _outsiders;
+
+    public override IEnumerable<SimulatedMachine> Machines => _nodes;
+
+    public override IEnumerable<SimulatedMachine> AllMachines => _nodes.Concat(_outsiders);
 
     /// <summary>The nodes that have not ended because they were removed.</summary>
     public IEnumerable<SimulatedNode> Members => _nodes.Where(node => !node.IsRemoved);
@@ -115,29 +103,9 @@ internal sealed class SimulatedCluster : IDisposable
         return _outsiders[^1];
     }
 
-    /// <summary>Lets time pass.</summary>
-    public void RunFor(TimeSpan time) => Scheduler.RunUntil(static () => false, time);
-
-    /// <inheritdoc cref="RunFor(TimeSpan)"/>
-    public void RunFor(int milliseconds) => RunFor(TimeSpan.FromMilliseconds(milliseconds));
-
-    /// <summary>Lets time pass until a condition holds, which is checked after every event.</summary>
-    /// <exception cref="SimulationException">It does not within the limit.</exception>
-    public void RunUntil(Func<bool> condition, TimeSpan? limit = null,
-        [System.Runtime.CompilerServices.CallerArgumentExpression(nameof(condition))] string text = "")
-    {
-        if (!condition() && !Scheduler.RunUntil(condition, limit ?? DefaultLimit))
-            throw new SimulationException("timeout", $"still false after {limit ?? DefaultLimit}: {text}");
-    }
-
     /// <summary>Lets time pass until every running node has applied the leader's whole log.</summary>
     public void Converge() => RunUntil(() => CurrentLeader is { } leader
         && _nodes.TrueForAll(node => !node.IsUp || node.AppliedIndex == leader.LastIndex));
-
-    public TimeSpan RandomTime(TimeSpan most) => new(Random.NextInt64(most.Ticks + 1));
-
-    public void Trace(string line) =>
-        Settings.Trace?.Invoke(FormattableString.Invariant($"{Now.TotalMilliseconds,10:0.000} {line}"));
 
     public void OnStepped(SimulatedNode node)
     {
@@ -145,12 +113,9 @@ internal sealed class SimulatedCluster : IDisposable
             Stepped?.Invoke(node);
     }
 
-    public void Dispose()
+    public override void Dispose()
     {
         Stepped = null;
-        _nodes.ForEach(node => node.Dispose());
-        _outsiders.ForEach(node => node.Dispose());
-        Scheduler.Invoke(static () => { }); // after the clean-up of the processes
-        Scheduler.Dispose();
+        base.Dispose();
     }
 }

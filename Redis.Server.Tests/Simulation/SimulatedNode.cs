@@ -1,6 +1,5 @@
 using Microsoft.Extensions.Logging;
 using Raft.Core;
-using Raft.Core.Tests.Harness;
 using Raft.Storage;
 using Raft.Storage.Holds;
 using Redis.Server.Engine.Scripting;
@@ -8,19 +7,19 @@ using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
 using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Loading;
 using Redis.Server.Frontend.Memory;
 using Redis.Server.Frontend.Requests;
+using Redis.Server.Modules.Backups;
 using Redis.Server.Modules.Sharding;
 using Redis.Server.Replica;
 using Timeout = System.Threading.Timeout;
 
 namespace Redis.Server.Tests.Simulation;
 
-/// <summary>One machine: its disk, its wall clock, and the server process that runs on it.</summary>
-internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposable
+/// <summary>A machine that runs the server.</summary>
+internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : SimulatedMachine(cluster, id), IDisposable
 {
-    public const int Port = 6379;
-
     private const string InstallThread = "snapshot install", WriterThread = "snapshot";
 
     // The option dir must name a directory that exists. No file is ever written there.
@@ -29,27 +28,13 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
 
     private static readonly string SnapshotPath = Path.Combine(EmptyDirectory, "dump.rdb");
 
-    private SimulatedProcess? _process;
     private Node? _server;
     private ServerOptions? _options;
     private Completion _stopRequested = null!;
-    private bool _isSyncing;
     private bool _isApplyStalled;
 
-    public int Id => id;
-
-    /// <summary>Its IP address. Change it only while the node is down.</summary>
-    public string Host { get; set; } = $"10.0.0.{id}";
-
-    public string Name { get; set; } = SimulatedNameServers.NameOf(id);
-
     /// <summary>Its raft.addr.</summary>
-    public string Address => $"{(cluster.Settings.UsesNames ? Name : Host)}:{Port}";
-
-    public FaultyDisk Disk { get; private set; } = new();
-
-    /// <summary>The content of raft.applying. It is never synced, so only a killed process leaves it.</summary>
-    public byte[] MarkFile { get; private set; } = new byte[ApplyMark.Length];
+    public string Address => $"{(Cluster.Settings.UsesNames ? Name : Host)}:{Port}";
 
     /// <summary>Whether the process has ended in a request of raft.fail-keys, and was not started since.</summary>
     public bool HasDiedInEntry { get; private set; }
@@ -72,7 +57,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     public string? ConfigFile { get; set; }
 
     /// <summary>What backup-to stands for, from the next start.</summary>
-    public SimulatedStore Store { get => field ?? cluster.Store; set; }
+    public SimulatedStore Store { get => field ?? Cluster.Store; set; }
 
     /// <summary>The memory that it announces from the next start. It does not limit the process.</summary>
     public long Memory { get; set; } = cluster.Settings.Memory;
@@ -83,35 +68,14 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     /// <summary>The smaller heap that earlier releases would have in its place, if any.</summary>
     public long? EarlierMemory { get; set; }
 
-    /// <summary>How far the wall clock is ahead.</summary>
-    public TimeSpan ClockSkew { get; set; }
-
-    /// <summary>Added to the time that each sync of the log takes.</summary>
-    public TimeSpan SyncDelay { get; set; }
-
-    /// <summary>The bytes per second at which the log is synced; 0 for no limit.</summary>
-    public int DiskRate { get; set; }
-
-    /// <summary>The longest read of its disk outside the log's background work.</summary>
-    public int LongestForegroundRead { get; set; }
-
-    /// <summary>Names of background threads that do not return from their next wait.</summary>
-    public HashSet<string> HeldThreads { get; } = [];
-
     /// <summary>Whether the node may stop because of its disk. Any other stop fails the simulation.</summary>
     public bool MayFailOnDisk { get; set; }
 
     /// <summary>The warnings and errors in its log.</summary>
     public List<string> Warnings { get; } = [];
 
-    /// <summary>Whether it has learned that it was removed from the cluster, and has ended for good.</summary>
-    public bool IsRemoved { get; private set; }
-
     /// <summary>Its id in the cluster, which is <see cref="Id"/> only for the nodes that have formed it.</summary>
     public int MemberId => Server.Host.Self.NodeId;
-
-    /// <summary>Whether the process has been asked to stop, or has been removed, and still runs.</summary>
-    public bool IsStopping { get => field && IsUp; private set; }
 
     /// <summary>Whether a step has set the maxmemory of the running process to one byte.</summary>
     public bool HasNoMemory { get => field && IsUp; set; }
@@ -121,18 +85,11 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
 
     public Timeline Past { get; } = new(cluster);
 
-    public bool IsPaused => _process is { IsPaused: true };
-
     /// <summary>When a script last made it BUSY.</summary>
     public TimeSpan? BusyAt { get; private set; }
 
-    public bool IsUp => _process is { IsAlive: true };
-
-    /// <summary>Whether one of its threads is suspended in the middle of its work.</summary>
-    public bool HasBlockedThread => _process is { BlockedThreads: > 0 };
-
     /// <summary>The running server, to look at.</summary>
-    public Node Server => _server ?? throw new InvalidOperationException($"Node {id} was never started.");
+    public Node Server => _server ?? throw new InvalidOperationException($"Node {Id} was never started.");
 
     public bool IsLeader => IsUp && Server.Host.Consensus.State.Role == RaftRole.Leader;
 
@@ -159,28 +116,25 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     /// <summary>Whether it is loading a snapshot that the leader has sent.</summary>
     public bool IsInstallingSnapshot => IsUp && Server.Host.Status.IsInstalling;
 
-    /// <summary>Starts the process, unless it runs. It then loads its data as time passes.</summary>
-    public void Start() => cluster.Scheduler.Invoke(() =>
-    {
-        if (_process is not null || IsRemoved)
-            return;
+    private SimulatedCluster Cluster => (SimulatedCluster)World;
 
-        cluster.Trace($"n{id} starts");
-        SimulatedProcess process = _process = new SimulatedProcess(cluster, this);
-        (_isSyncing, _isApplyStalled) = (false, false);
-        IsStopping = HasDiedInEntry = HasNoMemory = false;
+    protected override RaftLog? Log => Server.Host.Startup.Files?.Log;
+
+    protected override void Launch(SimulatedProcess process)
+    {
+        _isApplyStalled = HasDiedInEntry = HasNoMemory = false;
         process.Run(() =>
         {
             _stopRequested = new Completion();
             _options = CommandLine.Parse(ModuleList.All, CommandLineOf(), TextReader.Null);
             HeapBudget.Apply(_options, HeapLimit);
-            _options.Raft.QueueBytes = cluster.Settings.QueueBytes;
-            _options.Sharding.LargeValueBytes = cluster.Settings.LargeValueBytes;
+            _options.Raft.QueueBytes = Cluster.Settings.QueueBytes;
+            _options.Sharding.LargeValueBytes = Cluster.Settings.LargeValueBytes;
             (_options.ProcessMemory, _options.EarlierProcessMemory) = (Memory, EarlierMemory);
-            _options.Raft.RecentChangeBits = cluster.Settings.RecentChangeBits ?? _options.Raft.RecentChangeBits;
+            _options.Raft.RecentChangeBits = Cluster.Settings.RecentChangeBits ?? _options.Raft.RecentChangeBits;
             Store.Attach(_options);
-            _server = new Node(_options, new NodeLogger(cluster, process), sink: null);
-            _server.Host.Upgrade.Limit = cluster.VersionLimit;
+            _server = new Node(_options, new NodeLogger(Cluster, this, process), sink: null);
+            _server.Host.Upgrade.Limit = Cluster.VersionLimit;
             _server.Host.ApplyLoop.ScriptAnswers.Overdue += what =>
             {
                 Past.Note(Condition.ScriptOverdue);
@@ -190,52 +144,23 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
             scripts.Host = new ObservedScriptHost(scripts.Host!, NoteBusy);
             _ = RunAsync(_server, process);
         }, "main");
-    });
+    }
 
-    /// <summary>Ends the process: by default as kill -9 does, otherwise by a power cut.</summary>
-    public void Crash(CrashKind kind = CrashKind.Killed) => cluster.Scheduler.Invoke(() =>
+    protected override void CleanUp(SimulatedProcess process)
     {
-        if (_process is not { } process)
-            return;
-
-        cluster.Trace($"n{id} crashes: {kind}");
         Node server = Server;
-        _process = null;
-        process.Kill();
-        Disk.Crash(kind, cluster.Random);
-        MarkFile = kind == CrashKind.Killed ? MarkFile : new byte[ApplyMark.Length];
-        cluster.Network.OnProcessEnded(process, hasPower: kind == CrashKind.Killed);
         process.CleanUp(() => server.DisposeAsync().AsTask().Wait());
         // Once its threads have unwound.
-        cluster.Scheduler.After(TimeSpan.Zero, null, Scripts.Of(server.Context).Dispose);
-    });
+        Cluster.Scheduler.After(TimeSpan.Zero, null, Scripts.Of(server.Context).Dispose);
+    }
 
     /// <summary>Asks the process to stop, as SIGTERM does. It ends as time passes.</summary>
     public void Stop() => Post(() => _stopRequested.TrySetResult());
 
     public void Dispose() => Crash();
 
-    /// <summary>The machine and its disk are lost for good.</summary>
-    public void Destroy()
-    {
-        Crash(CrashKind.Lost);
-        IsRemoved = true;
-    }
-
-    public void Restart(CrashKind kind = CrashKind.Killed)
-    {
-        Crash(kind);
-        Start();
-    }
-
-    /// <summary>Stops the process as SIGSTOP does, or lets it continue.</summary>
-    public void Pause(bool isPaused = true) => _process?.IsPaused = isPaused;
-
-    /// <summary>Whether the background thread of this name exists. Between events it always waits.</summary>
-    public bool HasThread(string name) => IsUp && _process!.WaitingThreads.Contains(name);
-
     /// <summary>Opens a client connection.</summary>
-    public SimulatedClient Connect() => new(cluster, this);
+    public SimulatedClient Connect() => new(Cluster, this);
 
     /// <summary>Sends one command on a new connection, and lets time pass until it is answered.</summary>
     public string Call(string line)
@@ -248,20 +173,13 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     public void Configure(string name, string value) =>
         Post(() => _options!.Table.Set([(name, value)], mayChangeProtected: true));
 
-    /// <summary>Runs code inside the process, as one of its threads.</summary>
-    public void Post(Action work)
-    {
-        if (_process is { } process)
-            cluster.Scheduler.After(TimeSpan.Zero, process, work);
-    }
-
     /// <summary>
     /// Blocks the apply loop as a slow command would, or ends that. Raft continues, nothing is answered.
     /// </summary>
     public void StallApply(bool isStalled = true)
     {
         _isApplyStalled = isStalled;
-        if (isStalled && _process is { } process)
+        if (isStalled && Process is { } process)
         {
             Post(() => Server.Host.ApplyLoop.Post(
                 () => process.Block(() => !_isApplyStalled, Timeout.InfiniteTimeSpan)));
@@ -291,12 +209,6 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     /// <summary>Applies its whole log alone and takes a snapshot, as <c>recover</c> does. Time passes.</summary>
     public void RecoverAlone() => WaitForSnapshot(Server.Host.RecoverAloneAsync);
 
-    /// <summary>
-    /// Lets other files take all but so many bytes. Below 1 MB a leader refuses data, below 256 kB every entry, and
-    /// below 128 kB the log fails.
-    /// </summary>
-    public void FillDisk(long freeBytes) => Disk.Capacity = Disk.Paths.Sum(path => Disk[path].Length) + freeBytes;
-
     /// <summary>The content of its snapshot file.</summary>
     public byte[] ReadSnapshot() => Disk[SnapshotPath].Content();
 
@@ -314,42 +226,22 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
         Disk.SyncDirectory(EmptyDirectory);
     }
 
-    /// <summary>Gives the machine a copy of another one's disk.</summary>
-    public void CopyDisk(SimulatedNode original) => Disk = original.Disk.Clone();
+    public override bool WaitsBetweenChanges(string thread) => thread is LogArchiver.ThreadName
+        or ScheduledBackups.ThreadName or GroupCalls.ThreadName or IncomingCopy.ThreadName;
 
-    public void FreeDisk() => Disk.Capacity = long.MaxValue;
-
-    /// <summary>The disk has lost its power in the middle of an event.</summary>
-    public void OnPowerCut()
+    public override void AfterEvent()
     {
-        _process!.Kill();
-        cluster.Scheduler.After(TimeSpan.Zero, null, () => Crash(CrashKind.Torn));
-    }
-
-    /// <summary>Does what the log's thread would do next.</summary>
-    public void AfterEvent()
-    {
-        if (!_isSyncing && Server.Host.Startup.Files?.Log?.Syncer is { } syncer && syncer.TakeRequest())
-        {
-            _isSyncing = true;
-            SimulatedProcess? process = _process;
-            cluster.Scheduler.After(cluster.RandomTime(cluster.Settings.SyncLatency) + SyncDelay, _process, () =>
-            {
-                syncer.SyncOnce();
-                _isSyncing &= _process != process; // the node may have restarted during a slow sync
-            }, SimulatedProcess.LogThread);
-        }
-
+        base.AfterEvent();
         if (Scripts.Of(Server.Context).Monitor.BusyError is not null)
             NoteBusy();
 
-        cluster.OnStepped(this);
+        Cluster.OnStepped(this);
     }
 
     /// <summary>A thread that resumes from a wait can answer BUSY outside an event, so it is noted here.</summary>
     private void NoteBusy()
     {
-        BusyAt = cluster.Now;
+        BusyAt = Cluster.Now;
         Past.Note(Condition.Busy);
     }
 
@@ -360,26 +252,26 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     {
         Task<string?>? taken = null;
         Post(() => taken = take());
-        cluster.RunUntil(() => taken is { IsCompleted: true });
+        Cluster.RunUntil(() => taken is { IsCompleted: true });
         if (taken!.Result is { } failure)
             throw new SimulationException("snapshot", failure);
     }
 
     private string[] CommandLineOf()
     {
-        long election = (long)cluster.Settings.ElectionTimeout.TotalMilliseconds;
-        IEnumerable<string> founders = cluster.Settings.Formation switch
+        long election = (long)Cluster.Settings.ElectionTimeout.TotalMilliseconds;
+        IEnumerable<string> founders = Cluster.Settings.Formation switch
         {
-            Formation.SeedList => cluster.Nodes.Take(cluster.Settings.Nodes).Select(node => node.Address),
-            Formation.SeedName => [$"{SimulatedNameServers.AllNodes}:{Port}/{cluster.Settings.Nodes}"],
+            Formation.SeedList => Cluster.Nodes.Take(Cluster.Settings.Nodes).Select(node => node.Address),
+            Formation.SeedName => [$"{SimulatedNameServers.AllNodes}:{Port}/{Cluster.Settings.Nodes}"],
             _ => [],
         };
         string line = $"--bind {Host} --protected-mode no --raft.addr {Address} "
-            + $"--raft.id {(id <= cluster.Settings.Nodes ? id : 0)} "
+            + $"--raft.id {(Id <= Cluster.Settings.Nodes ? Id : 0)} "
             + (founders.Any() ? $"--raft.bootstrap {string.Join(',', founders)} " : "")
             + $"--raft.election-timeout {election} "
             + $"--raft.request-timeout {election / 5} --raft.periodic-interval {election / 10} "
-            + $"{cluster.Settings.Options} {cluster.Options} {Options}";
+            + $"{Cluster.Settings.Options} {Cluster.Options} {Options}";
         return
             [ConfigFile ?? "", "--dir", EmptyDirectory, .. line.Split(' ', StringSplitOptions.RemoveEmptyEntries),
                 .. Arguments];
@@ -402,15 +294,15 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
         }
         catch (StorageException exception) when (startsDamaged && !server.Host.Replica.IsStarted)
         {
-            cluster.Trace($"n{id} does not start: {exception.Message}");
+            Cluster.Trace($"n{Id} does not start: {exception.Message}");
             if (process.IsAlive)
                 Damage.Undo();
         }
         catch (RestartException)
         {
-            cluster.Scheduler.After(TimeSpan.Zero, null, () =>
+            Cluster.Scheduler.After(TimeSpan.Zero, null, () =>
             {
-                if (_process == process)
+                if (Process == process)
                     Restart();
             });
             return;
@@ -422,13 +314,13 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
         catch (Exception exception)
         {
             if (process.IsAlive && !(MayFailOnDisk && exception is (StorageException or IOException)))
-                cluster.Scheduler.Fail(new SimulationException("node stops", $"n{id}: {exception.Message}", exception));
+                Cluster.Scheduler.Fail(new SimulationException("node stops", $"n{Id}: {exception.Message}", exception));
         }
 
         if (process.IsAlive)
         {
             process.Kill();
-            cluster.Scheduler.After(TimeSpan.Zero, null, () => Crash());
+            Cluster.Scheduler.After(TimeSpan.Zero, null, () => Crash());
         }
     }
 
@@ -456,7 +348,8 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     }
 
     /// <summary>Keeps warnings, and fails the simulation at an exception that the server logs as a bug.</summary>
-    private sealed class NodeLogger(SimulatedCluster cluster, SimulatedProcess process) : ILoggerFactory, ILogger
+    private sealed class NodeLogger(SimulatedCluster cluster, SimulatedNode node, SimulatedProcess process)
+        : ILoggerFactory, ILogger
     {
         public ILogger CreateLogger(string categoryName) => this;
 
@@ -476,15 +369,15 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
                 return;
 
             string line = formatter(state, exception);
-            cluster.Trace($"n{process.Node.Id} {line}");
+            cluster.Trace($"n{node.Id} {line}");
             if (logLevel >= LogLevel.Warning)
-                process.Node.Warnings.Add(line);
+                node.Warnings.Add(line);
 
             if (logLevel >= LogLevel.Error && exception is not (null or IOException or StorageException)
                 && !IsInjected(exception))
             {
                 cluster.Scheduler.Fail(new SimulationException(
-                    "exception", $"n{process.Node.Id}: {line}: {exception.Message}", exception));
+                    "exception", $"n{node.Id}: {line}: {exception.Message}", exception));
             }
         }
 

@@ -58,7 +58,7 @@ internal sealed class SimulatedSource : IDisposable
         Ping();
     }
 
-    public string Host => _process.Node.Host;
+    public string Host => _process.Machine.Host;
 
     public bool WasFollowed => _acknowledgements.Count > 0;
 

@@ -1,5 +1,6 @@
 using NUnit.Framework;
 using Raft.Storage.Node;
+using SimulatedProcess = Raft.Core.Tests.Harness.SimulatedProcess;
 
 namespace Raft.Core.Tests.Storage.Node;
 

@@ -16,11 +16,12 @@ internal sealed class ScriptedNode : IDisposable
     /// <param name="answer">Returns the RESP reply to a request, given the script's word for it.</param>
     public ScriptedNode(SimulatedCluster cluster, Func<string[], string, string> answer)
     {
-        (_process, _answer) = (new SimulatedProcess(cluster, cluster.AddOutsider()) { IsServer = false }, answer);
+        Machine = cluster.AddOutsider();
+        (_process, _answer) = (new SimulatedProcess(cluster, Machine) { IsServer = false }, answer);
         _ = _process.Listen(SimulatedNode.Port, socket => _ = ServeAsync((SimulatedSocket)socket));
     }
 
-    public SimulatedNode Machine => _process.Node;
+    public SimulatedNode Machine { get; }
 
     public List<string[]> Received { get; } = [];
 

@@ -1,4 +1,4 @@
-namespace Redis.Server.Tests.Simulation;
+namespace Raft.Core.Tests.Harness.Machines;
 
 /// <summary>The clocks and timers of one process.</summary>
 internal sealed class SimulatedTime(Scheduler scheduler, SimulatedProcess process) : TimeProvider
@@ -9,9 +9,9 @@ internal sealed class SimulatedTime(Scheduler scheduler, SimulatedProcess proces
     public override long TimestampFrequency => TimeSpan.TicksPerSecond;
 
     // Each machine was booted at another time.
-    public override long GetTimestamp() => scheduler.Now.Ticks + (process.Node.Id * TimeSpan.TicksPerHour);
+    public override long GetTimestamp() => scheduler.Now.Ticks + (process.Machine.Id * TimeSpan.TicksPerHour);
 
-    public override DateTimeOffset GetUtcNow() => Start + scheduler.Now + process.Node.ClockSkew;
+    public override DateTimeOffset GetUtcNow() => Start + scheduler.Now + process.Machine.ClockSkew;
 
     public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
     {

@@ -1,14 +1,14 @@
 using System.Net;
 using System.Net.Sockets;
 
-namespace Redis.Server.Tests.Simulation;
+namespace Raft.Core.Tests.Harness.Machines;
 
 /// <summary>The connections between nodes and from clients, and their faults. Nodes are named by their ids.</summary>
 internal sealed class SimulatedNetwork
 {
     private static readonly TimeSpan UpkeepInterval = TimeSpan.FromMilliseconds(250);
 
-    private readonly SimulatedCluster _cluster;
+    private readonly SimulatedWorld _world;
     private readonly Dictionary<int, Listener> _listeners = [];
     private readonly HashSet<(int From, int To)> _cuts = [];
     private readonly Dictionary<(int From, int To), TimeSpan> _delays = [];
@@ -16,9 +16,9 @@ internal sealed class SimulatedNetwork
     private readonly List<SimulatedSocket> _sockets = [];
     private int _port;
 
-    public SimulatedNetwork(SimulatedCluster cluster)
+    public SimulatedNetwork(SimulatedWorld world)
     {
-        _cluster = cluster;
+        _world = world;
         Upkeep();
     }
 
@@ -33,7 +33,7 @@ internal sealed class SimulatedNetwork
     {
         foreach (int inside in side)
         {
-            foreach (SimulatedNode outside in _cluster.Nodes.Where(node => !side.Contains(node.Id)))
+            foreach (SimulatedMachine outside in _world.Machines.Where(node => !side.Contains(node.Id)))
             {
                 Cut(inside, outside.Id);
                 Cut(outside.Id, inside);
@@ -61,7 +61,7 @@ internal sealed class SimulatedNetwork
 
     /// <summary>Resets only the newest connection that one node has opened to another.</summary>
     public void ResetNewest(int from, int to) =>
-        Between(from, to).Last(socket => socket.Peer.Local is IPEndPoint { Port: SimulatedNode.Port })
+        Between(from, to).Last(socket => socket.Peer.Local is IPEndPoint { Port: SimulatedMachine.Port })
             .Reset(Latency(from, to));
 
     public bool HasBacklog() => _sockets.Exists(static socket => socket.HasBacklog);
@@ -75,7 +75,7 @@ internal sealed class SimulatedNetwork
         foreach (SimulatedSocket socket in _sockets)
         {
             socket.IsHeld = false;
-            _cluster.Scheduler.After(Latency(socket.NodeId, socket.Peer.NodeId), null, socket.Arrive);
+            _world.Scheduler.After(Latency(socket.NodeId, socket.Peer.NodeId), null, socket.Arrive);
         }
     }
 
@@ -84,12 +84,12 @@ internal sealed class SimulatedNetwork
 
     public bool IsCut(int from, int to) => _cuts.Count > 0 && _cuts.Contains((from, to));
 
-    public TimeSpan Latency(int from, int to) => _cluster.RandomTime(_cluster.Settings.NetworkLatency)
-        + (from > 0 && to > 0 ? _cluster.Settings.LinkDelay : TimeSpan.Zero)
+    public TimeSpan Latency(int from, int to) => _world.RandomTime(_world.Settings.NetworkLatency)
+        + (from > 0 && to > 0 ? _world.Settings.LinkDelay : TimeSpan.Zero)
         + (_delays.Count > 0 ? _delays.GetValueOrDefault((from, to)) : TimeSpan.Zero);
 
     public IDisposable Listen(SimulatedProcess process, Action<Transport> accept) =>
-        _listeners[process.Node.Id] = new Listener(process, accept);
+        _listeners[process.Machine.Id] = new Listener(process, accept);
 
     /// <summary>Connects at once; null if nobody listens.</summary>
     public SimulatedSocket? TryConnect(SimulatedProcess? from, int to)
@@ -97,9 +97,9 @@ internal sealed class SimulatedNetwork
         if (_listeners.GetValueOrDefault(to) is not { IsOpen: true } listener)
             return null;
 
-        SimulatedSocket socket = SimulatedSocket.Connect(_cluster, from, 10_000 + (_port++ % 50_000), listener.Process);
+        SimulatedSocket socket = SimulatedSocket.Connect(_world, from, 10_000 + (_port++ % 50_000), listener.Process);
         _sockets.AddRange(socket, socket.Peer);
-        _cluster.Scheduler.After(
+        _world.Scheduler.After(
             TimeSpan.Zero, listener.Process, () => listener.Accept(socket.Peer), SimulatedProcess.SocketThread);
         return socket;
     }
@@ -108,20 +108,20 @@ internal sealed class SimulatedNetwork
         SimulatedProcess from, string host, TimeSpan timeout, CancellationToken cancellation)
     {
         TaskCompletionSource<Transport> connected = new();
-        int self = from.Node.Id;
-        int to = _cluster.Nodes.Concat(_cluster.Outsiders).LastOrDefault(node => node.Host == host)?.Id ?? -1;
-        TimeSpan deadline = _cluster.Now + timeout;
-        _cluster.Scheduler.After(Latency(self, to) + Latency(to, self), from, Attempt);
+        int self = from.Machine.Id;
+        int to = _world.AllMachines.LastOrDefault(node => node.Host == host)?.Id ?? -1;
+        TimeSpan deadline = _world.Now + timeout;
+        _world.Scheduler.After(Latency(self, to) + Latency(to, self), from, Attempt);
         return connected.Task;
 
         void Attempt()
         {
             if (cancellation.IsCancellationRequested)
                 connected.SetCanceled(cancellation);
-            else if (_cluster.Now >= deadline)
+            else if (_world.Now >= deadline)
                 connected.SetException(new IOException("no answer in time"));
             else if (IsCut(self, to) || IsCut(to, self))
-                _cluster.Scheduler.After(TimeSpan.FromMilliseconds(50), from, Attempt);
+                _world.Scheduler.After(TimeSpan.FromMilliseconds(50), from, Attempt);
             else if (TryConnect(from, to) is { } socket)
                 connected.SetResult(socket);
             else
@@ -139,7 +139,7 @@ internal sealed class SimulatedNetwork
             if (hasPower)
                 socket.CloseByKernel();
             else
-                socket.Reset(_cluster.RandomTime(3 * _cluster.Settings.ElectionTimeout));
+                socket.Reset(_world.RandomTime(3 * _world.Settings.ElectionTimeout));
         }
     }
 
@@ -150,7 +150,7 @@ internal sealed class SimulatedNetwork
     {
         _sockets.RemoveAll(socket => socket.IsClosed && socket.Peer.IsClosed);
         _sockets.ForEach(socket => socket.CheckSilence());
-        _cluster.Scheduler.After(UpkeepInterval, null, Upkeep);
+        _world.Scheduler.After(UpkeepInterval, null, Upkeep);
     }
 
     private sealed class Listener(SimulatedProcess process, Action<Transport> accept) : IDisposable

@@ -45,8 +45,8 @@ internal sealed class Footprint
         .Select(pair => (Owner: pair.Key, Growth: pair.Value - earlier._bytes.GetValueOrDefault(pair.Key)))
         .OrderByDescending(field => field.Growth).Take(6).Select(field => $"{field.Owner} +{field.Growth}"));
 
-    private static bool IsProduct(Type type) => type.Assembly != typeof(Footprint).Assembly
-        && type.Namespace?.Split('.')[0] is "Raft" or "Redis";
+    private static bool IsProduct(Type type) =>
+        type.Namespace?.Split('.') is ["Raft" or "Redis", ..] and not [_, _, "Tests", ..];
 
     private static bool IsFollowed(object value) => value is not (IDisk or IDiskFile)
         && (value is string or Array or Delegate or Task or TaskCompletionSource || IsProduct(value.GetType())

@@ -1,10 +1,11 @@
 using System.Runtime.CompilerServices;
 
-namespace Redis.Server.Tests.Harness;
+namespace Raft.Core.Tests.Harness;
 
-/// <summary>Locates the source tree, for tests that read documents.</summary>
+/// <summary>Locates the source tree, for tests that read its files.</summary>
 internal static class SourceTree
 {
+    /// <summary>The folder of the solution.</summary>
     public static string Root { get; } = Find();
 
     public static string PathOf(params string[] parts) => Path.Combine([Root, .. parts]);

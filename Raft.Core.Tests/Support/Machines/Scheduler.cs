@@ -2,13 +2,13 @@ using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
 using System.Runtime.ExceptionServices;
 
-namespace Redis.Server.Tests.Simulation;
+namespace Raft.Core.Tests.Harness.Machines;
 
 /// <summary>
 /// Simulated time, and the one thread of control on which all nodes run. Events run in the order of their times.
 /// </summary>
 /// <remarks>
-/// Some server code blocks: a script waits for the leader's verdict, a snapshot for the apply loop. An event that
+/// Some code blocks: a script waits for the leader's verdict, a snapshot for the apply loop. An event that
 /// blocks keeps its stack, and the event loop continues on a spare one. The stacks are threads, of which exactly one
 /// runs at any moment, so the operating system decides nothing.
 /// </remarks>
@@ -41,14 +41,14 @@ internal sealed class Scheduler : IDisposable
     /// <summary>Time since the start.</summary>
     public TimeSpan Now { get; private set; }
 
-    /// <summary>The name of the server's thread that the current event stands for.</summary>
+    /// <summary>The name of the node's thread that the current event stands for.</summary>
     public string CurrentThread => _running?.Name ?? "";
 
     /// <summary>Runs work after a delay.</summary>
     /// <param name="delay">From now.</param>
     /// <param name="process">In which it runs; null for clients, faults and the network.</param>
     /// <param name="work">May block.</param>
-    /// <param name="thread">The server's thread that it stands for.</param>
+    /// <param name="thread">The node's thread that it stands for.</param>
     public void After(TimeSpan delay, SimulatedProcess? process, Action work, string thread = "") =>
         _events.Enqueue(new Event(process, work, thread), ((Now + delay).Ticks, _number++));
 
@@ -66,7 +66,7 @@ internal sealed class Scheduler : IDisposable
         {
             _hasEscape = false;
             throw new SimulationException(
-                "escape", "server code ran on the thread pool: use Platform and Completion, not Task.Delay or a timer");
+                "escape", "a node's code ran on the thread pool: use Platform and Completion, not Task.Delay or a timer");
         }
 
         if (Interlocked.Exchange(ref _failure, null) is { } failure)

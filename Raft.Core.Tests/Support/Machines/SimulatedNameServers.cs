@@ -1,10 +1,10 @@
 using System.Net;
 using System.Net.Sockets;
 
-namespace Redis.Server.Tests.Simulation;
+namespace Raft.Core.Tests.Harness.Machines;
 
 /// <summary>The only name servers that simulated nodes reach. They know each machine, and one name of all.</summary>
-internal sealed class SimulatedNameServers(SimulatedCluster cluster)
+internal sealed class SimulatedNameServers(SimulatedWorld world)
 {
     public const string AllNodes = "nodes.test";
 
@@ -19,9 +19,10 @@ internal sealed class SimulatedNameServers(SimulatedCluster cluster)
     public Task<IPAddress[]> LookUpAsync(SimulatedProcess process, string name)
     {
         TaskCompletionSource<IPAddress[]> answer = new();
-        cluster.Scheduler.After(Latency + cluster.RandomTime(cluster.Settings.NetworkLatency), process, () =>
+        world.Scheduler.After(Latency + world.RandomTime(world.Settings.NetworkLatency), process, () =>
         {
-            IPAddress[] found = [.. cluster.Members.Where(node => name == AllNodes || name == node.Name)
+            IPAddress[] found = [.. world.Machines
+                .Where(node => !node.IsRemoved && (name == AllNodes || name == node.Name))
                 .Select(node => IPAddress.Parse(node.Host))];
             if (AreDown || found.Length == 0)
                 answer.SetException(new SocketException((int)(AreDown ? SocketError.TryAgain : SocketError.NoData)));

@@ -1,5 +1,6 @@
 using System.ComponentModel;
 using NUnit.Framework;
+using Raft.Core.Tests.Harness;
 
 namespace Raft.Core.Tests.Packages;
 

@@ -1,9 +1,7 @@
 using Raft.Storage;
 using Raft.Storage.Links;
-using Redis.Server.Frontend.Loading;
-using Redis.Server.Modules.Backups;
 
-namespace Redis.Server.Tests.Simulation;
+namespace Raft.Core.Tests.Harness.Machines;
 
 /// <summary>The operating system as one run of a node sees it, from its start to its end.</summary>
 internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
@@ -19,22 +17,22 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
     // Small, so that a few requests make the log rotate and let a snapshot free it.
     private const int SegmentBytes = 16 * 1024;
 
-    private readonly SimulatedCluster _cluster;
+    private readonly SimulatedWorld _world;
     private readonly Scheduler _scheduler;
     private readonly List<(Action Work, string Thread)> _whilePaused = [];
     private readonly List<IDeferredWork> _deferred = [];
     private bool _isPaused;
     private bool _isCleaningUp;
 
-    public SimulatedProcess(SimulatedCluster cluster, SimulatedNode node)
+    public SimulatedProcess(SimulatedWorld world, SimulatedMachine machine)
     {
-        (_cluster, _scheduler, Node) = (cluster, cluster.Scheduler, node);
+        (_world, _scheduler, Machine) = (world, world.Scheduler, machine);
         Time = new SimulatedTime(_scheduler, this);
-        Disk = new ProcessDisk(this, node.Disk);
-        Names = new NameCache(name => cluster.NameServers.LookUpAsync(this, name), Time);
+        Disk = new ProcessDisk(this, machine.Disk);
+        Names = new NameCache(name => world.NameServers.LookUpAsync(this, name), Time);
     }
 
-    public SimulatedNode Node { get; }
+    public SimulatedMachine Machine { get; }
 
     public bool IsAlive { get; private set; } = true;
 
@@ -51,15 +49,15 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
 
     public TimeProvider Time { get; }
 
-    public Random Random => _cluster.Random;
+    public Random Random => _world.Random;
 
     public IDisk Disk { get; }
 
     public NameCache Names { get; }
 
-    public byte[]? MarkFile => IsAlive ? Node.MarkFile : null;
+    public byte[]? MarkFile => IsAlive ? Machine.MarkFile : null;
 
-    public int? LongAppendBytes => _cluster.Settings.LongAppendBytes;
+    public int? LongAppendBytes => _world.Settings.LongAppendBytes;
 
     /// <summary>Whether it is stopped as by SIGSTOP. Its events run when that ends.</summary>
     public bool IsPaused
@@ -89,7 +87,7 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
 
         Enter(work);
         if (IsAlive && IsServer)
-            Node.AfterEvent();
+            Machine.AfterEvent();
     }
 
     /// <summary>From now on nothing that it does has an effect.</summary>
@@ -117,14 +115,14 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
     {
         // Shorter writes include the header of a new segment, which is synced under a lock.
         const int mostWithoutWait = 8 * 1024;
-        if (Node.DiskRate > 0 && bytes > mostWithoutWait && _scheduler.CurrentThread == LogThread)
-            Block(() => Node.DiskRate == 0 || Node.IsStopping, TimeSpan.FromSeconds((double)bytes / Node.DiskRate));
+        if (Machine.DiskRate > 0 && bytes > mostWithoutWait && _scheduler.CurrentThread == LogThread)
+            Block(() => Machine.DiskRate == 0 || Machine.IsStopping, TimeSpan.FromSeconds((double)bytes / Machine.DiskRate));
     }
 
     public void OnReading(int bytes)
     {
         if (_scheduler.CurrentThread != MaintenanceThread)
-            Node.LongestForegroundRead = Math.Max(Node.LongestForegroundRead, bytes);
+            Machine.LongestForegroundRead = Math.Max(Machine.LongestForegroundRead, bytes);
     }
 
     public void Schedule(string thread, Action work) => _scheduler.After(WakeUpLatency(), this, work, thread);
@@ -135,7 +133,7 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
         if (IsAlive && timeout != TimeSpan.Zero)
         {
             // Also a wait that is over at once may lose the processor. That lets other events see half-done work.
-            bool isPreempted = _cluster.Random.Next(100) < _cluster.Settings.PreemptionPercent;
+            bool isPreempted = _world.Random.Next(100) < _world.Settings.PreemptionPercent;
             bool hasTimedOut = false;
             if (isPreempted)
                 _scheduler.After(WakeUpLatency() * 20, this, () => isPreempted = false);
@@ -144,12 +142,10 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
                 _scheduler.After(timeout, this, () => hasTimedOut = true);
 
             bool MayContinue() => !IsAlive
-                || (!isPreempted && !_isPaused && !Node.HeldThreads.Contains(thread) && (hasTimedOut || condition()));
+                || (!isPreempted && !_isPaused && !Machine.HeldThreads.Contains(thread) && (hasTimedOut || condition()));
             if (!MayContinue())
             {
-                // These threads mostly wait, and never in the middle of a change to the node's state.
-                int count = thread is LogArchiver.ThreadName or ScheduledBackups.ThreadName or GroupCalls.ThreadName
-                    or IncomingCopy.ThreadName ? 0 : 1;
+                int count = Machine.WaitsBetweenChanges(thread) ? 0 : 1;
                 BlockedThreads += count;
                 WaitingThreads.Add(thread);
                 _scheduler.Block(MayContinue);
@@ -201,7 +197,7 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
 
     public bool TryDefer(IDeferredWork work)
     {
-        if (!_cluster.Settings.BatchesSockets || _scheduler.CurrentThread != SocketThread)
+        if (!_world.Settings.BatchesSockets || _scheduler.CurrentThread != SocketThread)
             return false;
 
         if (_deferred.Count == 0)
@@ -213,10 +209,10 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
         return true;
     }
 
-    public IDisposable Listen(int port, Action<Transport> accept) => _cluster.Network.Listen(this, accept);
+    public IDisposable Listen(int port, Action<Transport> accept) => _world.Network.Listen(this, accept);
 
     public Task<Transport> ConnectAsync(string host, int port, TimeSpan timeout, CancellationToken cancellation) =>
-        _cluster.Network.ConnectAsync(this, host, timeout, cancellation);
+        _world.Network.ConnectAsync(this, host, timeout, cancellation);
 
     protected override void QueueTask(Task task) => Schedule("pool", () => TryExecuteTask(task));
 
@@ -224,11 +220,11 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
 
     protected override IEnumerable<Task> GetScheduledTasks() => [];
 
-    private TimeSpan WakeUpLatency() => _cluster.RandomTime(_cluster.Settings.ThreadLatency);
+    private TimeSpan WakeUpLatency() => _world.RandomTime(_world.Settings.ThreadLatency);
 
     /// <summary>Simulates a thread pool that is sometimes starved.</summary>
     private void RunInBackground(Action work) => _scheduler.After(
-        Random.Next(4) > 0 ? WakeUpLatency() : _cluster.RandomTime(_cluster.Settings.ElectionTimeout), this, work,
+        Random.Next(4) > 0 ? WakeUpLatency() : _world.RandomTime(_world.Settings.ElectionTimeout), this, work,
         MaintenanceThread);
 
     private void Enter(Action work)

@@ -1,12 +1,9 @@
 using System.Globalization;
-using System.Runtime.CompilerServices;
 using FsCheck;
-
-[assembly: Raft.Core.Tests.Harness.SeededProperties]
 
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>Settings of every run of both test projects.</summary>
+/// <summary>Settings of every run of the test projects.</summary>
 internal static class TestDefaults
 {
     /// <summary>The seed of the FsCheck properties. It is fixed, so that a failure can be repeated.</summary>
@@ -15,10 +12,6 @@ internal static class TestDefaults
 
     /// <summary>For a test that checks a property itself.</summary>
     public static Config Properties => Config.QuickThrowOnFailure.WithReplay(Seed, 1);
-
-    /// <summary>Processes that the tests start inherit the variable.</summary>
-    [ModuleInitializer]
-    internal static void CheckThreadRoles() => Environment.SetEnvironmentVariable(Affinity.Variable, "1");
 }
 
 /// <summary>Gives all [Property] tests the seed.</summary>

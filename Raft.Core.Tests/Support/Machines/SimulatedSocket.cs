@@ -3,7 +3,7 @@ using System.Net;
 using System.Threading.Tasks.Sources;
 using Raft.Storage.Links;
 
-namespace Redis.Server.Tests.Simulation;
+namespace Raft.Core.Tests.Harness.Machines;
 
 /// <summary>
 /// One end of a TCP connection: bytes arrive in order or not at all, a full window blocks the sender, and what was sent
@@ -11,7 +11,7 @@ namespace Redis.Server.Tests.Simulation;
 /// </summary>
 internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
 {
-    private readonly SimulatedCluster _cluster;
+    private readonly SimulatedWorld _world;
     private readonly IPEndPoint _local;
     private readonly Action _arrive;
     private readonly Action _wake;
@@ -31,15 +31,15 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
     private bool _hasReceivedEnd;
     private bool _isBroken;
 
-    private SimulatedSocket(SimulatedCluster cluster, SimulatedProcess? process, int port)
+    private SimulatedSocket(SimulatedWorld world, SimulatedProcess? process, int port)
     {
-        (_cluster, Process) = (cluster, process);
-        _local = new IPEndPoint(IPAddress.Parse(process?.Node.Host ?? "10.0.0.100"), port);
+        (_world, Process) = (world, process);
+        _local = new IPEndPoint(IPAddress.Parse(process?.Machine.Host ?? "10.0.0.100"), port);
         (_arrive, _wake) = (Arrive, Wake);
     }
 
     /// <summary>Whether bytes still wait for a link of limited bandwidth, which a heal does not speed up.</summary>
-    public bool HasBacklog => _busyUntil > _cluster.Now;
+    public bool HasBacklog => _busyUntil > _world.Now;
 
     /// <summary>Null at a client's end.</summary>
     public SimulatedProcess? Process { get; }
@@ -47,7 +47,7 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
     public SimulatedSocket Peer { get; private set; } = null!;
 
     /// <summary>The node at this end; 0 for a client.</summary>
-    public int NodeId => Process?.Node.Id ?? 0;
+    public int NodeId => Process?.Machine.Id ?? 0;
 
     /// <summary>Whether what this end sends stays in the network.</summary>
     public bool IsHeld { get; set; }
@@ -89,10 +89,10 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
 
     /// <summary>Returns the end that dialed.</summary>
     public static SimulatedSocket Connect(
-        SimulatedCluster cluster, SimulatedProcess? from, int port, SimulatedProcess to)
+        SimulatedWorld world, SimulatedProcess? from, int port, SimulatedProcess to)
     {
-        SimulatedSocket near = new(cluster, from, port);
-        near.Peer = new SimulatedSocket(cluster, to, SimulatedNode.Port) { Peer = near };
+        SimulatedSocket near = new(world, from, port);
+        near.Peer = new SimulatedSocket(world, to, SimulatedMachine.Port) { Peer = near };
         return near;
     }
 
@@ -118,13 +118,13 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
 
         _unread += bytes.Length;
         BytesSent += bytes.Length;
-        int rate = _cluster.Network.RateOf(NodeId, Peer.NodeId);
+        int rate = _world.Network.RateOf(NodeId, Peer.NodeId);
         if (rate == 0)
             Transmit(bytes.ToArray());
         else
             TransmitSlowly(bytes, rate);
 
-        if (_unread <= _cluster.Settings.WindowBytes || Process is null)
+        if (_unread <= _world.Settings.WindowBytes || Process is null)
             return ValueTask.CompletedTask;
 
         _windowOpened = new TaskCompletionSource();
@@ -145,7 +145,7 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
         if (EndSentAt is null && !_isBroken)
             Transmit([]);
 
-        EndSentAt ??= _cluster.Now;
+        EndSentAt ??= _world.Now;
     }
 
     public override void Shutdown()
@@ -170,7 +170,7 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
         SendEnd();
         Break();
         if (Peer._windowOpened is not null)
-            _cluster.Scheduler.After(Latency(), null, Peer.Break);
+            _world.Scheduler.After(Latency(), null, Peer.Break);
     }
 
     /// <summary>The connection is reset. What is in flight is lost, and the other end notices after a delay.</summary>
@@ -178,24 +178,24 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
     {
         _inFlight.Clear();
         Break();
-        _cluster.Scheduler.After(peerNoticesAfter, null, Peer.Break);
+        _world.Scheduler.After(peerNoticesAfter, null, Peer.Break);
     }
 
     /// <summary>Delivers the segments that are due, unless the network holds them.</summary>
     public void Arrive()
     {
-        if (IsHeld || _cluster.Network.IsCut(NodeId, Peer.NodeId))
+        if (IsHeld || _world.Network.IsCut(NodeId, Peer.NodeId))
             return;
 
         bool hasArrived = false;
-        while (_inFlight.TryPeek(out (byte[] Bytes, TimeSpan At) segment) && segment.At <= _cluster.Now)
+        while (_inFlight.TryPeek(out (byte[] Bytes, TimeSpan At) segment) && segment.At <= _world.Now)
         {
             _inFlight.Dequeue();
             hasArrived = true;
             if (segment.Bytes.Length == 0)
                 Peer._hasReceivedEnd = true;
             else if (Peer._isBroken)
-                _cluster.Scheduler.After(Latency(), null, Break);
+                _world.Scheduler.After(Latency(), null, Break);
             else
                 Peer._received.Enqueue(segment.Bytes);
         }
@@ -210,7 +210,7 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
     public void CheckSilence()
     {
         if (_silenceLimit > TimeSpan.Zero && !_isBroken && !IsHeld
-            && _inFlight.TryPeek(out (byte[], TimeSpan At) oldest) && _cluster.Now - oldest.At > _silenceLimit)
+            && _inFlight.TryPeek(out (byte[], TimeSpan At) oldest) && _world.Now - oldest.At > _silenceLimit)
         {
             Reset(_silenceLimit);
         }
@@ -226,7 +226,7 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
 
     private static IOException Broken() => new("Connection reset");
 
-    private TimeSpan Latency() => _cluster.Network.Latency(NodeId, Peer.NodeId);
+    private TimeSpan Latency() => _world.Network.Latency(NodeId, Peer.NodeId);
 
     /// <summary>The receiver sees progress every 20 ms.</summary>
     private void TransmitSlowly(ReadOnlyMemory<byte> bytes, int rate)
@@ -234,17 +234,17 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
         for (int at = 0, size = Math.Max(1, rate / 50); at < bytes.Length; at += size)
         {
             byte[] segment = bytes.Slice(at, Math.Min(size, bytes.Length - at)).ToArray();
-            _busyUntil = (_busyUntil > _cluster.Now ? _busyUntil : _cluster.Now)
+            _busyUntil = (_busyUntil > _world.Now ? _busyUntil : _world.Now)
                 + TimeSpan.FromSeconds((double)segment.Length / rate);
-            Transmit(segment, queued: _busyUntil - _cluster.Now);
+            Transmit(segment, queued: _busyUntil - _world.Now);
         }
     }
 
     private void Transmit(byte[] segment, TimeSpan queued = default)
     {
-        _lastArrival = new TimeSpan(Math.Max(_lastArrival.Ticks, (_cluster.Now + queued + Latency()).Ticks));
+        _lastArrival = new TimeSpan(Math.Max(_lastArrival.Ticks, (_world.Now + queued + Latency()).Ticks));
         _inFlight.Enqueue((segment, _lastArrival));
-        _cluster.Scheduler.After(_lastArrival - _cluster.Now, null, _arrive);
+        _world.Scheduler.After(_lastArrival - _world.Now, null, _arrive);
     }
 
     private void Break()
@@ -256,14 +256,14 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
     private void WakeLater()
     {
         if (_receiveBuffer is not null || _windowOpened is not null)
-            _cluster.Scheduler.After(TimeSpan.Zero, Process, _wake, SimulatedProcess.SocketThread);
+            _world.Scheduler.After(TimeSpan.Zero, Process, _wake, SimulatedProcess.SocketThread);
     }
 
     /// <summary>Completes the pending calls that can be completed.</summary>
     private void Wake()
     {
         if (_windowOpened is { } opened
-            && (_isBroken || EndSentAt is not null || _unread <= _cluster.Settings.WindowBytes))
+            && (_isBroken || EndSentAt is not null || _unread <= _world.Settings.WindowBytes))
         {
             _windowOpened = null;
             if (_isBroken)
@@ -300,7 +300,7 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
 
         Peer._unread -= count;
         if (Peer.Process is null)
-            _reads.Add((Peer.BytesSent - Peer._unread, _cluster.Now));
+            _reads.Add((Peer.BytesSent - Peer._unread, _world.Now));
 
         if (Peer._windowOpened is not null)
             Peer.WakeLater();
@@ -308,7 +308,7 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
         // A read into an empty buffer only waits for bytes.
         bool isEnd = count == 0 && _received.Count == 0;
         if (isEnd)
-            EndReadAt ??= _cluster.Now;
+            EndReadAt ??= _world.Now;
 
         return isEnd && _isBroken && !_hasReceivedEnd ? -1 : count;
     }

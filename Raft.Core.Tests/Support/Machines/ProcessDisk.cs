@@ -1,7 +1,6 @@
-using Raft.Core.Tests.Harness;
 using Raft.Storage;
 
-namespace Redis.Server.Tests.Simulation;
+namespace Raft.Core.Tests.Harness.Machines;
 
 /// <summary>
 /// A node's disk as one process sees it: a power cut kills the process, and a killed one changes nothing.
@@ -52,7 +51,7 @@ internal sealed class ProcessDisk(SimulatedProcess process, FaultyDisk disk) : I
         }
     }
 
-    private void LosePower() => process.Node.OnPowerCut();
+    private void LosePower() => process.Machine.OnPowerCut();
 
     private sealed class OpenFile(ProcessDisk disk, SimulatedProcess owner, IDiskFile file) : IDiskFile
     {
