@@ -84,6 +84,9 @@ internal enum PeerFrame : byte
 
     /// <summary>A request to join that includes the sender's application version.</summary>
     VersionedJoin = 44,
+
+    /// <summary>Whether the sender has replayed its log, and which application versions it still needs.</summary>
+    VersionReport = 45,
 }
 
 /// <summary>

@@ -34,6 +34,7 @@ public sealed class ContinuationTests
         ["RaftNode.Watch()"] = (m, c) => NextAsync(m.Node.Watch(c), () => m.Node.ProposeAsync(TestCounters.Add(1, 1))),
         ["RaftNode.BackupAsync(destination)"] = (m, c) => m.Node.BackupAsync(Stream.Null, c),
         ["RaftNode.TakeSnapshotAsync()"] = (m, c) => m.Node.TakeSnapshotAsync(c),
+        ["RaftNode.RetireVersionsBeforeAsync(version)"] = (m, c) => m.Node.RetireVersionsBeforeAsync(0, c),
         ["RaftNode.CompareStatesAsync()"] = (m, c) => m.Node.CompareStatesAsync(c),
         ["RaftHealthCheck.CheckHealthAsync(context)"] = (m, c) => CheckHealthAsync(m.Node, c),
         ["RaftStateMachine.ProposeAsync(command)"] = (m, c) => m.Typed.ProposeAsync(1, c),

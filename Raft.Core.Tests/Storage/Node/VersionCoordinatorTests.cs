@@ -51,6 +51,57 @@ public sealed class VersionCoordinatorTests
         Assert.That(lone.Member.Inspect(server => versions.FindNext(server, NodeCodec.Version), -1), Is.Zero);
     }
 
+    [TestCase(2, 2, 2, ExpectedResult = 2)]
+    [TestCase(0, 2, 2, ExpectedResult = 0)]
+    [TestCase(2, 0, 2, ExpectedResult = 0)]
+    [TestCase(2, 2, 1, ExpectedResult = 0)]
+    public int AnOffer_CountsOnceItsBuildHasReplayedTheLog(int own, int second, int third)
+    {
+        LoneMember lone = new();
+        lone.Lead();
+        VersionCoordinator versions = Coordinator(lone, 2, _ => 2);
+        lone.Member.Step(_ =>
+        {
+            versions.Reports.Own = new VersionReport(own, 0, 0);
+            versions.Reports.Receive(2, new VersionReport(second, 0, 0));
+            versions.Reports.Receive(3, new VersionReport(third, 0, 0));
+        });
+        Assert.That(lone.Member.Inspect(server => versions.FindNext(server, NodeCodec.Version, isNewCluster: true), -1),
+            Is.EqualTo(2));
+        return lone.Member.Inspect(server => versions.FindNext(server, NodeCodec.Version), -1);
+    }
+
+    [Test]
+    public void Calls_AreHeldOnlyWhileAllMembersOfferTheVersion([Values(null, 0, 2)] int? third)
+    {
+        LoneMember lone = new();
+        lone.Lead();
+        VersionCoordinator versions = Coordinator(lone, 2, id => id == 2 ? 2 : third);
+        versions.Reports.Own = default;
+        lone.Member.Step(server => versions.FindNext(server, NodeCodec.Version));
+        Assert.That(versions.HoldsCalls, Is.EqualTo(third == 2));
+    }
+
+    [Test]
+    public void AReport_IsSentOnceToEachMember_AndNotByAProgramWithoutVersions([Values(0, 3)] int offer)
+    {
+        LoneMember lone = new();
+        lone.Lead();
+        VersionReports reports = new(lone.Options with { ApplicationVersion = offer }, lone) { Own = new(3, 1, 2) };
+        lone.Sent.Clear();
+        lone.Member.Step(reports.Send);
+        lone.Member.Step(reports.Send);
+
+        Assert.That(lone.Sent.Where(frame => PeerCodec.Kind(frame) == PeerFrame.VersionReport).Select(Read),
+            Is.EqualTo(Enumerable.Repeat(reports.Own, offer == 0 ? 0 : 2)));
+
+        static VersionReport Read(byte[] frame)
+        {
+            ByteReader reader = PeerCodec.Open(frame);
+            return NodeCodec.ReadVersionReport(ref reader);
+        }
+    }
+
     [Test]
     public void AVersionEntry_CannotBeProposedAsAPayload()
     {
@@ -75,6 +126,13 @@ public sealed class VersionCoordinatorTests
     private static VersionCoordinator Coordinator(LoneMember lone, int own, Func<int, int?> offerOf)
     {
         RaftNodeOptions options = lone.Options with { ApplicationVersion = own };
-        return new(options, new VersionState(options, _ => { }, NullLogger.Instance), offerOf, NullLogger.Instance);
+        VersionReports reports = new(options, lone) { Own = new VersionReport(own, 0, 0) };
+        lone.Member.Step(_ =>
+        {
+            for (int member = 2; member <= 3; member++)
+                reports.Receive(member, new VersionReport(offerOf(member) ?? 0, 0, 0));
+        });
+        VersionState state = new(options, _ => { }, NullLogger.Instance);
+        return new(options, state, offerOf, reports, NullLogger.Instance);
     }
 }

@@ -40,7 +40,11 @@ public sealed class RaftHostOptions
     /// <inheritdoc cref="RaftNodeOptions.AllowDowngrade"/>
     public bool AllowDowngrade { get; set; }
 
-    /// <inheritdoc cref="RaftNodeOptions.ApplicationVersion"/>
+    /// <summary>
+    /// As <see cref="RaftNodeOptions.ApplicationVersion"/>. It describes the code, so prefer to set it with
+    /// <see cref="Adjust"/>, which overrides the configuration. An old build that read a newer number from its
+    /// configuration would apply new entries by its old rules.
+    /// </summary>
     public int ApplicationVersion { get; set; }
 
     /// <inheritdoc cref="RaftNodeOptions.DigestInterval"/>

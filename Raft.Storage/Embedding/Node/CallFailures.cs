@@ -51,5 +51,5 @@ internal sealed class CallFailures<TResult>(
         member.Replica.Digests.IsDiverged ? "This node's state differs from the majority's, and is being reloaded."
         : cluster.WaitReason is { } obstacle ? $"This node is not ready: {obstacle}."
         : loop.Watchdog.Description is { } activity ? $"The state machine of this node is still {activity}."
-        : $"Is a majority of the members up, and reachable from {options.Address}?";
+        : member.Versions?.Obstacle ?? $"Is a majority of the members up, and reachable from {options.Address}?";
 }

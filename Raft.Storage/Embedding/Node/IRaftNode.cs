@@ -30,6 +30,9 @@ public interface IRaftNode<TResult>
     /// <inheritdoc cref="RaftNode{TResult}.ActiveVersion"/>
     int ActiveVersion => 0;
 
+    /// <inheritdoc cref="RaftNode{TResult}.OldestVersionInUse"/>
+    int OldestVersionInUse => 0;
+
     /// <inheritdoc cref="RaftNode{TResult}.ProposeAsync(ReadOnlyMemory{byte}, CancellationToken)"/>
     Task<TResult> ProposeAsync(ReadOnlyMemory<byte> payload, CancellationToken cancellationToken = default);
 
@@ -77,6 +80,10 @@ public interface IRaftNode<TResult>
 
     /// <inheritdoc cref="RaftNode{TResult}.TakeSnapshotAsync"/>
     Task TakeSnapshotAsync(CancellationToken cancellationToken = default) => throw new NotSupportedException();
+
+    /// <inheritdoc cref="RaftNode{TResult}.RetireVersionsBeforeAsync"/>
+    Task RetireVersionsBeforeAsync(int version, CancellationToken cancellationToken = default) =>
+        throw new NotSupportedException();
 
     /// <inheritdoc cref="RaftNode{TResult}.CompareStatesAsync"/>
     Task<StateComparison> CompareStatesAsync(CancellationToken cancellationToken = default) =>

@@ -82,7 +82,10 @@ public interface IStateMachine<TResult>
 
     internal static long BuildOf(Type type) => BitConverter.ToInt64(type.Module.ModuleVersionId.ToByteArray());
 
-    /// <summary>Writes the whole state. No entry is applied meanwhile.</summary>
+    /// <summary>
+    /// Writes the whole state. No entry is applied meanwhile. If the snapshot was only meant to shorten a restart or to
+    /// retire a version, an exception postpones it, and the node goes on.
+    /// </summary>
     /// <param name="snapshot">A write-only stream.</param>
     void Save(Stream snapshot);
 

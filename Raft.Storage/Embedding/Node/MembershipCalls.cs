@@ -112,6 +112,37 @@ internal sealed class MembershipCalls<TResult>(
         throw isMember ? failures.OutcomeUnknown("The recovery") : failures.Unavailable("the recovery could not begin");
     }
 
+    public async Task RetireVersionsAsync(int version, CancellationToken cancellationToken)
+    {
+        using CallDrain.Scope call = drain.Enter();
+
+        // After the read, this node knows all members that have joined so far.
+        await node.ReadAsync(static () => true, cancellationToken).ConfigureAwait(false);
+        VersionRetirement retirement = member.Retirement!;
+        using Deadline deadline = new(options, cancellationToken);
+        (int Version, int Member) oldest = default;
+        do
+        {
+            if (node.ActiveVersion < version)
+                continue;
+
+            member.Step(server =>
+            {
+                retirement.Request(version);
+                oldest = retirement.FindOldest(server);
+            });
+            if (oldest.Version >= version)
+                return;
+        }
+        while (await MayRetryAsync(deadline).ConfigureAwait(false));
+
+        throw node.Completion.IsCompleted ? failures.Stopped() : new RaftUnavailableException(
+            $"The versions before {version} are not retired yet. " + (oldest.Member == 0
+                ? $"Version {node.ActiveVersion} is still active; the leader logs what the next one waits for."
+                : $"Node {oldest.Member} has not reported its snapshot. It may still be writing it, have failed to, "
+                    + "be down, or run an earlier release of Raft.Storage."));
+    }
+
     public Task RemoveAsync(int nodeId, CancellationToken cancellationToken) =>
         ChangeAsync(new(MembershipChange.Remove, nodeId), $"The removal of node {nodeId}", cancellationToken);
 

@@ -78,7 +78,7 @@ internal static class NodeCodec
     /// The protocol version of this release. Release 0.1.0 announces none, which reads as 0.
     /// <see cref="ClusterProtocol"/> decides which versions are accepted.
     /// </summary>
-    public const int Version = ApplicationVersionsVersion;
+    public const int Version = ReportsVersion;
 
     /// <summary>
     /// Release 0.2.0: entry headers (proposal ids and tokens), extra connections for long frames, and
@@ -117,6 +117,9 @@ internal static class NodeCodec
 
     /// <summary>Release 0.7.0: the application version in handshakes, entries and snapshots.</summary>
     public const int ApplicationVersionsVersion = 7;
+
+    /// <summary>Release 0.8.0: <see cref="PeerFrame.VersionReport"/>.</summary>
+    public const int ReportsVersion = 8;
 
     // The magic number "RFNODE01", which tells this protocol from others.
     private const long Magic = 0x3130_4544_4F4E_4652;
@@ -210,6 +213,13 @@ internal static class NodeCodec
         queue.Append(PeerCodec.HeaderSize + text.Length, text, static (span, in t) =>
             PeerCodec.Begin(span, PeerFrame.Address).Put(t).End());
     }
+
+    public static void Write(IFrameQueue queue, in VersionReport report) =>
+        queue.Append(PeerCodec.HeaderSize + (3 * 4), report, static (span, in r) =>
+            PeerCodec.Begin(span, PeerFrame.VersionReport).Put(r.Replayed).Put(r.Oldest).Put(r.RetiresBefore).End());
+
+    public static VersionReport ReadVersionReport(ref ByteReader reader) =>
+        new(reader.Int(), reader.Int(), reader.Int());
 
     public static string ReadAddress(ref ByteReader reader) => Text(ref reader);
 

@@ -78,13 +78,14 @@ internal sealed class NodeMember
             Logger = logger,
             Tracing = tracing,
             SnapshotInterval = options.IntervalAfter,
+            SurvivesOptionalSnapshots = true,
             SnapshotSpacing = options.Raft.HeartbeatInterval,
             HousekeepingInterval = TimeSpan.FromMilliseconds(100),
         };
         Replica = new RaftReplica<Request>(settings, this, this, loop, snapshots, _network);
         Replica.Scrubber.Interval = options.ScrubInterval;
         Replica.Housekeeping += server => _protocol!.Update(server, IsBootstrapping);
-        Replica.Housekeeping += RaiseVersion;
+        Replica.Housekeeping += UpdateVersion;
         Replica.StateChanged += _ => UpdateLeadership();
         _driver = Replica.Driver;
         _driver.Forwarding.WaitsThroughOutages = true;
@@ -114,6 +115,9 @@ internal sealed class NodeMember
 
     /// <summary>Decides when this node, as the leader, raises the application version. Set before it starts.</summary>
     public VersionCoordinator? Versions { get; set; }
+
+    /// <summary>Removes the entries of old application versions. Set before the node starts.</summary>
+    public VersionRetirement? Retirement { get; set; }
 
     /// <summary>Whether the cluster speaks <see cref="NodeCodec.ImagesVersion"/>, or may be about to.</summary>
     public bool ExpectsImages => Protocol.Required >= NodeCodec.ImagesVersion
@@ -173,6 +177,8 @@ internal sealed class NodeMember
     /// <summary>Whether this node has requested its own removal.</summary>
     public bool IsLeaving { get; set; }
 
+    private bool AwaitsVersion => Versions is { HoldsProposals: true };
+
     /// <summary>Opens the directory anew, after a failed start whose files were archived.</summary>
     public void Reopen()
     {
@@ -211,8 +217,8 @@ internal sealed class NodeMember
     /// <summary>
     /// Proposes through the current or the next leader. An accepted request is answered later. Called within
     /// <see cref="Step"/>, whose callback must end with <see cref="RaftServer.Replicate"/>. The result NotLeader means
-    /// "retry later". It is returned while this node awaits a snapshot. It is also returned for an entry whose form
-    /// the cluster's protocol does not allow yet.
+    /// "retry later". It is returned while this node awaits a snapshot or an application version. It is also returned
+    /// for an entry whose form the cluster's protocol does not allow yet.
     /// </summary>
     /// <param name="server">The server that the callback was given.</param>
     /// <param name="payload">The entry. Unless the node <see cref="Copies"/> it, it must never change.</param>
@@ -220,6 +226,7 @@ internal sealed class NodeMember
     public ProposeResult Propose(RaftServer server, ReadOnlyMemory<byte> payload, Request request) =>
         TokenEntry.PayloadLength(payload.Span) > _options.Raft.MaxEntryBytes ? ProposeResult.TooLarge
         : server.NeedsSnapshot ? ProposeResult.NotLeader // if the snapshot covered the entry, its result would be lost
+        : AwaitsVersion ? ProposeResult.NotLeader
         : Protocol.Required >= NodeCodec.Version ? AppendOrForward(server, payload, request)
         : ProposeDuringUpgrade(server, payload, request);
 
@@ -235,17 +242,21 @@ internal sealed class NodeMember
     {
         _protocol.Update(server, isBootstrapping: false);
         IsBootstrapping = false;
-        RaiseVersion(server); // before the first command
+        RaiseVersion(server, isNewCluster: true); // before the first command
     }
 
     /// <summary>Upgrades the cluster's protocol now, if possible, instead of at the next tick.</summary>
     public void UpdateProtocol() => Step(server => _protocol.Update(server, IsBootstrapping));
 
     /// <summary>
-    /// Dequeues all reads, and has the leader confirm them in one round. Called within <see cref="Step"/>.
+    /// Dequeues all reads, and has the leader confirm them in one round. They stay queued while the node awaits an
+    /// application version. Called within <see cref="Step"/>.
     /// </summary>
     public void Read(RaftServer server, Queue<Request> reads)
     {
+        if (Versions is { HoldsCalls: true } && !IsBootstrapping)
+            return;
+
         _driver.Steps.AdvanceTime(server); // a lease must be checked against the current time
         while (reads.TryDequeue(out Request? read))
             Replica.RequestRead(read);
@@ -292,7 +303,21 @@ internal sealed class NodeMember
 
     void IReplicaHost.OnBecameLeader(RaftServer server) => RaiseVersion(server);
 
-    void IReplicaHost.OnStepCompleted(RaftServer server) => PublishView(server);
+    void IReplicaHost.OnStepCompleted(RaftServer server)
+    {
+        PublishView(server);
+        if (ApplicationVersion == 0 || Versions is not { } versions)
+            return;
+
+        if (versions.HoldsCalls && server.Leader != 0 && server.Role != RaftRole.Leader)
+            versions.ReleaseCalls();
+
+        if (versions.Reports.Own.Replayed == 0 && (_hasRecovered || CheckRecovery(server)))
+        {
+            versions.Reports.Own = versions.Reports.Own with { Replayed = ApplicationVersion };
+            UpdateVersion(server);
+        }
+    }
 
     void IReplicaHost<Request>.OnCommitted(in LogEntry entry, ProposalId id, in Request waiter)
     {
@@ -332,6 +357,12 @@ internal sealed class NodeMember
             case PeerFrame.ProtocolRequired:
                 _protocol.Require(reader.Int());
                 return true;
+            case PeerFrame.VersionReport:
+                VersionReport report = NodeCodec.ReadVersionReport(ref reader);
+                Versions?.Reports.Receive(from, report);
+                Retirement?.Request(report.RetiresBefore);
+                UpdateVersion(server);
+                return true;
             case PeerFrame.Proposal:
                 AppendWithoutId(server, from, ref reader, scratch.MayKeepFrame);
                 return true;
@@ -348,10 +379,11 @@ internal sealed class NodeMember
 
     ProposalRefusal IProposalAdmission<Request>.Admit(
         RaftServer server, RaftLog log, IProposalCondition? condition, ReadOnlySpan<byte> payload) =>
-        Admit(payload.Length);
+        AwaitsVersion ? ProposalRefusal.Deferred : Admit(payload.Length);
 
     ProposalRefusal IProposalAdmission<Request>.Admit(RaftServer server, RaftLog log, in Request waiter) =>
-        IsBootstrapping ? ProposalRefusal.Deferred : waiter.TryBegin() ? ProposalRefusal.None : ProposalRefusal.Aborted;
+        IsBootstrapping || AwaitsVersion ? ProposalRefusal.Deferred
+        : waiter.TryBegin() ? ProposalRefusal.None : ProposalRefusal.Aborted;
 
     public NodeAnswer Admit(in Greeting greeting) => NodeGate.Admit(greeting, this);
 
@@ -521,16 +553,29 @@ internal sealed class NodeMember
         }
     }
 
+    private void UpdateVersion(RaftServer server)
+    {
+        Versions?.Reports.Send(server);
+        RaiseVersion(server);
+    }
+
     /// <summary>Appends the next application version, if all members offer it. Each tick tries again.</summary>
-    private void RaiseVersion(RaftServer server)
+    private void RaiseVersion(RaftServer server, bool isNewCluster = false)
     {
         if (Versions is not { IsPending: true } versions || server.Role != RaftRole.Leader || IsBootstrapping)
             return;
 
         // Members must learn of the protocol before the entry, which an earlier release would take for a command.
         _protocol.Update(server, isBootstrapping: false);
-        if (versions.FindNext(server, Protocol.Required) is > 0 and int next
-            && Append(server, TokenEntry.ForVersion(next), out _) == ProposeResult.Accepted)
+        if (versions.FindNext(server, Protocol.Required, isNewCluster) is not (> 0 and int next))
+            return;
+
+        // A full disk must not stop reads, and a version below this node's offer would hold them for ever.
+        bool isAppended = Append(server, TokenEntry.ForVersion(next), out _) == ProposeResult.Accepted;
+        if (!isAppended || next < ApplicationVersion)
+            versions.ReleaseCalls();
+
+        if (isAppended)
         {
             versions.OnProposed(server, next);
             server.Replicate();

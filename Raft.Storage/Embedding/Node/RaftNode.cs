@@ -123,7 +123,11 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             options, (host, tracing) => _network = new NodeNetwork(options, host, tracing, _logger), _loop,
             _loop.Snapshots, _logger, digests, poolsPayloads: !_stateMachine.KeepsPayloads);
         _member.Entries = _typed;
-        _member.Versions = new VersionCoordinator(options, _loop.Version, _network.OfferOf, _logger);
+        VersionReports reports = new(options, _network);
+        VersionRetirement retirement = _member.Retirement = new(_member.Replica, _loop.Version, reports);
+        _member.Versions = new VersionCoordinator(options, _loop.Version, _network.OfferOf, reports, _logger);
+        _member.Replica.Snapshots.IsRequested = () => retirement.NeedsSnapshot;
+        _member.Replica.Snapshots.Reported = retirement.OnSnapshot;
         _member.Replica.Housekeeping += _loop.Watchdog.Check;
         _member.Replica.Driver.Forwarding.OnCovered = _loop.OnCovered;
         _requests = new RequestQueue(_member, options, TryReadLocally, request => _failures!.Describe(request));
@@ -176,6 +180,13 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// or a later one. After a start, it is current once a read has returned. Always 0 on a witness.
     /// </summary>
     public int ActiveVersion => _loop.Version.Active;
+
+    /// <summary>
+    /// The oldest application version that any member may still need, to replay its log or to fill a new node. A build
+    /// may drop the code of all versions below it. It rises with the members' snapshots, and at once with
+    /// <see cref="RetireVersionsBeforeAsync"/>. It is 0 until this node has heard from every member with data.
+    /// </summary>
+    public int OldestVersionInUse => _member.Inspect(_member.Retirement!.FindOldest, default).Version;
 
     internal NodeMember Member => _member;
 
@@ -443,6 +454,25 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
         if (await taking.ConfigureAwait(false) is { } failure)
             throw new RaftUnavailableException($"No snapshot was taken: {failure}");
+    }
+
+    /// <summary>
+    /// Makes sure that no node applies an entry of an earlier application version again, so that the next build may
+    /// drop that code (<see cref="RaftNodeOptions.OldestApplicationVersion"/>). All members take a snapshot, one after
+    /// the other, and discard those entries. Call it on any one node; it is safe to call it again.
+    /// </summary>
+    /// <param name="version">The oldest version to keep.</param>
+    /// <param name="cancellationToken">Cancels the wait, but not the snapshots.</param>
+    /// <returns>A task that completes once <see cref="OldestVersionInUse"/> has reached the version.</returns>
+    /// <exception cref="ArgumentOutOfRangeException">The version exceeds
+    /// <see cref="RaftNodeOptions.ApplicationVersion"/>.</exception>
+    /// <exception cref="RaftUnavailableException">Within <see cref="RaftNodeOptions.Timeout"/>, the version was not
+    /// active or a member had not finished. The members go on, so call it again.</exception>
+    public Task RetireVersionsBeforeAsync(int version, CancellationToken cancellationToken = default)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegative(version);
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(version, _options.ApplicationVersion);
+        return _calls.RetireVersionsAsync(version, cancellationToken);
     }
 
     /// <summary>

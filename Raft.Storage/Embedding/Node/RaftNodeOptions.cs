@@ -74,12 +74,20 @@ public sealed record RaftNodeOptions
     public bool AllowDowngrade { get; init; }
 
     /// <summary>
-    /// The newest version of the program's logic that this build can apply, together with all earlier ones. Once every
+    /// The newest version of the program's logic that this build can apply, together with the earlier ones. Once every
     /// member with data offers a version, the leader makes it the <see cref="RaftNode{TResult}.ActiveVersion"/> through
     /// the log. That version never falls, and a node that offers less neither starts nor joins. To keep a rollback
-    /// possible, deploy a new build with the old number first. A witness ignores this setting. Default: 0.
+    /// possible, deploy a new build with the old number first. Set it in code: an old build that read a newer number
+    /// from its configuration would apply new entries by its old rules. A witness ignores this setting. Default: 0.
     /// </summary>
     public int ApplicationVersion { get; init; }
+
+    /// <summary>
+    /// The oldest version whose code this build still has; at most <see cref="ApplicationVersion"/>. The node stops
+    /// with a <see cref="StorageException"/> before it would apply an entry of an older one. Call
+    /// <see cref="RaftNode{TResult}.RetireVersionsBeforeAsync"/> before you deploy such a build. Default: 0.
+    /// </summary>
+    public int OldestApplicationVersion { get; init; }
 
     /// <summary>
     /// The least time between comparisons of the nodes' states (<see cref="IStateMachine{TResult}.CaptureDigest"/>).
@@ -246,6 +254,9 @@ public sealed record RaftNodeOptions
         ArgumentOutOfRangeException.ThrowIfLessThan(ScrubInterval, TimeSpan.Zero, nameof(ScrubInterval));
         ArgumentOutOfRangeException.ThrowIfLessThan(DigestInterval, TimeSpan.Zero, nameof(DigestInterval));
         ArgumentOutOfRangeException.ThrowIfNegative(ApplicationVersion, nameof(ApplicationVersion));
+        ArgumentOutOfRangeException.ThrowIfNegative(OldestApplicationVersion, nameof(OldestApplicationVersion));
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(
+            OldestApplicationVersion, ApplicationVersion, nameof(OldestApplicationVersion));
         ArgumentNullException.ThrowIfNull(SkippedEntries);
         ArgumentNullException.ThrowIfNull(Raft);
         ValidateRaft(Raft);

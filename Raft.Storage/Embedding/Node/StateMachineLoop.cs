@@ -285,7 +285,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         }
         else if (Gate.IsSkipped(entry.Index))
         {
-            _logger.LogWarning("Entry {Entry} is passed over", entry.Id);
+            _logger.LogWarning("Entry {Entry} is skipped", entry.Id);
             _typed?.OnSkipped(entry);
             _refusals?.OnSkipped(entry.Index);
             SetApplied(entry.Id, entry.Time);
@@ -293,6 +293,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         }
         else
         {
+            Version.EnsureNotRetired(entry.Index);
             try
             {
                 ApplyByMachine(entry, waiter);

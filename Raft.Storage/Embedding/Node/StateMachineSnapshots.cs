@@ -41,6 +41,9 @@ internal sealed class StateMachineSnapshots<TResult>(
         Action<Stream> writeState =
             (isBackup ? (machine as INodeBound<TResult>)?.CaptureBackup() : null) ?? view ?? machine.Save;
         int active = version.Active;
+        if (!isBackup)
+            version.InSnapshot = active;
+
         NodeSnapshotContent content = active > 0 ? NodeSnapshotContent.VersionProposalsResultsAndState
             : proposals.Length > 0 ? NodeSnapshotContent.ProposalsResultsAndState
             : results.HasResults ? NodeSnapshotContent.ResultsAndState : NodeSnapshotContent.State;
@@ -116,6 +119,7 @@ internal sealed class StateMachineSnapshots<TResult>(
             Files.Restart(snapshot); // throws on a log mismatch, before the state machine is touched
 
         HasLoaded = true;
+        version.InSnapshot = active;
         Proposals.Restore(content >= NodeSnapshotContent.ProposalsResultsAndState ? ReadBlock(state) : []);
         results.Restore(content == NodeSnapshotContent.State ? null : state);
         StreamSlice machineState = new(state, state.Position, state.Length - state.Position);

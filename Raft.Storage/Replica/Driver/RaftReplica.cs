@@ -214,6 +214,9 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
                 Digests.Start(server, mayHoldImport || Files.Identity.IsFounding || IsAloneIn(server.Configuration));
                 if (mayHoldImport)
                     server.CompactLog(1);
+
+                if (snapshot is not null)
+                    Snapshots.Reported?.Invoke(server, snapshot.Id);
             }
         }
     }

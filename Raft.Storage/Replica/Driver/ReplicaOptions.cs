@@ -53,6 +53,12 @@ public sealed record ReplicaOptions
     /// </summary>
     internal Func<long, long>? SnapshotInterval { get; init; }
 
+    /// <summary>
+    /// Whether any exception merely postpones a snapshot that the size of the log does not ask for. A program whose log
+    /// stays small may never have implemented its format.
+    /// </summary>
+    internal bool SurvivesOptionalSnapshots { get; init; }
+
     /// <summary>For a simulator: gives each pooled payload its own block, so that a late use throws.</summary>
     internal bool IsolatesPayloads { get; init; }
 

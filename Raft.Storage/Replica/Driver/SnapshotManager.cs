@@ -30,6 +30,9 @@ public sealed class SnapshotManager
     private const int RetryMilliseconds = 5000;
     private const int RetryFactor = 4;
 
+    // The fixed time doubles with each failure of an optional snapshot, up to about ten minutes.
+    private const int MaxRetryDoublings = 7;
+
     // The log may grow to this multiple of its size limit while a follower receives the latest snapshot.
     private const int TransferLimitFactor = 4;
 
@@ -48,6 +51,9 @@ public sealed class SnapshotManager
     private int _isBusy;
     private long _startedAt;
     private string? _exportPath; // set if the snapshot in progress is an export
+    private bool _mayFail; // whether the snapshot in progress is optional, and the replica survives any exception
+    private int _optionalFailures;
+    private long _optionalRetryAt = long.MinValue;
     private long _retryAt = long.MinValue;
     private long _sizeAtFailure;
     private long _logSizeBefore;
@@ -70,6 +76,9 @@ public sealed class SnapshotManager
     private enum Urgency
     {
         None,
+
+        /// <summary>As <see cref="InTurn"/>, but the size of the log does not ask for it.</summary>
+        Optional,
         InTurn,
         Immediate,
     }
@@ -116,6 +125,12 @@ public sealed class SnapshotManager
     /// </summary>
     public Func<long>? RetainAfter { get; set; }
 
+    /// <summary>Whether the host wants a snapshot, once it is this member's turn. Called by any thread.</summary>
+    internal Func<bool>? IsRequested { get; set; }
+
+    /// <summary>Called under the consensus lock once Raft has a snapshot that was loaded, taken or received.</summary>
+    internal Action<RaftServer, SnapshotId>? Reported { get; set; }
+
     private SnapshotStore Store => _replica.Files!.Snapshots;
 
     /// <summary>Takes a snapshot that holds every entry applied before this call.</summary>
@@ -146,7 +161,7 @@ public sealed class SnapshotManager
         if (urgency == Urgency.None)
             _replica.Rotation.Withdraw();
         else if (_replica.Rotation.TryAcquire() || urgency == Urgency.Immediate)
-            _ = Begin(keepsTail: true);
+            _ = Begin(keepsTail: true, isOptional: urgency == Urgency.Optional);
     }
 
     /// <summary>Begins a snapshot, unless one is in progress or has just failed. Call it outside a step.</summary>
@@ -201,8 +216,8 @@ public sealed class SnapshotManager
         Urgency urgency = _options.SnapshotInterval is { } interval
             ? UrgencyByGrowth(interval(Volatile.Read(ref _latestSize)), size)
             : UrgencyBySize(size);
-        if (urgency == Urgency.None && IsDueByCost(size))
-            urgency = Urgency.InTurn;
+        if (urgency == Urgency.None && IsOptionalDue(size))
+            urgency = Urgency.Optional;
 
         return urgency != Urgency.None && GetBlockedReason() is null ? urgency : Urgency.None;
     }
@@ -246,10 +261,12 @@ public sealed class SnapshotManager
     }
 
     /// <summary>
-    /// Whether a snapshot is due to shorten a restart. It is never urgent, so it waits for a transfer. It waits for a
-    /// lagging reader only if compaction might not keep that reader's entries (see <see cref="RetainAfter"/>).
+    /// Whether a snapshot is due to shorten a restart, or for the host. It is never urgent, so it waits for a transfer.
+    /// It waits for a lagging reader only if compaction might not keep that reader's entries (see
+    /// <see cref="RetainAfter"/>).
     /// </summary>
-    private bool IsDueByCost(long size) => _replayCost.IsTooHigh && MayRetry() && !MustWaitForOthers(size);
+    private bool IsOptionalDue(long size) => (_replayCost.IsTooHigh || IsRequested?.Invoke() == true)
+        && _time.Milliseconds() > Volatile.Read(ref _optionalRetryAt) && MayRetry() && !MustWaitForOthers(size);
 
     private bool MustWaitForOthers(long size) => _replica.Read(
         server => server.IsSendingSnapshot || (size > _replica.Disk.LogLimit / 2 && IsReaderLagging()), false);
@@ -288,7 +305,7 @@ public sealed class SnapshotManager
         : _replica.Holds?.IsBeforeItsSkip(_loop.AppliedIndex) == true ? "an entry is being skipped"
         : _format.BlockedReason ?? (_loop.AppliedIndex == 0 ? "nothing has been applied yet" : null);
 
-    private Task<string?> Begin(bool keepsTail, string? exportPath = null)
+    private Task<string?> Begin(bool keepsTail, string? exportPath = null, bool isOptional = false)
     {
         if (GetBlockedReason() is { } obstacle)
             return Task.FromResult<string?>(obstacle);
@@ -298,6 +315,7 @@ public sealed class SnapshotManager
 
         _startedAt = _time.Milliseconds();
         _exportPath = exportPath;
+        _mayFail = isOptional && _options.SurvivesOptionalSnapshots;
         Completion<string?> done = new();
         _loop.Post(() => Capture(keepsTail, done));
         return done.Task;
@@ -323,7 +341,18 @@ public sealed class SnapshotManager
         _capturedTime = _loop.ClusterTime;
         _receivedBeforeCapture = ReceivedCount;
         _replayCost.OnCapturing();
-        SnapshotCapture capture = _format.Capture(last, _loop.ClusterTime, members);
+        SnapshotCapture capture;
+        try
+        {
+            capture = _format.Capture(last, _loop.ClusterTime, members);
+        }
+        catch (Exception exception) when (_mayFail)
+        {
+            Record(exception.Message);
+            End(done, exception.Message);
+            return;
+        }
+
         string? failure;
         if (!capture.IsConcurrent)
         {
@@ -394,6 +423,7 @@ public sealed class SnapshotManager
 
                     _replica.Files!.Log!.SnapshotTime = _capturedTime;
                     _replica.Disk.SnapshotTaken(server, id, keepsTail, RetainedCount(id.Last.Index));
+                    Reported?.Invoke(server, id);
                 });
                 _logger.LogInformation(
                     "Snapshot up to entry {Last}: {Bytes} bytes in {File}", id.Last, id.Size, Store.Path);
@@ -403,7 +433,8 @@ public sealed class SnapshotManager
             _replayCost.OnWritten();
             return null;
         }
-        catch (Exception exception) when (exception is IOException or StorageException or UnauthorizedAccessException)
+        catch (Exception exception) when (
+            _mayFail || exception is IOException or StorageException or UnauthorizedAccessException)
         {
             // A snapshot from the leader that was stored meanwhile holds all that this one would have held.
             return _exportPath is null && ReceivedCount > _receivedBeforeCapture ? null : exception.Message;
@@ -421,7 +452,15 @@ public sealed class SnapshotManager
             TakenCount++;
             LastTakenAt = _time.GetUtcNow();
             LastDuration = TimeSpan.FromMilliseconds(now - _startedAt);
-            ConsecutiveFailures = 0;
+            ConsecutiveFailures = _optionalFailures = 0;
+            Volatile.Write(ref _optionalRetryAt, long.MinValue);
+        }
+        else if (_mayFail)
+        {
+            long pause = (long)RetryMilliseconds << _optionalFailures;
+            _optionalFailures = Math.Min(_optionalFailures + 1, MaxRetryDoublings);
+            Volatile.Write(ref _optionalRetryAt, now + pause + (RetryFactor * (now - _startedAt)));
+            _logger.LogWarning("No snapshot was taken, so a restart replays the log as before: {Reason}", failure);
         }
         else
         {
@@ -532,6 +571,7 @@ public sealed class SnapshotManager
             _replica.FailProposalsInSnapshot(id.Last, loaded.Configuration, _format.Proposals);
             _loop.Enqueue(() => _loop.IsInstallingSnapshot = false);
             server.SnapshotInstalled(id);
+            Reported?.Invoke(server, id);
             _loop.ResetTo(loaded);
         });
         _format.OnInstallEnded(loaded is not null);

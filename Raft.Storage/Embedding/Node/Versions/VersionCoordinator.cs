@@ -11,18 +11,44 @@ namespace Raft.Storage.Node;
 /// A member names its offer in the handshake, and the offer counts only while that connection is open and the member
 /// replies. A member that is down therefore holds the version back, because it may return with any build. One that
 /// restarts with a lower offer just as the entry is appended stops when it reaches the entry.
+/// <para>
+/// An offer also waits until its member has replayed its log. Otherwise a build that fails in the replay would leave
+/// the cluster with a version that the earlier build refuses, and neither build could run.
+/// </para>
 /// </remarks>
 /// <param name="options">The node's settings.</param>
 /// <param name="state">The version of this node's state.</param>
 /// <param name="offerOf">What a member offers; null while this node has no connection to it.</param>
+/// <param name="reports">Tell which members have replayed their logs.</param>
 /// <param name="logger">Learns what the version waits for.</param>
 internal sealed class VersionCoordinator(
-    RaftNodeOptions options, VersionState state, Func<int, int?> offerOf, ILogger logger)
+    RaftNodeOptions options, VersionState state, Func<int, int?> offerOf, VersionReports reports, ILogger logger)
 {
     private (long Term, int Version) _proposed;
 
     // What was last logged as holding the version back. The member is 0 for the protocol.
     private (int Member, int? Offer)? _obstacle;
+    private volatile string? _waitReason;
+    private long? _awaitsReplaysSince;
+    private bool _hasReleasedCalls;
+
+    public VersionReports Reports => reports;
+
+    /// <summary>
+    /// Whether reads and proposals wait, because this node has just started with a new version and may be about to
+    /// raise it. When all nodes are restarted at once, the first call thus sees the new version.
+    /// </summary>
+    public bool HoldsCalls => !_hasReleasedCalls && options.ApplicationVersion > state.Required;
+
+    /// <summary>Whether proposals wait. That is also so while this build could not apply them.</summary>
+    public bool HoldsProposals => HoldsCalls || LacksActiveVersion;
+
+    /// <summary>Why a build without the code of the active version takes no proposals, or null. Thread-safe.</summary>
+    public string? Obstacle => LacksActiveVersion && _waitReason is { } reason
+        ? $"This build applies no version before {options.OldestApplicationVersion}, which waits until {reason}."
+        : null;
+
+    private bool LacksActiveVersion => state.Required < options.OldestApplicationVersion;
 
     /// <summary>Whether this build offers more than is active.</summary>
     public bool IsPending => options.ApplicationVersion > state.Active;
@@ -33,7 +59,8 @@ internal sealed class VersionCoordinator(
     /// <summary>On a leader: the version to append now; 0 if there is none.</summary>
     /// <param name="server">This node's server.</param>
     /// <param name="protocol">The protocol that all members speak.</param>
-    public int FindNext(RaftServer server, int protocol)
+    /// <param name="isNewCluster">Whether the log has no command yet, so that there is nothing to replay.</param>
+    public int FindNext(RaftServer server, int protocol, bool isNewCluster = false)
     {
         Affinity.Require(ThreadRole.Consensus);
         int current = Math.Max(state.Active, ProposedIn(server));
@@ -64,24 +91,59 @@ internal sealed class VersionCoordinator(
                 return WaitFor(peer.Id, offer: null);
         }
 
-        return common;
+        return isNewCluster || HaveAllReplayed(server, common) ? common : 0;
     }
+
+    /// <summary>Ends <see cref="HoldsCalls"/> for good, because this node will not raise the version soon.</summary>
+    public void ReleaseCalls() => _hasReleasedCalls = true;
 
     public void OnProposed(RaftServer server, int version) => (_proposed, _obstacle) = ((server.Term, version), null);
 
     private int ProposedIn(RaftServer server) =>
         server.Role == RaftRole.Leader && server.Term == _proposed.Term ? _proposed.Version : 0;
 
+    private bool HaveAllReplayed(RaftServer server, int version)
+    {
+        if (reports.Own.Replayed == 0)
+            return false;
+
+        foreach (Member member in server.Configuration.Members)
+        {
+            if (member.Id == server.NodeId || member.Role == MemberRole.Witness
+                || reports.Of(member.Id).Replayed >= version || reports.IsEarlierRelease(member.Id))
+            {
+                continue;
+            }
+
+            // Members that were restarted together end their replays at about the same time. A slow one holds no calls.
+            if (Platform.ElapsedSince(_awaitsReplaysSince ??= Platform.Timestamp) > server.Options.ElectionTimeout)
+                ReleaseCalls();
+
+            if (_obstacle != (member.Id, version))
+                LogWait(member.Id, version, $"node {member.Id} has replayed its log");
+
+            return false;
+        }
+
+        return true;
+    }
+
     private int WaitFor(int member, int? offer)
     {
-        if (_obstacle == (member, offer))
-            return 0;
+        ReleaseCalls();
+        if (_obstacle != (member, offer))
+        {
+            LogWait(member, offer, member == 0
+                ? $"all members have run this release of Raft.Storage without {nameof(RaftNodeOptions.AllowDowngrade)}"
+                : offer is null ? $"node {member} answers" : $"node {member} offers more than {offer}");
+        }
 
-        _obstacle = (member, offer);
-        string reason = member == 0
-            ? $"all members have run this release of Raft.Storage without {nameof(RaftNodeOptions.AllowDowngrade)}"
-            : offer is null ? $"node {member} answers" : $"node {member} offers more than {offer}";
-        logger.LogInformation("Application version {Version} waits until {Reason}", options.ApplicationVersion, reason);
         return 0;
+    }
+
+    private void LogWait(int member, int? offer, string reason)
+    {
+        (_obstacle, _waitReason) = ((member, offer), reason);
+        logger.LogInformation("Application version {Version} waits until {Reason}", options.ApplicationVersion, reason);
     }
 }

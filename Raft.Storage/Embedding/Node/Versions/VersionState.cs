@@ -21,6 +21,7 @@ internal sealed class VersionState(RaftNodeOptions options, Action<int> onChange
 {
     private volatile int _active;
     private volatile int _required;
+    private volatile int _inSnapshot;
     private ReplicaFiles? _files;
 
     /// <summary>The version in force after the last applied entry.</summary>
@@ -28,6 +29,13 @@ internal sealed class VersionState(RaftNodeOptions options, Action<int> onChange
 
     /// <summary>The highest version known to be committed. It exceeds <see cref="Active"/> during a replay.</summary>
     public int Required => _required;
+
+    /// <summary>The version in the snapshot that was captured or loaded last.</summary>
+    public int InSnapshot
+    {
+        get => _inSnapshot;
+        set => _inSnapshot = value;
+    }
 
     /// <summary>The message for a build that is below its cluster's version.</summary>
     public static string Refusal(string subject, int active, int offered) =>
@@ -101,6 +109,21 @@ internal sealed class VersionState(RaftNodeOptions options, Action<int> onChange
         }
 
         EnsureOffered(version);
+    }
+
+    /// <summary>Called before the state machine gets an entry.</summary>
+    /// <exception cref="StorageException">This build has dropped the code of the active version.</exception>
+    public void EnsureNotRetired(long index)
+    {
+        if (_active < options.OldestApplicationVersion && options.Role != MemberRole.Witness)
+        {
+            throw new StorageException(
+                $"Entry {index} belongs to application version {_active}, but this node's "
+                + $"{nameof(RaftNodeOptions.OldestApplicationVersion)} is {options.OldestApplicationVersion}. Start a "
+                + $"build that still applies version {_active}, and call "
+                + $"{nameof(RaftNode<>.RetireVersionsBeforeAsync)}({options.OldestApplicationVersion}) before you "
+                + "deploy this one.");
+        }
     }
 
     private void EnsureOffered(int version)

@@ -1,0 +1,65 @@
+using Raft.Core;
+using Raft.Storage.Links;
+
+namespace Raft.Storage.Node;
+
+/// <summary>What a member with data tells the others about its application versions.</summary>
+/// <param name="Replayed">Its offer, once it has applied the log that it started with; until then 0.</param>
+/// <param name="Oldest">The oldest version under which it may still apply an entry, or send one to a new node.</param>
+/// <param name="RetiresBefore">The versions below this one are to be retired on all members.</param>
+internal readonly record struct VersionReport(int Replayed, int Oldest, int RetiresBefore);
+
+/// <summary>
+/// Exchanges each member's <see cref="VersionReport"/>. A report is sent when it changes, and on each new connection.
+/// A program without versions sends none. Used under the consensus lock.
+/// </summary>
+internal sealed class VersionReports(RaftNodeOptions options, INodeNetwork network)
+{
+    private readonly Dictionary<int, VersionReport> _received = [];
+    private readonly Dictionary<int, (IFrameQueue Connection, VersionReport Report)> _sent = [];
+
+    public VersionReport Own { get; set; }
+
+    /// <summary>The latest report of another member; all zeros if there has been none.</summary>
+    public VersionReport Of(int member) => _received.GetValueOrDefault(member);
+
+    /// <summary>Whether a member is connected, and runs a release that sends no reports.</summary>
+    public bool IsEarlierRelease(int member) => network.ProtocolOf(member) is > 0 and < NodeCodec.ReportsVersion;
+
+    public void Send(RaftServer server)
+    {
+        Affinity.Require(ThreadRole.Consensus);
+        if (options.ApplicationVersion == 0 || options.Role == MemberRole.Witness
+            || options.Version < NodeCodec.ReportsVersion)
+        {
+            return;
+        }
+
+        if (Math.Max(_received.Count, _sent.Count) >= server.Configuration.Members.Count)
+        {
+            _received.ForgetRemoved(server.Configuration);
+            _sent.ForgetRemoved(server.Configuration);
+        }
+
+        foreach (Member member in server.Configuration.Members)
+        {
+            if (network.ProtocolOf(member.Id) >= NodeCodec.ReportsVersion
+                && network.LinkTo(member.Id)?.Queue is { } queue && _sent.GetValueOrDefault(member.Id) != (queue, Own))
+            {
+                NodeCodec.Write(queue, Own);
+                _sent[member.Id] = (queue, Own);
+            }
+        }
+    }
+
+    public void Receive(int member, VersionReport report)
+    {
+        Affinity.Require(ThreadRole.Consensus);
+
+        // A joining node drops what arrives before its Raft runs, so its first report is answered.
+        if (!_received.ContainsKey(member))
+            _sent.Remove(member);
+
+        _received[member] = report;
+    }
+}

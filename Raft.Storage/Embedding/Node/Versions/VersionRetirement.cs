@@ -1,0 +1,72 @@
+using Raft.Core;
+
+namespace Raft.Storage.Node;
+
+/// <summary>
+/// Removes the entries of old application versions from the log, so that a later build may drop their code. Used under
+/// the consensus lock, except for <see cref="NeedsSnapshot"/>.
+/// </summary>
+/// <remarks>
+/// A snapshot alone would not do that. Raft keeps the entries before it for lagging followers, and a new node replays
+/// them if they begin with the first one. So the log never keeps an entry of an older version than its snapshot's.
+/// </remarks>
+internal sealed class VersionRetirement(RaftReplica replica, VersionState state, VersionReports reports)
+{
+    private const int MaxBytesPerRead = 1024 * 1024;
+
+    private volatile int _oldest;
+    private volatile int _retiresBefore;
+
+    /// <summary>Whether a snapshot would now retire the versions that some member has asked for.</summary>
+    public bool NeedsSnapshot => _oldest < _retiresBefore && _retiresBefore <= state.Active;
+
+    /// <summary>Asks all members to retire the versions below one that is committed.</summary>
+    public void Request(int version)
+    {
+        Affinity.Require(ThreadRole.Consensus);
+        _retiresBefore = Math.Max(_retiresBefore, version);
+        reports.Own = reports.Own with { RetiresBefore = _retiresBefore };
+    }
+
+    /// <summary>The oldest version that a member with data still needs, and that member.</summary>
+    public (int Version, int Member) FindOldest(RaftServer server) => server.Configuration.Members
+        .Where(member => member.Role != MemberRole.Witness)
+        .Select(member => (member.Id == server.NodeId ? _oldest : reports.Of(member.Id).Oldest, member.Id))
+        .DefaultIfEmpty().Min();
+
+    /// <summary>Called when Raft has been given a snapshot that was loaded, taken or received.</summary>
+    public void OnSnapshot(RaftServer server, SnapshotId snapshot)
+    {
+        Affinity.Require(ThreadRole.Consensus);
+        int version = state.InSnapshot;
+        if (version > _oldest && FindRaise(version, snapshot.Last.Index) is { } raise)
+            server.CompactLog(raise);
+
+        _oldest = version;
+        reports.Own = reports.Own with { Oldest = version };
+    }
+
+    /// <summary>Searches the entries that a snapshot covers for the one that made a version active.</summary>
+    private long? FindRaise(int version, long last)
+    {
+        RaftLog log = replica.Files!.Log!;
+        last = Math.Min(last, log.Last.Index);
+        for (long next = log.Base.Index + 1; next <= last;)
+        {
+            ReadOnlySpan<LogEntry> entries =
+                log.SliceIfIntact(next, int.CreateSaturating(last - next + 1), MaxBytesPerRead).Span;
+            if (entries.IsEmpty)
+                return last; // the damaged entry may be that one
+
+            foreach (ref readonly LogEntry entry in entries)
+            {
+                if (entry.Type == EntryType.Application && TokenEntry.VersionOf(entry.Payload.Span) >= version)
+                    return entry.Index;
+            }
+
+            next += entries.Length;
+        }
+
+        return null;
+    }
+}
