@@ -54,4 +54,11 @@ internal interface INodeBound<TResult> : IVersionedEntries
     /// provides no regular digest. It need only be comparable within one process. Null if there is none.
     /// </summary>
     Action<Stream>? CaptureTestDigest() => null;
+
+    /// <summary>
+    /// Captures a digest for the test cluster that does not depend on the build from whose snapshot the state was
+    /// restored. Null if the state machine's other digests serve, or if there is none.
+    /// </summary>
+    /// <param name="coversAllFields">Whether to digest all stored fields, which may include unmarked caches.</param>
+    Action<Stream>? CaptureDeployDigest(bool coversAllFields) => null;
 }

@@ -1,3 +1,4 @@
+using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Storage.Node;
 
@@ -17,27 +18,46 @@ internal sealed record TestBuild<TResult>(
 /// snapshot of the replayed state, and must then have the same digest. Neither check depends on timing or on a
 /// majority.
 /// </summary>
+/// <remarks>
+/// The digests of two builds cannot be compared if their assemblies or their types of state differ. The newest build
+/// then restores a snapshot of the other build's state, as a real node would, and computes the digest itself.
+/// </remarks>
 internal sealed class DeterminismCheck<TResult>
 {
     private readonly Lock _lock = new();
     private readonly SortedDictionary<long, (LogEntry Entry, int ActiveVersion)> _entries = [];
     private readonly List<FinalState> _states = [];
+
+    // For each stopped node, the instance that still holds its final state.
+    private readonly Dictionary<int, (FinalState State, IStateMachine<TResult> Machine)> _stopped = [];
+
+    // The reasons why a deploy was not checked, or only in part.
+    private readonly SortedSet<string> _gaps = new(StringComparer.Ordinal);
+    private ILoggerFactory? _loggers;
     private string? _failure;
     private bool _cannotReplay;
+    private bool _hasDeploy;
 
     /// <summary>Prepares for a node that is about to start.</summary>
     /// <returns>The observer of its entries; null if the node is not checked.</returns>
     public Action<LogEntry>? Observe(IStateMachine<TResult> machine, RaftNodeOptions options)
     {
+        _loggers = options.LoggerFactory;
         if (options.Role == MemberRole.Witness)
             return null;
 
         // A durable state machine (one with its own database) is not checked, because the replaying instance would
         // share that database.
-        bool isChecked = options.DigestInterval > TimeSpan.Zero && options.SkippedEntries.Count == 0
-            && machine is not IDurableStateMachine<TResult> && CaptureDigest(machine) is not null;
-        _cannotReplay |= !isChecked;
-        return isChecked ? entry => Record(entry, options.ApplicationVersion > 0 ? machine.ActiveVersion : 0) : null;
+        string? obstacle = options.DigestInterval <= TimeSpan.Zero ? $"{nameof(options.DigestInterval)} is zero"
+            : options.SkippedEntries.Count > 0 ? $"a node has {nameof(options.SkippedEntries)}"
+            : machine is IDurableStateMachine<TResult> ? "the state is in a database"
+            : CaptureDigest(machine) is null ? $"{machine.GetType().Name} has no digest (override CaptureDigest)"
+            : null;
+        if (obstacle is null)
+            return entry => Record(entry, options.ApplicationVersion > 0 ? machine.ActiveVersion : 0);
+
+        GiveUp(obstacle);
+        return null;
     }
 
     /// <summary>Records the state of a node that has stopped.</summary>
@@ -48,6 +68,7 @@ internal sealed class DeterminismCheck<TResult>
         RaftReplica replica = node.Member.Replica;
         lock (_lock)
         {
+            _stopped.Remove(number);
             if (replica.Digests.DivergedAt is not null || replica.Digests.Latest?.Differing.Count > 0)
                 _failure ??= $"node {number} has seen the states of the nodes differ";
 
@@ -57,13 +78,35 @@ internal sealed class DeterminismCheck<TResult>
             // WasAbandoned: the node stopped while its state machine was still running.
             if (node.Completion.IsFaulted || node.WasAbandoned)
             {
-                _cannotReplay = true;
+                GiveUp($"node {number} has failed");
             }
             else if (!_cannotReplay && node.HasState && DigestOf(machine) is { } digest)
             {
-                _states.Add(new FinalState(
+                FinalState state = new(
                     number, build, options, replica.Loop.AppliedIndex, node.ActiveVersion, machine.DigestVersion,
-                    digest));
+                    digest);
+                _states.Add(state);
+                _stopped[number] = (state, machine);
+            }
+        }
+    }
+
+    /// <summary>Called before a stopped node gets another build. Saves the state that the node had.</summary>
+    public void OnDeploy(int number)
+    {
+        lock (_lock)
+        {
+            _hasDeploy = true;
+            if (!_stopped.Remove(number, out (FinalState State, IStateMachine<TResult> Machine) last))
+                return;
+
+            try
+            {
+                last.State.Snapshot = Save(last.Machine);
+            }
+            catch (Exception exception)
+            {
+                last.State.SaveFailure = exception.Message;
             }
         }
     }
@@ -72,8 +115,15 @@ internal sealed class DeterminismCheck<TResult>
     /// <exception cref="InvalidOperationException">States differ.</exception>
     public void Verify(bool isEnabled)
     {
-        string? failure = isEnabled ? _failure ?? (_cannotReplay || _states.Count == 0 ? null : Replay()) : null;
-        (_failure, _cannotReplay) = (null, true);
+        foreach (int number in _hasDeploy ? _stopped.Keys.ToArray() : [])
+            OnDeploy(number);
+
+        string? failure =
+            isEnabled ? _failure ?? (_cannotReplay || _states.Count == 0 ? null : Replay(_states)) : null;
+        if (_hasDeploy && failure is null)
+            ReportGaps();
+
+        (_failure, _cannotReplay, _hasDeploy) = (null, true, false);
         if (failure is not null)
         {
             throw new InvalidOperationException(
@@ -115,24 +165,93 @@ internal sealed class DeterminismCheck<TResult>
             machine.ActiveVersion = version;
     }
 
+    private static UInt128? DeployDigestOf(IStateMachine<TResult> machine, bool coversAllFields = false) =>
+        (machine as INodeBound<TResult>)?.CaptureDeployDigest(coversAllFields) is { } write
+            ? StateMachineDigests<TResult>.Hash(write) : DigestOf(machine);
+
+    private static byte[] Save(IStateMachine<TResult> machine)
+    {
+        using MemoryStream snapshot = new();
+        (machine.Capture() ?? machine.Save)(snapshot);
+        return snapshot.ToArray();
+    }
+
+    /// <summary>Restores a snapshot in a new instance of the build that a node has run.</summary>
+    private static IStateMachine<TResult> Restore(FinalState reader, byte[] snapshot, int version)
+    {
+        IStateMachine<TResult> restored = reader.Build.Create(reader.Node);
+        SetVersion(restored, version);
+        using MemoryStream saved = new(snapshot, writable: false);
+        restored.Restore(saved);
+        return restored;
+    }
+
+    private void GiveUp(string reason)
+    {
+        lock (_lock)
+        {
+            _cannotReplay = true;
+            _gaps.Add(reason);
+        }
+    }
+
+    private void ReportGaps()
+    {
+        long firstCommand = _entries.Keys.FirstOrDefault(long.MaxValue);
+        if (_gaps.Count == 0 && !_states.Exists(state => state.Build.Number == 0 && state.Index >= firstCommand))
+            _gaps.Add("the first build has applied no command, or has ended without a digest");
+
+        if (_gaps.Count == 0)
+            return;
+
+        // Few tests give their nodes a logger, and some test runners hide the console.
+        string warning = "RaftTestCluster could not compare the states of the builds, so a forgotten branch on "
+            + $"ActiveVersion may have gone unnoticed: {string.Join("; ", _gaps)}.";
+        _loggers?.CreateLogger("Raft.Storage.RaftTestCluster").LogWarning("{Warning}", warning);
+        Console.Error.WriteLine(warning);
+    }
+
     private void Record(LogEntry entry, int activeVersion)
     {
         lock (_lock)
         {
             // After a forced recovery (one node continues without the lost majority), nodes may have applied different
             // entries at one index, so there is no single log to replay.
-            if (!_entries.TryAdd(entry.Index, (entry with { Payload = entry.Payload.ToArray() }, activeVersion)))
-                _cannotReplay |= _entries[entry.Index].Entry.Id != entry.Id;
+            if (!_entries.TryAdd(entry.Index, (entry with { Payload = entry.Payload.ToArray() }, activeVersion))
+                && _entries[entry.Index].Entry.Id != entry.Id)
+            {
+                GiveUp("a recovery has replaced entries");
+            }
         }
     }
 
-    private string? Replay()
+    /// <summary>Lets the newest build among some states replay the log, and returns the first difference.</summary>
+    private string? Replay(List<FinalState> states)
     {
-        // Only the newest build can apply every entry.
-        FinalState newest = _states.MaxBy(state => (state.Options.ApplicationVersion, state.Build.Number))!;
-        IStateMachine<TResult> replayed = newest.Build.Create(newest.Node);
-        Queue<(LogEntry Entry, int ActiveVersion)> entries = new(_entries.Values);
-        foreach (FinalState state in _states.OrderBy(state => state.Index))
+        // Only the newest build can apply every entry, apart from those of versions that it has retired.
+        FinalState newest = states.MaxBy(state => (state.Options.ApplicationVersion, state.Build.Number))!;
+        int oldest = newest.Options.OldestApplicationVersion;
+        long retired = _entries.LastOrDefault(entry => entry.Value.ActiveVersion < oldest).Key;
+        if (retired == 0)
+            return Replay(states, newest, newest.Build.Create(newest.Node), after: 0);
+
+        List<FinalState> earlier = states.FindAll(state => state.Options.OldestApplicationVersion < oldest);
+        if (earlier.Count > 0 && Replay(earlier) is { } failure)
+            return failure;
+
+        FinalState? start = states.Where(state => state.Index >= retired && state.Snapshot is not null)
+            .MinBy(state => state.Index);
+        if (start is null)
+            _gaps.Add($"no state was saved from which a build without the versions before {oldest} could replay");
+
+        return start is not null && TryRestore(newest, start) is { } restored
+            ? Replay(states, newest, restored, after: start.Index) : null;
+    }
+
+    private string? Replay(List<FinalState> states, FinalState newest, IStateMachine<TResult> replayed, long after)
+    {
+        Queue<(LogEntry Entry, int ActiveVersion)> entries = new(_entries.Values.Where(one => one.Entry.Index > after));
+        foreach (FinalState state in states.Where(state => state.Index >= after).OrderBy(state => state.Index))
         {
             while (entries.Count > 0 && entries.Peek().Entry.Index <= state.Index)
             {
@@ -144,23 +263,70 @@ internal sealed class DeterminismCheck<TResult>
             }
 
             SetVersion(replayed, state.ActiveVersion);
-            if (state.Version == replayed.DigestVersion && state.Options.DigestSalt == newest.Options.DigestSalt
-                && DigestOf(replayed) is { } digest && digest != state.Digest)
-            {
+            if (Differs(state, newest, replayed))
                 return $"at entry {state.Index} the state of node {state.Node} differs from a replay of the log";
-            }
         }
 
-        using MemoryStream snapshot = new();
-        (replayed.Capture() ?? replayed.Save)(snapshot);
-        IStateMachine<TResult> restored = newest.Build.Create(newest.Node);
-        SetVersion(restored, _states.Max(state => state.ActiveVersion));
-        using MemoryStream saved = new(snapshot.ToArray(), writable: false);
-        restored.Restore(saved);
+        IStateMachine<TResult> restored = Restore(newest, Save(replayed), states.Max(state => state.ActiveVersion));
         return DigestOf(restored) == DigestOf(replayed) ? null : "a restored state differs from the one that was saved";
+    }
+
+    private bool Differs(FinalState state, FinalState newest, IStateMachine<TResult> replayed)
+    {
+        bool isComparable =
+            state.Version == replayed.DigestVersion && state.Options.DigestSalt == newest.Options.DigestSalt;
+        if (isComparable && DigestOf(replayed) is { } digest && digest != state.Digest)
+            return true;
+
+        // Without a digest of its own, a typed state is compared only by its public properties.
+        bool mayHideFields = replayed.CaptureDigest() is null;
+        if (state.Build == newest.Build || (isComparable && !mayHideFields)
+            || TryRestore(newest, state) is not { } restored)
+        {
+            return false;
+        }
+
+        if (DeployDigestOf(restored) is not { } before || DeployDigestOf(replayed) is not { } after)
+        {
+            _gaps.Add("the newest build gives no digest of its state");
+            return false;
+        }
+
+        // Such fields may be caches that reads have filled, so they fail no test.
+        if (mayHideFields
+            && DeployDigestOf(restored, coversAllFields: true) != DeployDigestOf(replayed, coversAllFields: true))
+        {
+            _gaps.Add("private fields differ, which count only if CaptureDigest returns CaptureJsonDigest()");
+        }
+
+        return before != after;
+    }
+
+    /// <summary>Restores the final state of a node in the newest build; null if that is impossible.</summary>
+    private IStateMachine<TResult>? TryRestore(FinalState newest, FinalState state)
+    {
+        if (state.SaveFailure is { } failure)
+            _gaps.Add($"a build cannot save its state ({failure})");
+
+        try
+        {
+            // A node that was restarted with the same build has a later state, which was saved.
+            return state.Snapshot is { } snapshot ? Restore(newest, snapshot, state.ActiveVersion) : null;
+        }
+        catch (Exception exception)
+        {
+            _gaps.Add($"the newest build cannot restore the snapshot of another ({exception.Message})");
+            return null;
+        }
     }
 
     private sealed record FinalState(
         int Node, TestBuild<TResult> Build, RaftNodeOptions Options, long Index, int ActiveVersion, long Version,
-        UInt128 Digest);
+        UInt128 Digest)
+    {
+        /// <summary>The state as its own build has saved it; null unless a deploy has followed.</summary>
+        public byte[]? Snapshot { get; set; }
+
+        public string? SaveFailure { get; set; }
+    }
 }

@@ -132,6 +132,7 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
     {
         ArgumentNullException.ThrowIfNull(stateMachine);
         await StopAsync(node).ConfigureAwait(false);
+        _check.OnDeploy(node);
         _builds[node] = new TestBuild<TResult>(Interlocked.Increment(ref _lastBuild), stateMachine, settings);
         await StartAsync(node).ConfigureAwait(false);
     }
@@ -181,9 +182,11 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
 
     /// <summary>
     /// Stops all nodes. Then checks that the state machine is deterministic: replays the log in one new instance,
-    /// restores a snapshot in another, and compares the states. After a deploy, the newest build replays the log, which
-    /// shows a change of Apply that does not branch on the version. The check is skipped if the state machine has no
-    /// digest, or <see cref="RaftNodeOptions.DigestInterval"/> is zero.
+    /// restores a snapshot in another, and compares the states. After a deploy, the newest build replays the log, and
+    /// must reach the states that the earlier builds had. That shows a change of Apply that does not branch on the
+    /// version. The check is skipped if the state machine has no digest, or
+    /// <see cref="RaftNodeOptions.DigestInterval"/> is zero. If a deploy could not be checked, a warning with the
+    /// reason goes to the nodes' logger and to the standard error stream.
     /// </summary>
     /// <exception cref="InvalidOperationException">Apply is not deterministic, or Restore loses state.</exception>
     public async ValueTask DisposeAsync()

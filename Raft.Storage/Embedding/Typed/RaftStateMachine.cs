@@ -344,6 +344,15 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         _serializer is JsonRaftSerializer { HasNoReferences: true } && _states.TryWritePublic(State) is { } json
             ? _timers.Capture(_commands.DigestOf) + (digest => JsonDigest.Write(json, digest)) : null;
 
+    Action<Stream>? INodeBound<TResult>.CaptureDeployDigest(bool coversAllFields)
+    {
+        if (_serializer is JsonRaftSerializer json)
+            return coversAllFields && json.HasNoReferences ? _states.TryCaptureDigest(State, long.MaxValue) : null;
+
+        // A timer keeps the bytes that the earlier build's schema gave its command.
+        return CaptureDigest() is { } writeState ? _timers.Capture(static _ => []) + writeState : null;
+    }
+
     Action<Stream> INodeBound<TResult>.CaptureBackup() => CaptureSnapshot(isBackup: true);
 
     void IStateMachine<TResult>.Save(Stream snapshot) => CaptureSnapshot()(snapshot);
