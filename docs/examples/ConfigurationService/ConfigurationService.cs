@@ -4,7 +4,9 @@ using System.Text.Json.Serialization;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Mvc;
+using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 using Raft.Storage;
 using Setting = Raft.Storage.RaftDictionaryItem<string>;
@@ -18,6 +20,9 @@ internal sealed partial class SettingsJson : JsonSerializerContext;
 /// <summary>A configuration service: any node serves reads, conditional writes and a stream of all changes.</summary>
 public static class ConfigurationService
 {
+    // The newest version of the rules that this build knows. The configuration can hold it back, but never raise it.
+    private const int Version = 1;
+
     /// <summary>Runs one node, with the settings in the section Raft of the configuration.</summary>
     public static async Task<int> Main(string[] arguments)
     {
@@ -37,8 +42,12 @@ public static class ConfigurationService
     {
         Settings settings = new(SettingsJson.Default.Options);
         WebApplicationBuilder builder = WebApplication.CreateBuilder(arguments);
-        builder.Services.AddSingleton(settings).AddRaftNode<Settings, long>().BindConfiguration("Raft");
-        builder.Services.AddHealthChecks().AddCheck<RaftHealthCheck<long>>("ready");
+        int offered = Math.Min(Version, builder.Configuration.GetValue("HoldVersion", Version));
+        builder.Services.AddSingleton(settings).AddRaftNode<Settings, long>().BindConfiguration("Raft")
+            .Configure(raft => raft.Adjust(node => node with { ApplicationVersion = offered }));
+        builder.Services.AddHealthChecks()
+            .AddCheck<RaftHealthCheck<long>>("ready")
+            .AddCheck<RaftHealthCheck<long>>("live", failureStatus: HealthStatus.Degraded);
         builder.Services.AddProblemDetails();
         WebApplication app = builder.Build();
         app.UseExceptionHandler(new ExceptionHandlerOptions
@@ -46,7 +55,9 @@ public static class ConfigurationService
             // Unavailable: nothing was done, so a retry is safe. Otherwise the outcome is unknown.
             StatusCodeSelector = exception => exception is RaftUnavailableException ? 503 : 500,
         });
-        app.MapHealthChecks("/ready");
+        app.MapHealthChecks("/ready", new() { Predicate = check => check.Name == "ready" });
+        app.MapHealthChecks("/live", new() { Predicate = check => check.Name == "live" });
+        app.MapGet("/status", Status);
         app.MapGet("/settings", () => settings.ListAsync());
         app.MapGet("/settings/{key}", async (string key) =>
             await settings.GetAsync(key) is { } setting ? Results.Ok(setting) : Results.NotFound());
@@ -70,6 +81,10 @@ public static class ConfigurationService
             $"Type 'curl -X PUT -d blue {app.Urls.First()}/settings/color', and open {app.Urls.First()}/settings."));
         await app.RunAsync();
     }
+
+    /// <summary>The active version and the members, as this node knows them.</summary>
+    private static string Status(IRaftNode<long> node) => $"version {node.ActiveVersion}\n" + string.Concat(
+        node.Members.Select(one => $"node {one.Id} {one.Address} {(one.IsVoter ? "votes" : "does not vote")}\n"));
 
     /// <summary>
     /// All settings, with the version from which a client follows the changes. A local view needs no majority.

@@ -29,6 +29,21 @@ internal sealed class ChartRelease(Machines machines)
 
     private JsonNode Set => _live["StatefulSet"]!["spec"]!;
 
+    /// <summary>Converts YAML documents to JSON, with a chart that it creates in the given folder.</summary>
+    public static async Task<JsonNode[]> ParseAsync(string folder, string manifests)
+    {
+        string chart = Path.Combine(folder, $"{Guid.NewGuid()}");
+        string templates = Directory.CreateDirectory(Path.Combine(chart, "templates")).FullName;
+        File.Copy(SourceTree.PathOf("docs", "deploy", "helm", "Chart.yaml"), Path.Combine(chart, "Chart.yaml"));
+        await File.WriteAllTextAsync(Path.Combine(chart, "manifests"), manifests);
+        await File.WriteAllTextAsync(Path.Combine(templates, "json.yaml"), """
+            {{ $all := list }}{{ range .Files.Get "manifests" | splitList "---\n" }}{{ with fromYaml . }}
+            {{ $all = append $all . }}{{ end }}{{ end }}json: {{ toJson $all }}
+            """);
+        JsonNode all = JsonNode.Parse(Regex.Match(await RenderAsync(chart), "(?m)^json: (.*)").Groups[1].Value)!;
+        return [.. all.AsArray().Select(manifest => manifest!.DeepClone())];
+    }
+
     /// <summary>Sets a key of a Secret or ConfigMap.</summary>
     public void Put(string name, string key, string value) =>
         File.WriteAllText(Path.Combine(Folder("objects", name), key), value);
@@ -39,7 +54,7 @@ internal sealed class ChartRelease(Machines machines)
     {
         // A copy of the chart, whose "lookup" reads the previous rendering instead of asking Kubernetes.
         string chart = Folder($"{Guid.NewGuid()}"), source = Path.Combine(Deploy, "helm");
-        string templates = Folder(chart, "templates");
+        Folder(chart, "templates");
         foreach (string file in Directory.GetFiles(source, "*", SearchOption.AllDirectories))
         {
             await File.WriteAllTextAsync(Path.Combine(chart, Path.GetRelativePath(source, file)), Regex.Replace(
@@ -51,14 +66,9 @@ internal sealed class ChartRelease(Machines machines)
         string manifests = await RenderAsync(chart, "--set", string.Join(',', _values.Append(values)));
         _values.Add(values);
 
-        // Helm also converts its output to JSON.
-        Array.ForEach(Directory.GetFiles(templates), File.Delete);
-        await File.WriteAllTextAsync(Path.Combine(chart, "live"), manifests);
-        await File.WriteAllTextAsync(Path.Combine(templates, "json.yaml"), """
-            {{ $all := dict }}{{ range .Files.Get "live" | splitList "---\n" }}{{ with fromYaml . }}
-            {{ $_ := set $all .kind . }}{{ end }}{{ end }}json: {{ toJson $all }}
-            """);
-        _live = JsonNode.Parse(Regex.Match(await RenderAsync(chart), "(?m)^json: (.*)").Groups[1].Value)!;
+        _live = new JsonObject();
+        foreach (JsonNode manifest in await ParseAsync(machines.Root, manifests))
+            _live[$"{manifest["kind"]}"] = manifest;
         if (_live["Secret"] is { } secret)
         {
             Put($"{secret["metadata"]!["name"]}", "password",
