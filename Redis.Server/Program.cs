@@ -70,7 +70,7 @@ internal static class Program
                 return ExitCode.Success;
             case [var name, .. string[] rest] when !name.StartsWith('-')
                 && Subcommands.Exists(subcommand => subcommand.Name == name):
-                ContainerHeap.Enlarge(mayReexecute: true); // recover and restore load what a node has held
+                ContainerHeap.Enlarge(); // recover and restore load what a node has held
                 ToolContext tools = Tools(Console.In, Console.Out) with { IsTerminal = !Console.IsOutputRedirected };
                 return tools.Run(name, rest);
             default:

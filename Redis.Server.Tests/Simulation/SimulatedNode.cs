@@ -127,10 +127,10 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
         {
             _stopRequested = new Completion();
             _options = CommandLine.Parse(ModuleList.All, CommandLineOf(), TextReader.Null);
-            HeapBudget.Apply(_options, HeapLimit);
+            HeapBudget.Apply(_options, new NodeHeap(HeapLimit, IsLimited: HeapLimit > 0));
             _options.Raft.QueueBytes = Cluster.Settings.QueueBytes;
             _options.Sharding.LargeValueBytes = Cluster.Settings.LargeValueBytes;
-            (_options.ProcessMemory, _options.EarlierProcessMemory) = (Memory, EarlierMemory);
+            _options.Heap = _options.Heap with { Bytes = Memory, EarlierBytes = EarlierMemory };
             _options.Raft.RecentChangeBits = Cluster.Settings.RecentChangeBits ?? _options.Raft.RecentChangeBits;
             Store.Attach(_options);
             _server = new Node(_options, new NodeLogger(Cluster, this, process), sink: null);

@@ -41,7 +41,7 @@ internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, 
         EntryPayload.Version, (byte)version,
         .. version >= GroupVersion.ScriptShortcuts ? [1] : (byte[])[],
         .. version >= GroupVersion.MemoryBudget
-            ? GroupMemory.Encode(consensus.Self.NodeId, options.ProcessMemory, options.EarlierProcessMemory) : [],
+            ? GroupMemory.Encode(consensus.Self.NodeId, options.Heap.Bytes, options.Heap.EarlierBytes) : [],
     ];
 
     private void OnResolved(ProposalFate fate)

@@ -20,12 +20,12 @@ internal sealed class MemoryAnnouncer(
 
     private GroupMemory Members => context.Budget.Members;
 
-    private long OwnMemory => options.EarlierMemoryIn(context.Version) ?? options.ProcessMemory;
+    private long OwnMemory => options.Heap.EarlierBytesIn(context.Version) ?? options.Heap.Bytes;
 
     /// <summary>Called at each tick, once an entry of the current term is applied.</summary>
     public void OnTick()
     {
-        bool isEarlier = OwnMemory != options.ProcessMemory;
+        bool isEarlier = OwnMemory != options.Heap.Bytes;
         if (isEarlier)
             _quietUntil = Platform.TickCount + (2 * (long)options.Raft.ElectionTimeout.TotalMilliseconds);
         if (context.Version < GroupVersion.MemoryBudget)
@@ -37,7 +37,7 @@ internal sealed class MemoryAnnouncer(
             return;
 
         _isProposing = true;
-        byte[] memory = GroupMemory.Encode(self.NodeId, options.ProcessMemory, options.EarlierProcessMemory);
+        byte[] memory = GroupMemory.Encode(self.NodeId, options.Heap.Bytes, options.Heap.EarlierBytes);
         if (!proposer.ProposeViaLeader([EntryPayload.MemberMemory, .. memory], _ => _isProposing = false))
             _isProposing = false;
     }
@@ -62,7 +62,7 @@ internal sealed class MemoryAnnouncer(
         List<string> small = [];
         foreach ((int node, long recorded) in records)
         {
-            long memory = node == self.NodeId ? options.ProcessMemory : recorded;
+            long memory = node == self.NodeId ? options.Heap.Bytes : recorded;
             long capacity = context.Budget.Rules.MaxMemory(memory);
             if (Members.IsTooSmall(memory) && capacity < limit)
             {

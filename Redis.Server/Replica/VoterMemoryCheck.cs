@@ -44,7 +44,7 @@ internal sealed class VoterMemoryCheck(CommandContext context, NodeClient client
     /// <summary>RAFT.NODE MEMORY: the memory of this process, in bytes.</summary>
     public LocalResult ReplyMemory(RespWriter reply)
     {
-        reply.Integer(options.ProcessMemory);
+        reply.Integer(options.Heap.Bytes);
         return LocalResult.Replied;
     }
 

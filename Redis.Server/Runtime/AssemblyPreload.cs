@@ -29,7 +29,7 @@ internal static class AssemblyPreload
         if (!RuntimeFeature.IsDynamicCodeSupported || program.Location.Length > 0)
             return; // a native program has no assemblies, and the others do not have them in the program's file
 
-        if (OpenFiles.RaiseLimit() < MinOpenFiles || HeapBudget.Memory < MinMemory)
+        if (OpenFiles.RaiseLimit() < MinOpenFiles || NodeHeap.OfProcess.Bytes < MinMemory)
             return;
 
         HashSet<string?> seen = [Unused];

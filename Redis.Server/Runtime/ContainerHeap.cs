@@ -13,10 +13,8 @@ internal static class ContainerHeap
     // Passes the runtime's own limit on to a new run of the program.
     private const string EarlierLimitVariable = "REDIS_RAFT_EARLIER_HEAP";
 
-    /// <summary>The limit that the runtime had chosen, if the heap has been enlarged.</summary>
-    private static long? EarlierLimit { get; set; } = long.TryParse(
-        Environment.GetEnvironmentVariable(EarlierLimitVariable), CultureInfo.InvariantCulture, out long bytes)
-            ? bytes : null;
+    // Rejoining a cluster starts a second node in the same process, whose heap must stay as it is.
+    private static bool _isSized;
 
     private static bool IsSetByOperator =>
         Environment.GetEnvironmentVariables().Keys.Cast<string>().Any(static name =>
@@ -33,32 +31,45 @@ internal static class ContainerHeap
     {
         // The files of a tmpfs, or a storage program, need the rest of the container.
         long? directoryBytes = MemoryDirectory.SizeOf(options.Directory);
-        if (directoryBytes is null && !modules.Any(module => module.RunsPrograms(options)))
-            Enlarge(mayReexecute);
-
-        HeapBudget.Apply(options, HeapBudget.Limit, EarlierLimit);
+        Size(mayReexecute, () => directoryBytes is null && !modules.Any(module => module.RunsPrograms(options)));
+        HeapBudget.Apply(options, NodeHeap.OfProcess);
         if (directoryBytes is { } size)
             MemoryDirectory.Apply(options, size);
     }
 
-    /// <summary>Call it before anything is sized by the heap.</summary>
-    /// <param name="mayReexecute">Whether a new run of the program would get the same input.</param>
-    public static void Enlarge(bool mayReexecute)
+    /// <summary>Sizes the heap of a subcommand. Call it before anything is sized by the heap.</summary>
+    public static void Enlarge() => Size(mayReexecute: true, static () => true);
+
+    private static void Size(bool mayReexecute, Func<bool> mayEnlarge)
     {
-        // Only on Linux does a ResidentLimit watch over the smaller remainder.
-        long limit = HeapBudget.Limit, wanted = HeapBudget.HeapFor(HeapBudget.ContainerOfDefault(limit));
-        if (EarlierLimit is not null || wanted <= limit || !OperatingSystem.IsLinux() || IsSetByOperator)
+        if (_isSized)
             return;
 
-        if (HeapBudget.TrySetLimit(wanted))
+        _isSized = true;
+        NodeHeap heap = NodeHeap.OfProcess;
+        if (long.TryParse(Environment.GetEnvironmentVariable(EarlierLimitVariable), CultureInfo.InvariantCulture,
+            out long earlier))
         {
-            EarlierLimit = limit;
+            NodeHeap.OfProcess = heap with { EarlierBytes = earlier };
+            return;
+        }
+
+        // Only on Linux does a ResidentLimit watch over the smaller remainder.
+        long wanted = HeapBudget.HeapFor(HeapBudget.ContainerOfDefault(heap.Bytes));
+        if (!heap.IsLimited || wanted <= heap.Bytes || !OperatingSystem.IsLinux() || IsSetByOperator || !mayEnlarge())
+            return;
+
+        AppContext.SetData("GCHeapHardLimit", (ulong)wanted);
+        GC.RefreshMemoryLimit();
+        if (NodeHeap.Measure() is var enlarged && enlarged.Bytes != heap.Bytes)
+        {
+            NodeHeap.OfProcess = enlarged with { EarlierBytes = heap.Bytes };
         }
         else if (mayReexecute && Reexecution.IsSupported)
         {
             // With DOTNET_GCTotalPhysicalMemory, the runtime reads its limits only when it starts.
             Reexecution.Run((LimitVariable, wanted.ToString("x", CultureInfo.InvariantCulture)),
-                (EarlierLimitVariable, limit.ToString(CultureInfo.InvariantCulture)));
+                (EarlierLimitVariable, heap.Bytes.ToString(CultureInfo.InvariantCulture)));
         }
     }
 }

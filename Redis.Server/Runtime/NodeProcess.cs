@@ -196,7 +196,7 @@ internal sealed class NodeProcess(
 
     private void LogMemoryLimit(ILogger logger) => logger.LogInformation(
         "The memory of this process is limited: {Limit} MB of heap, {MaxMemory} MB of data (maxmemory)",
-        options.HeapLimit >> 20, Math.Min(HeapBudget.MaxMemoryFor(options.HeapLimit),
+        options.Heap.Bytes >> 20, Math.Min(HeapBudget.MaxMemoryFor(options.Heap.Bytes),
             options.Data.MaxMemory > 0 ? options.Data.MaxMemory : long.MaxValue) >> 20);
 
     private void LogStartup(ILogger logger)
@@ -221,7 +221,7 @@ internal sealed class NodeProcess(
                 string.Join(", ", unneeded));
         }
 
-        if (options.HeapLimit > 0)
+        if (options.Heap.IsLimited)
             LogMemoryLimit(logger);
         if (options.Raft.LogBytesInMemory is not null)
         {

@@ -66,7 +66,7 @@ internal static class ScriptWarmUp
     /// <summary>Starts the warm-up in the background, unless the program was compiled ahead of time.</summary>
     public static void Begin(ILogger logger)
     {
-        if (!RuntimeFeature.IsDynamicCodeCompiled || HeapBudget.Memory < MinMemory)
+        if (!RuntimeFeature.IsDynamicCodeCompiled || NodeHeap.OfProcess.Bytes < MinMemory)
             return;
 
         new Thread(() =>

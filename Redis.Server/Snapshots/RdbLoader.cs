@@ -274,7 +274,7 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
 
     private void WarnIfFull(bool isImport)
     {
-        long used = context.Budget.UsedBytes, limit = HeapBudget.MaxMemoryFor(options.ProcessMemory);
+        long used = context.Budget.UsedBytes, limit = HeapBudget.MaxMemoryFor(options.Heap.Bytes);
         bool evicts = options.Data.Evicts != EvictionScope.None;
         // It is normal for a cache's own snapshot to be a little above the limit.
         if (used <= limit || (evicts && !isImport))

@@ -24,7 +24,7 @@ internal sealed class SnapshotRefusedException(string file, string what, string 
     /// </summary>
     public static SnapshotRefusedException ForTooLarge(string path, long recordedBytes, Exception cause)
     {
-        long least = HeapBudget.ContainerMegabytesFor(HeapBudget.DataCapacity(HeapBudget.Memory));
+        long least = HeapBudget.ContainerMegabytesFor(HeapBudget.DataCapacity(NodeHeap.OfProcess.Bytes));
         long likely = HeapBudget.ContainerMegabytesFor(recordedBytes);
         return new(path, "holds more data than this node has memory for",
             $"Give it more memory: a container needs a limit of at least {least} MB"

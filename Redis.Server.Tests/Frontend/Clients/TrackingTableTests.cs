@@ -15,7 +15,7 @@ internal sealed class TrackingTableTests : FreshSimulation
     public void Start()
     {
         Cluster = new SimulatedCluster(new ClusterSettings { Nodes = 1 });
-        Node.HeapLimit = Heap;
+        Node.Memory = Node.HeapLimit = Heap;
         Cluster.Form();
     }
 

@@ -76,7 +76,7 @@ internal sealed class OptionTableTests
     [Test]
     public void AnEvictionPolicy_TakesEffect_OnlyWithAConfiguredLimit()
     {
-        HeapBudget.Apply(_options, 1 << 30);
+        HeapBudget.Apply(_options, new NodeHeap(1 << 30, IsLimited: true));
         Assert.That(Set("maxmemory-policy", "allkeys-lrm"), Is.Null);
         Assert.That(_options.Data.Evicts, Is.EqualTo(EvictionScope.None));
         Assert.That(Set("maxmemory", "1mb"), Is.Null);

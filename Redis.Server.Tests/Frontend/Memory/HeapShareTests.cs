@@ -40,7 +40,7 @@ internal sealed class HeapShareTests
     public void WithoutALimit_NothingChanges()
     {
         ServerOptions options = new(ModuleList.All);
-        HeapBudget.Apply(options, 0);
+        HeapBudget.Apply(options, new NodeHeap(Limit, IsLimited: false));
         Assert.That(options.Table.All.Where(option => !option.IsDefault), Is.Empty);
         Assert.That(options.Data.MaxMemory, Is.Zero);
     }
@@ -57,7 +57,7 @@ internal sealed class HeapShareTests
     public void AGroupWithOlderMembers_GetsTheDefaultThatTheyHave()
     {
         ServerOptions options = new(ModuleList.All);
-        HeapBudget.Apply(options, Limit, earlierLimit: 384 << 20);
+        HeapBudget.Apply(options, new NodeHeap(Limit, IsLimited: true, EarlierBytes: 384 << 20));
         Assert.That(options.Data.MaxMemoryIn(GroupVersion.MemoryBudget - 1), Is.EqualTo(224 << 20));
         Assert.That(options.Data.MaxMemoryIn(GroupVersion.MajorityMemory), Is.Zero);
         Assert.That(options.Data.MaxMemoryIn(GroupVersion.Oldest), Is.EqualTo(312 << 20), "a node without a group");
@@ -92,7 +92,7 @@ internal sealed class HeapShareTests
     private static ServerOptions Started(params string[] arguments)
     {
         ServerOptions options = CommandLine.Parse(ModuleList.All, arguments, TextReader.Null);
-        HeapBudget.Apply(options, Limit);
+        HeapBudget.Apply(options, new NodeHeap(Limit, IsLimited: true));
         return options;
     }
 }

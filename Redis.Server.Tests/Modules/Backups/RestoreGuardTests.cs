@@ -2,8 +2,8 @@ using System.Text;
 using NUnit.Framework;
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Loading;
-using Redis.Server.Frontend.Memory;
 using Redis.Server.Modules.Backups;
 using Redis.Server.Tests.Simulation;
 using Redis.Server.Tools.Subcommands;
@@ -92,7 +92,7 @@ internal sealed class RestoreGuardTests : FreshSimulation
         if (isLoaded)
             Restore($"CHECK {id}");
 
-        Restore($"PIECE {id} {HeapBudget.Memory / 64} x");
+        Restore($"PIECE {id} {NodeHeap.OfProcess.Bytes / 64} x");
         Assert.That(Restore($"END {id}"), isLoaded ? Is.EqualTo("1") : Does.StartWith("-TRYAGAIN"));
         Assert.That(Cluster[1].Call("GET k"), Is.EqualTo(isLoaded ? "v" : "old"));
     }

@@ -134,7 +134,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         !client.IsReplica && !client.ApplySide.ReceivesPushes;
 
     private void LimitTracking() => invalidations.SetLimits(options.TrackingTableMaxKeys,
-        (options.HeapLimit > 0 ? options.HeapLimit : HeapBudget.Memory) / HeapBudget.TrackingDivisor);
+        options.Heap.Bytes / HeapBudget.TrackingDivisor);
 
     private void Hold(PauseKind kind, long milliseconds)
     {

@@ -32,7 +32,8 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
     // Not an option, because the receiver relies on the sender's value.
     private const long MaxSilenceMilliseconds = 60_000;
 
-    private static readonly long MaxQueuedBytes = Math.Min(64 << 20, HeapBudget.Memory / HeapBudget.RelayDivisor);
+    private static readonly long MaxQueuedBytes =
+        Math.Min(64 << 20, NodeHeap.OfProcess.Bytes / HeapBudget.RelayDivisor);
 
     private readonly Dictionary<int, Feed> _feeds = [];
     private readonly Dictionary<long, Source> _sources = [];

@@ -220,20 +220,8 @@ internal sealed class ServerOptions(OptionTable table)
         : Port == 0 || (PeersUseTls && Tls.Port > 0) ? Tls.Port
         : Port;
 
-    /// <summary>The GC heap limit in bytes; 0 if there is none.</summary>
-    public long HeapLimit { get; set; }
-
-    /// <summary>The memory that this node announces to its group. The simulator lowers it.</summary>
-    public long ProcessMemory { get; set; } = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
-
-    /// <summary>The smaller heap that releases up to 0.6.0 have in this container; null if it is the same.</summary>
-    public long? EarlierProcessMemory { get; set; }
-
-    /// <summary>
-    /// The heap that counts in a group version, if that is not this node's own. During an upgrade it is that of the
-    /// earlier release, which other members still run and which this one may return to.
-    /// </summary>
-    public long? EarlierMemoryIn(int version) => version < GroupVersion.LargerShares ? EarlierProcessMemory : null;
+    /// <summary>The heap that this node announces to its group. A simulated node has its own.</summary>
+    public NodeHeap Heap { get; set; } = NodeHeap.Measure();
 
     /// <summary>
     /// The paths from loadmodule directives. This server cannot load Redis modules, so it only logs the paths.

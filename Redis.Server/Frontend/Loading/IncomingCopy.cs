@@ -1,3 +1,4 @@
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Memory;
 
 namespace Redis.Server.Frontend.Loading;
@@ -15,7 +16,7 @@ internal sealed class IncomingCopy : IDisposable
     // this size the apply thread blocks, so further chunks stay in the log. The limit scales with the heap, which must
     // also hold both the old and the new dataset.
     private static readonly long MaxQueuedBytes =
-        Math.Clamp(HeapBudget.Memory / HeapBudget.IncomingChunksDivisor, 1024 * 1024, 32 * 1024 * 1024);
+        Math.Clamp(NodeHeap.OfProcess.Bytes / HeapBudget.IncomingChunksDivisor, 1024 * 1024, 32 * 1024 * 1024);
 
     private readonly ChunkStream _chunks = new();
     private readonly CancellationTokenSource _stop = new();

@@ -74,21 +74,12 @@ internal static class HeapBudget
     private const int WorkingDivisor = 4;
     private const long WorkingBytes = 64 << 20;
 
-    /// <summary>The GC heap hard limit in bytes; 0 if there is none.</summary>
-    public static long Limit =>
-        GC.GetConfigurationVariables().GetValueOrDefault("GCHeapHardLimit") is long and > 0 ? Memory : 0;
-
-    /// <summary>The <see cref="Memory"/> that the process began with: three quarters of a container.</summary>
-    public static long Initial { get; } = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
-
-    /// <summary>The memory of this process in bytes: the heap limit, or else the machine's memory.</summary>
-    public static long Memory { get; private set; } = Initial;
-
     /// <summary>The memory for each queue of entries: those that are not committed, and those not applied.</summary>
-    public static long QueueBytes => Memory / QueueDivisor;
+    public static long QueueBytes => NodeHeap.OfProcess.Bytes / QueueDivisor;
 
     /// <summary>The memory for the chunks of a snapshot that wait for the disk.</summary>
-    public static long SnapshotQueueBytes => Math.Clamp(Memory / SnapshotQueueDivisor, 2 << 20, 8 << 20);
+    public static long SnapshotQueueBytes =>
+        Math.Clamp(NodeHeap.OfProcess.Bytes / SnapshotQueueDivisor, 2 << 20, 8 << 20);
 
     /// <summary>The heap for a container's limit. It is never less than the runtime's three quarters.</summary>
     public static long HeapFor(long container) =>
@@ -126,28 +117,15 @@ internal static class HeapBudget
         return megabytes;
     }
 
-    /// <summary>Changes the limit of the running process. Returns false if the runtime has kept the old one.</summary>
-    public static bool TrySetLimit(long heap)
+    /// <summary>Gives a node its heap, and the defaults that follow from it if it is limited.</summary>
+    public static void Apply(ServerOptions options, NodeHeap heap)
     {
-        AppContext.SetData("GCHeapHardLimit", (ulong)heap);
-        GC.RefreshMemoryLimit();
-        long before = Memory;
-        Memory = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
-        return Memory != before;
-    }
-
-    /// <summary>Sets the defaults for a heap limit in bytes. A limit of 0 leaves them unchanged.</summary>
-    /// <param name="options">The node's options.</param>
-    /// <param name="limit">The heap limit.</param>
-    /// <param name="earlierLimit">The lower limit that releases up to 0.6.0 have in this container, if any.</param>
-    public static void Apply(ServerOptions options, long limit, long? earlierLimit = null)
-    {
-        if (limit <= 0)
+        options.Heap = heap;
+        if (!heap.IsLimited)
             return;
 
-        (options.HeapLimit, options.ProcessMemory, options.EarlierProcessMemory) = (limit, limit, earlierLimit);
         options.Data.SetDefaultMaxMemory(
-            MaxMemoryFor(limit), MemoryRules.Of(GroupVersion.MemoryBudget).MaxMemory(earlierLimit ?? limit));
-        options.Raft.CapDefaultLogMaxCacheSize(limit / LogCacheDivisor);
+            MaxMemoryFor(heap.Bytes), MemoryRules.Of(GroupVersion.MemoryBudget).MaxMemory(heap.DefaultBytes));
+        options.Raft.CapDefaultLogMaxCacheSize(heap.Bytes / LogCacheDivisor);
     }
 }

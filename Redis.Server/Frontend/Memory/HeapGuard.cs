@@ -1,3 +1,4 @@
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Statistics;
 
 namespace Redis.Server.Frontend.Memory;
@@ -16,7 +17,7 @@ internal sealed class HeapGuard
     private const long MinHeadroom = 32 << 20;
     private const long MaxHeadroom = 128 << 20;
 
-    private readonly long _memory = HeapBudget.Memory;
+    private readonly long _memory = NodeHeap.OfProcess.Bytes;
     private long _uncheckedBytes;
 
     /// <exception cref="InsufficientMemoryException">The rest of the process would have too little left.</exception>

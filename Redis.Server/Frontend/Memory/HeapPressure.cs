@@ -1,3 +1,5 @@
+using Redis.Server.Frontend.Configuration;
+
 namespace Redis.Server.Frontend.Memory;
 
 /// <summary>
@@ -39,9 +41,10 @@ internal sealed class HeapPressure
     private const int MinSnapshotPace = 3;
     private const int MaxSnapshotPace = 32;
 
-    private static readonly long Headroom = Math.Min(HeapBudget.Memory / HeapBudget.HeadroomDivisor, MaxHeadroom);
+    private static readonly long HeapBytes = NodeHeap.OfProcess.Bytes;
+    private static readonly long Headroom = Math.Min(HeapBytes / HeapBudget.HeadroomDivisor, MaxHeadroom);
     private static readonly int FullDivisor =
-        HeapBudget.Limit > 0 ? HeapBudget.HeadroomDivisor : MachineHeadroomDivisor;
+        NodeHeap.OfProcess.IsLimited ? HeapBudget.HeadroomDivisor : MachineHeadroomDivisor;
 
     private readonly List<(Func<bool> IsHolding, Action Release)> _holders = [];
     private readonly List<(Func<bool> IsHolding, Action Release)> _keepers = [];
@@ -85,7 +88,7 @@ internal sealed class HeapPressure
         ResidentLimit.OfProcess?.MakeSpaceFor(bytes);
         foreach ((Func<bool> isHolding, Action release) in _keepers)
         {
-            if (HeapBudget.Memory > MaxSmallHeap || !isHolding() || !IsFull())
+            if (HeapBytes > MaxSmallHeap || !isHolding() || !IsFull())
                 continue;
 
             GC.Collect();
@@ -116,7 +119,7 @@ internal sealed class HeapPressure
     /// </summary>
     public static long SnapshotPaceFor(long data)
     {
-        long pace = data / Math.Max(FullAt(HeapBudget.Memory) - GC.GetTotalMemory(false), 1);
+        long pace = data / Math.Max(FullAt(HeapBytes) - GC.GetTotalMemory(false), 1);
         return pace < MinSnapshotPace ? 0 : Math.Min(pace, MaxSnapshotPace);
     }
 
@@ -125,7 +128,7 @@ internal sealed class HeapPressure
     /// <param name="groupMemory">The memory that the group relies on. A smaller node must not limit the others.</param>
     public void Measure(long data, long groupMemory)
     {
-        long memory = Math.Max(HeapBudget.Memory, groupMemory);
+        long memory = Math.Max(HeapBytes, groupMemory);
         long full = FullAt(memory), nearlyFull = full - (memory / MarginDivisor);
         long start = Platform.TickCount;
         _measuredData = Math.Min(_measuredData, data);
@@ -176,14 +179,14 @@ internal sealed class HeapPressure
     private static long FullAt(long memory) => memory - Math.Clamp(
         Math.Clamp(memory / CollectorDivisor, MinCollectorBytes, MaxCollectorBytes), memory / FullDivisor, memory / 4);
 
-    private static bool IsFull() => GC.GetTotalMemory(false) > FullAt(HeapBudget.Memory);
+    private static bool IsFull() => GC.GetTotalMemory(false) > FullAt(HeapBytes);
 
     /// <summary>
     /// Garbage must not be left to the runtime, which lets large objects take the last byte below the limit. The next
     /// small allocation may then fail on any thread, and end the process.
     /// </summary>
     private static bool MayHaveGarbage() =>
-        HeapBudget.Memory <= MaxSmallHeap && GC.GetTotalMemory(false) - MeasureSurvivors() > Headroom / 2;
+        HeapBytes <= MaxSmallHeap && GC.GetTotalMemory(false) - MeasureSurvivors() > Headroom / 2;
 
     private static long MeasureSurvivors()
     {
@@ -192,14 +195,14 @@ internal sealed class HeapPressure
     }
 
     private static bool IsBelowLimit(long bytes) =>
-        bytes <= HeapBudget.Memory - Headroom - GC.GetTotalMemory(false) - MeasureUnusedBytes(bytes);
+        bytes <= HeapBytes - Headroom - GC.GetTotalMemory(false) - MeasureUnusedBytes(bytes);
 
     /// <summary>
     /// The committed memory without objects, if it counts for these bytes. That is what the last collection has left,
     /// and what a background collection has freed since.
     /// </summary>
     private static long MeasureUnusedBytes(long bytes) =>
-        (bytes >= LargeBytes || HeapBudget.Memory <= MaxSmallHeap) && GC.GetGCMemoryInfo(GCKind.Any) is var last
+        (bytes >= LargeBytes || HeapBytes <= MaxSmallHeap) && GC.GetGCMemoryInfo(GCKind.Any) is var last
             ? last.TotalCommittedBytes - Math.Min(last.HeapSizeBytes - last.FragmentedBytes, GC.GetTotalMemory(false))
             : 0;
 }

@@ -36,9 +36,9 @@ internal static class MemoryDirectory
     public static void Apply(ServerOptions options, long size)
     {
         long logBytes = size / 8;
-        if (options.HeapLimit > 0)
+        if (options.Heap.IsLimited)
         {
-            logBytes = Math.Max(Megabyte, Math.Min(logBytes, options.HeapLimit / HeapBudget.LogInMemoryDivisor));
+            logBytes = Math.Max(Megabyte, Math.Min(logBytes, options.Heap.Bytes / HeapBudget.LogInMemoryDivisor));
             options.Raft.LogBytesInMemory = logBytes;
         }
 

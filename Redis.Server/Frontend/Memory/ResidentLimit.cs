@@ -1,6 +1,7 @@
 using System.Buffers.Text;
 using System.Runtime.InteropServices;
 using Microsoft.Win32.SafeHandles;
+using Redis.Server.Frontend.Configuration;
 
 namespace Redis.Server.Frontend.Memory;
 
@@ -83,12 +84,12 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
     private static ResidentLimit? Create()
     {
         const string path = "/proc/self/status";
-        if (HeapBudget.Limit == 0 || !File.Exists(path))
+        if (!NodeHeap.OfProcess.IsLimited || !File.Exists(path))
             return null;
 
         // It stays open, because a node may run out of descriptors.
         SafeFileHandle status = File.OpenHandle(path);
-        ResidentLimit limit = new(HeapBudget.ContainerFor(HeapBudget.Limit), () => Measure(status), Release);
+        ResidentLimit limit = new(HeapBudget.ContainerFor(NodeHeap.OfProcess.Bytes), () => Measure(status), Release);
 
         // A long request or entry is copied at least once more before the apply loop announces it.
         Platform.AllocatingLargeBuffer = BufferPool.AllocatingLarge = length => limit.MakeSpaceFor(2L * length);

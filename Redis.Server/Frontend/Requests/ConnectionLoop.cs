@@ -2,6 +2,7 @@ using System.Net.Sockets;
 using System.Runtime.CompilerServices;
 using Microsoft.Extensions.Logging;
 using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Memory;
 
 namespace Redis.Server.Frontend.Requests;
@@ -27,7 +28,7 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
 
     // The limit of unparsed input that is buffered while earlier requests are still in progress.
     private static readonly long MaxReadAhead =
-        Math.Clamp(HeapBudget.Memory / HeapBudget.ReadAheadDivisor, 64 * 1024, 1024 * 1024);
+        Math.Clamp(NodeHeap.OfProcess.Bytes / HeapBudget.ReadAheadDivisor, 64 * 1024, 1024 * 1024);
 
     private readonly ClientSocket _socket = client.Socket;
     private readonly RequestPipeline _pipeline = new(node, client);

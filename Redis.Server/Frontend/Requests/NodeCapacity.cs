@@ -19,6 +19,12 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     private static readonly byte[] DiskIsFull =
         "-MISCONF The cluster's disks are nearly full: commands that may add data are refused until there is room. Reading and deleting go on\r\n"u8.ToArray();
 
+    // In a cache, the writes that wait in MULTI get five eighths of the heap beside the data. The rest is for the
+    // copies that EXEC makes. They always get a quarter of the limit of the data.
+    private const int QueueShareNumerator = 5;
+    private const int QueueShareDenominator = 8;
+    private const int LeastQueueDivisor = 4;
+
     private readonly PayloadCommands _commands = new(context.Table);
 
     /// <summary>
@@ -47,7 +53,7 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     public HeapPressure Heap { get; } = new();
 
     /// <summary>The heap that limits incoming data. Thread-safe.</summary>
-    public long HeapForCopies => options.EarlierMemoryIn(context.Version) ?? HeapBudget.Memory;
+    public long HeapForCopies => options.Heap.EarlierBytesIn(context.Version) ?? NodeHeap.OfProcess.Bytes;
 
     private bool CanEvict => context.Budget.CanEvict(options.Data.Evicts);
 
@@ -60,8 +66,15 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     /// them at EXEC, so until then they need only the heap beside its data. Part of that is kept for the
     /// copies that EXEC makes, because <see cref="HeapPressure"/> disconnects clients from a full heap. Thread-safe.
     /// </summary>
-    public long SpaceForQueues(long limit) => !CanEvict ? limit - UsedMemory
-        : Math.Max(limit - UsedMemory, Math.Clamp((context.Budget.UsableHeap - UsedMemory) / 8 * 5, limit / 4, limit));
+    public long SpaceForQueues(long limit)
+    {
+        long used = UsedMemory;
+        if (!CanEvict)
+            return limit - used;
+
+        long shareOfHeap = (context.Budget.UsableHeap - used) / QueueShareDenominator * QueueShareNumerator;
+        return Math.Max(limit - used, Math.Clamp(shareOfHeap, limit / LeastQueueDivisor, limit));
+    }
 
     /// <summary>Whether a client's next write may be refused without entering the log. Network thread only.</summary>
     public bool IsOutOfMemoryFor(RequestQueue client) =>

@@ -69,7 +69,8 @@ internal sealed class BackupLogTool(SubcommandSyntax syntax)
 
         _filter.Value.HiddenCommand = _all.Value ? null : "raft.backup";
         using StoreHistory store = new(_downloads.Value.Open(_from.Value!, stop), stop);
-        History history = new([store]) { MaxDownloads = DownloadOptions.ConcurrentFor(HeapBudget.Initial) };
+        History history =
+            new([store]) { MaxDownloads = DownloadOptions.ConcurrentFor(NodeHeap.OfProcess.DefaultBytes) };
         List<string> problems = [];
         context.Report($"{"group",-8} {"index",12}  {"time",-24}  commands");
         IEnumerable<LogRange> files = history.Ranges.Where(range =>

@@ -65,7 +65,7 @@ internal sealed class RestoreAdmission(ModuleContext node)
             return null;
 
         int length = args[4].Length;
-        Volatile.Write(ref _admittedBytes, Math.Clamp(offset, 0, HeapBudget.Memory) + length);
+        Volatile.Write(ref _admittedBytes, Math.Clamp(offset, 0, NodeHeap.OfProcess.Bytes) + length);
         return node.Capacity.HasDiskSpaceFor(length)
             ? CheckMemory(copy, Math.Max(length, offset == 0 ? DeclaredMemory(args[4]) : 0))
             : "-MISCONF the disks have no room for the backup. Cancel it with RAFT.RESTORE ABORT\r\n"u8.ToArray();

@@ -28,7 +28,8 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
     public (IBackupStore Store, string Name) Build(
         RecoveryTarget target, string cluster, Func<IEnumerable<string>> replacedGroups)
     {
-        History history = new(_sources) { MaxDownloads = DownloadOptions.ConcurrentFor(HeapBudget.Initial) };
+        History history =
+            new(_sources) { MaxDownloads = DownloadOptions.ConcurrentFor(NodeHeap.OfProcess.DefaultBytes) };
         Dictionary<(string, RecoveryTarget), Lazy<ReplayedGroup>> replays = [];
         return Write(new ClusterReplay(history, target, Replay, context.Report).Run(cluster, replacedGroups));
 

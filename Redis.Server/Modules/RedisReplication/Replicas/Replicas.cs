@@ -48,7 +48,7 @@ internal sealed class Replicas : IDisposable
         Feed = ReplicaFeed.Of(node.Engine);
         Backlog.Size = () => options.Replication.BacklogSize;
         // A slow replica must not exhaust the heap, whatever its limit is.
-        Backlog.MaxReaderLag = () => Math.Min(HeapBudget.Memory / HeapBudget.ReplicaLagDivisor,
+        Backlog.MaxReaderLag = () => Math.Min(NodeHeap.OfProcess.Bytes / HeapBudget.ReplicaLagDivisor,
             options.OutputBufferLimits.Replica.Hard is > 0 and long limit ? limit : long.MaxValue);
         _timer = Platform.Time.CreateTimer(_ => OnTimer(), null, RenewalInterval, RenewalInterval);
     }

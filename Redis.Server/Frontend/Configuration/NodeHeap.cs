@@ -1,0 +1,26 @@
+namespace Redis.Server.Frontend.Configuration;
+
+/// <summary>The size of a node's managed heap, from which all its memory limits follow.</summary>
+/// <param name="Bytes">The heap's hard limit, or else the machine's memory.</param>
+/// <param name="IsLimited">Whether there is a hard limit, as in a container.</param>
+/// <param name="EarlierBytes">
+/// The smaller heap that the runtime chose, and that releases up to 0.6.0 keep; null if the heap was not enlarged.
+/// </param>
+internal sealed record NodeHeap(long Bytes, bool IsLimited, long? EarlierBytes = null)
+{
+    /// <summary>The heap of this process. The host replaces it once, before anything is sized by it.</summary>
+    public static NodeHeap OfProcess { get; set; } = Measure();
+
+    /// <summary>The heap that the runtime chose: three quarters of a container.</summary>
+    public long DefaultBytes => EarlierBytes ?? Bytes;
+
+    /// <summary>Asks the runtime for the present heap.</summary>
+    public static NodeHeap Measure() => new(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes,
+        IsLimited: GC.GetConfigurationVariables().GetValueOrDefault("GCHeapHardLimit") is long and > 0);
+
+    /// <summary>
+    /// The heap that counts in a group version, if that is not <see cref="Bytes"/>. During an upgrade it is that of the
+    /// earlier release, which other members still run and which this one may return to.
+    /// </summary>
+    public long? EarlierBytesIn(int version) => version < GroupVersion.LargerShares ? EarlierBytes : null;
+}
