@@ -16,6 +16,10 @@ namespace Redis.Server.Engine.Tracking;
 /// </remarks>
 internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
 {
+    // The work of one call to Trim: a few thousand invalidations, and the search for stale items.
+    private const int TrimBytes = 128 * 1024;
+    private const int SweptItems = 8192;
+
     private readonly TrackingTable _table = new();
     private readonly BroadcastPrefixes _prefixes = new();
     private readonly HashSet<TrackingSession> _sessions = [];
@@ -25,7 +29,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     private readonly List<(TrackingSession Session, byte[]? Key)> _ownChanges = [];
 
     private long _maxKeys = long.MaxValue;
-    private long _maxBytes = long.MaxValue;
+    private long _ownBytes = long.MaxValue;
 
     /// <summary>The reusable buffer for outgoing messages.</summary>
     private RespWriter Message { get; } = new();
@@ -73,6 +77,18 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     /// <inheritdoc cref="TrackingTable.Bytes"/>
     public long Bytes => _table.Bytes;
 
+    /// <summary>Returns the bytes that the table may borrow now, beyond its own share.</summary>
+    public Func<long> SpareBytes { get; set; } = static () => 0;
+
+    /// <summary>Whether the table exceeds its own share. Any thread may read it, as a hint.</summary>
+    public bool IsBorrowing => _table.Bytes > _ownBytes;
+
+    /// <summary>Whether the table has borrowed more than is spare now.</summary>
+    public bool IsOverLimit => IsBorrowing && _table.Bytes - _ownBytes > SpareBytes();
+
+    /// <summary>Whether the table has items of clients that have left. Any thread may read it, as a hint.</summary>
+    public bool HasStaleItems => _table.HasStaleItems;
+
     /// <summary>The number of BCAST prefixes.</summary>
     public int PrefixCount => _prefixes.Count;
 
@@ -116,12 +132,13 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         foreach (KeyPosition position in _positions)
         {
             ReadOnlySpan<byte> key = args[position.Position];
-            if (TrackingTable.BytesOf(key.Length) > _maxBytes)
-                SendOrDefer(session, key.ToArray()); // it would displace all other keys, and still not fit
+            long before = _table.Bytes;
+            if (TrackingTable.BytesOf(key.Length) > _ownBytes)
+                SendOrDefer(session, key.ToArray()); // on a full node it would displace all other keys, and not fit
             else
                 _table.Add(key, session);
 
-            EvictExcess();
+            EvictExcess(keptBytes: before);
         }
 
         _positions.ClearAndTrim();
@@ -142,13 +159,20 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     }
 
     /// <summary>
-    /// Limits the table's keys (0 means no limit) and its bytes, and evicts the excess. An evicted key is invalidated,
-    /// because its next change could not be reported.
+    /// Limits the table's keys (0 means no limit), and sets the bytes that it may take even if none are spare. A key
+    /// that is evicted for a limit is invalidated, because its next change could not be reported.
     /// </summary>
-    public void SetLimits(long maxKeys, long maxBytes)
+    public void SetLimits(long maxKeys, long ownBytes)
     {
-        (_maxKeys, _maxBytes) = (maxKeys > 0 ? maxKeys : long.MaxValue, maxBytes);
-        EvictExcess();
+        (_maxKeys, _ownBytes) = (maxKeys > 0 ? maxKeys : long.MaxValue, ownBytes);
+        EvictExcess(keptBytes: _table.Bytes);
+    }
+
+    /// <summary>Takes one short step towards a table that has no stale items, and fits into its memory.</summary>
+    public void Trim()
+    {
+        _table.Sweep(SweptItems);
+        EvictExcess(keptBytes: _table.Bytes - TrimBytes);
     }
 
     public void OnModified(ReadOnlySpan<byte> key)
@@ -221,9 +245,10 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         SendRedirectBroken(session);
     }
 
-    private void EvictExcess()
+    /// <summary>Lack of memory shrinks the table only to this size, so that no request pays for it all.</summary>
+    private void EvictExcess(long keptBytes)
     {
-        while (_table.KeyCount > _maxKeys || _table.Bytes > _maxBytes)
+        while (_table.KeyCount > _maxKeys || (_table.Bytes > keptBytes && IsOverLimit))
             _table.Evict(OnEvicted);
     }
 

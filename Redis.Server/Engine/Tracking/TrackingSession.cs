@@ -43,16 +43,14 @@ internal sealed class TrackingSession(ISubscriber client)
     /// <summary>Whether the client has sent CLIENT CACHING, which applies to its next command.</summary>
     public bool HasCachingCommand { get; set; }
 
-    /// <summary>The keys that the client may have cached: the <see cref="TrackingTable"/>'s own arrays.</summary>
-    public HashSet<byte[]> Keys { get; private set; } = [];
+    /// <summary>What stands for the client in the table; null before its first read.</summary>
+    public TrackingTable.Reader? Reader { get; set; }
 
     /// <summary>The key prefixes registered with BCAST.</summary>
     public SortedSet<byte[]> Prefixes { get; } = new(ByteOrder.Instance);
 
     /// <summary>The approximate memory used by the prefixes. May be read from any thread.</summary>
     public long PrefixBytes { get; set; }
-
-    public void ForgetKeys() => Keys = [];
 
     public bool Has(TrackingModes modes) => (Modes & modes) == modes;
 

@@ -1,50 +1,56 @@
+using System.Runtime.CompilerServices;
 using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Tracking;
 
-/// <summary>
-/// Records which sessions have read which keys. The relation is kept in both directions, so that removing a key or a
-/// session takes time in proportion to its own items, and leaves nothing behind.
-/// </summary>
+/// <summary>Records which sessions have read which keys. Each further reader of a key costs about ten bytes.</summary>
+/// <remarks>
+/// There is no index from a session to its keys, because that would take most of the memory. The items of a session
+/// that has left are therefore stale, until <see cref="Sweep"/> finds them or their keys are removed.
+/// </remarks>
 internal sealed class TrackingTable
 {
-    // The heap size of a set of readers, and of an element of any set with its average spare capacity.
-    private const int SetBytes = 200;
-    private const int ElementBytes = 32;
+    // A session that leaves pays for sweeping this many items for each of its own, which bounds the stale share.
+    private const int SweptPerItem = 4;
 
-    private const int KeptElements = 16;
+    // Unused elements come last.
+    private static readonly Comparer<Reader?> ById = Comparer<Reader?>.Create(
+        static (one, other) => (one?.Id ?? long.MaxValue).CompareTo(other?.Id ?? long.MaxValue));
 
-    // A key's value is its only reader, or else a set of at least two.
+    // A key's value is its only reader, or else a sorted array of them.
     private readonly Dict<object> _keys = new();
 
     // The index of the next key to evict. The newest key fills the gap, so a full table is a first-in, first-out ring.
     private int _hand;
 
+    // The index of the last key that was swept. The sweep runs downwards, so that filling a gap hides no key from it.
+    private int _swept;
+    private long _staleItems;
+    private long _lastReaderId;
+
     public int KeyCount => _keys.Count;
 
-    /// <summary>The number of (key, session) pairs.</summary>
+    /// <summary>The number of (key, session) pairs, without the stale ones.</summary>
     public long ItemCount { get; private set; }
 
     /// <summary>An estimate of the table's size on the heap.</summary>
     public long Bytes { get; private set; }
 
+    public bool HasStaleItems => _staleItems > 0;
+
     /// <summary>The size of a key that has one reader.</summary>
-    public static long BytesOf(int keyLength) => HeapSize.Array(keyLength) + Dict<object>.BytesPerEntry + ElementBytes;
+    public static long BytesOf(int keyLength) => HeapSize.Array(keyLength) + Dict<object>.BytesPerEntry;
 
     public void Add(ReadOnlySpan<byte> key, TrackingSession session)
     {
-        int index = _keys.GetOrAddIndex(key, out bool existed);
-        if (!session.Keys.Add(_keys.KeyArrayAt(index)))
+        Reader reader = session.Reader ??= new Reader(session, ++_lastReaderId);
+        ref object readers = ref _keys.GetOrAdd(key, out bool existed);
+        if (!existed)
+            (readers, Bytes) = (reader, Bytes + BytesOf(key.Length));
+        else if (!TryInsert(ref readers, reader))
             return;
 
-        ref object readers = ref _keys.ValueAt(index);
-        Bytes -= existed ? BytesOf(key.Length, readers) : 0;
-        if (readers is HashSet<TrackingSession> several)
-            several.Add(session);
-        else
-            readers = existed ? new HashSet<TrackingSession> { (TrackingSession)readers, session } : session;
-
-        Bytes += BytesOf(key.Length, readers);
+        reader.Items++;
         ItemCount++;
     }
 
@@ -62,68 +68,124 @@ internal sealed class TrackingTable
         RemoveAt(_hand++, onRemoved);
     }
 
-    /// <summary>Removes a session's items, and the keys that only it has read.</summary>
+    /// <summary>Makes a session's items stale. The table keeps no reference to the session.</summary>
     public void Remove(TrackingSession session)
     {
-        foreach (byte[] key in session.Keys)
+        if (session.Reader is not { } reader)
+            return;
+
+        (session.Reader, reader.Session) = (null, null);
+        ItemCount -= reader.Items;
+        _staleItems += reader.Items;
+        Sweep(SweptPerItem * reader.Items);
+    }
+
+    /// <summary>Examines about this many items. Removes the stale ones, and the keys that have no others.</summary>
+    public void Sweep(long items)
+    {
+        while (_staleItems > 0 && items > 0)
         {
-            int index = _keys.IndexOf(key);
-            ref object readers = ref _keys.ValueAt(index);
-            Bytes -= BytesOf(key.Length, readers);
-            if (readers is not HashSet<TrackingSession> several)
-            {
-                _keys.RemoveAt(index);
-                continue;
-            }
-
-            RemoveAndTrim(several, session);
-            readers = several.Count == 1 ? several.First() : several;
-            Bytes += BytesOf(key.Length, readers);
+            _swept = (_swept > 0 ? Math.Min(_swept, _keys.Count) : _keys.Count) - 1;
+            ref object readers = ref _keys.ValueAt(_swept);
+            items -= AsSpan(ref readers).Length;
+            (int live, int stale) = Count(AsSpan(ref readers));
+            if (live == 0)
+                RemoveAt(_swept, static (_, _) => { });
+            else if (stale > 0)
+                Rebuild(ref readers, capacity: live);
         }
-
-        ItemCount -= session.Keys.Count;
-        session.ForgetKeys();
     }
 
     /// <summary>Removes everything. The argument must include all sessions that have items.</summary>
     public void Clear(IEnumerable<TrackingSession> sessions)
     {
         foreach (TrackingSession session in sessions)
-            session.ForgetKeys();
+            session.Reader = null;
 
         _keys.Clear();
-        (ItemCount, Bytes, _hand) = (0, 0, 0);
+        (ItemCount, Bytes, _staleItems, _hand, _swept) = (0, 0, 0, 0, 0);
     }
 
-    private static long BytesOf(int keyLength, object readers) => BytesOf(keyLength)
-        + (readers is HashSet<TrackingSession> several ? SetBytes + (((2L * several.Count) - 1) * ElementBytes) : 0);
+    private static long ArrayBytesOf(object readers) =>
+        readers is Reader?[] several ? HeapSize.Array(several.Length * IntPtr.Size) : 0;
 
-    private static void RemoveAndTrim<T>(HashSet<T> set, T element)
+    private static ReadOnlySpan<Reader?> AsSpan(ref object readers) => readers is Reader?[] several
+        ? several.AsSpan() : new ReadOnlySpan<Reader?>(ref Unsafe.As<object, Reader?>(ref readers));
+
+    private static (int Live, int Stale) Count(ReadOnlySpan<Reader?> readers)
     {
-        set.Remove(element);
-        set.TrimIfSparse(KeptElements);
+        int live = 0, stale = 0;
+        foreach (Reader? reader in readers)
+        {
+            live += reader is { Session: not null } ? 1 : 0;
+            stale += reader is { Session: null } ? 1 : 0;
+        }
+
+        return (live, stale);
+    }
+
+    private bool TryInsert(ref object readers, Reader reader)
+    {
+        if (AsSpan(ref readers).BinarySearch(reader, ById) >= 0)
+            return false;
+
+        if (AsSpan(ref readers)[^1] is not null)
+            Rebuild(ref readers, capacity: 2 + (Count(AsSpan(ref readers)).Live * 5 / 4));
+
+        Reader?[] several = (Reader?[])readers;
+        int at = ~Array.BinarySearch(several, reader, ById);
+        Array.Copy(several, at, several, at + 1, several.Length - at - 1);
+        several[at] = reader;
+        return true;
+    }
+
+    /// <summary>Gives a key's readers a new capacity, and drops the stale ones.</summary>
+    private void Rebuild(ref object readers, int capacity)
+    {
+        Reader?[] kept = new Reader?[capacity];
+        int count = 0;
+        foreach (Reader? reader in AsSpan(ref readers))
+        {
+            if (reader is { Session: not null })
+                kept[count++] = reader;
+            else if (reader is not null)
+                _staleItems--;
+        }
+
+        Bytes -= ArrayBytesOf(readers);
+        readers = capacity == 1 ? kept[0]! : kept;
+        Bytes += ArrayBytesOf(readers);
     }
 
     private void RemoveAt(int index, Action<TrackingSession, byte[]> onRemoved)
     {
         (byte[] key, object readers) = (_keys.KeyArrayAt(index), _keys.ValueAt(index));
         _keys.RemoveAt(index);
-        Bytes -= BytesOf(key.Length, readers);
-        if (readers is HashSet<TrackingSession> several)
+        Bytes -= BytesOf(key.Length) + ArrayBytesOf(readers);
+        foreach (Reader? reader in AsSpan(ref readers))
         {
-            foreach (TrackingSession session in several)
-                RemoveItem(session);
+            if (reader is { Session: { } session })
+            {
+                reader.Items--;
+                ItemCount--;
+                onRemoved(session, key);
+            }
+            else if (reader is not null)
+            {
+                _staleItems--;
+            }
         }
-        else
-        {
-            RemoveItem((TrackingSession)readers);
-        }
+    }
 
-        void RemoveItem(TrackingSession session)
-        {
-            RemoveAndTrim(session.Keys, key);
-            ItemCount--;
-            onRemoved(session, key);
-        }
+    /// <summary>Stands for a session in the table, so that stale items do not keep its connection alive.</summary>
+    internal sealed class Reader(TrackingSession session, long id)
+    {
+        public long Id => id;
+
+        /// <summary>Null once the session has left.</summary>
+        public TrackingSession? Session { get; set; } = session;
+
+        /// <summary>The number of keys that name this reader.</summary>
+        public long Items { get; set; }
     }
 }

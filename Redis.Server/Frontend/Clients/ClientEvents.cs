@@ -1,7 +1,6 @@
 using Raft.Core;
 using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Configuration;
-using Redis.Server.Frontend.Memory;
 using Redis.Server.Frontend.Requests;
 using Redis.Server.Frontend.Security;
 
@@ -41,8 +40,6 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
                 client.ApplySide.OnScriptOverdue(what);
         };
         invalidations.FindClient = id => clients.Find(id)?.ApplySide;
-        LimitTracking();
-        options.Table.Changed += _ => applyLoop.Post(LimitTracking);
         NotifyAsConfigured();
         group.StateChanged += change => OnLeaderChanged(change);
     }
@@ -132,9 +129,6 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
 
     private static bool GetsOnlyReplies(ClientConnection client) =>
         !client.IsReplica && !client.ApplySide.ReceivesPushes;
-
-    private void LimitTracking() => invalidations.SetLimits(options.TrackingTableMaxKeys,
-        options.Heap.Bytes / HeapBudget.TrackingDivisor);
 
     private void Hold(PauseKind kind, long milliseconds)
     {

@@ -169,7 +169,7 @@ internal sealed class ServerOptions(OptionTable table)
 
     private readonly IntegerOption _trackingTableMaxKeys = table.Add(new IntegerOption(
         "tracking-table-max-keys", 1_000_000, 0, long.MaxValue, "keys", None,
-        "Keys remembered for client-side caching, within 1/32 of the heap; 0: as many as fit there."));
+        "Keys remembered for client-side caching, as far as memory allows; 0: as many as fit."));
 
     public long TrackingTableMaxKeys => _trackingTableMaxKeys.Value;
 

@@ -28,6 +28,7 @@ internal sealed class NodeFrontend : IDisposable
     private readonly ClientMaintenance _maintenance;
     private readonly SlotIndexer _slotIndexer;
     private readonly InvalidationRelay _relay;
+    private readonly TrackingLimit _tracking;
     private readonly Evictor _evictor;
     private readonly UsageExchange _usage;
     private readonly TimeAboveLimit _aboveLimit;
@@ -75,6 +76,7 @@ internal sealed class NodeFrontend : IDisposable
         GroupClients groupClients = new(group, applyLoop, nodeClient, clients, options.Raft);
         _relay = new InvalidationRelay(
             applyLoop, nodeClient, groupClients, group, readBarrier, clients, invalidations, options.Raft);
+        _tracking = new TrackingLimit(options, context, applyLoop, capacity.Heap);
         _evictor = new Evictor(context, group, proposer, applyLoop, clients.Pause, options.Data.Eviction, capacity);
         _usage = new UsageExchange(context, groupClients, applyLoop, nodeClient, options);
         _aboveLimit = new TimeAboveLimit(context.Budget);
@@ -182,6 +184,7 @@ internal sealed class NodeFrontend : IDisposable
     {
         _slotIndexer.Tick();
         _relay.OnTick();
+        _tracking.OnTick();
         _evictor.OnTick();
         _usage.OnTick();
         _aboveLimit.OnTick();

@@ -31,8 +31,11 @@ namespace Redis.Server.Frontend.Memory;
 /// </remarks>
 internal static class HeapBudget
 {
-    /// <summary>The table of keys that clients have cached gets at most 1/32 of the heap.</summary>
+    /// <summary>The table of keys that clients have cached gets 1/32 of the heap, even on a full node.</summary>
     public const int TrackingDivisor = 32;
+
+    /// <summary>It may borrow half of what the data leaves unused. The other half is for large requests.</summary>
+    public const int TrackingLoanDivisor = 2;
 
     /// <summary>The invalidations that wait for a slow member get at most 1/8 of the heap.</summary>
     public const int RelayDivisor = 8;

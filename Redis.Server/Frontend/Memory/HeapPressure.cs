@@ -163,7 +163,8 @@ internal sealed class HeapPressure
         _nextMeasurement = start + Math.Max(MinMeasurementInterval, MeasurementSpacing * (Platform.TickCount - start));
     }
 
-    private void ReleaseUntil(Func<long, bool> hasSpaceFor, long bytes)
+    /// <summary>Asks one holder after the other, until the bytes fit. Apply thread only.</summary>
+    public void ReleaseUntil(Func<long, bool> hasSpaceFor, long bytes)
     {
         foreach ((Func<bool> isHolding, Action release) in _holders)
         {
