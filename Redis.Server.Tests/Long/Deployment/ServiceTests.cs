@@ -149,12 +149,14 @@ internal sealed class ServiceTests
     }
 
     [Test]
-    public void TheBackupDirectoryOfTheManual_IsWritableForTheService()
+    public void TheBackupDirectoryOfTheManual_IsWritableForTheService_WhichDoesNotLookAtIt()
     {
         string place = File.ReadLines(SourceTree.PathOf("docs", "backups.md"))
             .First(line => line.StartsWith("backup-to ", StringComparison.Ordinal))["backup-to ".Length..];
-        Assert.That(File.ReadLines(SourceTree.PathOf("docs", "deploy", "redis-raft.service")),
-            Does.Contain($"ReadWritePaths=-{place}"));
+        string[] settings = [.. File.ReadLines(SourceTree.PathOf("docs", "deploy", "redis-raft.service"))
+            .Where(line => !line.StartsWith('#'))];
+        Assert.That(settings, Does.Contain($"ReadWritePaths=-{place[..place.LastIndexOf('/')]}"));
+        Assert.That(settings, Has.None.Contains(place), "systemd would wait for a mount that hangs");
     }
 
     /// <summary>

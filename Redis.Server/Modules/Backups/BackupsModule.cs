@@ -7,6 +7,9 @@ namespace Redis.Server.Modules.Backups;
 /// </summary>
 internal sealed class BackupsModule : ServerModule, ISubcommandSource
 {
+    // A local file system answers much sooner, even on a loaded machine.
+    private static readonly TimeSpan LookupTimeout = TimeSpan.FromSeconds(1);
+
     public IEnumerable<Subcommand> Subcommands => [BackupTool.Subcommand, RestoreTool.Subcommand];
 
     public override IEnumerable<Command> Commands => BackupCommands.Rows;
@@ -23,7 +26,20 @@ internal sealed class BackupsModule : ServerModule, ISubcommandSource
         ];
     }
 
-    public override bool RunsPrograms(ServerOptions options) => File.Exists(options.Backups.Destination);
+    public override bool RunsPrograms(ServerOptions options) => IsProgram(options.Backups.Destination, File.Exists);
+
+    /// <summary>
+    /// Whether the destination is a storage program. A mount whose server is down never answers, and must not hold up
+    /// the start, so the lookup has a thread of its own. Without an answer, the destination counts as a directory: that
+    /// is what such mounts hold, and the larger heap that follows can load all that the node has stored.
+    /// </summary>
+    public static bool IsProgram(string destination, Func<string, bool> isFile)
+    {
+        bool isProgram = false;
+        return destination.Length > 0
+            && BackgroundThread.Start("backup lookup", () => isProgram = isFile(destination)).Join(LookupTimeout)
+            && isProgram;
+    }
 
     public override void AddState(CommandContext context)
     {
