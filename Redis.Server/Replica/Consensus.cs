@@ -45,7 +45,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         Backpressure = new WriteBackpressure(() => _options.ProxyResponseTimeout, Platform.Time,
             _options.QueueBytes ?? Math.Min(WriteBackpressure.MaxHighWatermark, HeapBudget.QueueBytes));
         ApplyLoop = new ServerApplyLoop(Group, this, this, this, LiftUnappliedLimit, engine, meter, users, options);
-        ApplyLoop.EntriesApplied += OnApplied;
+        capacity.Snapshot.Released = () => ApplyLoop.Post(RetryDeferredWrites);
     }
 
     /// <summary>Raised after a fatal error, which must end the process.</summary>
@@ -276,15 +276,15 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         }, _ => Volatile.Write(ref _ticking, 0)) == ProposeResult.Accepted;
 
     /// <summary>Every step ends by proposing what is queued.</summary>
-    private void RetryDeferredWrites() => Step(_ => _capacity.Eviction.Update(ApplyLoop.AppliedIndex));
+    private void RetryDeferredWrites() => Step(_ => _capacity.Deferred.Update(ApplyLoop.AppliedIndex));
 
     /// <summary>Called on the apply thread after a batch with entries.</summary>
-    private void OnApplied()
+    public void OnApplied()
     {
         Affinity.Require(ThreadRole.Apply);
         EndStartPauseIfDue();
         _capacity.MeasureHeap();
-        if (_capacity.Eviction.IsDeferring)
+        if (_capacity.Deferred.IsDeferring)
             RetryDeferredWrites();
 
         bool hasBacklog = ApplyLoop.NextDueTime < ApplyLoop.ClusterTime;
@@ -470,7 +470,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     void IReplicaHost.OnStepCompleted(RaftServer server)
     {
         Backpressure.Update(server.WaitingBytes + Replica.ForwardedBytes);
-        _capacity.Eviction.Update(ApplyLoop.AppliedIndex);
+        _capacity.Deferred.Update(ApplyLoop.AppliedIndex);
     }
 
     void IReplicaHost.OnLogFailed(Exception exception) => LogFailed?.Invoke(exception);

@@ -43,12 +43,14 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         Mesh = new PeerMesh(this, tracing, loggers.CreateLogger<PeerMesh>());
         Consensus = new Consensus(engine, Mesh, Status, Capacity, Meter, users, Hooks, options);
         RdbLoader loader = new(context, ApplyLoop, options, _logger);
-        SnapshotFormat = new RdbSnapshots(ApplyLoop, loader, Status, Consensus.ElectionPause, Self, context, options);
+        SnapshotFormat = new RdbSnapshots(ApplyLoop, loader, Status, Consensus.ElectionPause, Self, Consensus.Group,
+            Capacity.Snapshot, context, options);
         ServerDigests digests = new(ApplyLoop, context, options.Raft);
         engine.Observers.Allocating = Capacity.Heap.MakeSpaceFor;
         engine.Observers.ScriptAllocating = Capacity.Heap.MakeNativeSpaceFor;
         engine.Observers.ZerosAllocated = ResidentLimit.OfProcess is null ? null : ResidentLimit.Touch;
         ApplyLoop.EntriesApplied += SnapshotFormat.KeepPace;
+        ApplyLoop.EntriesApplied += Consensus.OnApplied; // it retries the writes that KeepPace may have released
         RespWriter reply = context.Reply;
         reply.HasMemoryFor = HeapPressure.HasSpaceFor;
         Capacity.Heap.Add(() => context.Budget.NextString.IsHeld, context.Budget.NextString.Release);

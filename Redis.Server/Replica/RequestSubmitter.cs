@@ -219,7 +219,7 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
             }
 
             // Queue the write for forwarding. A follower always does this. A leader does it too, while it transfers
-            // leadership, is overloaded or evicts keys for the write.
+            // leadership, is overloaded, or makes the write wait for eviction or a snapshot.
             backpressure.OnProposed(run.Length);
             replica.Forward(Pack(run, hasProposalId: true), RaftWaiter.Of(run));
         }

@@ -10,13 +10,16 @@ namespace Redis.Server.Snapshots;
 /// </summary>
 internal sealed class RdbSnapshots(
     ServerApplyLoop applyLoop, RdbLoader loader, NodeStatus nodeStatus, ElectionPause pause, NodeIdentity self,
-    CommandContext context, ServerOptions options) : ISnapshotFormat
+    IGroupView group, SnapshotBackpressure backpressure, CommandContext context, ServerOptions options)
+    : ISnapshotFormat
 {
     // About a third of a millisecond of work, which is how long a request may have to wait for a slice.
     private const int SliceBytes = 64 * 1024;
 
-    // The longest delay of the apply loop for a snapshot, in all and while its disk makes no progress: to keep pace,
-    // and in a heap that is full, where the snapshot would otherwise be abandoned.
+    // The longest delay of the apply loop for a snapshot, in all and while its disk makes no progress: to help
+    // it along, to keep pace where writes cannot be held back, and in a heap that is full, where the snapshot would
+    // otherwise be abandoned.
+    private static readonly Patience ForHelp = new(TimeSpan.FromMilliseconds(5), TimeSpan.Zero);
     private static readonly Patience ForPace = new(TimeSpan.FromSeconds(2), TimeSpan.FromMilliseconds(250));
     private static readonly Patience ForFullHeap = new(TimeSpan.FromSeconds(30), TimeSpan.FromSeconds(5));
 
@@ -24,8 +27,9 @@ internal sealed class RdbSnapshots(
     private SnapshotView? _view;
     private long _latestBytes;
 
-    // What the process had allocated when the snapshot last caught up.
+    // What entries had allocated when the pace was last measured, and that pace.
     private long _pacedAllocation;
+    private long _pace;
 
     /// <summary>
     /// The log size that triggers a snapshot. Every snapshot includes the replies stored for retries of idempotent
@@ -53,6 +57,9 @@ internal sealed class RdbSnapshots(
 
     public bool LoadsInBackground => true;
 
+    /// <summary>Measures how much a snapshot must hurry. The simulator, which has no heap, replaces it.</summary>
+    public Func<long, long> MeasurePace { get; set; } = HeapPressure.SnapshotPaceFor;
+
     /// <summary>Whether a snapshot in progress may hold old values. Apply thread only.</summary>
     public bool IsCapturing => _view is { IsFinished: false };
 
@@ -62,6 +69,7 @@ internal sealed class RdbSnapshots(
         _view?.Dispose();
         _view = null;
         applyLoop.IsSlowed = false;
+        backpressure.End();
     }
 
     /// <summary>Writes the large values that are frozen. Apply thread only, also within a command.</summary>
@@ -71,29 +79,34 @@ internal sealed class RdbSnapshots(
     public void Finish() => Advance(static _ => true, ForFullHeap);
 
     /// <summary>
-    /// In a nearly full heap, advances the snapshot in proportion to what writes have allocated. That slows a burst
+    /// In a nearly full heap, makes the snapshot advance in proportion to what writes allocate. That slows a burst
     /// down, where the snapshot would otherwise be abandoned for its old values. Apply thread only, between batches.
     /// </summary>
+    /// <remarks>
+    /// A leader never waits for the disk here, because it can hold writes back before they enter the log. A follower,
+    /// or a leader that copies an upstream Redis, can only delay the entries, and with them its reads.
+    /// </remarks>
     public void KeepPace()
     {
         if (_view is not { IsFinished: false } view)
             return;
 
-        long allocated = GC.GetTotalAllocatedBytes() - _pacedAllocation;
+        long allocated = applyLoop.AllocatedBytes - _pacedAllocation;
         if (allocated < SliceBytes)
-            return;
+            allocated = 0;
+        else
+            _pace = MeasurePace(context.Databases.UsedMemory);
 
-        long pace = HeapPressure.SnapshotPaceFor(context.Databases.UsedMemory);
-        if (pace > 0 && !applyLoop.IsSlowed)
+        if (_pace > 0 && !applyLoop.IsSlowed)
+            (applyLoop.IsSlowed, allocated) = (true, 0); // this may be a network thread, so the next batch catches up
+
+        _pacedAllocation += allocated;
+        backpressure.OnApplied(allocated, _pace);
+        if (allocated > 0 && _pace > 0)
         {
-            applyLoop.IsSlowed = true; // this may be a network thread, so the next batch makes up for this one
-            return;
+            bool admitsWrites = group.State.Role == RaftRole.Leader && !context.State.IsReplica;
+            AdvanceTo(view.BytesWritten + (allocated * _pace), admitsWrites ? ForHelp : ForPace);
         }
-
-        if (pace > 0)
-            AdvanceTo(view.BytesWritten + (allocated * pace));
-
-        _pacedAllocation = GC.GetTotalAllocatedBytes();
     }
 
     public SnapshotCapture Capture(EntryId last, long time, ClusterConfiguration members)
@@ -101,13 +114,14 @@ internal sealed class RdbSnapshots(
         if (DataReplacement.Of(context).Copy is not null)
             throw new RaftInvariantException("A snapshot must not compact the pieces of an unfinished copy.");
 
-        SnapshotSink sink = new(HeapBudget.SnapshotQueueBytes);
-        _pacedAllocation = GC.GetTotalAllocatedBytes();
+        SnapshotSink sink = new(HeapBudget.SnapshotQueueBytes) { Written = backpressure.OnWritten };
         long keys = context.Databases.Count;
         bool isForOldVersions = context.Version == GroupVersion.Oldest;
         RdbExtras extras = Extras(new SnapshotFields(last, time, self.ClusterId, members));
         _view = SnapshotView.Begin(context.Databases, extras, sink, compress: true, isForOldVersions);
-        applyLoop.IsSlowed = HeapPressure.SnapshotPaceFor(context.Databases.UsedMemory) > 0;
+        (_pacedAllocation, _pace) = (applyLoop.AllocatedBytes, MeasurePace(context.Databases.UsedMemory));
+        applyLoop.IsSlowed = _pace > 0;
+        backpressure.OnApplied(allocated: 0, _pace);
         applyLoop.OnSnapshotCaptured();
         return new SnapshotCapture(file => Write(sink, keys, file), IsConcurrent: true, Release: ReleaseView);
     }
@@ -188,7 +202,7 @@ internal sealed class RdbSnapshots(
             part.Restore(reader.Extras);
     }
 
-    private void AdvanceTo(long bytes) => Advance(view => view.BytesWritten < bytes, ForPace);
+    private void AdvanceTo(long bytes, Patience patience) => Advance(view => view.BytesWritten < bytes, patience);
 
     private void Advance(Func<SnapshotView, bool> isBehind, Patience patience)
     {
@@ -196,7 +210,7 @@ internal sealed class RdbSnapshots(
         while (_view is { } view && isBehind(view) && Platform.ElapsedSince(started) < patience.Total)
         {
             bool isWaiting = view.IsWaitingForSink;
-            if (view.Step(SliceBytes) || (isWaiting && Platform.ElapsedSince(progressed) > patience.WithoutProgress))
+            if (view.Step(SliceBytes) || (isWaiting && Platform.ElapsedSince(progressed) >= patience.WithoutProgress))
                 return;
 
             if (isWaiting)
@@ -243,6 +257,7 @@ internal sealed class RdbSnapshots(
         try
         {
             applyLoop.InvokeInSlices(() => sink.IsAborted || _view!.Step(SliceBytes), () => sink.IsFull);
+            backpressure.End();
         }
         catch (OperationCanceledException)
         {

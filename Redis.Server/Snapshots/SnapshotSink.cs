@@ -30,6 +30,9 @@ internal sealed class SnapshotSink : ISnapshotSink
     /// <param name="capacity">The number of queued bytes at which <see cref="IsFull"/> becomes true.</param>
     public SnapshotSink(long capacity = 8 << 20) => _capacity = capacity;
 
+    /// <summary>Called on the writer's thread with the length of each chunk that it has written.</summary>
+    public Action<int>? Written { get; init; }
+
     /// <summary>
     /// Whether the serializer should pause. The limit is soft: a value that a write command is about to change must be
     /// added at once, even if the queue is full.
@@ -109,6 +112,7 @@ internal sealed class SnapshotSink : ISnapshotSink
                 checksum = Crc64.Update(checksum, bytes);
                 destination.Write(bytes);
                 BufferPool.Return(chunk);
+                Written?.Invoke(length);
             }
 
             if (IsAborted)

@@ -51,7 +51,7 @@ internal sealed class EvictionGuardTests()
     [Test]
     public void ADeferredWriteThatIsNotRetried_StopsLoweringTheTarget()
     {
-        EvictionBackpressure writes = new(Cluster[1].Server.Context);
+        DeferredWrites writes = new(Cluster[1].Server.Context);
         Assert.That(After(0, () => writes.TryAdmit(default, NoSpace, 1, "large"u8)), Is.False);
 
         Assert.That(After(400, IsDeferring));
@@ -67,7 +67,7 @@ internal sealed class EvictionGuardTests()
     [Test]
     public void ADeferredWrite_IsOvertakenOnlyBriefly_AndNoWriteWaitsOnceEvictionStalls()
     {
-        EvictionBackpressure writes = new(Cluster[1].Server.Context);
+        DeferredWrites writes = new(Cluster[1].Server.Context);
         bool Large() => writes.TryAdmit(default, NoSpace, 1, "large"u8);
         bool Small() => writes.TryAdmit(default, AmpleSpace, 1, "small"u8);
         bool Late() => writes.TryAdmit(default, NoSpace, 1, "late"u8);

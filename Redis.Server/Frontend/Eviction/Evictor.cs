@@ -8,7 +8,7 @@ namespace Redis.Server.Frontend.Eviction;
 
 /// <summary>
 /// On the leader, proposes the deletion of keys while the data exceeds maxmemory. Writes may pass that a little, and
-/// then wait (<see cref="EvictionBackpressure"/>). Apply thread only, unless stated otherwise.
+/// then wait (<see cref="DeferredWrites"/>). Apply thread only, unless stated otherwise.
 /// </summary>
 internal sealed class Evictor
 {
@@ -35,13 +35,13 @@ internal sealed class Evictor
         (_pause, _options, _capacity, _propose) = (pause, options, capacity, Propose);
         _sampler = new VictimSampler(context.Databases, key => context.State.Slots?.IsSettled(key) != false);
         applyLoop.Observers.EvictionDue = OnDue;
-        capacity.Eviction.TargetLowered = () => applyLoop.Add(Work.Run(CheckTarget));
+        capacity.Deferred.TargetLowered = () => applyLoop.Add(Work.Run(CheckTarget));
         applyLoop.EntriesApplied += CheckTarget;
     }
 
     // The limit that a large write or the leader's heap sets below maxmemory, if any.
     private long Target => _context.Budget.EvictsForWrites
-        && Math.Min(_capacity.Eviction.Target, _capacity.Heap.DataLimit) is var target
+        && Math.Min(_capacity.Deferred.Target, _capacity.Heap.DataLimit) is var target
         && target < _context.Budget.MaxMemory ? target : MemoryBudget.Unlimited;
 
     private bool IsDue => _context.Budget.IsEvictionDue || _context.Budget.UsedBytes > Target;

@@ -58,6 +58,9 @@ internal static class HeapBudget
     /// <summary>A restore fetches files ahead into 1/16 of the heap.</summary>
     public const int RestoreReadAheadDivisor = 16;
 
+    /// <summary>A leader whose snapshot must hurry admits writes of 1/512 of the heap at a time.</summary>
+    public const int SnapshotWindowDivisor = 512;
+
     /// <summary>The collector needs 1/12 of the heap.</summary>
     public const int HeadroomDivisor = 12;
 

@@ -48,7 +48,9 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     public bool RefusesBeforeLog => (context.Version < GroupVersion.MemoryBudget && IsOutOfMemory)
         || (UsedMemory > Heap.DataLimit && !context.Budget.EvictsForWrites);
 
-    public EvictionBackpressure Eviction { get; } = new(context);
+    public DeferredWrites Deferred { get; } = new(context);
+
+    public SnapshotBackpressure Snapshot { get; } = new(options.Heap.Bytes / HeapBudget.SnapshotWindowDivisor);
 
     public HeapPressure Heap { get; } = new();
 
@@ -139,27 +141,41 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
         return Check(payload[PipelinePayload.Next(payload, ref offset)], payload.Length);
     }
 
-    /// <summary>Whether a write must wait for eviction. If not, it counts as the next entry.</summary>
+    /// <summary>Whether a write must wait for eviction or a snapshot. If not, it counts as the next entry.</summary>
     /// <param name="lastIndex">The end of the leader's log.</param>
     /// <param name="payload">The entry, or its first request.</param>
     /// <param name="length">The length of the entry.</param>
     /// <param name="isQueued">Whether the write is in a queue of proposals, which retries it.</param>
     public bool Defers(long lastIndex, ReadOnlySpan<byte> payload, int length, bool isQueued)
     {
-        if (!context.Budget.EvictsForWrites)
+        // The oldest groups have no queue in which a write could wait.
+        bool evicts = context.Budget.EvictsForWrites;
+        bool isPaced = Snapshot.IsActive && context.Version >= GroupVersion.OldestPeer;
+        if (!evicts && !isPaced && !Deferred.IsDeferring)
             return false;
 
         int offset = 0;
         ReadOnlySpan<byte> first = payload[PipelinePayload.Next(payload, ref offset)];
-        if (!MayAddData(first))
+        ReadOnlySpan<byte> queued = isQueued ? payload : [];
+        (evicts, isPaced) = (evicts && MayAddData(first), isPaced && MayChangeData(first));
+        if (!evicts && !isPaced)
+        {
+            Deferred.Forget(queued);
             return false;
+        }
 
         RequestSize size = RequestSize.Of(payload, length);
-        long maxUsed = Math.Min(context.Budget.MaxUsedFor(size), Heap.DataLimit);
-        if (first.Length < length && length <= PipelinePayload.MaxLength)
+        long maxUsed = evicts ? Math.Min(context.Budget.MaxUsedFor(size), Heap.DataLimit) : MemoryBudget.Unlimited;
+        if (evicts && first.Length < length && length <= PipelinePayload.MaxLength)
             maxUsed -= size.DataBytes; // the last write of a run must fit too, or it would evict random keys
 
-        return !Eviction.TryAdmit(size, maxUsed, lastIndex + 1, isQueued ? payload : []);
+        if (!Deferred.TryAdmit(size, maxUsed, lastIndex + 1, queued, isHeld: isPaced && Snapshot.MustHold()))
+            return true;
+
+        if (isPaced)
+            Snapshot.OnAdmitted(length);
+
+        return false;
     }
 
     /// <inheritdoc cref="HeapPressure.Measure" path="/summary"/>
@@ -191,4 +207,7 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
         _commands.Any(payload, NeedsMemory) && !_commands.HasToken(payload);
 
     private bool MayAddData(ReadOnlySpan<byte> payload) => _commands.Any(payload, MayAddData);
+
+    private bool MayChangeData(ReadOnlySpan<byte> payload) =>
+        _commands.Any(payload, static command => command.IsWrite || command is ScriptCommand);
 }

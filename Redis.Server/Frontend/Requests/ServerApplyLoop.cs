@@ -29,6 +29,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     private long _nextDue = long.MaxValue;
     private int _isDefragmentQueued;
     private int _requestsInBatch;
+    private long _allocatedBeforeBatch;
 
     // The next request of the entry that is being applied. If it is too slow to run inline, the dedicated thread
     // continues there, before any other work.
@@ -87,6 +88,9 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
 
     /// <summary>Whether entries may wait for a snapshot, which a network thread must not. Apply thread only.</summary>
     public bool IsSlowed { get; set; }
+
+    /// <summary>The bytes that all batches with entries have allocated. Apply thread only.</summary>
+    public long AllocatedBytes { get; private set; }
 
     /// <summary>The claims and reports of subscribers since a snapshot last began. Apply thread only.</summary>
     public long BookkeepingEntries => _runner.BookkeepingEntries;
@@ -218,6 +222,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         // Pausing the meter keeps the time spent between commands out of the command statistics.
         _meter.Pause();
         _requestsInBatch = 0;
+        _allocatedBeforeBatch = GC.GetAllocatedBytesForCurrentThread();
 
         // If the previous batch stopped because a client's next request was too slow to run inline, continue with that
         // client first.
@@ -290,6 +295,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         if (hasApplied)
         {
             Volatile.Write(ref _nextDue, _runner.NextDueTime);
+            AllocatedBytes += GC.GetAllocatedBytesForCurrentThread() - _allocatedBeforeBatch;
             EntriesApplied?.Invoke();
         }
     }

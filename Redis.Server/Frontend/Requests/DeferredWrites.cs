@@ -1,11 +1,12 @@
 namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
-/// On the leader of a cache, defers a write until eviction has made space for it and for the writes before it. The
-/// write waits in its node's queue of proposals, which <see cref="WriteBackpressure"/> bounds. Called under the
-/// consensus lock, unless stated otherwise.
+/// On the leader, defers a write until eviction has made space for it and for the writes before it, or until
+/// <see cref="SnapshotBackpressure"/> releases it. The write waits in its node's queue of proposals, which
+/// <see cref="WriteBackpressure"/> bounds, and the nodes take turns. Called under the consensus lock, unless stated
+/// otherwise.
 /// </summary>
-internal sealed class EvictionBackpressure(CommandContext context)
+internal sealed class DeferredWrites(CommandContext context)
 {
     // Milliseconds without an eviction after which nothing is deferred. SCRIPT KILL may be queued behind a write.
     private const int StallTimeout = 1000;
@@ -27,6 +28,10 @@ internal sealed class EvictionBackpressure(CommandContext context)
     private long _evictedKeys;
     private long? _stalledSince;
     private long _target = MemoryBudget.Unlimited;
+    private volatile bool _isDeferring;
+
+    // When a write that had waited for a snapshot was last admitted. The writes after it share its turn for a moment.
+    private long _releasedAt = long.MinValue;
 
     /// <summary>Called when <see cref="Target"/> has fallen.</summary>
     public Action? TargetLowered { get; set; }
@@ -35,7 +40,7 @@ internal sealed class EvictionBackpressure(CommandContext context)
     public long Target => Volatile.Read(ref _target);
 
     /// <summary>Whether a write waits. Thread-safe.</summary>
-    public bool IsDeferring => Target != MemoryBudget.Unlimited;
+    public bool IsDeferring => _isDeferring;
 
     /// <summary>Forgets the writes that have been applied or abandoned.</summary>
     public void Update(long appliedIndex)
@@ -54,7 +59,8 @@ internal sealed class EvictionBackpressure(CommandContext context)
     /// <param name="maxUsed">The most data beside which it fits.</param>
     /// <param name="index">The index that its entry would get.</param>
     /// <param name="queued">Its payload, by which a retry is recognized; empty if it is not queued yet.</param>
-    public bool TryAdmit(RequestSize size, long maxUsed, long index, ReadOnlySpan<byte> queued)
+    /// <param name="isHeld">Whether it must wait for a snapshot, even if it fits.</param>
+    public bool TryAdmit(RequestSize size, long maxUsed, long index, ReadOnlySpan<byte> queued, bool isHeld = false)
     {
         // The last write that was admitted may have been refused for another reason. It then left its index unused.
         if (_last.Index < index && _last.Bytes > 0)
@@ -66,7 +72,7 @@ internal sealed class EvictionBackpressure(CommandContext context)
         bool fits = context.Budget.UsedBytes + _unappliedBytes <= maxUsed;
         if (fits || _evictedKeys != context.Databases.EvictedKeys)
             (_stalledSince, _evictedKeys) = (null, context.Databases.EvictedKeys);
-        if ((!fits || _deferred.Count > 0) && MustWait(fits, maxUsed, queued))
+        if ((!fits || isHeld || _deferred.Count > 0) && MustWait(fits, isHeld, maxUsed, queued))
             return false;
 
         _last = (index, size.DataBytes);
@@ -74,22 +80,49 @@ internal sealed class EvictionBackpressure(CommandContext context)
         return true;
     }
 
-    private bool MustWait(bool fits, long maxUsed, ReadOnlySpan<byte> queued)
+    /// <summary>Notes that a queued write has nothing to wait for any more.</summary>
+    public void Forget(ReadOnlySpan<byte> queued)
     {
-        long now = Platform.TickCount;
-        uint id = KeyTable.HashOf(queued[..Math.Min(queued.Length, IdentifyingBytes)]);
+        if (_deferred.Count > 0 && PositionOf(IdOf(queued)) is >= 0 and int position)
+        {
+            _deferred.RemoveAt(position);
+            UpdateTarget();
+        }
+    }
+
+    private static uint IdOf(ReadOnlySpan<byte> queued) =>
+        KeyTable.HashOf(queued[..Math.Min(queued.Length, IdentifyingBytes)]);
+
+    private int PositionOf(uint id)
+    {
         int position = _deferred.Count - 1;
         while (position >= 0 && _deferred[position].Id != id)
             position--;
 
-        bool waits = fits ? position != 0 && now - _deferred[0].Since > MaxOvertakingTime
-            : now - (_stalledSince ??= now) <= StallTimeout;
+        return position;
+    }
+
+    private bool MustWait(bool fits, bool isHeld, long maxUsed, ReadOnlySpan<byte> queued)
+    {
+        long now = Platform.TickCount;
+        uint id = IdOf(queued);
+        int position = PositionOf(id);
+        bool waits = isHeld || (fits
+            ? position != 0 && now - Math.Max(_deferred[0].Since, _releasedAt) > MaxOvertakingTime
+            : now - (_stalledSince ??= now) <= StallTimeout);
         if (position >= 0 && waits)
+        {
             _deferred[position] = _deferred[position] with { MaxUsed = maxUsed, RetriedAt = now };
+        }
         else if (position >= 0)
+        {
+            _releasedAt = _deferred[position].WasHeld ? now : _releasedAt;
             _deferred.RemoveAt(position);
+        }
         else if (waits && !queued.IsEmpty)
-            _deferred.Add(new DeferredWrite(id, maxUsed, now, now));
+        {
+            _deferred.Add(new DeferredWrite(id, maxUsed, now, now, isHeld));
+        }
 
         UpdateTarget();
         return waits;
@@ -101,9 +134,10 @@ internal sealed class EvictionBackpressure(CommandContext context)
         foreach (DeferredWrite write in _deferred)
             target = Math.Min(target, write.MaxUsed);
 
+        _isDeferring = _deferred.Count > 0;
         if (Interlocked.Exchange(ref _target, target) > target)
             TargetLowered?.Invoke();
     }
 
-    private readonly record struct DeferredWrite(uint Id, long MaxUsed, long Since, long RetriedAt);
+    private readonly record struct DeferredWrite(uint Id, long MaxUsed, long Since, long RetriedAt, bool WasHeld);
 }

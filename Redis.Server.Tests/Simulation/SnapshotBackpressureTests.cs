@@ -1,0 +1,113 @@
+using NUnit.Framework;
+using Redis.Server.Frontend.Requests;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>A leader whose snapshot lags in a nearly full heap makes writes wait, but no reads.</summary>
+internal sealed class SnapshotBackpressureTests : FreshSimulation
+{
+    private const long Heap = 128 << 20;
+    private const int Window = (int)(Heap / 512);
+
+    private static readonly string Value = new('v', 30_000);
+
+    private SnapshotBackpressure Backpressure => Cluster[1].Server.Host.Capacity.Snapshot;
+
+    [TestCase(1, "noeviction")]
+    [TestCase(2, "noeviction")]
+    [TestCase(2, "allkeys-lru")]
+    public void WritesWaitForTheSnapshotsDisk_ButReadsDoNot(int writerNode, string policy)
+    {
+        Start(policy);
+        using SimulatedClient writer = Cluster[writerNode].Connect();
+        Owe(10 * Window);
+        writer.Send("SET key new");
+        for (int chunk = 0; chunk < 8; chunk++)
+        {
+            Write(Window);
+            Cluster.RunFor(100);
+            Assert.That(Cluster.Nodes.Select(TimeOfRead), Is.All.LessThan(20));
+        }
+
+        Assert.That(writer.Available, Is.Zero);
+        Write(Window);
+        Assert.That(writer.Read(TimeSpan.FromMilliseconds(writerNode == 1 ? 20 : 200)), Is.EqualTo("OK"));
+    }
+
+    [TestCase(true, 2000)]
+    [TestCase(false, 500)]
+    public void AWrite_WaitsOnlySoLong_AndLessForADiskThatStalls(bool progresses, int milliseconds)
+    {
+        Start();
+        using SimulatedClient writer = Cluster[1].Connect();
+        Owe(1000 * Window);
+        TimeSpan sent = Cluster.Now;
+        writer.Send("DEL key");
+        Poll("the reply", () =>
+        {
+            if (progresses)
+                Write(1000);
+
+            return writer.Available > 0;
+        });
+
+        Assert.That((Cluster.Now - sent).TotalMilliseconds, Is.InRange(milliseconds, milliseconds + 200));
+    }
+
+    [Test]
+    public void LightWritesAndMessages_DoNotWait()
+    {
+        Start();
+        TimeSpan began = Cluster.Now;
+        Owe(Window);
+        Assert.That(Cluster[1].Call("SET key value"), Is.EqualTo("OK"));
+        Owe(10 * Window);
+        Assert.That(Cluster[1].Call("PUBLISH news text"), Is.EqualTo("0"));
+        Assert.That((Cluster.Now - began).TotalMilliseconds, Is.LessThan(100));
+    }
+
+    [Test]
+    public void ASnapshotThatMustHurry_SlowsTheWritersOfAllNodesAlike_ButNotTheLeadersReads_UntilItEnds()
+    {
+        const int writes = 150;
+        Start();
+        Assert.That(Cluster[1].Call("SETRANGE filler 9000000 x"), Is.EqualTo("9000001"), "more than is queued");
+        Cluster[1].Server.Host.SnapshotFormat.MeasurePace = static _ => 32;
+        Cluster[1].StallSnapshotWriting();
+        Assert.That(Cluster[1].Call("BGSAVE"), Does.StartWith("Background saving"));
+        Cluster.RunUntil(() => Backpressure.IsActive);
+        using SimulatedClient atLeader = Cluster[1].Connect(), atFollower = Cluster[2].Connect();
+        foreach (SimulatedClient writer in (SimulatedClient[])[atLeader, atFollower])
+            writer.Send(Enumerable.Range(0, writes).Select(key => new Request("SET", $"{writer}:{key}", Value)));
+
+        for (int round = 0; round < 40; round++)
+        {
+            Cluster.RunFor(100);
+            Assert.That(TimeOfRead(Cluster[1]), Is.LessThan(20));
+        }
+
+        Assert.That(new[] { atLeader.Available, atFollower.Available }, Is.All.InRange(15, writes / 2));
+        Cluster[1].StallSnapshotWriting(false);
+        Cluster.RunUntil(() => atLeader.Available + atFollower.Available == 2 * writes, TimeSpan.FromSeconds(2));
+        Assert.That(Backpressure.IsActive, Is.False);
+        AssertAlike();
+    }
+
+    private void Start(string policy = "noeviction") => Cluster = SimulatedCluster.Start(
+        new ClusterSettings { Memory = Heap, Options = $"--maxmemory 60mb --maxmemory-policy {policy}" });
+
+    private void Owe(long bytes)
+    {
+        Assert.That(Cluster[1].Call("SET key old"), Is.EqualTo("OK"));
+        Backpressure.OnApplied(bytes, pace: 1);
+    }
+
+    private void Write(int bytes) => Cluster[1].Post(() => Backpressure.OnWritten(bytes));
+
+    private double TimeOfRead(SimulatedNode node)
+    {
+        TimeSpan sent = Cluster.Now;
+        Assert.That(node.Call("GET absent"), Is.EqualTo("nil"));
+        return (Cluster.Now - sent).TotalMilliseconds;
+    }
+}

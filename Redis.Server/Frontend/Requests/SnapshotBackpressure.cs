@@ -1,0 +1,89 @@
+namespace Redis.Server.Frontend.Requests;
+
+/// <summary>
+/// Holds writes back before they enter the log, while the leader's snapshot lags in a nearly full heap. The old values
+/// that the snapshot keeps would otherwise fill the heap. Once a write is committed, delaying it would delay every read
+/// too. Thread-safe.
+/// </summary>
+/// <remarks>
+/// What applied writes have allocated becomes a debt, which the snapshot pays by writing its file. Writes wait while
+/// that debt exceeds a window. Their cost is known only afterwards, so one window of them is admitted at a time.
+/// </remarks>
+internal sealed class SnapshotBackpressure(long windowBytes)
+{
+    // The milliseconds after which a debt is forgiven: in all, and while the snapshot's disk makes no progress.
+    private const int MaxHoldTime = 2000;
+    private const int MaxStallTime = 500;
+
+    private readonly Lock _gate = new();
+    private volatile bool _isActive;
+    private long _debt;
+    private long _admitted;
+    private long _writtenAt;
+    private long? _heldSince;
+
+    /// <summary>Called when the snapshot has caught up or ended, so that the writes that wait may be retried.</summary>
+    public Action? Released { get; set; }
+
+    /// <summary>Whether a snapshot is in progress in a nearly full heap.</summary>
+    public bool IsActive => _isActive;
+
+    private bool IsLagging => _isActive && (_debt > windowBytes || _admitted >= windowBytes);
+
+    /// <summary>Whether the next write must wait.</summary>
+    public bool MustHold()
+    {
+        lock (_gate)
+        {
+            long now = Platform.TickCount;
+            if (IsLagging && (_heldSince ??= now) is var since)
+            {
+                if (now - since <= MaxHoldTime && now - Math.Max(since, _writtenAt) <= MaxStallTime)
+                    return true;
+
+                (_debt, _admitted) = (0, 0);
+            }
+
+            _heldSince = null;
+            return false;
+        }
+    }
+
+    /// <summary>Called when a write enters the log.</summary>
+    public void OnAdmitted(int length)
+    {
+        lock (_gate)
+            _admitted += length;
+    }
+
+    /// <summary>Called after each batch of entries, before the writes that wait are retried.</summary>
+    /// <param name="allocated">The bytes that the entries have allocated.</param>
+    /// <param name="pace">The bytes that the snapshot must write for each of those; 0 if it need not hurry.</param>
+    public void OnApplied(long allocated, long pace)
+    {
+        lock (_gate)
+            (_isActive, _debt, _admitted) = (pace > 0, pace > 0 ? _debt + (allocated * pace) : 0, 0);
+    }
+
+    /// <summary>Called when a part of the snapshot has reached its file.</summary>
+    public void OnWritten(int bytes)
+    {
+        lock (_gate)
+        {
+            (_debt, _writtenAt) = (Math.Max(_debt - bytes, 0), Platform.TickCount);
+            if (_heldSince is null || IsLagging)
+                return;
+
+            _heldSince = null;
+        }
+
+        Released?.Invoke();
+    }
+
+    /// <summary>Called when the snapshot needs no more old values.</summary>
+    public void End()
+    {
+        OnApplied(allocated: 0, pace: 0);
+        OnWritten(0);
+    }
+}
