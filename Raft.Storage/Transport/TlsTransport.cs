@@ -15,10 +15,16 @@ namespace Raft.Storage.Links;
 /// </remarks>
 internal sealed class TlsTransport(SocketTransport socket, SslStream stream) : Transport
 {
+    // The most plaintext in one record (RFC 8446, section 5.1).
+    private const int RecordBytes = 16 * 1024;
+
     private static readonly TimeSpan CloseNotifyTimeout = TimeSpan.FromSeconds(1);
 
     private readonly Lock _lock = new();
     private readonly X509Certificate? _peerCertificate = stream.RemoteCertificate;
+
+    // OpenSSL's buffer keeps the size of the longest write for good. That matters where connections are many.
+    private readonly int _maxWriteBytes = stream.IsServer ? RecordBytes : int.MaxValue;
     private bool _isSending;
     private bool _isClosed;
     private bool _isNotifying;
@@ -54,6 +60,9 @@ internal sealed class TlsTransport(SocketTransport socket, SslStream stream) : T
 
         try
         {
+            for (; bytes.Length > _maxWriteBytes; bytes = bytes[_maxWriteBytes..])
+                await Stream.WriteAsync(bytes[.._maxWriteBytes], cancellation).ConfigureAwait(false);
+
             await Stream.WriteAsync(bytes, cancellation).ConfigureAwait(false);
         }
         finally

@@ -32,6 +32,24 @@ internal sealed class ClientEviction(ClientRegistry registry, ServerOptions opti
     /// <summary>Disconnects clients because the heap is nearly full, whatever maxmemory-clients is.</summary>
     public void FreeMemory() => Evict(LargeBuffersBytes, "leave no memory for writes");
 
+    /// <summary>Disconnects TLS clients for their native memory: the longest idle first.</summary>
+    public void CloseEncrypted(int count)
+    {
+        ClientConnection[] chosen = [.. registry.InAnyOrder
+            .Where(client => client.TlsState.IsEncrypted && !client.IsReplica && !client.Session.IsExemptFromEviction)
+            .OrderBy(client => client.Requests.InFlight > 0 || client.ApplySide.ReceivesPushes)
+            .ThenBy(client => client.Session.LastActiveAt)
+            .Take(count)];
+        if (chosen.Length > 0)
+            logger.LogWarning("{Count} TLS clients closed: this node has no memory left for them", chosen.Length);
+
+        foreach (ClientConnection client in chosen)
+        {
+            registry.CountEvicted();
+            client.End(ConnectionState.Killed);
+        }
+    }
+
     private void Evict(long limit, string reason)
     {
         List<(ClientConnection Client, long Bytes)> all =

@@ -4,14 +4,14 @@ using Redis.Server.Frontend.Requests;
 namespace Redis.Server.Frontend.Clients;
 
 /// <summary>
-/// Periodic maintenance of client connections. Ten times a second it enforces maxmemory-clients, retries subscriptions
-/// that wait for a leader, updates the role (master or replica) that is reported to clients, and samples the rates that
-/// INFO reports. Once a second it closes connections that have exceeded the idle timeout or the soft output limit, and
-/// releases the spare buffers of inactive connections.
+/// Periodic maintenance of client connections. Ten times a second it enforces the limits on their memory, retries
+/// subscriptions that wait for a leader, updates the role (master or replica) that is reported to clients, and samples
+/// the rates that INFO reports. Once a second it closes connections that have exceeded the idle timeout or the soft
+/// output limit, and releases the spare buffers of inactive connections.
 /// </summary>
 internal sealed class ClientMaintenance(
     ClientRegistry clients, SubscriptionBarrier subscriptions, ReportedRole role, Action sampleRates,
-    ClientEviction eviction, ClientEvents events, ServerOptions options)
+    ClientEviction eviction, Action checkTlsMemory, ClientEvents events, ServerOptions options)
     : IDisposable
 {
     private const int TicksPerSecond = 10;
@@ -32,6 +32,7 @@ internal sealed class ClientMaintenance(
     {
         sampleRates();
         eviction.Run();
+        checkTlsMemory();
         subscriptions.OnTick();
         clients.Order.OnTick(options.Raft.ProxyResponseTimeout);
         role.OnTick();

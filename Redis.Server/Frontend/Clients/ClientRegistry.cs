@@ -20,6 +20,7 @@ internal sealed class ClientRegistry(string seed)
     private readonly long _firstId = MinId + (long)(SipHash.Hash(Encoding.UTF8.GetBytes(seed)) % FirstIds);
     private readonly ConcurrentDictionary<long, ClientConnection> _clients = new();
     private long _issuedIds;
+    private int _encrypted;
     private long _accepted;
     private long _rejected;
     private long _evicted;
@@ -51,6 +52,9 @@ internal sealed class ClientRegistry(string seed)
         _relayed.ToArray().OrderBy(static pair => pair.Value).Select(static pair => pair.Key);
 
     public int Count => _clients.Count;
+
+    /// <summary>The clients that use TLS.</summary>
+    public int EncryptedCount => Volatile.Read(ref _encrypted);
 
     /// <summary>Connections accepted since startup.</summary>
     public long Accepted => Volatile.Read(ref _accepted);
@@ -100,6 +104,9 @@ internal sealed class ClientRegistry(string seed)
     public void Add(ClientConnection client)
     {
         Interlocked.Increment(ref _accepted);
+        if (client.TlsState.IsEncrypted)
+            Interlocked.Increment(ref _encrypted);
+
         _clients[client.Session.Id] = client;
     }
 
@@ -123,8 +130,12 @@ internal sealed class ClientRegistry(string seed)
     {
         lock (_trafficLock)
         {
-            if (_clients.TryRemove(client.Session.Id, out _))
-                _closedTraffic += client.Traffic;
+            if (!_clients.TryRemove(client.Session.Id, out _))
+                return;
+
+            _closedTraffic += client.Traffic;
+            if (client.TlsState.IsEncrypted)
+                Interlocked.Decrement(ref _encrypted);
         }
     }
 

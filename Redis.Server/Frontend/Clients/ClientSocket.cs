@@ -11,6 +11,9 @@ internal sealed class ClientSocket : ISendTarget
     // With the timeout option, replies are sent in pieces of this size, so that a slow reader's progress is seen.
     private const int PieceBytes = 32 * 1024;
 
+    // A longer message makes the buffers of TLS grow, and they never shrink.
+    private const int ShortMessageBytes = 4096;
+
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
 
     private readonly TransportReader _input;
@@ -21,6 +24,8 @@ internal sealed class ClientSocket : ISendTarget
     private long _bytesReceived;
     private long _reads;
     private bool _hasInputEnded;
+    private bool _hasInputGrown;
+    private bool _hasOutputGrown;
 
     /// <param name="transport">The connection.</param>
     /// <param name="session">The session whose last-activity time is updated on each read and send.</param>
@@ -44,6 +49,9 @@ internal sealed class ClientSocket : ISendTarget
     public Transport Transport { get; }
 
     public SendQueue Output { get; }
+
+    /// <summary>Asked at the first long message in each direction. If it returns false, the connection ends.</summary>
+    public Func<bool>? MayGrow { get; set; }
 
     /// <summary>The bytes received and not yet parsed.</summary>
     public ReadOnlyMemory<byte> Unread => _input.Unread;
@@ -87,7 +95,8 @@ internal sealed class ClientSocket : ISendTarget
         _bytesReceived += received;
         _reads++;
         _hasInputEnded |= received == 0;
-        return _input.Accept(received);
+        bool hasMore = _input.Accept(received);
+        return TryGrow(received, ref _hasInputGrown) ? hasMore : throw NoMemory();
     }
 
     /// <summary>
@@ -155,9 +164,23 @@ internal sealed class ClientSocket : ISendTarget
 
     ValueTask ISendTarget.SendAsync(ReadOnlyMemory<byte> bytes)
     {
+        if (!TryGrow(bytes.Length, ref _hasOutputGrown))
+            return ValueTask.FromException(NoMemory());
+
         OnSendProgress();
         return bytes.Length > PieceBytes && _options.ClientTimeout > TimeSpan.Zero
             ? SendInPiecesAsync(bytes) : Transport.SendAsync(bytes);
+    }
+
+    private static IOException NoMemory() => new("there is no memory left for the connection");
+
+    private bool TryGrow(int length, ref bool hasGrown)
+    {
+        if (length <= ShortMessageBytes || hasGrown || MayGrow is null)
+            return true;
+
+        hasGrown = true;
+        return MayGrow();
     }
 
     private async ValueTask SendInPiecesAsync(ReadOnlyMemory<byte> bytes)

@@ -3,15 +3,17 @@ using System.Net.Sockets;
 using System.Text;
 using Microsoft.Extensions.Logging;
 using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Memory;
 using Redis.Server.Frontend.Requests;
 using Redis.Server.Frontend.Security;
 
 namespace Redis.Server.Frontend.Connections;
 
 /// <summary>
-/// Turns an accepted socket into a client: runs the TLS handshake, and enforces protected mode and maxclients.
+/// Turns an accepted socket into a client: runs the TLS handshake, and enforces protected mode, maxclients and the
+/// <see cref="TlsMemory"/>, if the node has one.
 /// </summary>
-internal sealed class ClientAcceptor(PipelineContext node, TlsEndpoint tls, Func<byte[]> healthReply)
+internal sealed class ClientAcceptor(PipelineContext node, TlsEndpoint tls, TlsMemory? memory, Func<byte[]> healthReply)
 {
     private static readonly byte[] TooManyClients = "-ERR max number of clients reached\r\n"u8.ToArray();
 
@@ -61,8 +63,10 @@ internal sealed class ClientAcceptor(PipelineContext node, TlsEndpoint tls, Func
         try
         {
             address = $"{socket.RemoteEndPoint}";
-            if (node.Clients.Count + Interlocked.Increment(ref _pendingHandshakes) > node.Options.MaxClients +
-                OverflowConnections.MaxPending)
+            int pending = Interlocked.Increment(ref _pendingHandshakes);
+            bool hasMemory = memory?.MayShakeHands(pending) != false;
+            if (node.Clients.Count + pending > node.Options.MaxClients + OverflowConnections.MaxPending
+                || (!hasMemory && pending > OverflowConnections.MaxPending))
             {
                 node.Clients.CountRejected();
                 socket.Dispose();
@@ -101,7 +105,7 @@ internal sealed class ClientAcceptor(PipelineContext node, TlsEndpoint tls, Func
     {
         long maxClients = node.Options.MaxClients + (isTcp ? 0 : OverflowConnections.UnixSocketReserve);
         bool isProtected = _protectedMode.Rejects(transport.Remote);
-        if (node.Clients.Count >= maxClients)
+        if (node.Clients.Count >= maxClients || (transport.IsEncrypted && memory is { IsExhausted: true }))
             _ = isProtected ? RejectAsync(transport, TooManyClients) : AcceptOverLimitAsync(transport, isTcp);
         else if (isProtected)
             _ = RejectAsync(transport, ProtectedModeError);
@@ -135,9 +139,22 @@ internal sealed class ClientAcceptor(PipelineContext node, TlsEndpoint tls, Func
             IsOnUnixSocket = !isTcp,
             ModulePort = node.Hooks.Ports.Find(port => port.Number == (transport.Local as IPEndPoint)?.Port),
         });
+        if (transport.IsEncrypted && memory is not null && !isOverLimit)
+            client.Socket.MayGrow = () => MayGrow(client, memory);
+
         node.Logins.Admit(client.Session);
         node.Clients.Add(client);
         _ = new ConnectionLoop(node, client).RunAsync(isOverLimit);
+    }
+
+    private bool MayGrow(ClientConnection client, TlsMemory limit)
+    {
+        if (limit.MayGrow() || client.Session.IsExemptFromEviction)
+            return true;
+
+        client.LogOutOfMemory("TLS buffers");
+        node.Clients.CountEvicted();
+        return false;
     }
 
     private Task RejectAsync(Transport transport, byte[] refusal)

@@ -2,6 +2,7 @@ using Raft.Core;
 using Redis.Server.Frontend.Clients;
 using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Memory;
 using Redis.Server.Frontend.Requests;
 
 namespace Redis.Server.Frontend.Eviction;
@@ -19,6 +20,7 @@ internal sealed class Evictor
     private readonly ClientPause _pause;
     private readonly EvictionSection _options;
     private readonly NodeCapacity _capacity;
+    private readonly TlsMemory? _connections;
     private readonly VictimSampler _sampler;
     private readonly Action _propose;
 
@@ -29,19 +31,25 @@ internal sealed class Evictor
     private bool _waitsForTick;
 
     public Evictor(CommandContext context, IGroupView group, IProposer proposer, ServerApplyLoop applyLoop,
-        ClientPause pause, EvictionSection options, NodeCapacity capacity)
+        ClientPause pause, EvictionSection options, NodeCapacity capacity, TlsMemory? connections)
     {
         (_context, _group, _proposer, _applyLoop) = (context, group, proposer, applyLoop);
-        (_pause, _options, _capacity, _propose) = (pause, options, capacity, Propose);
+        (_pause, _options, _capacity, _connections, _propose) = (pause, options, capacity, connections, Propose);
         _sampler = new VictimSampler(context.Databases, key => context.State.Slots?.IsSettled(key) != false);
         applyLoop.Observers.EvictionDue = OnDue;
         capacity.Deferred.TargetLowered = () => applyLoop.Add(Work.Run(CheckTarget));
         applyLoop.EntriesApplied += CheckTarget;
     }
 
-    // The limit that a large write or the leader's heap sets below maxmemory, if any.
+    /// <summary>The limit of the data, if this node may evict keys below it; otherwise null. Thread-safe.</summary>
+    public long? OwnLimit =>
+        _group.State.Role == RaftRole.Leader && _context.Budget.EvictsForWrites ? _context.Budget.MaxMemory : null;
+
+    private long LimitForConnections => _connections?.DataLimit ?? MemoryBudget.Unlimited;
+
+    // The limit that a large write, or the leader's heap or connections, set below maxmemory, if any.
     private long Target => _context.Budget.EvictsForWrites
-        && Math.Min(_capacity.Deferred.Target, _capacity.Heap.DataLimit) is var target
+        && Math.Min(Math.Min(_capacity.Deferred.Target, _capacity.Heap.DataLimit), LimitForConnections) is var target
         && target < _context.Budget.MaxMemory ? target : MemoryBudget.Unlimited;
 
     private bool IsDue => _context.Budget.IsEvictionDue || _context.Budget.UsedBytes > Target;
@@ -73,6 +81,10 @@ internal sealed class Evictor
         // As in Redis, the data does not change during CLIENT PAUSE.
         bool mayPropose = IsDue && !_applyLoop.IsStateIncomplete && _pause.Kind == PauseKind.None;
         long target = Target;
+
+        // Connections cannot use the gaps that evicted records leave.
+        if (mayPropose && _context.Budget.UsedBytes - LimitForConnections is > 0 and long excess)
+            _context.Databases.ReleaseSpare(excess);
 
         // The writes that wait in the log come before this entry, so it names victims for them too. It deletes only as
         // many as are needed then.

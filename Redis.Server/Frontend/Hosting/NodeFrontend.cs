@@ -7,6 +7,7 @@ using Redis.Server.Frontend.Connections;
 using Redis.Server.Frontend.Eviction;
 using Redis.Server.Frontend.Info;
 using Redis.Server.Frontend.Logging;
+using Redis.Server.Frontend.Memory;
 using Redis.Server.Frontend.Peers;
 using Redis.Server.Frontend.Requests;
 using Redis.Server.Frontend.Security;
@@ -77,16 +78,19 @@ internal sealed class NodeFrontend : IDisposable
         _relay = new InvalidationRelay(
             applyLoop, nodeClient, groupClients, group, readBarrier, clients, invalidations, options.Raft);
         _tracking = new TrackingLimit(options, context, applyLoop, capacity.Heap);
-        _evictor = new Evictor(context, group, proposer, applyLoop, clients.Pause, options.Data.Eviction, capacity);
+        ClientEviction eviction = new(clients, options, _logger);
+        capacity.Heap.Add(() => eviction.HasLargeBuffers, eviction.FreeMemory);
+        TlsMemory? tlsMemory = ResidentLimit.OfProcess is { } resident
+            ? new TlsMemory(resident, () => clients.EncryptedCount, eviction.CloseEncrypted, _logger) : null;
+        _evictor = new Evictor(
+            context, group, proposer, applyLoop, clients.Pause, options.Data.Eviction, capacity, tlsMemory);
         _usage = new UsageExchange(context, groupClients, applyLoop, nodeClient, options);
         _aboveLimit = new TimeAboveLimit(context.Budget);
         _slotIndexer = new SlotIndexer(databases, applyLoop, hooks);
-        ClientEviction eviction = new(clients, options, _logger);
-        capacity.Heap.Add(() => eviction.HasLargeBuffers, eviction.FreeMemory);
         Events = new(options, databases, channels, invalidations, group, applyLoop, users, clients, role, hooks);
         _maintenance = new ClientMaintenance(clients, barrier, role,
             () => meter.Sampler.Sample(clients.Traffic, meter.Statistics.Processed, capacity.UsedMemory), eviction,
-            Events, options);
+            () => tlsMemory?.Check(capacity.UsedMemory, _evictor.OwnLimit), Events, options);
         Events.Subscribe();
 
         _modules = [.. modules.Select(module => module.Attach(node)).OfType<IModuleService>()];
@@ -145,8 +149,8 @@ internal sealed class NodeFrontend : IDisposable
         PipelineContext connections = new(
             new(options, commands, handlers, context, applyLoop, users, clients, meter, hooks, group, _logger),
             readBarrier, submitter, control, nodeStatus, capacity, userEntries, logins, peers);
-        Listener = new Listener(
-            options, control, nodeStatus, hooks, _logger, new ClientAcceptor(connections, tls, health.Reply));
+        Listener = new Listener(options, control, nodeStatus, hooks, _logger,
+            new ClientAcceptor(connections, tls, tlsMemory, health.Reply));
     }
 
     /// <summary>The commands that the client's node handles itself.</summary>

@@ -21,13 +21,14 @@ namespace Redis.Server.Frontend.Memory;
 ///           up to 36 for one command                                               MemoryRules.FreeHeap
 ///           19 for the cache of the log                                            LogCacheDivisor
 ///           19 each for the entries that are not committed, and not applied        QueueDivisor
-///           14 for the keys that clients have cached                               TrackingDivisor
+///           14 for the keys that clients have cached, and more beside less data    TrackingDivisor
 ///           4 for the queue of a snapshot                                          SnapshotQueueDivisor
 ///           57 each for a slow member's invalidations, and a slow Redis replica    RelayDivisor, ReplicaLagDivisor
 ///           garbage, clients' buffers, and old values that a snapshot needs        no bound of their own
 /// </code>
 /// When the heap fills, <see cref="HeapPressure"/> takes back what has no bound. Scripts and many TLS connections need
-/// more native memory than its share, so <see cref="ResidentLimit"/> makes the heap return what it does not use.
+/// more native memory than its share, so <see cref="ResidentLimit"/> makes the heap return what it does not use. If
+/// that is not enough, <see cref="TlsMemory"/> limits the connections.
 /// </remarks>
 internal static class HeapBudget
 {

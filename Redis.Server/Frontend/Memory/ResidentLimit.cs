@@ -33,11 +33,26 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
     private long _next;
     private long _unchecked;
 
+    // The resident size at the last check, and the least one since the last release.
+    private long _resident;
+    private long _floor;
+
     /// <summary>
     /// The limit of this process; null without a heap limit, or outside Linux. A heap that the operator has chosen is
     /// assumed to be in the smallest container that fits it.
     /// </summary>
     public static ResidentLimit? OfProcess { get; } = Create();
+
+    public long Container => container;
+
+    /// <summary>How far the process was below its limit at the last check, with all its garbage.</summary>
+    public long UnusedBytes => _ceiling - Volatile.Read(ref _resident);
+
+    /// <summary>
+    /// The same without garbage, as of the last release. A release is due whenever the process grows near its limit, so
+    /// this is current when it is small.
+    /// </summary>
+    public long FreeBytes => _ceiling - Volatile.Read(ref _floor);
 
     private long Threshold => _ceiling - UncheckedBytes;
 
@@ -52,6 +67,7 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
 
             long resident = measure();
             (_unchecked, _next) = (0, Math.Min(_next, NextAfter(resident)));
+            (_resident, _floor) = (resident, Math.Min(_floor, resident));
             return bytes <= Math.Max(_next, Threshold) - resident || ReleaseFor(bytes);
         }
     }
@@ -63,7 +79,7 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
         {
             release();
             long resident = measure();
-            _next = NextAfter(resident);
+            (_next, _resident, _floor) = (NextAfter(resident), resident, resident);
             return bytes <= _ceiling - resident || resident > container;
         }
     }

@@ -146,6 +146,54 @@ internal sealed class ContainerShareTests() : FreshCluster(0)
         AssertFits(peak);
     }
 
+    [TestCase("allkeys-lru", 600)]
+    [TestCase("noeviction", 200)]
+    public async Task AFullNode_ServesAsManyTlsClientsAsFit_AndRefusesTheRest(string policy, int least)
+    {
+        using TestAuthority authority = new("shares");
+        Cluster = new TestCluster([.. Options, .. authority.ServerOptions("node"), "--tls-cluster", "yes",
+            "--maxmemory", "1gb", "--maxmemory-policy", policy])
+        {
+            Profile = new ClientProfile(authority, authority.Issue("client")),
+        };
+        using ResidentPeak peak = new();
+        TestNode node = await StartAsync(peak, HeapBudget.HeapFor(Container));
+        await FillAsync(node, "'set', ARGV[1] .. i, v", 124 << 20);
+        using TestClient first = await node.ConnectAsync();
+        Assert.That(await first.AskAsync("SET", "page", new('x', 50_000)), Is.EqualTo("+OK"));
+        List<TestClient> clients = [], served = [];
+        try
+        {
+            while (clients.Count < 1200)
+            {
+                clients.Add(await node.ConnectAsync());
+                string reply = await clients[^1].AskAsync("PING");
+                Assert.That(reply, Is.AnyOf("+PONG", "-ERR max number of clients reached"));
+                if (reply != "+PONG")
+                    continue;
+
+                served.Add(clients[^1]);
+                Assert.That((await clients[^1].CallAsync("ECHO", new('x', 50_000))).Raw, Has.Length.AtLeast(50_000));
+            }
+
+            TestContext.Out.WriteLine($"{served.Count} clients, {await first.AskAsync("DBSIZE")} keys");
+            Assert.That(served, Has.Count.InRange(least, 1199));
+            foreach (TestClient client in served)
+                Assert.That(await client.AskAsync("PING"), Is.EqualTo("+PONG"));
+
+            Assert.That(await first.AskAsync("INFO", "stats"),
+                Does.Match(policy == "noeviction" ? "evicted_keys:0" : "evicted_keys:[1-9]"));
+            Assert.That(await node.AskAsync("RAFT.HEALTH"), Does.EndWith("ready"));
+        }
+        finally
+        {
+            clients.ForEach(client => client.Dispose());
+        }
+
+        await Eventually.TrueAsync("a new client", async () => await node.AskAsync("PING") == "+PONG");
+        AssertFits(peak);
+    }
+
     /// <summary>The snapshot keeps every job that is moved, so it must end before the heap is full of them.</summary>
     [Test]
     public async Task AFullQueue_IsRotatedDuringASnapshot_AndIsRestoredIntoANodeOfTheSameSize()

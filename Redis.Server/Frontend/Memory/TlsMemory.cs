@@ -1,0 +1,127 @@
+using Microsoft.Extensions.Logging;
+
+namespace Redis.Server.Frontend.Memory;
+
+/// <summary>
+/// Keeps the native memory of many TLS connections from outgrowing the container. As the free memory shrinks, the
+/// leader of a cache first evicts keys, then the node refuses new TLS clients, and at last it closes idle ones.
+/// Thread-safe, but only one thread may call <see cref="Check"/>.
+/// </summary>
+/// <remarks>
+/// A connection takes between a half and all of <see cref="ConnectionBytes"/>, and the heap has slack of its own. So
+/// the measured size of the process decides when to act, and the count only how much the connections can be blamed for.
+/// </remarks>
+/// <param name="resident">The limit of the process.</param>
+/// <param name="countClients">Returns the number of TLS clients.</param>
+/// <param name="closeClients">Closes this many of them.</param>
+/// <param name="logger">Gets a warning when a limit begins to apply.</param>
+internal sealed class TlsMemory(
+    ResidentLimit resident, Func<int> countClients, Action<int> closeClients, ILogger logger)
+{
+    /// <summary>What OpenSSL keeps for a connection that has sent and received a full record.</summary>
+    public const int ConnectionBytes = 128 << 10;
+
+    // What a handshake leaves, and what the first long message adds in each direction.
+    private const int HandshakeBytes = ConnectionBytes / 2;
+    private const int GrowthBytes = ConnectionBytes / 4;
+
+    // Even a full node has space for connections of this part of its container.
+    private const int AllowanceDivisor = 16;
+
+    // Measuring stops the process for a collection. Checks between two: at least, and while a limit applies.
+    private const int MinChecks = 5;
+    private const int MaxChecks = 300;
+
+    // A change by this part of the allowance is worth a measurement.
+    private const int StepDivisor = 8;
+
+    private readonly int _allowance = (int)(resident.Container / AllowanceDivisor / ConnectionBytes);
+
+    // The free bytes below which new clients are refused, and below which keys are evicted. The second leaves space for
+    // the young generation above the size at which the ResidentLimit collects.
+    private readonly long _minFree = (8 << 20) + (resident.Container / 64);
+    private readonly long _wantedFree = (12 << 20) + Math.Max(8 << 20, resident.Container / 32);
+
+    private long _dataLimit = MemoryBudget.Unlimited;
+    private int _checks = MinChecks;
+    private bool _hasWarned;
+
+    // At the last measurement: the clients, and the data beside which the wanted bytes would have been free.
+    private int _measuredClients;
+    private long _fittingData = MemoryBudget.Unlimited;
+
+    /// <summary>The data to which this node evicts keys for its connections.</summary>
+    public long DataLimit => Volatile.Read(ref _dataLimit);
+
+    /// <summary>Whether new TLS clients are refused.</summary>
+    public bool IsExhausted => resident.FreeBytes < _minFree && countClients() >= _allowance;
+
+    /// <summary>Whether there is memory for this many handshakes at a time, of which one is about to begin.</summary>
+    public bool MayShakeHands(int pending)
+    {
+        resident.MakeSpaceFor(HandshakeBytes);
+        return !IsExhausted && (pending <= _allowance || (long)pending * HandshakeBytes <= resident.UnusedBytes);
+    }
+
+    /// <summary>
+    /// Called for a connection's first long message in each direction. Returns false if the connection must end. All
+    /// connections may grow at once, faster than <see cref="Check"/> could react.
+    /// </summary>
+    public bool MayGrow()
+    {
+        resident.MakeSpaceFor(GrowthBytes);
+        return resident.FreeBytes >= 0 || countClients() <= _allowance;
+    }
+
+    /// <summary>Called ten times a second.</summary>
+    /// <param name="data">The counted data.</param>
+    /// <param name="maxData">The limit of a cache that this node leads; null if it cannot evict keys.</param>
+    public void Check(long data, long? maxData)
+    {
+        int clients = countClients(), excess = clients - _allowance;
+        _checks = Math.Min(_checks + 1, MaxChecks);
+        if (excess < 0)
+        {
+            (_measuredClients, _fittingData) = (clients, MemoryBudget.Unlimited);
+            Volatile.Write(ref _dataLimit, MemoryBudget.Unlimited);
+            return;
+        }
+
+        // No connections are worth more than their own memory, or more than half of the cache.
+        long leastData = maxData is { } most
+            ? Math.Max(most / 2, most - ((long)excess * ConnectionBytes)) : MemoryBudget.Unlimited;
+        bool isLimited = IsExhausted || DataLimit < maxData;
+        if ((resident.FreeBytes < 0 && excess > 0) || IsWorthMeasuring(clients, isLimited, _fittingData > leastData))
+        {
+            resident.ReleaseFor(0);
+            long free = resident.FreeBytes;
+            (_checks, _measuredClients, _fittingData) = (0, clients, data + free - _wantedFree);
+            if (free < 0)
+                closeClients((int)Math.Min(excess, ((_minFree / 2) - free) / ConnectionBytes));
+        }
+
+        Volatile.Write(ref _dataLimit, Math.Max(_fittingData, leastData));
+        WarnOnce(clients, IsExhausted || DataLimit < Math.Min(data, maxData ?? 0), isLimited);
+    }
+
+    private bool IsWorthMeasuring(int clients, bool isLimited, bool mayEvictMore)
+    {
+        int step = Math.Max(_allowance / StepDivisor, 1), added = clients - _measuredClients;
+        return _checks >= MinChecks && (
+            (added >= step && resident.UnusedBytes < _wantedFree)
+            || (mayEvictMore && resident.FreeBytes < _wantedFree - ((long)step * ConnectionBytes))
+            || (isLimited && (added <= -step || _checks >= MaxChecks)));
+    }
+
+    private void WarnOnce(int clients, bool acts, bool wasLimited)
+    {
+        if (acts && !_hasWarned)
+        {
+            logger.LogWarning("Memory is short: {Clients} TLS clients take up to {Megabytes} MB beside the data. This "
+                + "node evicts keys for them if it may, and otherwise refuses new ones. Give it more memory, or use "
+                + "fewer connections", clients, ((long)clients * ConnectionBytes) >> 20);
+        }
+
+        _hasWarned = acts || (_hasWarned && wasLimited);
+    }
+}
