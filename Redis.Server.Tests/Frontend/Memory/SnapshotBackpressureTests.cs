@@ -1,7 +1,8 @@
 using NUnit.Framework;
 using Redis.Server.Frontend.Requests;
+using Redis.Server.Tests.Simulation;
 
-namespace Redis.Server.Tests.Simulation;
+namespace Redis.Server.Tests.Frontend.Memory;
 
 /// <summary>A leader whose snapshot lags in a nearly full heap makes writes wait, but no reads.</summary>
 internal sealed class SnapshotBackpressureTests : FreshSimulation
