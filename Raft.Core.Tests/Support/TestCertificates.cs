@@ -32,6 +32,14 @@ internal static class TestCertificates
         return signed.CopyWithPrivateKey(key);
     }
 
+    /// <summary>The name and key of one root, certified by another.</summary>
+    public static X509Certificate2 CrossSigned(X509Certificate2 root, X509Certificate2 signer)
+    {
+        using ECDsa key = root.GetECDsaPrivateKey()!;
+        return AuthorityRequest(root.GetNameInfo(X509NameType.SimpleName, forIssuer: false), key)
+            .Create(signer, signer.NotBefore, signer.NotAfter, NewSerial());
+    }
+
     /// <summary>A node's certificate and its private key.</summary>
     public static X509Certificate2 Signed(X509Certificate2 authority, bool isOnlyForServers = false)
     {

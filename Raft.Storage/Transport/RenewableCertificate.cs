@@ -183,9 +183,8 @@ public sealed class RenewableCertificate
         chain.ImportFromPem(content.Certificates);
         chain.RemoveAt(0); // the first certificate is the node's own
 
-        // As in OpenSSL, a chain that the file has is sent as it is.
-        return SslStreamCertificateContext.Create(
-            TlsHandshake.PrepareCertificate(certificate), chain.Count > 0 ? chain : authorities, offline: true);
+        return TlsHandshake.CreateContext(
+            TlsHandshake.PrepareCertificate(certificate), chain, chain.Count > 0 ? [] : authorities);
     }
 
     private sealed class Content(string certificates, string key)

@@ -41,6 +41,26 @@ public static class TlsHandshake
             return X509CertificateLoader.LoadPkcs12(certificate.Export(X509ContentType.Pkcs12), password: null);
     }
 
+    /// <summary>Pairs a prepared certificate with the chain that is sent after it.</summary>
+    /// <param name="certificate">This node's certificate.</param>
+    /// <param name="chain">The certificates that came with it. As in OpenSSL, all but a root are sent.</param>
+    /// <param name="authorities">Supplies further intermediate certificates.</param>
+    internal static SslStreamCertificateContext CreateContext(
+        X509Certificate2 certificate, X509Certificate2Collection chain, X509Certificate2Collection authorities)
+    {
+        var context = SslStreamCertificateContext.Create(certificate, [.. chain, .. authorities], offline: true);
+        X509Certificate2Collection wanted =
+            [.. chain.Where(link => !link.SubjectName.RawData.AsSpan().SequenceEqual(link.IssuerName.RawData))];
+        if (wanted.All(context.IntermediateCertificates.Contains))
+            return context;
+
+        // .NET ends the chain at the first root that it knows, and so drops a cross-signed copy of that root, which
+        // peers with an older root need. With a trust list that has no root, it follows the chain to its end.
+        var whole = SslStreamCertificateContext.Create(
+            certificate, wanted, offline: true, SslCertificateTrust.CreateForX509Collection(wanted));
+        return whole.IntermediateCertificates.Count > context.IntermediateCertificates.Count ? whole : context;
+    }
+
     /// <summary>Runs the client's side of the handshake.</summary>
     internal static Task<Transport> ConnectAsync(
         SocketTransport socket, SslClientAuthenticationOptions options, CancellationToken cancellation) =>

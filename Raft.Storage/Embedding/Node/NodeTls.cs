@@ -19,8 +19,8 @@ internal sealed class NodeTls
     public NodeTls(RaftNodeOptions options)
     {
         _options = options;
-        _initial = SslStreamCertificateContext.Create(
-            Prepare(options.Certificate!), [.. options.CertificateChain ?? [], .. options.Authorities!], offline: true);
+        _initial = TlsHandshake.CreateContext(
+            Prepare(options.Certificate!), [.. options.CertificateChain ?? []], options.Authorities!);
         if (options.CertificateFiles is { } files
             && ReferenceEquals(files.Current.TargetCertificate, options.Certificate))
         {

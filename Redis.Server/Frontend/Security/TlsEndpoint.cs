@@ -30,7 +30,7 @@ internal sealed class TlsEndpoint : IDisposable
         {
             try
             {
-                _settings = TlsSettings.Load(options);
+                _settings = Load(previous: null);
             }
             catch (FormatException exception)
             {
@@ -92,6 +92,15 @@ internal sealed class TlsEndpoint : IDisposable
                 .ConfigureAwait(false)
             : throw new IOException($"'{address}' is not an address of the form host:port");
 
+    private TlsSettings Load(TlsSettings? previous)
+    {
+        TlsSettings settings = TlsSettings.Load(_options, previous);
+        foreach (string reason in settings.SkippedFiles)
+            _logger.LogWarning("{Reason}. The file is skipped", reason.TrimEnd('.'));
+
+        return settings;
+    }
+
     private void PollIfConfigured()
     {
         if (_settings is not null)
@@ -111,7 +120,7 @@ internal sealed class TlsEndpoint : IDisposable
         try
         {
             TlsSettings? previous = changed.Any(NamesPair) && !isRollback ? null : _settings;
-            TlsSettings settings = TlsSettings.Load(_options, previous);
+            TlsSettings settings = Load(previous);
             if (previous is not null)
                 settings.PollFiles(_logger, isImmediate: true);
 

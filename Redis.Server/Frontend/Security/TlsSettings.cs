@@ -27,6 +27,7 @@ internal sealed class TlsSettings
     private readonly SslProtocols _protocols;
     private readonly CipherSuitesPolicy? _ciphers;
     private readonly X509ChainPolicy _trust;
+    private readonly List<string> _skippedFiles;
     private readonly RenewableCertificate _identity;
     private readonly RenewableCertificate _clientIdentity;
     private volatile CertificateExpiry[] _expiries;
@@ -43,7 +44,7 @@ internal sealed class TlsSettings
 
         _protocols = Protocols(tls.Protocols);
         _ciphers = TlsCiphers.Policy(tls.Ciphers, tls.CipherSuites);
-        _trust = LoadTrustPolicy(options);
+        _trust = LoadTrustPolicy(options, out _skippedFiles);
         _identity = previous?._identity ?? LoadIdentity(options, tls.CertFile, tls.KeyFile, tls.KeyFilePass, _trust);
         _clientIdentity = previous?._clientIdentity ?? (tls.ClientCertFile.Length == 0
             ? _identity
@@ -54,6 +55,9 @@ internal sealed class TlsSettings
 
     /// <summary>When the certificates expire. The list instance changes only when they do.</summary>
     public IReadOnlyList<CertificateExpiry> CertificateExpiries => _expiries;
+
+    /// <summary>For each file of tls-ca-cert-dir that gave no authority, the reason.</summary>
+    public IReadOnlyList<string> SkippedFiles => _skippedFiles;
 
     /// <param name="options">The options.</param>
     /// <param name="previous">Settings whose certificates stay in use if they come from the same files.</param>
@@ -87,7 +91,7 @@ internal sealed class TlsSettings
     {
         TlsSection tls = options.Tls;
         X509ChainPolicy trust = tls.CaCertFile.Length + tls.CaCertDir.Length > 0
-            ? LoadTrustPolicy(options) : OfflinePolicy(X509ChainTrustMode.System);
+            ? LoadTrustPolicy(options, out _) : OfflinePolicy(X509ChainTrustMode.System);
         SslStreamCertificateContext? identity = tls.CertFile.Length > 0
             ? LoadIdentity(options, tls.CertFile, tls.KeyFile, tls.KeyFilePass, trust).Current : null;
         return host => new SslClientAuthenticationOptions
@@ -236,31 +240,57 @@ internal sealed class TlsSettings
         return protocols;
     }
 
-    private static X509ChainPolicy LoadTrustPolicy(ServerOptions options)
+    private static X509ChainPolicy LoadTrustPolicy(ServerOptions options, out List<string> skipped)
     {
+        TlsSection tls = options.Tls;
+        X509Certificate2Collection authorities =
+            tls.CaCertFile.Length > 0 ? Read("tls-ca-cert", options.ResolvePath(tls.CaCertFile)) : [];
+        skipped = [];
+        foreach (string file in tls.CaCertDir.Length > 0 ? ListAuthorities(options.ResolvePath(tls.CaCertDir)) : [])
+        {
+            // Such a directory often holds keys, parameters and dead links too, which Redis never opens.
+            try
+            {
+                authorities.AddRange(IsEmptyOrSpecial(file)
+                    ? throw new FormatException($"tls-ca-cert-dir: '{file}' is empty, or no regular file")
+                    : Read("tls-ca-cert-dir", file));
+            }
+            catch (FormatException exception)
+            {
+                skipped.Add(exception.Message);
+            }
+        }
+
         X509ChainPolicy policy = OfflinePolicy(X509ChainTrustMode.CustomRootTrust);
-        List<string> files = options.Tls.CaCertFile.Length > 0 ? [options.ResolvePath(options.Tls.CaCertFile)] : [];
+        policy.CustomTrustStore.AddRange(authorities);
+        policy.ExtraStore.AddRange(authorities);
+        return policy;
+    }
+
+    private static string[] ListAuthorities(string directory)
+    {
         try
         {
-            if (options.Tls.CaCertDir.Length > 0)
-            {
-                files.AddRange(Directory.EnumerateFiles(options.ResolvePath(options.Tls.CaCertDir))
-                    .Where(IsCertificateFile).Order(StringComparer.Ordinal));
-            }
+            return [.. Directory.EnumerateFiles(directory).Where(IsCertificateFile).Order(StringComparer.Ordinal)];
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
         {
             throw new FormatException($"tls-ca-cert-dir: {exception.Message}", exception);
         }
+    }
 
-        foreach (string file in files)
+    /// <summary>A pipe or a device has no length, and reading it might never end.</summary>
+    private static bool IsEmptyOrSpecial(string path)
+    {
+        try
         {
-            X509Certificate2Collection found = Read("tls-ca-cert", file);
-            policy.CustomTrustStore.AddRange(found);
-            policy.ExtraStore.AddRange(found);
+            return (File.ResolveLinkTarget(path, returnFinalTarget: true) ?? new FileInfo(path))
+                is FileInfo { Exists: true, Length: 0 };
         }
-
-        return policy;
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
+        {
+            return false; // reading it gives the reason
+        }
     }
 
     /// <summary>Matches the usual PEM extensions, and the extensions .0 to .9 that openssl rehash creates.</summary>

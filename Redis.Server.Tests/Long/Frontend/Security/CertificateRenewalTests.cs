@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Authentication;
+using System.Security.Cryptography.X509Certificates;
 using Microsoft.Extensions.Logging;
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
@@ -74,6 +75,47 @@ internal sealed class CertificateRenewalTests : IDisposable, ILogger
 
         for (int i = 0; i < 3; i++)
             Assert.That(await ConnectAsync(client), Is.EqualTo("CN=old"));
+    }
+
+    /// <summary>The new root is known here, and signed by the old one for the peers that know only that.</summary>
+    [Test]
+    public void ACrossSignedRoot_IsSentWithTheChain()
+    {
+        using X509Certificate2 oldRoot = TestCertificates.Authority(), newRoot = TestCertificates.Authority();
+        using X509Certificate2 cross = TestCertificates.CrossSigned(newRoot, oldRoot);
+        using X509Certificate2 issuer = TestCertificates.Intermediate(newRoot);
+        using X509Certificate2 node = TestCertificates.Signed(issuer);
+
+        SslStreamCertificateContext context = TlsHandshake.CreateContext(node, [issuer, newRoot, cross], [newRoot]);
+
+        Assert.That(context.IntermediateCertificates.Select(sent => sent.Thumbprint),
+            Is.EqualTo(new[] { issuer.Thumbprint, cross.Thumbprint }));
+    }
+
+    [Test]
+    public async Task AnotherFileInTheDirectoryOfAuthorities_IsSkippedWithAWarning(
+        [Values("key", "empty", "binary", "damaged", "dead link", "link to itself")] string kind)
+    {
+        string directory = Directory.CreateDirectory(_directory["authorities"]).FullName;
+        string other = Path.Combine(directory, "other.pem");
+        File.Move(_directory["ca.crt"], Path.Combine(directory, "root.crt"));
+        string? content = kind switch
+        {
+            "key" => _authority.Issue("other").Key,
+            "empty" => "",
+            "binary" => "0\u0082\0\u0001",
+            "damaged" => "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n",
+            _ => null,
+        };
+        if (content is null)
+            File.CreateSymbolicLink(other, kind == "dead link" ? "gone" : other);
+        else
+            File.WriteAllText(other, content);
+
+        Start("--tls-ca-cert-file", "", "--tls-ca-cert-dir", directory);
+
+        Assert.That(await ConnectAsync(_tls!.ClientTo("localhost")), Is.EqualTo("CN=old"));
+        Assert.That(_warnings, Has.Count.EqualTo(1).And.All.Contains(other).And.All.EndWith("The file is skipped"));
     }
 
     [Test]
