@@ -57,7 +57,7 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         MemberStatus[] others = [.. QueryPeers(seed).Where(member => member.IsVoting)];
         (bool canStop, string reason) = StopCheck.Decide(
             seed.IsVoting, others.Length, others.Count(IsRunning), others.Count(IsReady));
-        output.WriteLine($"{host}:{port} {(canStop ? "can be stopped" : "must not be stopped")}: {reason}");
+        output.WriteLine($"{host}:{port} {StopCheck.Describe((canStop, reason))}");
         return canStop;
     }
 

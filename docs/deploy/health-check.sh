@@ -8,6 +8,7 @@
 #   ready     It is a voter or a learner and has caught up with its leader.
 #   can-stop  Fails if stopping the node now would cost the cluster its majority.
 # Only can-stop needs a password, as for any subcommand; it passes if it cannot log in. REDISCLI_ARGS is for TLS.
+# If HEALTH_SOCKET names the node's unixsocket, the checks use that instead, and so depend on no certificate.
 case "${1:-}" in
     alive | started | ready | can-stop) what=$1; shift ;;
     *) what=alive ;;
@@ -16,10 +17,19 @@ esac
 [ -z "${RAFT_STANDALONE:-}" ] || case ${RAFT_ADDR:-} in *":${PORT:-}") ;; *) PORT= ;; esac
 port=${1:-${PORT:-6379}}
 
+# shellcheck disable=SC2086
+if [ -S "${HEALTH_SOCKET:-}" ]; then set -- -s "$HEALTH_SOCKET"; else set -- -h 127.0.0.1 -p "$port" ${REDISCLI_ARGS:-}; fi
+
+# The node decides, because a second .NET process does not fit into a full container.
 if [ "$what" = can-stop ]; then
-    # shellcheck disable=SC2086
-    reply=$(redis-raft-server status "127.0.0.1:$port" --can-stop ${REDISCLI_ARGS:-} 2>&1)
-    echo "$reply"
+    password=${REQUIREPASS:-}
+    # Without a byte-order mark and the line's end.
+    [ -z "${REQUIREPASS_FILE:-}" ] ||
+        password=$(LC_ALL=C sed "1s/^$(printf '\357\273\277')//" "$REQUIREPASS_FILE" | tr -d '\r')
+    export REDISCLI_AUTH="${REDISCLI_AUTH:-$password}"
+    [ -n "$REDISCLI_AUTH" ] || unset REDISCLI_AUTH
+    reply=$(timeout 10 redis-cli "$@" RAFT.NODE CANSTOP 2>&1)
+    echo "127.0.0.1:$port ${reply:-does not answer}"
     case "$reply" in
         *'must not be stopped'*) exit 1 ;;
         *) exit 0 ;;
@@ -27,8 +37,7 @@ if [ "$what" = can-stop ]; then
 fi
 
 unset REDISCLI_AUTH
-# shellcheck disable=SC2086
-reply=$(redis-cli -h 127.0.0.1 -p "$port" ${REDISCLI_ARGS:-} RAFT.HEALTH 2>&1)
+reply=$(redis-cli "$@" RAFT.HEALTH 2>&1)
 case "$reply" in
     *' ready')
         # See entrypoint.sh.
@@ -36,6 +45,10 @@ case "$reply" in
         exit 0 ;;
     *' starting loading' | *' starting removed') [ "$what" != alive ] || exit 0 ;;
     *' starting '* | *' unready '* | *'max number of clients'*) [ "$what" = ready ] || exit 0 ;;
+    # The node runs, but the files have an authority that it has not loaded. That happens to all nodes at once.
+    *'certificate verify failed'*) [ "$what" != alive ] || exit 0 ;;
+    *'Server closed the connection'* | *'Connection reset by peer'* | *'Broken pipe'* | *' alert '*)
+        case "$what $* " in 'alive '*' --cert '*) exit 0 ;; esac ;;
 esac
 echo "$reply"
 exit 1

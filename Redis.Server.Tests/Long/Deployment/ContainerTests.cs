@@ -421,7 +421,7 @@ internal sealed class ContainerTests
     [Test]
     public async Task ANode_CannotStop_WhileTheMajorityNeedsIt()
     {
-        Fake("redis-raft-server", $"exec \"{ServerProcess.Program}\" \"$@\"");
+        Fake("redis-raft-server", "echo a full container has no memory for a second process; exit 1");
         using TestCluster cluster = await TestCluster.FormAsync(3, TestCluster.ProductTiming);
         TestNode node = cluster.Nodes[0];
         cluster.Nodes[2].Process.Kill();

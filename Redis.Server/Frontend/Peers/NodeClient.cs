@@ -30,6 +30,20 @@ internal sealed class NodeClient(ServerOptions options, TransportDialer dial)
         }
     }
 
+    /// <summary>A node's reply to RAFT.HEALTH, or null if none arrives. It needs no login, so none can fail.</summary>
+    public async Task<string?> GetHealthAsync(string address, CancellationToken cancellation)
+    {
+        try
+        {
+            using RespClient client = await DialAsync(address, cancellation).ConfigureAwait(false);
+            return (await client.CallAsync(["RAFT.HEALTH"], cancellation).ConfigureAwait(false)).Text;
+        }
+        catch (Exception exception) when (exception is IOException or OperationCanceledException)
+        {
+            return null;
+        }
+    }
+
     /// <summary>
     /// Opens a connection for several requests. If <paramref name="login"/> is null, this node's peer credentials are
     /// used.

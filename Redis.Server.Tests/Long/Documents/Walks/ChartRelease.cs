@@ -45,8 +45,12 @@ internal sealed class ChartRelease(Machines machines)
     }
 
     /// <summary>Sets a key of a Secret or ConfigMap.</summary>
-    public void Put(string name, string key, string value) =>
-        File.WriteAllText(Path.Combine(Folder("objects", name), key), value);
+    public void Put(string name, string key, string value)
+    {
+        string file = Path.Combine(Folder("objects", name), key);
+        File.Delete(file); // a mount has made it read-only
+        File.WriteAllText(file, value);
+    }
 
     /// <summary>helm upgrade --install --reuse-values. No pod changes yet.</summary>
     /// <exception cref="InvalidOperationException">Helm refuses the values.</exception>

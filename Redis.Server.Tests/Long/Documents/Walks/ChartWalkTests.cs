@@ -65,11 +65,8 @@ internal sealed class ChartWalkTests
     {
         using Machines machines = await Machines.StartAsync(3, i => $"10.0.0.{i}", i => [HostOf(i)]);
         using TestAuthority authority = new("chart");
-        (string certificate, string key) = authority.IssueFiles("node");
         ChartRelease release = new(machines);
-        release.Put("redis-tls", "tls.crt", await File.ReadAllTextAsync(certificate));
-        release.Put("redis-tls", "tls.key", await File.ReadAllTextAsync(key));
-        release.Put("redis-tls", "ca.crt", await File.ReadAllTextAsync(authority.CaFile));
+        PutTlsSecret(release, authority);
         release.Put("login", "password", "secret");
         await InstallAsync(release, "passwordSecret=login");
 
@@ -98,6 +95,35 @@ internal sealed class ChartWalkTests
         await release.RecreateAllAsync();
         await release.ReadyAsync();
         await release.ExpectAsync(0, $"{Cli} MGET key later", "kept\narchived");
+    }
+
+    [Test]
+    public async Task ANewAuthorityInTheSecret_FailsNoProbe_AndIsLoadedWithoutAnElection()
+    {
+        const string local = "redis-cli -s /sockets/node.sock";
+        using Machines machines = await Machines.StartAsync(3, i => $"10.0.0.{i}", i => [HostOf(i)]);
+        using TestAuthority first = new("first"), second = new("second");
+        ChartRelease release = new(machines);
+        PutTlsSecret(release, first);
+        release.Put("login", "password", "secret");
+        await InstallAsync(
+            release, "tls.secret=redis-tls,passwordSecret=login,extraArgs={--raft.election-timeout,4000}");
+        async Task<long> TermAsync() =>
+            new RaftInfo(await release.ExecAsync(0, $"{local} INFO raft")).Number("raft_current_term");
+        long term = await TermAsync();
+
+        PutTlsSecret(release, second);
+        await release.ExpectAsync(0, "HEALTH_SOCKET= health-check.sh alive && echo passed", "passed");
+        foreach (int pod in (int[])[0, 1, 2])
+        {
+            await release.ReadyAsync();
+            await release.ExpectAsync(pod, $"{local} SET key {pod}", "OK");
+            Assert.That(await FollowAsync(release, "Replace the CA", 0, actualPod: pod), Does.Contain("OK"));
+            await release.ExpectAsync(pod, $"{Cli} GET key", $"{pod}");
+        }
+
+        Assert.That(await TermAsync(), Is.EqualTo(term));
+        await release.ExpectAsync(0, "health-check.sh can-stop", "2 of the 2 other voters are ready");
     }
 
     [Test]
@@ -149,6 +175,14 @@ internal sealed class ChartWalkTests
     /// <summary>The name of a machine's pod that resolves in every namespace.</summary>
     private static string HostOf(int machine) => $"redis-raft-{machine - 1}.redis-raft.{ChartRelease.Namespace}.svc";
 
+    private static void PutTlsSecret(ChartRelease release, TestAuthority authority)
+    {
+        (string certificate, string key) = authority.IssueFiles("node");
+        release.Put("redis-tls", "tls.crt", File.ReadAllText(certificate));
+        release.Put("redis-tls", "tls.key", File.ReadAllText(key));
+        release.Put("redis-tls", "ca.crt", File.ReadAllText(authority.CaFile));
+    }
+
     private static async Task InstallAsync(ChartRelease release, string values)
     {
         await ApplyAsync(release, values);
@@ -162,9 +196,10 @@ internal sealed class ChartWalkTests
         await release.ReadyAsync();
     }
 
-    private static Task<string> FollowAsync(ChartRelease release, string section, int pod)
+    private static Task<string> FollowAsync(ChartRelease release, string section, int pod, int? actualPod = null)
     {
         string exec = $"kubectl exec redis-raft-{pod} -- ";
-        return release.ExecAsync(pod, Page.Read("docs", "kubernetes.md").Find(section, exec).Command[exec.Length..]);
+        return release.ExecAsync(
+            actualPod ?? pod, Page.Read("docs", "kubernetes.md").Find(section, exec).Command[exec.Length..]);
     }
 }

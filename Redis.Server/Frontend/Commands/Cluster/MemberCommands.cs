@@ -16,6 +16,7 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
     NodeClient nodeClient, ModuleHooks hooks, ClientEvents clients, ClientCommands clientCommands)
 {
     private static readonly string[] DrainRequest = ["RAFT.NODE", "DRAIN"];
+    private static readonly TimeSpan HealthTimeout = TimeSpan.FromSeconds(2);
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
@@ -50,6 +51,12 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
         if (args.Is(1, "drain"u8) && args.Count == 2)
         {
             _ = DrainAsync(client);
+            return LocalResult.Deferred;
+        }
+
+        if (args.Is(1, "canstop"u8) && args.Count == 2)
+        {
+            _ = CheckStopAsync(client);
             return LocalResult.Deferred;
         }
 
@@ -197,6 +204,36 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
     {
         bool isDrained = await clients.PauseAsync(options.Raft.ElectionTimeout).ConfigureAwait(false);
         client.Complete(reply => reply.Integer(isDrained));
+    }
+
+    /// <summary>CANSTOP, for a container that has no memory to spare for <c>status --can-stop</c>.</summary>
+    private async Task CheckStopAsync(ClientConnection client)
+    {
+        IReadOnlyList<Member> voters = [.. group.Status?.Configuration.Members.Where(member => member.IsVoter) ?? []];
+        Member[] others = [.. voters.Where(member => member.Id != group.Self.NodeId)];
+        using CancellationTokenSource limit = Platform.NewTimeout(HealthTimeout);
+        string?[] health = await Task
+            .WhenAll(others.Select(member => nodeClient.GetHealthAsync(member.Address, limit.Token)))
+            .ConfigureAwait(false);
+
+        // Only the link proves that the node at a member's address is that member. It also outlasts a new certificate
+        // authority, with which this node's next connection may be refused.
+        int running = 0, ready = 0;
+        foreach ((Member member, string? reply) in others.Zip(health))
+        {
+            bool isLinked = group.IsConnected(member.Id);
+            if (reply is null ? isLinked && !group.IsSilent(member.Id) : isLinked || IsLoading(reply))
+                running++;
+
+            if (isLinked && reply?.EndsWith(" ready", StringComparison.Ordinal) == true)
+                ready++;
+        }
+
+        bool isVoter = others.Length < voters.Count;
+        string verdict = StopCheck.Describe(StopCheck.Decide(isVoter, others.Length, running, ready));
+        client.Complete(reply => reply.BulkString(verdict));
+
+        static bool IsLoading(string health) => health.EndsWith(" loading", StringComparison.Ordinal);
     }
 
     /// <summary>Whether all members support the features of a version. If not, writes an error reply.</summary>

@@ -86,6 +86,9 @@ spec:
             - --tls-auth-clients
             {{- /* With "optional", nodes must still show a certificate. */}}
             - {{ has (toString $tls.authClients) (list "false" "no") | ternary "optional" "yes" | quote }}
+            {{- /* For the probes, which must pass while the Secret has a CA that the node has not loaded. */}}
+            - --unixsocket
+            - /sockets/node.sock
             {{- end }}
             {{- if or $backup.claim $backup.program }}
             - --backup-to
@@ -130,6 +133,8 @@ spec:
             {{- if $tls.secret }}
             - name: REDISCLI_ARGS
               value: --tls --cacert /tls/ca.crt --cert /tls/tls.crt --key /tls/tls.key
+            - name: HEALTH_SOCKET
+              value: /sockets/node.sock
             {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
@@ -172,6 +177,7 @@ spec:
             - {name: tmp, mountPath: /tmp}
             {{- if $tls.secret }}
             - {name: tls, mountPath: /tls, readOnly: true}
+            - {name: sockets, mountPath: /sockets}
             {{- end }}
             {{- if or $backup.claim $backup.program }}
             - {name: backup, mountPath: /backup}
@@ -185,6 +191,8 @@ spec:
         {{- with $tls.secret }}
         - name: tls
           secret: {secretName: {{ . | quote }}, defaultMode: 0440}
+        - name: sockets
+          emptyDir: {}
         {{- end }}
         {{- with $backup.claim }}
         - name: backup

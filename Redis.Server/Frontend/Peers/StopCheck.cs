@@ -1,9 +1,9 @@
-namespace Redis.Server.Tools;
+namespace Redis.Server.Frontend.Peers;
 
 /// <summary>
-/// Decides the result of status --can-stop. Stopping a voter is refused if too few of the other voters are ready to
-/// form a majority. It is allowed anyway if waiting cannot help: the cluster has at most two voters, or has already
-/// lost its majority.
+/// Decides the result of status --can-stop and RAFT.NODE CANSTOP. Stopping a voter is refused if too few of the other
+/// voters are ready to form a majority. It is allowed anyway if waiting cannot help: the cluster has at most two
+/// voters, or has already lost its majority.
 /// </summary>
 internal static class StopCheck
 {
@@ -21,4 +21,8 @@ internal static class StopCheck
             : running + 1 < majority ? (true, "the cluster has no majority with it either")
             : (false, count);
     }
+
+    /// <summary>The verdict in words. health-check.sh looks for "must not be stopped".</summary>
+    public static string Describe((bool CanStop, string Reason) verdict) =>
+        $"{(verdict.CanStop ? "can be stopped" : "must not be stopped")}: {verdict.Reason}";
 }
