@@ -146,14 +146,17 @@ internal sealed class ProductionWalkTests
     }
 
     /// <summary>The balancer's clients have no timeout here. The Sentinel clients have only theirs.</summary>
-    [Test]
-    public async Task TheClientsOfASilentMachine_AreServedAgainWithin30Seconds()
+    [TestCase(false, Category = "Nightly")]
+    [TestCase(true)]
+    public async Task TheClientsOfASilentMachine_AreServedAgainWithin30Seconds(bool isReloaded)
     {
         Assert.That(Cluster.Sample, Does.Contain("socket_timeout=25"));
         string patient = await Ledger.StartAsync(
             Cluster.Sample.Replace("socket_timeout=25", "socket_timeout=None", StringComparison.Ordinal));
         await Ledger.StartAsync(SentinelSample());
         int leader = await Cluster.LeaderAsync();
+        if (isReloaded)
+            await Cluster.RunOnAsync("redis", "systemctl reload haproxy");
         await Cluster.SetConnectedAsync(leader, false);
         await ServedWithinAsync(patient, TimeSpan.FromSeconds(30));
         await Ledger.ProgressAsync();
