@@ -15,7 +15,7 @@ namespace Redis.Server.Tests.Documents.Walks.Production;
 [UnsupportedOSPlatform("windows")]
 internal sealed class EarlierClusterWalkTests
 {
-    private const string PreviousRelease = "e2c6eb50";
+    private const string PreviousRelease = "d11294ae", Edit = "# edited by the operator";
 
     [Test]
     public async Task ThePreviousRelease_IsUpgraded_WithARollback()
@@ -26,18 +26,15 @@ internal sealed class EarlierClusterWalkTests
         await cluster.SetUpNodesAsync(Nodes);
         await cluster.SettleAsync();
 
-        // That release has no /ready, so the balancer checks it over TLS.
-        IReadOnlyList<Example> balancer = cluster.Page.Steps(BalancerSection, "ssh");
-        await cluster.RunAsync("cat client.crt client.key > client.pem; "
-            + "for file in ca.crt client.pem; do scp $file root@redis.example:/etc/haproxy; done");
-        await cluster.FollowAsync(balancer.Select(step => step.With("s/#production //", @"s/# \(.*check-ssl\)/\1/")));
+        await cluster.RunAsync($"echo '{Edit}' | tee -a haproxy.cfg admin.sh redis-raft-production.conf");
+        await cluster.FollowAsync(cluster.Page.Steps(BalancerSection, "ssh"));
         await cluster.Ledger.StartAsync(cluster.Sample);
 
         await cluster.RunAsync("redis-raft-server backup node1.example:6379 --to /mnt/backup");
-        await cluster.RunAsync("cp /usr/local/bin/redis-raft-server previous");
         await cluster.UnpackAsync(ServerProcess.Program);
-        await cluster.FollowAsync(cluster.Page.Find("Install the tools", "install -m 755"));
-        await cluster.RunAsync("cd ~/redis-raft");
+        await cluster.FollowAsync(page.Steps(section, "cp /usr/local/bin"));
+        await cluster.RunAsync(
+            $"test -z \"$(grep -L '{Edit}' haproxy.cfg admin.sh redis-raft-production.conf)\"");
         int leader = await cluster.LeaderAsync();
         int[] order = [.. Nodes.OrderBy(node => node == leader)];
         await InstallAsync(order[0], isRollback: false);
@@ -46,7 +43,7 @@ internal sealed class EarlierClusterWalkTests
             await InstallAsync(node, isRollback: false);
 
         await cluster.ExpectAsync("redis-cli -h node1.example INFO raft", page.Inline(section, "raft_group_version"));
-        await cluster.FollowAsync(balancer.Skip(1).Select(step => step.With("restart", "reload")));
+        await cluster.FollowAsync(page.Steps(section, "mv haproxy"));
         await cluster.Ledger.ProgressAsync();
         await cluster.Ledger.CheckAsync("redis-cli -h redis.example", mayLoseJobsInTransit: false);
         Assert.That(page.NotFollowed(section), Is.Empty);
