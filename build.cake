@@ -316,7 +316,7 @@ Task("ApiCompatibility")
     .IsDependentOn("Build")
     .Does(() =>
 {
-    var commit = Argument("release", "e2c6eb50");
+    var commit = Argument("release", "d11294ae");
     var directory = MakeAbsolute(artifacts + Directory("api-compatibility"));
     CleanDirectory(directory);
     Call(".", "git", $"archive --output \"{directory}/sources.tar\" {commit}");

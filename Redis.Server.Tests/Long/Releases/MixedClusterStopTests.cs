@@ -8,7 +8,8 @@ namespace Redis.Server.Tests.Releases;
 [TestFixture("b567e63b", Category = "Nightly")]
 [TestFixture("3c98f16b", Category = "Nightly")]
 [TestFixture("1fcecc38", Category = "Nightly")]
-[TestFixture("e2c6eb50")]
+[TestFixture("e2c6eb50", Category = "Nightly")]
+[TestFixture("d11294ae")]
 [Category("Long")]
 internal sealed class MixedClusterStopTests(string release) : RollingUpgrade(release)
 {

@@ -11,10 +11,10 @@ namespace Redis.Server.Tests.Releases;
 [Category("Long")]
 internal sealed class OrdinaryUseTests
 {
-    private const string Previous = "e2c6eb50";
+    private const string Previous = "d11294ae";
 
     // The most that the previous release holds in a container of 128 MB.
-    private const int MaxMemory = 32 << 20;
+    private const int MaxMemory = 42 << 20;
     private const int Heap = 96 << 20;
     private const int PageBytes = 20_000;
 

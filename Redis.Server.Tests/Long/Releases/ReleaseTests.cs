@@ -17,6 +17,7 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
     private const string DigestOf040 = "+6498bf30aa0a6f5354afdf1bfb94445c519e2b0f"; // as that release computes it
     private const string DigestOf050 = "+5888a62685cdd201995409b68be2922b0e2f402a";
     private const string DigestOf060 = "+17b72ac696e84abd4bffaf3d0e09651098e12fad";
+    private const string DigestOf070 = "+8725da0bee39bbc8fb539bc6b8da977a56e32cb2";
     private const string Known = "7b0b00926452febb629166835c95133343f15b42";
 
     private static readonly (string Command, string Reply)[] Reads =
@@ -103,6 +104,18 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
         ("RAFT.ONCE seven-log INCR v7:visits", ":2"),
     ];
 
+    private static readonly (string Command, string Reply)[] ReadsOf070 =
+    [
+        ("DBSIZE", ":795"),
+        ("LLEN v8:log:times", ":41"),
+        ("LINDEX v8:log:times 0", "$1798719031722100"),
+        ("LINDEX v8:log:times -1", "$1798719031759100"),
+        ("MGET v8:snap:guest v8:log:guest", "[$1, $1]"),
+        ("CONFIG GET replica-priority", "[$replica-priority, $80]"),
+        ("RAFT.ONCE eight-snap INCR v8:visits", ":1"),
+        ("RAFT.ONCE eight-log INCR v8:visits", ":2"),
+    ];
+
     [TestCase("5397305", "af96c09d26cc103ca4e8dfd65b3ba69e7df7b6a2", false)]
     [TestCase("9b962ff", "9a54c48c06a105a469f109b567095ffa61a85a5e", true)]
     [TestCase("238df452", "edd10ecfba75eddcbee1b9fcecd8d3d156ad3e0d", true)]
@@ -170,13 +183,19 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
     /// Upgraded once more. The log ran at maxmemory: about half of its writes were refused, and others evicted keys.
     /// </summary>
     [Test]
-    [Category("Smoke")]
     public Task TheLogOfRelease060_ReplaysToTheSameResults() =>
         AssertReplayAsync("e2c6eb50", DigestOf060, ReadsOf060, "v7:none");
+
+    /// <summary>Upgraded once more. The log has scripts that store TIME, and a learner that joins and leaves.</summary>
+    [Test]
+    [Category("Smoke")]
+    public Task TheLogOfRelease070_ReplaysToTheSameResults() =>
+        AssertReplayAsync("d11294ae", DigestOf070, ReadsOf070, "v8:none");
 
     [TestCase("3c98f16b", DigestOf040, "630", 61, "v5:last")]
     [TestCase("1fcecc38", DigestOf050, "857", 78, "v6:last")]
     [TestCase("e2c6eb50", DigestOf060, "2067", 673, "v7:log:lex")]
+    [TestCase("d11294ae", DigestOf070, "2271", 799, "v8:last")]
     public async Task TheArchiveOfARelease_IsRestoredToTheSameData(
         string commit, string digest, string lastWrite, int keysBefore, string lastKey)
     {

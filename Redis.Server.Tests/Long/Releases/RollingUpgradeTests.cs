@@ -12,7 +12,8 @@ namespace Redis.Server.Tests.Releases;
 [TestFixture("b567e63b", 4, Category = "Nightly")]
 [TestFixture("3c98f16b", 5, Category = "Nightly")]
 [TestFixture("1fcecc38", 6, Category = "Nightly")]
-[TestFixture("e2c6eb50", 7)]
+[TestFixture("e2c6eb50", 7, Category = "Nightly")]
+[TestFixture("d11294ae", 8)]
 internal sealed class RollingUpgradeTests(string release, int version) : RollingUpgrade(release)
 {
     private int _round;

@@ -51,6 +51,7 @@ internal sealed class ContainerShareTests() : FreshCluster(0)
     }
 
     [Test]
+    [Category("Nightly")]
     public async Task DuringAnUpgrade_TheGroupStoresOnlyWhatThePreviousReleaseHolds()
     {
         Cluster = new TestCluster() { Program = await ReleaseBuild.ServerAsync(Previous) };
