@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Runtime.InteropServices;
 using Raft.Core;
 using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Formats;
@@ -58,7 +59,10 @@ internal sealed class GeneratedRun : IDisposable
 
     private GeneratedRun(int seed, Features features, Action<string>? trace)
     {
-        _cluster = new SimulatedCluster(Swarm.Adjust(SettingsOf(seed), features) with { Trace = trace });
+        _cluster = new SimulatedCluster(Swarm.Adjust(SettingsOf(seed), features) with { Trace = trace })
+        {
+            ComparesStatesAtEnd = false, // the history's checker compares them with the oracle, all along
+        };
         _history = new RunHistory { Features = features, Nodes = _cluster.Nodes };
         _operators = new Operators(_cluster, _history);
         _clients = new GeneratedClients(_cluster, _history);
@@ -424,6 +428,10 @@ internal sealed class GeneratedRun : IDisposable
             _fatalEntries.OnCommitted();
         }
 
+        List<TimeSpan> synced = CollectionsMarshal.GetValueRefOrAddDefault(_history.SyncTimes, node, out _) ??= [];
+        while (synced.Count < (host.Startup.Files?.Log?.Durable.Index ?? 0))
+            synced.Add(_cluster.Now);
+
         if (node is { IsLoaded: true, Damage.HasOccurred: false }
             && host.Replica.Snapshots.Latest is { Last.Index: > 0 } snapshot && _seenSnapshots.Add(snapshot))
         {
@@ -439,8 +447,7 @@ internal sealed class GeneratedRun : IDisposable
 
         (Node?, long, long) sample = (node.Server, host.Snapshots.ReceivedCount, node.AppliedIndex / DigestInterval);
         if (sample != _sampled.GetValueOrDefault(node.Id) && node.AppliedIndex > 0
-            && host.Status.State == NodeState.Up && !host.Ended.IsCompleted && !Exemptions.NoDigestWithinEntry(node)
-            && node.Server.Context.Databases.Now == host.ApplyLoop.ClusterTime)
+            && node.HasComparableState)
         {
             _sampled[node.Id] = sample;
             _history.Digests.Add((node.AppliedIndex, node.Id, StateDigest.Of(node.Server.Context)));

@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Text;
 using Raft.Core;
 using Redis.Server.Engine.Commands;
@@ -84,6 +85,7 @@ internal sealed class HistoryChecker
             CheckEffects(operation);
             CheckForbiddenKey(operation);
             CheckDelivery(operation);
+            CheckCopies(operation);
         }
 
         foreach (IGrouping<string?, Operation> sameToken in _history.Operations
@@ -114,6 +116,30 @@ internal sealed class HistoryChecker
         {
             throw new SimulationException("false refusal", $"{operation} took effect in entry {entries[0]}");
         }
+    }
+
+    /// <summary>WAIT and WAITAOF count only nodes that have synced all that their client has written.</summary>
+    private void CheckCopies(Operation wait)
+    {
+        if (wait is not { Name: "wait" or "waitaof", Reply: { Kind: ':' or '*' } reply })
+            return;
+
+        long index = wait.Client.Operations.TakeWhile(earlier => earlier != wait)
+            .Where(earlier => earlier is { SharesEntries: false, Outcomes.Count: > 0 } && IsResult(earlier))
+            .Select(earlier => earlier.Outcomes[0].Index).Append(wait.Sent.Applied).Max();
+        SimulatedNode[] copies = [.. _history.SyncTimes
+            .Where(node => node.Value.Count(syncedAt => syncedAt <= wait.Answered.Time) >= index)
+            .Select(node => node.Key)];
+        bool isLocal = copies.Contains(wait.Client.Node);
+        int others = copies.Length - (isLocal ? 1 : 0) + (_history.Features.HasFlag(Features.RedisReplica) ? 1 : 0);
+        if (Number(reply.Kind == ':' ? reply : reply.Elements[1]) > others
+            || (reply.Kind == '*' && Number(reply.Elements[0]) > 0 && !isLocal))
+        {
+            throw new SimulationException("false copies",
+                $"{wait}, but entry {index} was only on {string.Join(", ", copies.Select(node => $"n{node.Id}"))}");
+        }
+
+        static int Number(Reply count) => int.Parse(count.AsString, CultureInfo.InvariantCulture);
     }
 
     private void CheckForbiddenKey(Operation operation)

@@ -10,15 +10,21 @@ namespace Redis.Server.Tests.Simulation;
 
 /// <summary>The state of a replica, reduced to what can be compared.</summary>
 internal readonly record struct StateDigest(
-    Digest Data, int Waiters, long FunctionBytes, string RecentChanges, long UsedBytes, long HardLimit)
+    Digest Data, int Waiters, long FunctionBytes, string RecentChanges, long UsedBytes, long HardLimit,
+    string ScriptClock)
 {
     public static StateDigest Of(CommandContext state)
     {
-        RdbExtras changes = [];
-        state.Databases.RecentChanges.SaveForDigest(changes);
         return new(Digest.Of(state.Databases), state.Databases.Blocked.Count, Scripts.Of(state).Libraries.Bytes,
-            string.Concat(changes.Select(part => Convert.ToHexString(part.Value))), state.Budget.UsedBytes,
-            state.Budget.HardLimit);
+            Saved(state.Databases.RecentChanges), state.Budget.UsedBytes, state.Budget.HardLimit,
+            Saved(state.State.ScriptClock));
+
+        static string Saved(ISnapshotPart part)
+        {
+            RdbExtras fields = [];
+            part.SaveForDigest(fields);
+            return string.Concat(fields.Select(field => Convert.ToHexString(field.Value)));
+        }
     }
 
     /// <summary>Names the parts that differ, each with both values.</summary>
@@ -32,6 +38,7 @@ internal readonly record struct StateDigest(
             (nameof(RecentChanges), RecentChanges, expected.RecentChanges),
             (nameof(UsedBytes), UsedBytes, expected.UsedBytes),
             (nameof(HardLimit), HardLimit, expected.HardLimit),
+            (nameof(ScriptClock), ScriptClock, expected.ScriptClock),
         ];
         return string.Join("; ", parts.Where(part => !part.Actual.Equals(part.Expected))
             .Select(part => $"{part.Name} is '{part.Actual}' instead of '{part.Expected}'"));
@@ -54,6 +61,9 @@ internal sealed class RunHistory
 
     /// <summary>When each entry of <see cref="Log"/> was first known to be committed.</summary>
     public List<TimeSpan> CommitTimes { get; } = [];
+
+    /// <summary>For each node, when it first had each index on its disk.</summary>
+    public Dictionary<SimulatedNode, List<TimeSpan>> SyncTimes { get; } = [];
 
     public IReadOnlyList<SimulatedNode> Nodes { get; init; } = [];
 

@@ -41,6 +41,9 @@ internal sealed class SimulatedCluster : SimulatedWorld
         }
     } = Redis.Server.Engine.Formats.GroupVersion.Newest;
 
+    /// <summary>Whether disposing compares the nodes' states. A test that makes them differ clears it.</summary>
+    public bool ComparesStatesAtEnd { get; set; } = true;
+
     public IReadOnlyList<SimulatedNode> Nodes => _nodes;
 
     /// <summary>The other machines in the network: those of tools, of a Redis, or of another group.</summary>
@@ -113,9 +116,49 @@ internal sealed class SimulatedCluster : SimulatedWorld
             Stepped?.Invoke(node);
     }
 
+    /// <exception cref="SimulationException">Two nodes have different states at the same index.</exception>
     public override void Dispose()
     {
         Stepped = null;
-        base.Dispose();
+        try
+        {
+            if (ComparesStatesAtEnd)
+                CompareStates();
+        }
+        finally
+        {
+            ComparesStatesAtEnd = false;
+            base.Dispose();
+        }
+    }
+
+    /// <summary>
+    /// A test sees only its client's node, so the others are checked here. Faults may still be active, and so a node
+    /// that has not caught up within a heartbeat or two is left out.
+    /// </summary>
+    private void CompareStates()
+    {
+        if (_nodes.Count(node => node.IsLoaded) < 2)
+            return;
+
+        Scheduler.RunUntil(() => Replicas().All(group => group.DistinctBy(node => node.AppliedIndex).Count() == 1),
+            Settings.ElectionTimeout / 4);
+        foreach (SimulatedNode[] alike in Replicas()
+            .SelectMany(group => group.Where(node => node.HasComparableState).GroupBy(node => node.AppliedIndex))
+            .Select(group => group.ToArray()).Where(group => group.Length > 1))
+        {
+            var expected = StateDigest.Of(alike[0].Server.Context);
+            foreach (SimulatedNode node in alike.Skip(1))
+            {
+                if (StateDigest.Of(node.Server.Context) is var actual && actual != expected)
+                {
+                    throw new SimulationException("replicas differ", $"n{node.Id} and n{alike[0].Id} at index "
+                        + $"{node.AppliedIndex}: {actual.DescribeDifference(expected)}");
+                }
+            }
+        }
+
+        IEnumerable<IGrouping<string, SimulatedNode>> Replicas() =>
+            _nodes.Where(node => node.IsLoaded).GroupBy(node => node.Server.Host.Self.ClusterId);
     }
 }

@@ -113,6 +113,10 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
     /// <summary>The digest of its data.</summary>
     public Digest Digest => Digest.Of(Server.Context.Databases);
 
+    /// <summary>Whether its state is exactly that of <see cref="AppliedIndex"/>.</summary>
+    public bool HasComparableState => IsLoaded && !Server.Host.Ended.IsCompleted
+        && !Exemptions.NoDigestWithinEntry(this) && Server.Context.Databases.Now == Server.Host.ApplyLoop.ClusterTime;
+
     /// <summary>Whether it is loading a snapshot that the leader has sent.</summary>
     public bool IsInstallingSnapshot => IsUp && Server.Host.Status.IsInstalling;
 

@@ -281,10 +281,14 @@ internal sealed class Workload
     };
 
     /// <summary>Commands about the node. Only their place among the replies is checked.</summary>
-    private Request[] Introspection() => Lines(Pick(
+    private Request[] Introspection() => _random.Next(3) == 0 ? Waits() : Lines(Pick(
         "CLIENT LIST", "CLIENT INFO", "CLIENT ID", "CONFIG GET maxmemory", "TIME", "ROLE",
         $"CLIENT LIST ID {ForeignId}", $"CLIENT KILL ID {ForeignId}", $"CLIENT UNBLOCK {ForeignId}",
         "INFO keyspace", "SLOWLOG LEN", "PUBSUB CHANNELS", "ACL WHOAMI", "COMMAND COUNT", "LASTSAVE", "WAIT 1 10"));
+
+    /// <summary>The timeouts are so short that some nodes have not synced the write yet.</summary>
+    private Request[] Waits() => Lines($"INCRBY n1 {++_counter}",
+        $"{Pick("WAIT", "WAITAOF 0", "WAITAOF 1")} {_random.Next(1, 5)} {Pick(1, 4, 10)}");
 
     private Request[] ConsumerGroups() => Lines(Pick(
         "XGROUP CREATE xg g 0 MKSTREAM", $"XADD xg MAXLEN 20 * j {++_counter}", $"XADD xg MAXLEN 20 * j {_counter}",
@@ -359,7 +363,7 @@ internal sealed class Workload
 
     private Request[] Queued() => _random.Next(9) switch
     {
-        0 => Lines("CLIENT GETNAME", Local()),
+        0 => Lines(Pick("CLIENT GETNAME", "TIME"), Local()),
         1 => Lines($"SELECT {Database()}"),
         2 => [FromFamily()],
         3 => Pick(Scripts, Queues, Cardinality)(),

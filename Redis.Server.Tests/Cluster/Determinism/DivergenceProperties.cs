@@ -87,6 +87,8 @@ public sealed class DivergenceProperties
             Is.EqualTo(majority is null ? [] : differing));
         if (majority is not null)
             Repair(cluster, input, majority.Key);
+
+        cluster.ComparesStatesAtEnd = majority is not null;
     }
 
     private static SimulatedCluster Corrupt(Case input)

@@ -190,6 +190,7 @@ public sealed class DivergenceTests
         using SimulatedCluster cluster = StartWithBalance(OnDemand);
         cluster[3].Crash();
         cluster[2].Call(Corruption);
+        cluster.ComparesStatesAtEnd = false;
 
         Assert.That(cluster[1].Call("RAFT.COMPARE"), Does.StartWith("[outcome, no-majority"));
         Assert.That(cluster[2].Call("RAFT.DEBUG EXEC GET balance"), Is.EqualTo("999"));

@@ -7,6 +7,8 @@ namespace Redis.Server.Tests.Cluster.Membership;
 [TestFixture]
 internal sealed class DeadMemberTests
 {
+    private static readonly TimeSpan OneWay = TimeSpan.FromMilliseconds(200);
+
     [Test]
     public void ADeadMember_Stays_WhileNobodyReplacesIt()
     {
@@ -17,5 +19,43 @@ internal sealed class DeadMemberTests
         cluster.RunFor(20_000);
 
         Assert.That(cluster.Leader.Voters, Is.EqualTo(3));
+    }
+
+    /// <summary>The first run shows when the check ends. The second repeats it exactly.</summary>
+    [Test]
+    public void AMemberThatReturnsDuringTheCheckOfTheQuorum_Stays()
+    {
+        TimeSpan removedAt;
+        using (SimulatedCluster first = ReplaceThirdNode())
+        {
+            first.RunUntil(() => first[1].Voters == 3);
+            removedAt = first.Now;
+        }
+
+        using SimulatedCluster cluster = ReplaceThirdNode();
+        cluster.RunFor(removedAt - cluster.Now - (1.5 * OneWay));
+        cluster[3].Start();
+        cluster.RunFor(5000);
+
+        Assert.That(cluster[1].Voters, Is.EqualTo(4));
+    }
+
+    /// <summary>The voters that the leader has to ask are far away, so that the check takes a while.</summary>
+    private static SimulatedCluster ReplaceThirdNode()
+    {
+        SimulatedCluster cluster =
+            SimulatedCluster.Start(new ClusterSettings { Options = "--raft.remove-dead-after 6000" });
+        cluster[3].Crash();
+        cluster.RunFor(1000);
+        cluster.AddNode().Start();
+        cluster.RunUntil(() => cluster[1].Voters == 4);
+        cluster.RunFor(500);
+        foreach (int voter in (int[])[2, 4])
+        {
+            cluster.Network.Delay(1, voter, OneWay);
+            cluster.Network.Delay(voter, 1, OneWay);
+        }
+
+        return cluster;
     }
 }

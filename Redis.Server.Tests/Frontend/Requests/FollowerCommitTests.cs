@@ -135,6 +135,18 @@ public sealed class FollowerCommitTests
         Assert.That(cluster.Leader.Call(wait), Is.EqualTo(expected));
     }
 
+    [TestCase("WAIT 2 300", "1")]
+    [TestCase("WAITAOF 1 2 300", "[1, 1]")]
+    public void AWaitAtAFollower_DoesNotCountALeaderThatHasNotSynced(string wait, string expected)
+    {
+        using SimulatedCluster cluster = StartApart();
+        SimulatedClient client = cluster.Followers[0].Connect();
+        cluster.Leader.SyncDelay = TimeSpan.FromMilliseconds(900);
+        client.Call("SET k v");
+
+        Assert.That(client.Call(wait), Is.EqualTo(expected));
+    }
+
     [Test]
     public void TheLeadersKeyspaceSection_CountsTheWrite()
     {

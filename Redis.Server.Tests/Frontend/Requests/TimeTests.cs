@@ -60,6 +60,17 @@ internal sealed class TimeTests : FreshSimulation
     }
 
     [Test]
+    public void TimeInATransactionWithoutAScript_AdvancesTheClockOfEveryNode()
+    {
+        Cluster = SimulatedCluster.Start(Fast);
+        using SimulatedClient client = Cluster[2].Connect();
+        client.Send(Enumerable.Repeat((string[])["MULTI", "TIME", "INCR n", "EXEC", Write], 20).SelectMany(one => one));
+        client.ReadReplies(100);
+
+        AssertAlike();
+    }
+
+    [Test]
     public void ARelayedTransaction_SeesTheTimeOfItsGroup()
     {
         using SimulatedShards shards = new(new ClusterSettings { Nodes = 1 }, "0:16000", "16001:16383");
