@@ -80,8 +80,8 @@ void BenchmarkTask(string name, string command, string[] options, string descrip
 
 BenchmarkTask("Allocations", "allocations", ["record"],
     "Runs the microbenchmarks briefly, and fails if one crashes or allocates more than benchmarks/allocations.json; --record rewrites that file.");
-BenchmarkTask("ClusterBenchmark", "cluster", ["rounds", "quick", "wide", "tls", "replicated", "open-loop", "baseline", "etcd", "recorded", "only", "output", "draw"],
-    "Measures three nodes against one fsyncing redis-server; --rounds=N, --quick, --wide, --tls, --replicated, --open-loop, --baseline=SERVER, --etcd=PROGRAM, --recorded=FILE, --output=FILE; --draw=FILE draws the chart of earlier figures.");
+BenchmarkTask("ClusterBenchmark", "cluster", ["rounds", "quick", "wide", "tls", "replicated", "open-loop", "baseline", "etcd", "redisraft", "redisraft-server", "recorded", "only", "output", "draw"],
+    "Measures three nodes against one fsyncing redis-server; --rounds=N, --quick, --wide, --tls, --replicated, --open-loop, --baseline=SERVER, --etcd=PROGRAM, --redisraft=MODULE, --redisraft-server=PROGRAM, --recorded=FILE, --output=FILE; --draw=FILE draws the chart of earlier figures.");
 BenchmarkTask("RoundTrips", "round-trips", ["link", "nodes", "only", "quick", "etcd", "server"],
     "Measures latency in round trips between nodes, beside etcd if it is installed; --link=MILLISECONDS, --nodes=5, --only=NAME, --quick, --etcd=PROGRAM, --server=SERVER.");
 BenchmarkTask("Workloads", "workloads", ["rounds", "only", "quick", "tls", "baseline", "server"],

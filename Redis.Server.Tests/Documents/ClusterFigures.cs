@@ -19,52 +19,36 @@ internal static class ClusterFigures
         using JsonDocument report = JsonDocument.Parse(json);
         JsonElement root = report.RootElement;
         JsonElement circumstances = root.GetProperty("circumstances");
+        JsonElement[] loads = [.. root.GetProperty("loads").EnumerateArray()];
         StringBuilder text = new();
         text.Append(CultureInfo.InvariantCulture, $"""
             {Begin}
             Medians of {root.GetProperty("rounds").GetInt32()} interleaved rounds, Redis {root.GetProperty("redis").GetString()}, {circumstances.GetProperty("cores").GetInt32()} cores, {circumstances.GetProperty("os").GetString()}, {circumstances.GetProperty("runtime").GetString()}, {circumstances.GetProperty("time").GetString()![..10]}:
 
-            | load | one redis-server, requests/s | three nodes, requests/s | ratio to redis-server |
-            |---|---|---|---|
-
             """);
-        StringBuilder cpu = new("\n| CPU time per request | redis-server, µs | leader, µs | ratio |\n");
-        cpu.Append("|---|---|---|---|\n");
-        foreach (JsonElement load in root.GetProperty("loads").EnumerateArray())
-        {
-            string label = LoadLabel.Of(load.GetProperty("name").GetString()!);
-            double redis = Median(load, "yardstick", "CpuMicroseconds");
-            double leader = Median(load, "cluster", "CpuMicroseconds");
-            text.Append(CultureInfo.InvariantCulture,
-                $"| {label} | {Median(load, "yardstick"):N0} | {Median(load, "cluster"):N0} | {load.GetProperty("ratio").GetDouble():F2} |\n");
-            cpu.Append(CultureInfo.InvariantCulture, $"| {label} | {redis:F1} | {leader:F1} | {leader / redis:F2} |\n");
-        }
-
-        if (Replicated(root) is { Length: > 0 } replicated)
-        {
-            text.Append("\n| load | Redis with two replicas, requests/s | three nodes, requests/s | ratio |\n");
-            text.Append("|---|---|---|---|\n");
-            foreach (JsonElement load in replicated)
-            {
-                text.Append(CultureInfo.InvariantCulture, $"| {LoadLabel.Of(load.GetProperty("name").GetString()!)} | "
-                    + $"{Rate(load, "redis"):N0} | {Rate(load, "cluster"):N0} | "
-                    + $"{load.GetProperty("ratio").GetDouble():F2} |\n");
-            }
-        }
-
-        text.Append(cpu);
-        text.Append("\n| load at a fixed rate | server | requests/s | p50, ms | p99, ms | p99.9, ms |\n");
-        text.Append("|---|---|---|---|---|---|\n");
-        foreach (JsonElement row in root.GetProperty("openLoop").EnumerateArray()
-            .Where(row => row.GetProperty("Target").GetString() is "yardstick" or "cluster"))
-        {
-            string snapshot = row.GetProperty("DuringSnapshot").GetBoolean() ? ", with a snapshot" : "";
-            string server = row.GetProperty("Target").GetString() == "cluster" ? "three nodes" : "one redis-server";
-            text.Append(CultureInfo.InvariantCulture,
-                $"| {row.GetProperty("Command").GetString()}{snapshot} | {server} | {row.GetProperty("Rate").GetDouble():N0} | {row.GetProperty("P50").GetDouble():F1} | {row.GetProperty("P99").GetDouble():F1} | {row.GetProperty("P999").GetDouble():F1} |\n");
-        }
-
+        JsonElement redisRaft = root.GetProperty("redisRaft");
+        Table($"load | release {redisRaft.GetProperty("release").GetString()}, as a multiple of RedisRaft's rate",
+            redisRaft.GetProperty("loads").EnumerateArray(), load => $"{Label(load)} | {Ratio(load):0.0#}");
+        Table("load | Redis with two replicas, requests/s | three nodes, requests/s | ratio", Replicated(root),
+            load => $"{Label(load)} | {Rate(load, "redis"):N0} | {Rate(load, "cluster"):N0} | {Ratio(load):F2}");
+        Table("load | etcd, requests/s | three nodes, requests/s | ratio",
+            loads.Where(load => load.GetProperty("etcd").GetArrayLength() > 0),
+            load => $"{Label(load)} | {Median(load, "etcd"):N0} | {Median(load, "cluster"):N0} | {Median(load, "cluster") / Median(load, "etcd"):F1}");
+        Table("load | one redis-server, requests/s | three nodes, requests/s | ratio", loads,
+            load => $"{Label(load)} | {Median(load, "yardstick"):N0} | {Median(load, "cluster"):N0} | {Ratio(load):F2}");
+        Table("CPU time per request | redis-server, µs | leader, µs | ratio", loads,
+            load => $"{Label(load)} | {Cpu(load, "yardstick"):F1} | {Cpu(load, "cluster"):F1} | {Cpu(load, "cluster") / Cpu(load, "yardstick"):F2}");
+        Table("load at a fixed rate | server | p50, ms | p99, ms | p99.9, ms",
+            root.GetProperty("openLoop").EnumerateArray().Where(row => ServerOf(row) is not null),
+            row => $"{Number(row, "Rate"):N0} {row.GetProperty("Command").GetString()}s a second{(row.GetProperty("DuringSnapshot").GetBoolean() ? ", with a snapshot" : "")} | {ServerOf(row)} | {Number(row, "P50"):F1} | {Number(row, "P99"):F1} | {Number(row, "P999"):F1}");
         return text.Append(End).ToString();
+
+        void Table(string headings, IEnumerable<JsonElement> rows, Func<JsonElement, FormattableString> cells)
+        {
+            string body = string.Concat(rows.Select(row => $"| {FormattableString.Invariant(cells(row))} |\n"));
+            string rule = string.Concat(Enumerable.Repeat("|---", headings.Split('|').Length));
+            text.Append(body.Length == 0 ? "" : $"\n| {headings} |\n{rule}|\n{body}");
+        }
     }
 
     /// <summary>The chart's label for each load.</summary>
@@ -72,10 +56,26 @@ internal static class ClusterFigures
     {
         using JsonDocument report = JsonDocument.Parse(json);
         return [.. report.RootElement.GetProperty("loads").EnumerateArray().Concat(Replicated(report.RootElement))
-            .SelectMany(load => (string[])[
-            LoadLabel.Of(load.GetProperty("name").GetString()!),
-            string.Create(CultureInfo.InvariantCulture, $"{load.GetProperty("ratio").GetDouble():F2}")])];
+            .Concat(report.RootElement.GetProperty("redisRaft").GetProperty("loads").EnumerateArray())
+            .SelectMany(load => (string[])[Label(load), Ratio(load).ToString("F2", CultureInfo.InvariantCulture)])];
     }
+
+    private static string Label(JsonElement load) => LoadLabel.Of(load.GetProperty("name").GetString()!);
+
+    private static double Number(JsonElement row, string name) => row.GetProperty(name).GetDouble();
+
+    private static double Ratio(JsonElement load) => Number(load, "ratio");
+
+    private static double Cpu(JsonElement load, string target) => Median(load, target, "CpuMicroseconds");
+
+    private static string? ServerOf(JsonElement row) => row.GetProperty("Target").GetString() switch
+    {
+        "cluster" => "three nodes",
+        "replicated" => "Redis with two replicas",
+        "redisraft" => "RedisRaft",
+        "yardstick" => "one redis-server",
+        _ => null,
+    };
 
     private static JsonElement[] Replicated(JsonElement root) =>
         root.TryGetProperty("replicated", out JsonElement loads) ? [.. loads.EnumerateArray()] : [];

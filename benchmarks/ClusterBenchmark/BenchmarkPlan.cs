@@ -42,6 +42,12 @@ internal sealed record BenchmarkPlan
     /// <summary>The etcd program to compare with, or null.</summary>
     public string? Etcd { get; private init; }
 
+    /// <summary>The module of RedisRaft to compare with, or null.</summary>
+    public string? RedisRaft { get; private init; }
+
+    /// <summary>The redis-server that loads <see cref="RedisRaft"/>.</summary>
+    public string RedisRaftServer { get; private init; } = "redis-server";
+
     /// <summary>The JSON of an earlier run to check for regressions against, or null.</summary>
     public string? Recorded { get; private init; }
 
@@ -70,6 +76,9 @@ internal sealed record BenchmarkPlan
             arguments, With);
         if (plan.HasReplicated && (plan.WithTls || plan.Address is not null))
             throw new ArgumentException("--replicated works neither with --tls nor with --address");
+
+        if (plan.RedisRaft is not null && plan.WithTls)
+            throw new ArgumentException("--redisraft does not work with --tls");
 
         return plan with { NodeOptions = others };
     }
@@ -103,6 +112,8 @@ internal sealed record BenchmarkPlan
         "--server" => plan with { Server = Path.GetFullPath(value()) },
         "--baseline" => plan with { Baseline = Path.GetFullPath(value()) },
         "--etcd" => plan with { Etcd = value() },
+        "--redisraft" => plan with { RedisRaft = Path.GetFullPath(value()) },
+        "--redisraft-server" => plan with { RedisRaftServer = Path.GetFullPath(value()) },
         "--recorded" => plan with { Recorded = value() },
         "--only" => plan with { Only = value() },
         "--address" when value().Split(':') is [string host, string port] =>

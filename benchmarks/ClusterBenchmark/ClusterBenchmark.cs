@@ -24,8 +24,8 @@ internal static class ClusterBenchmark
             List<Measurement> measurements = Measure(plan, targets, plan.Loads);
             Report.Print(measurements, Console.Out);
             List<ReplicatedFigures> replicated =
-                plan.HasReplicated ? ReplicatedBenchmark.Run(plan, targets, directory) : [];
-            List<OpenLoopFigures> openLoop = plan.HasOpenLoop ? LatencyBenchmark.Run(plan, targets, measurements) : [];
+                plan.HasReplicated ? ReplicatedBenchmark.Run(plan, targets) : [];
+            List<OpenLoopFigures> openLoop = plan.HasOpenLoop ? LatencyBenchmark.Run(plan, targets) : [];
             Report.Write(plan, measurements, replicated, openLoop);
             Console.WriteLine($"\nWritten to {plan.Output}");
             return plan.Recorded is { } recorded

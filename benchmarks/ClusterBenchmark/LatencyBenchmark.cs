@@ -4,46 +4,45 @@ using Redis.Server.Protocol;
 
 namespace Benchmarks.ClusterBenchmark;
 
-/// <summary>Measures latency at a fixed request rate, without and with snapshots, in interleaved rounds.</summary>
+/// <summary>Measures latency at equal rates, without and with snapshots, in interleaved rounds.</summary>
 internal static class LatencyBenchmark
 {
-    private const double ShareOfPeak = 0.5;
     private const double Seconds = 4;
     private const int SnapshotKeys = 1_000_000;
-    private const double SnapshotRate = 10_000;
+    private const double SnapshotRate = 5000;
+    private static readonly (string Command, double Rate)[] Loads = [("SET", 500), ("SET", 5000), ("GET", 10_000)];
     private static readonly TimeSpan LongestSnapshot = TimeSpan.FromSeconds(60);
 
-    public static List<OpenLoopFigures> Run(BenchmarkPlan plan, Targets targets, List<Measurement> measurements)
+    public static List<OpenLoopFigures> Run(BenchmarkPlan plan, Targets targets)
     {
         Console.WriteLine("\nAt a fixed rate: p50, p99 and p99.9 in ms, medians of the rounds");
         int[] compared = [.. targets.Started.Where(target => target != Targets.Etcd)];
         List<OpenLoopFigures> all = [];
-        foreach (Measurement m in measurements.Where(
-            m => m.Load is { Command: "SET" or "GET", Clients: 50, Pipeline: 1, ValueBytes: 64 }))
-        {
-            Compare(m.Load.Command, target => m.PerSecond(target) * ShareOfPeak, takesSnapshot: false);
-        }
+        foreach ((string command, double rate) in Loads)
+            Compare(command, rate, takesSnapshot: false);
 
         // A running server that the user has named must not be filled with a million keys.
         if (plan.Address is not null)
             return all;
 
+        // RedisRaft has no BGREWRITEAOF.
+        compared = [.. compared.Where(target => target != Targets.RedisRaft)];
         foreach (int target in compared)
         {
             new Dataset(SnapshotKeys, valueLength: 64).Fill(targets.AddressOf(target).Port);
             WaitForSnapshots(targets, target);
         }
 
-        Compare("SET", _ => SnapshotRate, takesSnapshot: true);
+        Compare("SET", SnapshotRate, takesSnapshot: true);
         return all;
 
-        void Compare(string command, Func<int, double> rateOf, bool takesSnapshot)
+        void Compare(string command, double rate, bool takesSnapshot)
         {
             (double P50, double P99, double P999)[][] rounds = [.. Enumerable.Range(0, plan.Rounds).Select(_ =>
-                compared.Select(target => Measure(targets, target, command, rateOf(target), takesSnapshot)).ToArray())];
+                compared.Select(target => Measure(targets, target, command, rate, takesSnapshot)).ToArray())];
             foreach ((int i, int target) in compared.Index())
             {
-                OpenLoopFigures figures = new(command, takesSnapshot, Targets.NameOf(target), Math.Round(rateOf(target)),
+                OpenLoopFigures figures = new(command, takesSnapshot, Targets.NameOf(target), rate,
                     Medians.Of(rounds.Select(round => round[i].P50)), Medians.Of(rounds.Select(round => round[i].P99)),
                     Medians.Of(rounds.Select(round => round[i].P999)));
                 Console.WriteLine($"  {command} {figures.Target,-10} {figures.Rate,8:N0}/s {figures.P50,8:F2} "
@@ -60,7 +59,8 @@ internal static class LatencyBenchmark
         using OpenLoop load = new(host, port);
         load.Fill();
         Task snapshots = takesSnapshot ? StartSnapshotsAsync(targets, target) : Task.CompletedTask;
-        (double, double, double) percentiles = load.Run(command == "SET", rate, Seconds);
+        (double, double, double) percentiles = load.Run(command == "SET", rate, Seconds,
+            suffix: command == "SET" && target == Targets.Replicated ? ReplicatedRedis.Wait : []);
         snapshots.GetAwaiter().GetResult();
         if (takesSnapshot)
             WaitForSnapshots(targets, target);
@@ -78,8 +78,11 @@ internal static class LatencyBenchmark
         foreach ((string host, int port) in targets.NodesOf(target))
         {
             using RespClient node = RespDialer.Open(host, port, TimeSpan.FromSeconds(10));
-            if (node.Call("BGREWRITEAOF") is { IsError: true } refusal)
+            if (node.Call("BGREWRITEAOF") is { IsError: true } refusal
+                && !refusal.Text.Contains("already in progress", StringComparison.Ordinal))
+            {
                 throw new IOException($"BGREWRITEAOF was answered '{refusal.Text}'");
+            }
         }
     }
 

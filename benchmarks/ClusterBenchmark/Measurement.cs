@@ -6,7 +6,7 @@ namespace Benchmarks.ClusterBenchmark;
 internal sealed class Measurement(Load load)
 {
     private readonly List<Figures>[] _rounds =
-        [.. Enumerable.Range(0, Targets.Baseline + 1).Select(_ => new List<Figures>())];
+        [.. Enumerable.Range(0, Targets.Replicated + 1).Select(_ => new List<Figures>())];
 
     public Load Load { get; } = load;
 
@@ -16,6 +16,10 @@ internal sealed class Measurement(Load load)
     /// <summary>The baseline build's throughput as a fraction of redis-server's, or null.</summary>
     public double? BaselineRatio =>
         _rounds[Targets.Baseline].Count > 0 ? PerSecond(Targets.Baseline) / PerSecond(Targets.Yardstick) : null;
+
+    /// <summary>The cluster's throughput as a multiple of RedisRaft's, or null.</summary>
+    public double? RedisRaftRatio =>
+        _rounds[Targets.RedisRaft].Count > 0 ? PerSecond(Targets.Cluster) / PerSecond(Targets.RedisRaft) : null;
 
     /// <summary>The leader's processor time per request as a multiple of redis-server's, or null.</summary>
     public double? CpuRatio => CpuMicroseconds(Targets.Cluster) / CpuMicroseconds(Targets.Yardstick);

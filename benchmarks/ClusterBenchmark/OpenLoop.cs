@@ -10,7 +10,7 @@ namespace Benchmarks.ClusterBenchmark;
 /// </summary>
 internal sealed class OpenLoop : IDisposable
 {
-    private const int Connections = 16;
+    private const int Connections = 50;
     private const int Keys = 10_000;
     private static readonly TimeSpan LongestWait = TimeSpan.FromSeconds(10);
 
@@ -32,15 +32,17 @@ internal sealed class OpenLoop : IDisposable
     }
 
     /// <summary>Measures p50, p99 and p99.9 latency of SET or GET, in milliseconds, at a fixed rate.</summary>
+    /// <remarks>A write is followed by the suffix, if there is one, and ends with the reply to that.</remarks>
     /// <exception cref="IOException">The server did not answer every request.</exception>
-    public (double P50, double P99, double P999) Run(bool writes, double rate, double seconds)
+    public (double P50, double P99, double P999) Run(bool writes, double rate, double seconds, byte[] suffix)
     {
+        int lines = writes && suffix.Length == 0 ? 1 : 2;
         int share = (int)(rate * seconds / Connections);
         Thread[] readers =
-            [.. Enumerable.Range(0, Connections).Select(i => new Thread(() => Read(i, share, writes ? 1 : 2)))];
+            [.. Enumerable.Range(0, Connections).Select(i => new Thread(() => Read(i, share, lines)))];
         foreach (Thread reader in readers)
             reader.Start();
-        Send(writes, rate, share * Connections);
+        Send(key => writes ? [.. Set(key), .. suffix] : Get(key), rate, share * Connections);
         foreach (Thread reader in readers)
             reader.Join();
 
@@ -75,9 +77,9 @@ internal sealed class OpenLoop : IDisposable
     private byte[] Set(int key) =>
         [.. Encoding.ASCII.GetBytes($"*3\r\n$3\r\nSET\r\n$8\r\nk{key:D7}\r\n$64\r\n"), .. _value, .. "\r\n"u8];
 
-    private void Send(bool writes, double rate, int requests)
+    private void Send(Func<int, byte[]> requestFor, double rate, int requests)
     {
-        byte[][] prepared = [.. Enumerable.Range(0, Keys).Select(k => writes ? Set(k) : Get(k))];
+        byte[][] prepared = [.. Enumerable.Range(0, Keys).Select(requestFor)];
         Random random = new(1);
         long start = Stopwatch.GetTimestamp();
         for (int sent = 0; sent < requests;)

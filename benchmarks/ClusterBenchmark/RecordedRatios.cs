@@ -1,4 +1,5 @@
 using System.Text.Json;
+using Benchmarks.Measuring;
 
 namespace Benchmarks.ClusterBenchmark;
 
@@ -11,11 +12,18 @@ internal sealed class RecordedRatios
 
     private readonly IReadOnlyList<RecordedRatio> _ratios;
     private readonly IReadOnlyList<RecordedRatio> _replicated;
+    private readonly IReadOnlyList<RecordedRatio> _redisRaft = [];
+    private readonly string? _redisRaftRelease;
 
     private RecordedRatios(JsonElement report)
     {
         _ratios = RatiosIn(report.GetProperty("loads"));
         _replicated = report.TryGetProperty("replicated", out JsonElement loads) ? RatiosIn(loads) : [];
+        if (report.TryGetProperty("redisRaft", out JsonElement peer) && peer.ValueKind == JsonValueKind.Object)
+        {
+            _redisRaft = RatiosIn(peer.GetProperty("loads"));
+            _redisRaftRelease = peer.GetProperty("release").GetString();
+        }
     }
 
     /// <summary>Reads what <see cref="Report.Write"/> wrote.</summary>
@@ -25,12 +33,18 @@ internal sealed class RecordedRatios
         return new RecordedRatios(report.RootElement);
     }
 
-    public string Chart() =>
-        RatioChart.Draw([.. _ratios.Where(r => Load.Published.Any(load => load.Name == r.Load))], _replicated);
+    public string Chart() => RatioChart.Draw(
+        ($"Against three nodes of RedisRaft (measured with release {_redisRaftRelease})", Svg.Good,
+            Published(_redisRaft)),
+        ("Against a Redis primary with two replicas, all with appendfsync always, and WAIT 1", Svg.Good, _replicated),
+        ("Against one redis-server with appendfsync always, which does not replicate", Svg.Accent, Published(_ratios)));
 
     /// <summary>Whether a load reached less than 60 % of what is recorded for it.</summary>
     public bool IsFarBelow(Measurement m) =>
         _ratios.FirstOrDefault(r => r.Load == m.Load.Name) is { } recorded && m.Ratio < recorded.Ratio * Collapse;
+
+    private static RecordedRatio[] Published(IEnumerable<RecordedRatio> ratios) =>
+        [.. ratios.Where(ratio => Load.Published.Any(load => load.Name == ratio.Load))];
 
     private static RecordedRatio[] RatiosIn(JsonElement loads) => [.. loads.EnumerateArray().Select(load =>
         new RecordedRatio(load.GetProperty("name").GetString()!, load.GetProperty("ratio").GetDouble()))];

@@ -13,22 +13,21 @@ namespace Benchmarks.ClusterBenchmark;
 internal static class ReplicatedBenchmark
 {
     private static readonly TimeSpan Duration = TimeSpan.FromSeconds(2);
-    private static readonly byte[] Wait = RespClient.Request("WAIT", "1", "0");
 
-    public static List<ReplicatedFigures> Run(BenchmarkPlan plan, Targets targets, string directory)
+    public static List<ReplicatedFigures> Run(BenchmarkPlan plan, Targets targets)
     {
         Load[] loads = [.. plan.Select(Load.Replicated)];
         if (loads.Length == 0)
             return [];
 
         Console.WriteLine("\nBeside a primary with two replicas and WAIT 1: requests a second, medians of the rounds");
-        using ReplicatedRedis redis = ReplicatedRedis.Start(directory);
         List<ReplicatedFigures> all = [];
         foreach (Load load in loads)
         {
             // The first round warms up.
             (double Redis, double Cluster)[] rounds = [.. Enumerable.Range(0, 1 + plan.Rounds).Select(_ =>
-                (Measure(load, redis.Port, Wait), Measure(load, targets.AddressOf(Targets.Cluster).Port, [])))];
+                (Measure(load, targets.AddressOf(Targets.Replicated).Port, ReplicatedRedis.Wait),
+                    Measure(load, targets.AddressOf(Targets.Cluster).Port, [])))];
             ReplicatedFigures figures = new(load.Name, [.. rounds.Skip(1).Select(round => round.Redis)],
                 [.. rounds.Skip(1).Select(round => round.Cluster)], load.Goal);
             Console.WriteLine(string.Create(CultureInfo.InvariantCulture,
@@ -38,10 +37,15 @@ internal static class ReplicatedBenchmark
         }
 
         // The large values would slow the snapshots of later measurements.
-        using RespClient leader =
-            RespDialer.Open(LocalClusterPlan.Host, targets.AddressOf(Targets.Cluster).Port, TimeSpan.FromSeconds(30));
-        return leader.Call("FLUSHALL") is { IsError: true } refusal
-            ? throw new IOException($"FLUSHALL was answered '{refusal.Text}'") : all;
+        foreach (int target in (int[])[Targets.Cluster, Targets.Replicated])
+        {
+            using RespClient server =
+                RespDialer.Open(LocalClusterPlan.Host, targets.AddressOf(target).Port, TimeSpan.FromSeconds(30));
+            if (server.Call("FLUSHALL") is { IsError: true } refusal)
+                throw new IOException($"FLUSHALL was answered '{refusal.Text}'");
+        }
+
+        return all;
     }
 
     /// <summary>Returns the SETs per second. Each is followed by <paramref name="suffix"/>.</summary>

@@ -15,7 +15,12 @@ internal sealed class ReplicatedRedis : IDisposable
 
     private readonly List<Yardstick> _servers = [];
 
+    /// <summary>What follows each write, so that it is acknowledged only when a replica has it.</summary>
+    public static byte[] Wait { get; } = RespClient.Request("WAIT", "1", "0");
+
     public int Port => _servers[0].Port;
+
+    public IEnumerable<int> Ports => _servers.Select(server => server.Port);
 
     /// <exception cref="IOException">A server did not start, or a replica did not connect.</exception>
     public static ReplicatedRedis Start(string directory)

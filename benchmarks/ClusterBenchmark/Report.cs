@@ -1,6 +1,8 @@
 using System.Globalization;
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using Benchmarks.Measuring;
+using Redis.Server.Frontend.Configuration;
 
 namespace Benchmarks.ClusterBenchmark;
 
@@ -18,10 +20,12 @@ internal static class Report
             string baseline = m.BaselineRatio is { } ratio
                 ? string.Create(CultureInfo.InvariantCulture, $"   baseline {ratio:F2}") : "";
             string etcd = m.Rounds(Targets.Etcd).Count > 0 ? $"   etcd {m.PerSecond(Targets.Etcd):N0}/s" : "";
+            string redisRaft = m.RedisRaftRatio is { } multiple
+                ? string.Create(CultureInfo.InvariantCulture, $"   {multiple:F2} times RedisRaft") : "";
             output.WriteLine(string.Create(CultureInfo.InvariantCulture,
                 $"{m.Load.Name,-20} {m.PerSecond(Targets.Yardstick),12:N0} {m.PerSecond(Targets.Cluster),12:N0} {m.Ratio,7:F2} ")
                 + string.Create(CultureInfo.InvariantCulture,
-                    $"{m.P99(Targets.Yardstick),8:F2} {m.P99(Targets.Cluster),8:F2} {m.CpuMicroseconds(Targets.Yardstick),8:F2} {m.CpuMicroseconds(Targets.Cluster),8:F2} {m.CpuRatio,5:F2}{baseline}{etcd}"));
+                    $"{m.P99(Targets.Yardstick),8:F2} {m.P99(Targets.Cluster),8:F2} {m.CpuMicroseconds(Targets.Yardstick),8:F2} {m.CpuMicroseconds(Targets.Cluster),8:F2} {m.CpuRatio,5:F2}{baseline}{etcd}{redisRaft}"));
         }
     }
 
@@ -64,7 +68,19 @@ internal static class Report
                 ratio = row.Ratio,
                 goal = row.Goal,
             }),
+            redisRaft = RedisRaftFigures(plan, measurements),
             openLoop,
         },
         Indented);
+
+    /// <summary>Few machines have the module, so a run without it keeps the output file's earlier comparison.</summary>
+    private static object? RedisRaftFigures(BenchmarkPlan plan, IReadOnlyList<Measurement> measurements) =>
+        plan.RedisRaft is not null
+            ? new
+            {
+                release = ServerVersion.Text,
+                loads = measurements.Select(
+                    m => new { name = m.Load.Name, ratio = Math.Round(m.RedisRaftRatio!.Value, 2) }),
+            }
+            : File.Exists(plan.Output) ? JsonNode.Parse(File.ReadAllText(plan.Output))?["redisRaft"] : null;
 }

@@ -7,7 +7,7 @@ using Redis.Server.Tools;
 namespace Benchmarks.ClusterBenchmark;
 
 /// <summary>
-/// The systems under test: redis-server, the cluster, and optionally etcd or another build.
+/// The systems under test: redis-server, the cluster, and optionally etcd, another build or RedisRaft.
 /// </summary>
 internal sealed class Targets : IDisposable
 {
@@ -15,11 +15,14 @@ internal sealed class Targets : IDisposable
     public const int Cluster = 1;
     public const int Etcd = 2;
     public const int Baseline = 3;
+    public const int RedisRaft = 4;
+    public const int Replicated = 5;
 
     private readonly Stack<IDisposable> _started = new();
     private readonly SortedDictionary<int, Func<(string Host, int Port)>> _addresses = [];
     private readonly Dictionary<int, MeasuredCluster> _clusters = [];
     private int _yardstickProcess;
+    private ReplicatedRedis? _replicated;
 
     /// <summary>What redis-benchmark needs to speak TLS; empty without.</summary>
     public IReadOnlyList<string> ToolOptions { get; private set; } = [];
@@ -35,7 +38,9 @@ internal sealed class Targets : IDisposable
         Yardstick => "yardstick",
         Cluster => "cluster",
         Etcd => "etcd",
-        _ => "baseline",
+        Baseline => "baseline",
+        RedisRaft => "redisraft",
+        _ => "replicated",
     };
 
     /// <summary>Starts what the plan names under a directory.</summary>
@@ -64,6 +69,19 @@ internal sealed class Targets : IDisposable
                 targets._addresses.Add(Etcd, () => (LocalClusterPlan.Host, etcd.FindLeader()));
             }
 
+            if (plan.RedisRaft is { } module)
+            {
+                RedisRaftCluster peer = targets.Keep(RedisRaftCluster.Start(
+                    plan.RedisRaftServer, module, plan.Nodes, Path.Combine(directory, "redisraft")));
+                targets._addresses.Add(RedisRaft, () => (LocalClusterPlan.Host, peer.LeaderPort));
+            }
+
+            if (plan.HasReplicated)
+            {
+                targets._replicated = targets.Keep(ReplicatedRedis.Start(directory));
+                targets._addresses.Add(Replicated, () => (LocalClusterPlan.Host, targets._replicated.Port));
+            }
+
             return targets;
         }
         catch
@@ -73,9 +91,11 @@ internal sealed class Targets : IDisposable
         }
     }
 
-    /// <summary>The targets that support a load. etcd supports only SET and GET.</summary>
+    /// <summary>
+    /// The targets that support a load. etcd has only SET and GET, and redis-benchmark cannot follow a write by WAIT.
+    /// </summary>
     public IEnumerable<int> For(Load load) =>
-        Started.Where(target => target != Etcd || load.Command is "SET" or "GET");
+        Started.Where(target => target != Replicated && (target != Etcd || load.Command is "SET" or "GET"));
 
     /// <summary>A target's current address. A cluster's leader may have changed.</summary>
     public (string Host, int Port) AddressOf(int target) => _addresses[target]();
@@ -86,8 +106,8 @@ internal sealed class Targets : IDisposable
 
     /// <summary>The addresses of all nodes of a cluster, or else the target's one address.</summary>
     public IEnumerable<(string Host, int Port)> NodesOf(int target) =>
-        _clusters.GetValueOrDefault(target)?.Nodes.Select(node => (LocalClusterPlan.Host, node.Port))
-            ?? [AddressOf(target)];
+        (target == Replicated ? _replicated!.Ports : _clusters.GetValueOrDefault(target)?.Nodes.Select(n => n.Port))
+            ?.Select(port => (LocalClusterPlan.Host, port)) ?? [AddressOf(target)];
 
     public void Dispose()
     {

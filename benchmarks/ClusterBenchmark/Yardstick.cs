@@ -24,18 +24,15 @@ internal sealed class Yardstick : IDisposable
     /// <param name="tlsOptions">The certificate options, if the load uses TLS.</param>
     public static Yardstick Start(string directory, int port, params IReadOnlyList<string> tlsOptions)
     {
-        Directory.CreateDirectory(directory);
-        ProcessStartInfo start = new("redis-server",
-        [
-            "--port", port.ToString(CultureInfo.InvariantCulture), "--bind", "127.0.0.1", "--dir", directory,
-            "--appendonly", "yes", "--appendfsync", "always", "--save", "", "--logfile", "redis.log",
-            .. tlsOptions.Count > 0
-                ? (string[])["--tls-port", (port + 1).ToString(CultureInfo.InvariantCulture), .. tlsOptions] : [],
-        ]);
-        Yardstick yardstick = new(Process.Start(start)!, port, tlsOptions.Count > 0 ? port + 1 : port);
-        yardstick.WaitUntilReady();
-        return yardstick;
+        string[] tls = tlsOptions.Count > 0
+            ? ["--tls-port", (port + 1).ToString(CultureInfo.InvariantCulture), .. tlsOptions] : [];
+        return Start("redis-server", directory, port, tls.Length > 0 ? port + 1 : port,
+            ["--appendonly", "yes", "--appendfsync", "always", .. tls]);
     }
+
+    /// <summary>Starts a Redis that RedisRaft's module makes durable instead.</summary>
+    public static Yardstick StartRedisRaft(string program, string module, string directory, int port) =>
+        Start(program, directory, port, port, ["--loadmodule", module, "--raft.addr", $"127.0.0.1:{port}"]);
 
     /// <summary>The version of the redis-server on the PATH, such as "8.8.0".</summary>
     public static string Version()
@@ -52,6 +49,27 @@ internal sealed class Yardstick : IDisposable
         _process.Dispose();
     }
 
+    private static Yardstick Start(string program, string directory, int plainPort, int port, string[] options)
+    {
+        Directory.CreateDirectory(directory);
+        ProcessStartInfo start = new(program,
+        [
+            "--port", plainPort.ToString(CultureInfo.InvariantCulture), "--bind", "127.0.0.1", "--dir", directory,
+            "--save", "", "--logfile", "redis.log", .. options,
+        ]);
+        Yardstick yardstick = new(Process.Start(start)!, plainPort, port);
+        try
+        {
+            yardstick.WaitUntilReady();
+            return yardstick;
+        }
+        catch
+        {
+            yardstick.Dispose();
+            throw;
+        }
+    }
+
     private void WaitUntilReady()
     {
         long start = Stopwatch.GetTimestamp();
@@ -60,7 +78,7 @@ internal sealed class Yardstick : IDisposable
             try
             {
                 using RespClient connection = RespDialer.Open("127.0.0.1", _plainPort, TimeSpan.FromSeconds(1));
-                if (!connection.Call("PING").IsError)
+                if (!connection.Call("INFO", "server").IsError)
                     return;
             }
             catch (IOException)
