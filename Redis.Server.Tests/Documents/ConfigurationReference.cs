@@ -20,7 +20,7 @@ internal static class ConfigurationReference
         | any time, group | at run time at any node; [the group has one value](operations.md#change-options-at-run-time) |
         | start | in the file or on the command line only |
         | start, group | by editing one node's configuration and restarting it; the group has one value |
-        | before init/join | until the node belongs to a cluster |
+        | before init/join | at run time until the node belongs to a cluster; a later restart can still change `raft.addr` |
         | protected | at run time only if `enable-protected-configs` allows it |
 
         Units of sizes are those of redis.conf: `1k` is 1,000 bytes, `1kb` 1,024, and so on with `m`, `mb`, `g`, `gb`. Save

@@ -20,6 +20,12 @@ redis-raft-server() {
     command redis-raft-server "$@"
 }
 
+# authority NAME FILE: makes a certificate authority, with its certificate in FILE and its key in ca.key.
+authority() {
+    openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 3650 -subj "/CN=$1" \
+        -addext keyUsage=critical,keyCertSign -keyout ca.key -out "$2"
+}
+
 # certify NAME ALTERNATIVE-NAMES: makes NAME.crt and NAME.key, signed by the first authority in ca.crt.
 certify() {
     openssl req -x509 -CA ca.crt -CAkey ca.key -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 825 \

@@ -189,10 +189,10 @@ internal sealed class ProductionWalkTests
         await Ledger.StartAsync(Cluster.Sample);
         int before = Ledger.Position;
         await Cluster.FollowAsync(page.Steps(section, "old="));
-        await Cluster.FollowAsync(page.Steps(section, "openssl req"));
+        await Cluster.FollowAsync(page.Steps(section, "authority"));
         await Cluster.FollowAsync(page.Steps(section, "for n in"));
         await Cluster.FollowAsync(page.Steps(section, "for node in node1 node2 node3; do redis-cli --cacert"));
-        await Cluster.FollowAsync(page.Steps(section, "openssl req")[^1]);
+        await Cluster.FollowAsync(page.Steps(section, "authority")[^1]);
         await Ledger.ProgressAsync();
         Assert.That(Ledger.FailuresSince(before), Is.Empty);
 
