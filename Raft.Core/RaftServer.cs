@@ -441,6 +441,25 @@ public sealed class RaftServer
     }
 
     /// <summary>
+    /// Lets a member with a slow disk apply committed entries without waiting for its syncs. When its reads or
+    /// <see cref="TellCommitted"/> need such entries, the leader sends them beyond
+    /// <see cref="RaftOptions.MaxAppendsInFlight"/>. The value has no bearing on safety, and lasts for the term.
+    /// </summary>
+    /// <param name="nodeId">A member's id. Nothing happens unless this server leads.</param>
+    /// <param name="bytes">
+    /// No more is sent once the member has not acknowledged this many payload bytes, plus 64 per entry. 0, the default,
+    /// turns it off.
+    /// </param>
+    /// <exception cref="ArgumentOutOfRangeException">The number of bytes is negative.</exception>
+    public void SetMaxUnsyncedBytes(int nodeId, long bytes)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegative(bytes);
+        Enter();
+        _state.Leadership?.Find(nodeId)?.MaxUnsyncedBytes = bytes;
+        _isBusy = false;
+    }
+
+    /// <summary>
     /// Reports that the log is durable up to an entry. If the log was truncated while a sync was running, the host must
     /// not report that sync for the truncated indexes.
     /// </summary>

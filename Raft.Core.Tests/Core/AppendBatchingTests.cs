@@ -133,6 +133,52 @@ public sealed class AppendBatchingTests
         Assert.That((leader.Last.Index, leader.Server.SyncTarget), Is.EqualTo((5L, 5L)));
     }
 
+    [TestCase(0, 1)]
+    [TestCase(200, 3)]
+    [TestCase(1000, 5)]
+    public void AFollowerThatDoesNotSync_GetsCommittedEntriesUpToTheLimit(int limit, int entries)
+    {
+        LoneServer leader = ReplicatingLeader();
+        leader.Server.SetMaxUnsyncedBytes(2, limit);
+        long synced = leader.Last.Index;
+        leader.Server.Options = new RaftOptions { MaxAppendsInFlight = 1 };
+        for (int i = 0; i < 5; i++)
+        {
+            CommitWithoutNode2(leader);
+            long round = leader.Sent.OfType<AppendRequest>().Last().Round;
+            leader.Server.Receive(2, new AppendReply(leader.Server.Term, true, synced, default, round, 2));
+        }
+
+        Assert.That(NextOfNode2(leader), Is.EqualTo(synced + entries + 1));
+    }
+
+    [Test]
+    public void EntriesAheadOfASync_WaitUntilTheEarlierOnesHaveArrived()
+    {
+        LoneServer leader = ReplicatingLeader();
+        leader.Server.SetMaxUnsyncedBytes(2, 1000);
+        long synced = leader.Last.Index;
+        leader.Server.Options = new RaftOptions { MaxAppendsInFlight = 1 };
+        for (int i = 0; i < 5; i++)
+            CommitWithoutNode2(leader);
+
+        Assert.That(NextOfNode2(leader), Is.EqualTo(synced + 3));
+
+        long round = leader.Sent.OfType<AppendRequest>().Last().Round;
+        leader.Server.Receive(2, new AppendReply(leader.Server.Term, true, synced, default, round, 2));
+        Assert.That(NextOfNode2(leader), Is.EqualTo(synced + 6));
+    }
+
+    private static void CommitWithoutNode2(LoneServer leader)
+    {
+        Propose(leader, 1);
+        leader.Sync();
+        Acknowledge(leader, leader.Last.Index, node: 3);
+        leader.Server.TellCommitted(2);
+    }
+
+    private static long NextOfNode2(LoneServer leader) => leader.Server.Status().Peers.Single(p => p.Id == 2).Next;
+
     /// <summary>Creates a leader whose followers 2 and 3 are up to date and are being replicated to.</summary>
     private static LoneServer ReplicatingLeader()
     {

@@ -49,6 +49,62 @@ public sealed class ElectionTests
     }
 
     [Test]
+    public void AVoteThatArrivesAfterTheTimeout_StillElects([Values(1, 10)] int timeouts)
+    {
+        LoneServer server = new(2, 0);
+        server.BecomeCandidate();
+        for (int i = 0; i < timeouts; i++)
+            server.PassElectionTimeout();
+
+        Assert.That(server.Server.Role, Is.EqualTo(RaftRole.PreCandidate));
+        server.Server.Receive(3, new VoteReply(3, IsPreVote: false, Granted: true, 3));
+        Assert.That((server.Server.Role, server.Server.Term), Is.EqualTo((RaftRole.Leader, 3L)));
+    }
+
+    [TestCase("a later term")]
+    [TestCase("another leader")]
+    [TestCase("its own leadership")]
+    [TestCase("a restart")]
+    public void ALateVote_ElectsNobodyAfter(string change)
+    {
+        LoneServer server = new(2, 0);
+        server.BecomeCandidate();
+        if (change == "a later term")
+            server.BecomeCandidate();
+        else if (change == "another leader")
+            server.Append(3, new EntryId(1, 1), 0);
+        else if (change == "its own leadership")
+            server.Server.Receive(2, new VoteReply(3, IsPreVote: false, Granted: true, 2));
+        else
+            server = new LoneServer(server.PersistedTerm, server.PersistedVote);
+
+        for (int i = 0; i < 3; i++)
+            server.PassElectionTimeout();
+
+        server.Server.Receive(3, new VoteReply(3, IsPreVote: false, Granted: true, 3));
+        Assert.That(server.Server.Role, Is.EqualTo(RaftRole.PreCandidate));
+    }
+
+    [Test]
+    public void ACandidate_WaitsLongerAfterEachCampaignThatTimedOut_UntilItKnowsALeader()
+    {
+        LoneServer server = new(2, 0);
+        List<int> waits = [.. Enumerable.Range(0, 5).Select(_ => Campaign())];
+        server.Append(server.Server.Term, new EntryId(1, 1), 0);
+        server.Server.Periodic(Instant);
+        waits.Add(Campaign());
+
+        Assert.That(string.Join(' ', waits), Is.EqualTo("1 2 3 4 4 1"));
+
+        int Campaign()
+        {
+            server.Server.Periodic(server.Server.UntilCampaign);
+            server.Server.Receive(2, new VoteReply(server.Server.Term + 1, IsPreVote: true, Granted: true, 2));
+            return (int)(server.Server.UntilCampaign / server.Server.Options.ElectionTimeout);
+        }
+    }
+
+    [Test]
     public void RejectedAppendCountsAsLeaderContact()
     {
         LoneServer server = new(2, 0);

@@ -28,6 +28,7 @@ public sealed class HostContractTests
         ["BeginRound"] = s => s.BeginRound(),
         ["MarkRound"] = s => s.MarkRound(),
         ["SetPipelineDepth"] = s => s.SetPipelineDepth(2, 4),
+        ["SetMaxUnsyncedBytes"] = s => s.SetMaxUnsyncedBytes(2, 4),
         ["LogSynced"] = s => s.LogSynced(new EntryId(1, 1)),
         ["EntriesApplied"] = s => s.EntriesApplied(0),
         ["DiskStalled"] = s => s.DiskStalled("slow"),

@@ -23,8 +23,16 @@ internal sealed class Election
     /// </summary>
     private const double SuspicionFraction = 0.03;
 
+    /// <summary>A campaign waits for one more election timeout per campaign that timed out, up to this many.</summary>
+    private const int MaxExtraTimeouts = 3;
+
     private readonly RaftState _state;
+
+    // The replies to the current pre-vote or election.
     private readonly Dictionary<int, bool> _votes = [];
+
+    // The votes granted in the last election, which outlast the pre-votes that follow it.
+    private readonly Dictionary<int, bool> _grantedVotes = [];
 
     // Until this time after startup, this server neither votes nor campaigns (see the constructor).
     private readonly TimeSpan _refuseUntil;
@@ -59,6 +67,10 @@ internal sealed class Election
     {
         if (_state.Now < _state.ElectionDeadline)
             return;
+
+        // A refusal shows that the voters are not slow.
+        if (_state.Role == RaftRole.Candidate && !_votes.ContainsValue(false))
+            _state.TimedOutCampaigns = Math.Min(_state.TimedOutCampaigns + 1, MaxExtraTimeouts);
 
         string reason = _state.Leader == 0 ? "no leader was heard" : "the leader fell silent";
         if (_state.MayCampaign && !IsBoundByEarlierRun)
@@ -116,6 +128,8 @@ internal sealed class Election
     public void Campaign(bool isTransfer, string reason)
     {
         _state.BecomeCandidate(reason);
+        _grantedVotes.Clear();
+        _grantedVotes[_state.NodeId] = true;
         RequestVotes(new VoteRequest(_state.Term, _state.NodeId, _state.Log.Last, IsPreVote: false, isTransfer));
     }
 
@@ -220,6 +234,15 @@ internal sealed class Election
             return;
         }
 
+        if (reply is { IsPreVote: false, Granted: true } && reply.Term == _state.Term && _state.IsCampaignOpen)
+        {
+            // A vote waits for the voter's disk, which may take longer than any timeout. It stays valid for its term,
+            // so it counts although this server has stopped waiting for it.
+            _grantedVotes[from] = true;
+            if (_state.Role != RaftRole.Candidate && _state.MayCampaign && Tally(_grantedVotes) == VoteOutcome.Won)
+                Win("elected by a majority, after the timeout");
+        }
+
         bool answersPreVote = _state.Role == RaftRole.PreCandidate && reply.IsPreVote
             && (!reply.Granted || reply.Term == _state.Term + 1);
         bool answersVote = _state.Role == RaftRole.Candidate && !reply.IsPreVote && reply.Term == _state.Term;
@@ -243,6 +266,9 @@ internal sealed class Election
     private void RequestVotes(in VoteRequest request)
     {
         _state.RestartElectionTimer();
+        if (!request.IsPreVote)
+            _state.ElectionDeadline += _state.TimedOutCampaigns * _state.Options.ElectionTimeout;
+
         _isContested = false;
         _votes.Clear();
         _votes[_state.NodeId] = true;
@@ -257,14 +283,13 @@ internal sealed class Election
 
     private void CountVotes()
     {
-        switch (Tally())
+        switch (Tally(_votes))
         {
             case VoteOutcome.Won when _state.Role == RaftRole.PreCandidate:
                 Campaign(isTransfer: false, "a majority would vote for this server");
                 break;
             case VoteOutcome.Won:
-                _retryFraction = RetryFraction;
-                _state.BecomeLeader("elected by a majority");
+                Win("elected by a majority");
                 break;
             case VoteOutcome.Lost when _state.Role == RaftRole.Candidate || _state.LeaderSuspected:
                 RetryWithin(_retryFraction);
@@ -283,14 +308,20 @@ internal sealed class Election
         }
     }
 
-    /// <summary>Tallies the votes. A joint configuration needs both majorities (thesis, section 4.3).</summary>
-    private VoteOutcome Tally()
+    private void Win(string reason)
     {
-        VoteOutcome outcome = TallyWithout(MemberVote.Outgoing);
+        _retryFraction = RetryFraction;
+        _state.BecomeLeader(reason);
+    }
+
+    /// <summary>Tallies the votes. A joint configuration needs both majorities (thesis, section 4.3).</summary>
+    private VoteOutcome Tally(Dictionary<int, bool> votes)
+    {
+        VoteOutcome outcome = TallyWithout(MemberVote.Outgoing, votes);
         if (!_state.Configuration.IsJoint)
             return outcome;
 
-        VoteOutcome before = TallyWithout(MemberVote.Incoming);
+        VoteOutcome before = TallyWithout(MemberVote.Incoming, votes);
         return outcome == before ? outcome
             : outcome == VoteOutcome.Lost || before == VoteOutcome.Lost ? VoteOutcome.Lost
             : VoteOutcome.Open;
@@ -300,7 +331,7 @@ internal sealed class Election
     /// Tallies one half of a joint configuration. Excluding the outgoing voters gives the new configuration, and
     /// excluding the incoming voters gives the old one.
     /// </summary>
-    private VoteOutcome TallyWithout(MemberVote excluded)
+    private VoteOutcome TallyWithout(MemberVote excluded, Dictionary<int, bool> votes)
     {
         int voters = 0;
         int granted = 0;
@@ -311,7 +342,7 @@ internal sealed class Election
                 continue;
 
             voters++;
-            if (_votes.TryGetValue(member.Id, out bool isGranted))
+            if (votes.TryGetValue(member.Id, out bool isGranted))
             {
                 granted += isGranted ? 1 : 0;
                 refused += isGranted ? 0 : 1;

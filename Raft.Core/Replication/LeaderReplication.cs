@@ -261,8 +261,32 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     {
         // A peer that is being probed or sent a snapshot gets the commit index once normal replication resumes.
         peer.AwaitsCommitIndex = peer.State != PeerState.Replicate;
-        if (!peer.AwaitsCommitIndex && peer.SentCommitIndex < Math.Min(state.Committed, peer.Next - 1))
+        if (peer.AwaitsCommitIndex)
+            return;
+
+        if (peer.MaxUnsyncedBytes > 0 && peer is { IsWitness: false, IsWiped: false })
+            SendAheadOfSync(peer);
+
+        if (peer.State == PeerState.Replicate && peer.SentCommitIndex < Math.Min(state.Committed, peer.Next - 1))
             SendHeartbeat(peer);
+    }
+
+    /// <summary>
+    /// Sends committed entries that would otherwise wait until the peer has synced the earlier ones. Only one such
+    /// request is on the link at a time: it has a round of its own, which the peer echoes on receipt.
+    /// </summary>
+    private void SendAheadOfSync(Peer peer)
+    {
+        long unsynced = peer.BytesInFlight + ((peer.Next - 1 - peer.Match) * StateMachineFeed.EntryOverhead);
+        if (peer.Next <= state.Committed && unsynced < peer.MaxUnsyncedBytes
+            && peer.AnsweredRound >= peer.AheadOfSyncRound && Leadership.MayMarkRound
+            && state.Log.TryPrefetch(peer.Next))
+        {
+            peer.AheadOfSyncRound = Leadership.MarkRound(state.Now);
+            SendAppend(peer, withEntries: true);
+        }
+
+        peer.AwaitsCommitIndex = peer.Next <= state.Committed;
     }
 
     /// <summary>

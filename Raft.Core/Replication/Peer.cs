@@ -126,6 +126,12 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// <summary>The depth of the link to the peer (see <see cref="Pipelining"/>).</summary>
     public int Depth { get; set; }
 
+    /// <summary>See <see cref="RaftServer.SetMaxUnsyncedBytes"/>.</summary>
+    public long MaxUnsyncedBytes { get; set; }
+
+    /// <summary>The round of the last request that was sent because of <see cref="MaxUnsyncedBytes"/>.</summary>
+    public long AheadOfSyncRound { get; set; }
+
     /// <summary>The limit on bytes in flight to the peer.</summary>
     public SendWindow Window { get; } = new();
 

@@ -11,7 +11,7 @@ internal sealed class StateMachineFeed(RaftState state, LeaderReads leaderReads,
     private const long BatchBytes = 1024 * 1024;
 
     /// <summary>Bytes counted for each entry in addition to its payload.</summary>
-    private const long EntryOverhead = 64;
+    public const long EntryOverhead = 64;
 
     // The delivered batches that are not yet applied, each with its last index and its size.
     private readonly RingBuffer<(long Last, long Bytes)> _batches = new();

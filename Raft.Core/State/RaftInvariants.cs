@@ -111,7 +111,8 @@ internal sealed class RaftInvariants(RaftServer server)
         Check.That(peer.State == PeerState.Replicate || peer.InFlight == 0,
             "messages are in flight in state Replicate only");
         Check.That(peer.InFlight <= _state.Options.MaxAppendsInFlight
-            || (peer.Depth > 0 && peer.InFlight <= Pipelining.Headroom * Pipelining.MaxDepth),
+            || (peer.Depth > 0 && peer.InFlight <= Pipelining.Headroom * Pipelining.MaxDepth)
+            || peer.AheadOfSyncRound > 0,
             "no more messages are in flight than allowed");
         if (_matches.TryGetValue(peer.Id, out (long StoreId, long Match) before) && before.StoreId == peer.StoreId)
             Check.That(peer.Match >= before.Match || peer.HasLostEntries, "the match index never decreases");

@@ -48,6 +48,15 @@ internal sealed class RaftState
     /// <summary>The leader of <see cref="Term"/>, or 0 while it is not known.</summary>
     public int Leader { get; private set; }
 
+    /// <summary>
+    /// Whether this server has campaigned in <see cref="Term"/> since its start, and has known no leader in that term.
+    /// Its log and its configuration are then still those with which it requested the votes.
+    /// </summary>
+    public bool IsCampaignOpen { get; private set; }
+
+    /// <summary>How many campaigns have timed out since this server last knew a leader.</summary>
+    public int TimedOutCampaigns { get; set; }
+
     /// <summary>The leader's volatile state; null unless this server is the leader.</summary>
     public Leadership? Leadership { get; private set; }
 
@@ -179,6 +188,7 @@ internal sealed class RaftState
         Callbacks.PersistTermAndVote(term, votedFor);
         Term = term;
         VotedFor = votedFor;
+        IsCampaignOpen = false;
     }
 
     public void BecomeFollower(long term, int leader, string reason)
@@ -198,11 +208,12 @@ internal sealed class RaftState
     {
         AdoptTerm(Term + 1, NodeId);
         Enter(RaftRole.Candidate, 0, reason);
+        IsCampaignOpen = true;
     }
 
     public void BecomeLeader(string reason)
     {
-        Check.That(Role == RaftRole.Candidate && VotedFor == NodeId, "only a candidate that voted for itself can win");
+        Check.That(IsCampaignOpen && VotedFor == NodeId, "only a server that has campaigned in this term can win");
         Enter(RaftRole.Leader, NodeId, reason);
         Leadership = new Leadership(this);
     }
@@ -412,6 +423,9 @@ internal sealed class RaftState
     {
         if (Leadership is not null)
             AcknowledgedEntries.Record(Leadership.Peers, new EntryId(Log.TermAt(Committed), Committed));
+
+        if (leader != 0)
+            (IsCampaignOpen, TimedOutCampaigns) = (false, 0);
 
         Role = role;
         Leader = leader;

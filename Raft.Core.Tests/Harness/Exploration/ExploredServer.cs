@@ -177,6 +177,8 @@ internal sealed class ExploredServer : IRaftCallbacks
 
     public void StateChanged(in RaftChange change)
     {
+        if (change.Reason.EndsWith("after the timeout", StringComparison.Ordinal))
+            Output!.Milestones.Add("late-vote");
     }
 
     public void ConfigurationChanged(ClusterConfiguration configuration)

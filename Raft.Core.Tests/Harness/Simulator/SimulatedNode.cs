@@ -426,7 +426,11 @@ internal sealed class SimulatedNode
     private void MeasureLinks(RaftServer server)
     {
         foreach (Member member in server.Configuration.Members)
-            server.SetPipelineDepth(member.Id, _random.Between(1, _cluster.Settings.PipelineDepth));
+        {
+            int depth = _random.Between(1, _cluster.Settings.PipelineDepth);
+            server.SetPipelineDepth(member.Id, depth);
+            server.SetMaxUnsyncedBytes(member.Id, depth % 3 * 1000);
+        }
 
         server.MarkRound();
     }

@@ -60,7 +60,10 @@ internal sealed record SimulationSettings
     /// <summary>The bandwidth of a link in bytes per millisecond; 0 for unlimited.</summary>
     public int Rate { get; init; }
 
-    /// <summary>At each tick, hosts mark a round and give each link a depth of up to this; 0 for neither.</summary>
+    /// <summary>
+    /// At each tick, hosts mark a round, give each link a depth of up to this, and let some members get entries ahead
+    /// of their syncs; 0 for none of that.
+    /// </summary>
     public int PipelineDepth { get; init; }
 
     // Disk.
