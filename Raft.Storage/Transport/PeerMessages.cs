@@ -68,13 +68,13 @@ internal abstract class PeerMessages
         }
     }
 
-    public void Send(int to, in VoteRequest message)
+    public virtual void Send(int to, in VoteRequest message)
     {
         if (QueueTo(to, PeerFrame.VoteRequest) is { } queue)
             PeerCodec.Write(queue, message);
     }
 
-    public void Send(int to, in VoteReply message)
+    public virtual void Send(int to, in VoteReply message)
     {
         if (QueueTo(to, PeerFrame.VoteReply) is { } queue)
             PeerCodec.Write(queue, message, WallClock);

@@ -84,6 +84,9 @@ internal sealed class LogSyncer : IDisposable
 
     public SyncStatistics Statistics { get; } = new();
 
+    /// <inheritdoc cref="RaftLogOptions.HasThread"/>
+    public bool HasThread => _options.HasThread;
+
     /// <summary>Total bytes of records written. Readable from any thread.</summary>
     public long Written => Volatile.Read(ref _writtenBytes);
 

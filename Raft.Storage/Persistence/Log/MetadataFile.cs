@@ -108,6 +108,16 @@ public sealed class MetadataFile : IDisposable
             Overwrite(metadata);
     }
 
+    /// <summary>Like <see cref="Save"/>, for a change of some fields while another thread may change others.</summary>
+    internal void Update(Func<Metadata, Metadata> change)
+    {
+        lock (_writing)
+        {
+            ObjectDisposedException.ThrowIf(_isClosed, this);
+            Overwrite(change(Current));
+        }
+    }
+
     /// <summary>Closes the file.</summary>
     public void Dispose()
     {

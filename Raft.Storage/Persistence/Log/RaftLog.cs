@@ -111,7 +111,10 @@ public sealed class RaftLog : IRaftLog, IDisposable
     /// It makes no system call; writes and <see cref="LookForRoom"/> refresh the estimate. Readable from any thread.
     /// </summary>
     public long FreeBytes => _freeSpace.Free is var free && free == long.MaxValue
-        ? free : Math.Max(0, free - (_writer.Appended - _syncer.Written));
+        ? free : Math.Max(0, free - UnwrittenBytes);
+
+    /// <summary>Bytes of the records that wait in memory for the disk. Readable from any thread.</summary>
+    internal long UnwrittenBytes => _writer.Appended - _syncer.Written;
 
     /// <summary>Bytes of the cached entries. Readable from any thread.</summary>
     public long CacheBytes => _entries.CacheBytes;

@@ -45,12 +45,14 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     private readonly CommitNotifier _commitNotifier;
     private readonly StallTimer _commitStall;
     private readonly PeerRoundTrips _roundTrips;
+    private readonly FollowerSyncTimes _syncTimes;
     private long _resolved; // how many waiters of _pending were resolved or have timed out
     private int _overdue; // how many of the oldest waiters of _pending wait on beyond their timeout
     private long _delivered; // the last entry that the host got; 0 after a snapshot, which may be older
     private long _timeouts;
     private ReplicaFiles? _files;
     private bool _isNewLeader;
+    private bool _isDispatching; // whether Raft's input is a frame of another member
     private volatile bool _isReplicationDeferred;
     private volatile bool _isApplyLagging; // whether committed entries wait to be applied
     private volatile StateBox _state = new(new RaftChange(RaftRole.Follower, 0, 0, "not a member"));
@@ -64,6 +66,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _forwardedProposalHandler = new ForwardedProposalHandler<TWaiter>(_packer, _links, _header, admission);
         _durability = new DurabilityTracker(_links, time);
         _roundTrips = new PeerRoundTrips(time, _tracing);
+        _syncTimes = new FollowerSyncTimes(time);
         Steps = new RaftSteps(this, time);
         // Under heavy read load, _readQuorum sends heartbeats to a majority only, and briefly holds back the others.
         Action<RaftServer> sendHeld = _ => SendHeldHeartbeats();
@@ -126,6 +129,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         {
             _files = files;
             Forwarding.Begin(files.Identity.NodeId);
+            Steps.Terms = new TermWriter(files, _links, Steps);
             Steps.Start(files.Log!, () => create(this));
             _links.UpdateMembers(Steps.Server!.Configuration, files.Identity.NodeId);
         }
@@ -307,7 +311,27 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     void IRaftCallbacks.PersistTermAndVote(long term, int votedFor)
     {
         _tracing.Write(RaftTrace.RaftLog, $"term {term} and a vote for node {votedFor} are persisted");
-        _files!.SaveTermAndVote(term, votedFor);
+
+        // A bootstrap, a recovery and the campaign of the only voter append an entry of the term in the same input.
+        RaftServer server = Steps.Server!;
+        bool canWait = votedFor == server.NodeId
+            ? server.Configuration.Members.Any(member => member.IsVoter && member.Id != votedFor) : _isDispatching;
+        if (canWait)
+            Steps.Terms!.BeginSave(term, votedFor);
+        else
+            Steps.Terms!.Save(term, votedFor);
+    }
+
+    public override void Send(int to, in VoteRequest message)
+    {
+        if (!message.IsPreVote || Steps.Terms!.MayRequestPreVotes(Steps.Server!.Options))
+            base.Send(to, message);
+    }
+
+    public override void Send(int to, in VoteReply message)
+    {
+        if (!message.IsPreVote || Steps.Terms!.MayAnswerPreVotes(Steps.Server!.Options))
+            base.Send(to, message);
     }
 
     public override void Send(int to, in AppendRequest message)
@@ -397,6 +421,9 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         if (change.Role == RaftRole.Follower)
             _status.Reset();
 
+        if (change.Leader != 0)
+            Steps.Terms!.OnLeaderKnown();
+
         Counters.Elections += change.Role == RaftRole.Candidate ? 1 : 0;
         Counters.LeaderChanges += change.Leader != 0 && change.Leader != before.Leader ? 1 : 0;
         if (before != change)
@@ -418,6 +445,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
             RaftTrace.Node, $"the members are {string.Join(", ", configuration.Members.Select(m => $"{m.Id} at {m.Address}{(m.IsVoter ? "" : " (no vote)")}"))}");
         _links.UpdateMembers(configuration, _files!.Identity.NodeId);
         _roundTrips.ForgetRemoved(configuration);
+        _syncTimes.ForgetRemoved(configuration);
         _readQuorum.ForgetRemoved(configuration);
     }
 
@@ -447,11 +475,25 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _tracing.Write(RaftTrace.RaftLibrary, $"from node {from}: {kind}, {frame.Length} bytes");
         // The first field of these requests is the sender's term.
         if (server.Role == RaftRole.Leader && kind is PeerFrame.AppendRequest or PeerFrame.SnapshotRequest
-            && PeerCodec.Open(frame).Long() > server.Term)
+            && TermOf(reader) > server.Term)
         {
             EndTerm(); // before the new leader's entries overwrite this member's entries
         }
 
+        _isDispatching = true;
+        try
+        {
+            DispatchFrame(server, from, kind, ref reader, scratch);
+        }
+        finally
+        {
+            _isDispatching = false;
+        }
+    }
+
+    private void DispatchFrame(
+        RaftServer server, int from, PeerFrame kind, ref ByteReader reader, PeerFrameContext scratch)
+    {
         switch (kind)
         {
             case PeerFrame.AppendRequest:
@@ -461,7 +503,10 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
                 LeaderCommit = new EntryId(append.Term, append.Committed);
                 Counters.AppendsReceived++;
                 Counters.AppendsWithEntriesReceived += append.Entries.IsEmpty ? 0 : 1;
-                server.Receive(from, append);
+                server.Receive(from, Steps.Terms!.MayStore(append.Term) ? append : append with { Entries = default });
+                break;
+            case PeerFrame.SnapshotRequest when TermOf(reader) is var term && !Steps.Terms!.MayStore(term):
+                server.Receive(from, new AppendRequest(term, from, EntryId.None, 0, 0, default)); // only a heartbeat
                 break;
             case PeerFrame.AppendReply:
                 AppendReply answer = PeerCodec.ReadAppendReply(ref reader);
@@ -470,6 +515,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
                 _links.LinkTo(from)?.Appends.OnReply(answer);
                 _readQuorum.OnReply(from, answer.Round);
                 _roundTrips.OnReply(server, from, answer.Term, answer.Round);
+                _syncTimes.OnReply(server, from, answer);
                 server.Receive(from, answer);
                 break;
             case PeerFrame.VoteReply:
@@ -545,6 +591,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _commitNotifier.OnStep(server, cursors.Committed);
         _host.OnStepCompleted(server);
         _logTrace.OnStep(Steps.Log!);
+        Steps.Terms!.CheckInvariants(server, Steps.Log!);
     }
 
     void IStepHost.Fail(Exception exception)
@@ -559,12 +606,15 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _tracing.Write(
             RaftTrace.RaftLibrary,
             $"to node {node}: {kind}{(queue is null ? ", dropped: there is no connection" : "")}");
-        return queue;
+        return queue is not null && Steps.Terms!.IsSaving ? Steps.Terms.HoldFor(node) : queue;
     }
+
+    private static long TermOf(ByteReader request) => request.Long();
 
     private void Write(int to, in AppendRequest message)
     {
         _roundTrips.OnSent(to, message.Term, message.Round);
+        _syncTimes.OnSent(to, message);
         if (QueueTo(to, PeerFrame.AppendRequest) is { } queue)
             PeerCodec.Write(queue, _links.LinkTo(to)!.Appends.Route(message, SnapshotPermit), SnapshotPermit);
     }

@@ -39,6 +39,7 @@ internal interface IStepHost
 internal sealed class RaftSteps(IStepHost host, TimeProvider time)
 {
     private readonly Lock _lock = new();
+    private readonly DiskStallPolicy _diskStalls = new();
     private TimeSpan _lastTickAt;
     private long _reportedApplied;
     private long _syncStartedThrough;
@@ -50,6 +51,12 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
 
     /// <summary>The server's log; null before <see cref="Start"/>.</summary>
     public RaftLog? Log { get; private set; }
+
+    /// <summary>Saves the server's term and vote. Set it before <see cref="Start"/>.</summary>
+    public TermWriter? Terms { get; set; }
+
+    /// <summary>How long the running sync of the log, or of the term and vote, has taken so far. Thread-safe.</summary>
+    public TimeSpan DiskWait => new(Math.Max(Log?.Statistics.Running.Ticks ?? 0, Terms?.Running.Ticks ?? 0));
 
     /// <summary>
     /// Called under the lock when a sleeping clock must tick again (<see cref="TrySleep"/>). Null if it never sleeps.
@@ -102,10 +109,7 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     public void Periodic() => Run(
         static (server, steps) =>
         {
-            TimeSpan running = steps.Log!.Statistics.Running;
-            if (running > server.Options.ElectionTimeout && steps.Log.Load.IsOverdueBy(server.Options.ElectionTimeout))
-                server.DiskStalled($"a write to disk has taken {running.TotalMilliseconds:0} ms so far");
-
+            steps._diskStalls.OnTick(server, steps.Log!);
             steps._isClockAsleep = false;
             steps.AdvanceTime(server);
         },

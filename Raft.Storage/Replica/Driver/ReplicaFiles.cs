@@ -149,18 +149,19 @@ public sealed class ReplicaFiles : IDisposable
         if (_directory.Disk.Exists(_directory.PathOf(StateConfirmation.FileName)))
             _directory.Delete(StateConfirmation.FileName);
 
-        MetadataFile.Save(Identity with { ClusterId = clusterId, NodeId = nodeId, IsFounding = isFounding });
+        MetadataFile.Update(saved => saved with { ClusterId = clusterId, NodeId = nodeId, IsFounding = isFounding });
     }
 
     /// <summary>Durably records that the bootstrap is complete.</summary>
-    public void MarkBootstrapComplete() => MetadataFile.Save(Identity with { IsFounding = false });
+    public void MarkBootstrapComplete() => MetadataFile.Update(static saved => saved with { IsFounding = false });
 
     /// <summary>Durably records the oldest protocol version that the cluster accepts.</summary>
-    internal void RequireProtocol(int version) => MetadataFile.Save(Identity with { RequiredProtocol = version });
+    internal void RequireProtocol(int version) =>
+        MetadataFile.Update(saved => saved with { RequiredProtocol = version });
 
     /// <summary>Durably records the term and the vote.</summary>
     public void SaveTermAndVote(long term, int votedFor) =>
-        MetadataFile.Save(Identity with { Term = term, VotedFor = votedFor });
+        MetadataFile.Update(saved => saved with { Term = term, VotedFor = votedFor });
 
     /// <summary>Recovers the log, or creates it.</summary>
     /// <param name="settings">Adjusts the log's settings.</param>

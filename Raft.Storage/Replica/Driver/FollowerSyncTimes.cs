@@ -1,0 +1,63 @@
+using System.Runtime.InteropServices;
+using Raft.Core;
+
+namespace Raft.Storage.Driver;
+
+/// <summary>
+/// On the leader: finds the followers that are slow to acknowledge entries, and lets Raft send them committed entries
+/// ahead of their syncs. Their clients would otherwise wait for a disk that no commit needs. A fast follower is left to
+/// Raft's batching, which costs fewer messages. Used under the consensus lock.
+/// </summary>
+internal sealed class FollowerSyncTimes(TimeProvider time)
+{
+    // A follower holds these entries in memory until its disk has taken them.
+    private const long MaxUnsyncedBytes = 16 << 20;
+
+    private static readonly TimeSpan SlowSync = TimeSpan.FromMilliseconds(20);
+
+    private readonly Dictionary<int, Follower> _followers = [];
+
+    public void ForgetRemoved(ClusterConfiguration members) => _followers.ForgetRemoved(members);
+
+    /// <summary>Times one request with entries at a time.</summary>
+    public void OnSent(int to, in AppendRequest request)
+    {
+        if (request.Entries.IsEmpty)
+            return;
+
+        ref Follower follower = ref CollectionsMarshal.GetValueRefOrAddDefault(_followers, to, out _);
+        if (follower.Term != request.Term)
+            follower = new Follower { Term = request.Term };
+
+        if (follower.TimedIndex == 0)
+        {
+            follower.TimedIndex = request.Previous.Index + request.Entries.Length;
+            follower.SentAt = time.GetTimestamp();
+        }
+    }
+
+    public void OnReply(RaftServer server, int from, in AppendReply reply)
+    {
+        ref Follower follower = ref CollectionsMarshal.GetValueRefOrAddDefault(_followers, from, out _);
+        if (follower.TimedIndex == 0 || reply.Term != follower.Term)
+            return;
+
+        bool isAnswered = !reply.Success || reply.Match >= follower.TimedIndex;
+        bool isSlow = time.GetElapsedTime(follower.SentAt) > SlowSync || (follower.IsSlow && !isAnswered);
+        follower.TimedIndex = isAnswered ? 0 : follower.TimedIndex;
+        if (isSlow != follower.IsSlow)
+        {
+            follower.IsSlow = isSlow;
+            server.SetMaxUnsyncedBytes(
+                from, isSlow ? Math.Min(MaxUnsyncedBytes, server.Options.MaxUnappliedBytes) : 0);
+        }
+    }
+
+    private struct Follower
+    {
+        public long Term;
+        public long TimedIndex; // 0 while no request is timed
+        public long SentAt;
+        public bool IsSlow;
+    }
+}

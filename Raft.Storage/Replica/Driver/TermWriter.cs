@@ -1,0 +1,178 @@
+using System.Runtime.ExceptionServices;
+using Raft.Core;
+using Raft.Storage.Links;
+
+namespace Raft.Storage.Driver;
+
+/// <summary>
+/// Saves the term and the vote on another thread, so that a slow or hung disk does not block the consensus lock, and
+/// with it every deadline and status command. Used under that lock.
+/// </summary>
+/// <remarks>
+/// Raft takes a save for durable at once, so nothing that depends on it may leave the process before it is. Raft's
+/// messages are held back until then, and the entries and snapshots of a term that is not saved are not given to Raft
+/// (<see cref="MayStore"/>). To the other members, and to this one after a crash, that looks like a slow network.
+/// </remarks>
+internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps steps) : IFrameQueue
+{
+    /// <summary>The name by which a simulator knows the thread.</summary>
+    public const string ThreadName = "term";
+
+    // Beyond this, the oldest message is dropped, and Raft repeats it. Only a leader's heartbeats cause so many.
+    private const int MaxHeldFrames = 256;
+
+    private const int MaxSilentTimeouts = 10;
+
+    // Each frame waits for the last vote that was requested before it.
+    private readonly Queue<(Vote Needed, int To, byte[] Frame)> _held = new(0);
+    private readonly bool _hasThread = files.Log!.Syncer.HasThread || Platform.IsSimulated;
+    private Vote _requested = Vote.Of(files.Identity);
+    private Vote _saved = Vote.Of(files.Identity);
+    private int _receiver;
+    private bool _awaitsThread;
+    private long _runningSince; // a timestamp; 0 while the thread does not wait for the disk
+    private (long From, TimeSpan Length) _silence;
+
+    /// <summary>Whether Raft's term or vote is not durable yet.</summary>
+    public bool IsSaving => _saved != _requested;
+
+    /// <summary>How long the save in progress has taken so far, or zero. Thread-safe.</summary>
+    public TimeSpan Running =>
+        Volatile.Read(ref _runningSince) is not 0 and long since ? Platform.ElapsedSince(since) : TimeSpan.Zero;
+
+    /// <summary>Makes a term and a vote durable before it returns.</summary>
+    public void Save(long term, int votedFor)
+    {
+        _requested = new Vote(term, votedFor);
+        Write(_requested);
+        OnDurable(_requested);
+    }
+
+    /// <summary>Begins to make a term and a vote durable.</summary>
+    public void BeginSave(long term, int votedFor)
+    {
+        if (!_hasThread)
+        {
+            Save(term, votedFor);
+            return;
+        }
+
+        _requested = new Vote(term, votedFor);
+        if (!_awaitsThread)
+            StartThread();
+    }
+
+    /// <summary>Whether entries and snapshots that the leader of a term has sent may be stored and applied.</summary>
+    public bool MayStore(long term) => term <= _saved.Term || !_hasThread;
+
+    /// <summary>A queue whose frames go to a member once the present term and vote are durable.</summary>
+    public IFrameQueue HoldFor(int node)
+    {
+        _receiver = node;
+        return this;
+    }
+
+    /// <summary>
+    /// False during a slow save. The answer would arrive together with this member's vote, and let a rival depose the
+    /// leader that the vote elects.
+    /// </summary>
+    public bool MayAnswerPreVotes(RaftOptions options) => Running <= options.HeartbeatInterval;
+
+    /// <summary>
+    /// False during a slow save, and for about as long after it. The other voters' disks are probably as slow, and a
+    /// new term would discard the votes that they are saving.
+    /// </summary>
+    public bool MayRequestPreVotes(RaftOptions options) =>
+        MayAnswerPreVotes(options) && Platform.ElapsedSince(_silence.From) >= _silence.Length;
+
+    public void OnLeaderKnown() => _silence = default;
+
+    /// <summary>Called at the end of each step, before the log's thread is woken.</summary>
+    public void CheckInvariants(RaftServer server, RaftLog log) => Invariant.Check(
+        !IsSaving || (server.Role != RaftRole.Leader && log.Last.Term <= _saved.Term),
+        "a member leads a term, or has its entries, only once the term is durable");
+
+    void IFrameQueue.Append<TState>(int length, in TState state, SpanWriter<TState> write)
+    {
+        byte[] frame = new byte[length];
+        write(frame, state);
+        if (_held.Count == MaxHeldFrames)
+            _held.Dequeue();
+
+        _held.Enqueue((_requested, _receiver, frame));
+    }
+
+    private void StartThread()
+    {
+        Vote vote = _requested;
+        _awaitsThread = true;
+        Volatile.Write(ref _runningSince, Platform.Timestamp);
+        if (Platform.Simulation is { } simulation)
+            simulation.Schedule(ThreadName, () => WriteAndReport(vote));
+        else
+            SharedThreads.Logs.Post(() => WriteAndReport(vote));
+    }
+
+    /// <summary>Runs outside the lock.</summary>
+    private void WriteAndReport(Vote vote)
+    {
+        ExceptionDispatchInfo? failure = null;
+        try
+        {
+            Write(vote);
+        }
+        catch (Exception exception)
+        {
+            failure = ExceptionDispatchInfo.Capture(exception);
+        }
+
+        TimeSpan took = Running;
+        Volatile.Write(ref _runningSince, 0);
+        using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline();
+        steps.Step(server =>
+        {
+            failure?.Throw(); // fails the replica, so the held messages never leave
+            OnWritten(server, vote, took);
+        });
+    }
+
+    /// <summary>A <see cref="Save"/> may overtake the thread, which then must not bring back an earlier vote.</summary>
+    private void Write(Vote vote) => files.MetadataFile.Update(saved =>
+        vote.Covers(Vote.Of(saved)) ? saved with { Term = vote.Term, VotedFor = vote.For } : saved);
+
+    private void OnWritten(RaftServer server, Vote vote, TimeSpan took)
+    {
+        if (server.Leader == 0 && took > server.Options.HeartbeatInterval)
+        {
+            double ticks = Math.Min(1.25 * took.Ticks, MaxSilentTimeouts * server.Options.ElectionTimeout.Ticks);
+            _silence = (Platform.Timestamp, new TimeSpan((long)ticks));
+        }
+
+        _awaitsThread = false;
+        OnDurable(vote);
+        if (IsSaving)
+            StartThread();
+    }
+
+    private void OnDurable(Vote vote)
+    {
+        _saved = vote.Covers(_saved) ? vote : _saved;
+        while (_held.TryPeek(out (Vote Needed, int To, byte[] Frame) next) && _saved.Covers(next.Needed))
+        {
+            _held.Dequeue();
+            links.LinkTo(next.To)?.Queue?.Append(
+                next.Frame.Length, next.Frame, static (span, in frame) => frame.CopyTo(span));
+        }
+    }
+
+    /// <param name="Term">The term.</param>
+    /// <param name="For">The member voted for in it, or 0.</param>
+    private readonly record struct Vote(long Term, int For)
+    {
+        public static Vote Of(Metadata metadata) => new(metadata.Term, metadata.VotedFor);
+
+        /// <summary>Whether a member with this on its disk keeps every promise of the other.</summary>
+        public bool Covers(Vote other) =>
+            Term > other.Term || (Term == other.Term && (For == other.For || other.For == 0));
+    }
+}
