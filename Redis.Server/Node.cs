@@ -20,7 +20,9 @@ internal sealed class Node : INode
     private readonly RaftHost _host;
     private readonly NodeFrontend _frontend;
     private readonly CleanStop _cleanStop;
+    private readonly ClientRegistry _clients;
     private readonly Completion _ended = new();
+    private long _ticks;
     // Whether the requested shutdown stops the node without first transferring its leadership.
     private volatile bool _skipsTransfer;
 
@@ -45,12 +47,14 @@ internal sealed class Node : INode
         // As in Redis, each log line shows the node's role: M for master, S for replica.
         _host.Group.StateChanged += change => sink?.Role = change.Role == RaftRole.Leader ? 'M' : 'S';
 
+        _clients = new ClientRegistry(_host.Membership.Instance);
         ModuleContext parts = new(options, RenamedCommands.BuildTable(engine.Table, options.Security.RenamedCommands),
             Context, _host.Group, Proposer: _host.Consensus, ReadBarrier: _host.Consensus, Submitter: _host.Consensus,
             _host.ApplyLoop, _host.Status, _host.Capacity, _host.Membership, _host, _host.NodeClient, tls, engine.Users,
-            new ClientRegistry(_host.Membership.Instance), _host.Meter, _host.Hooks, loggers);
+            _clients, _host.Meter, _host.Hooks, loggers);
         _frontend = new NodeFrontend(parts, ModuleList.All, engine.UserEntries, RequestShutdown);
         _host.Ticked += _frontend.OnTick;
+        _host.Ticked += () => Volatile.Write(ref _ticks, _ticks + 1);
         _cleanStop = new CleanStop(_host, _frontend.Listener, _frontend.Events, Scripts.Of(Context).Monitor,
             options.Raft, loggers.CreateLogger<Node>());
     }
@@ -72,6 +76,10 @@ internal sealed class Node : INode
     public Task Ended => EndedAsync();
 
     public Task Loaded => _host.Startup.Loaded;
+
+    public long Ticks => Volatile.Read(ref _ticks);
+
+    public TimeSpan DiskWait => _host.Replica.Steps.DiskWait;
 
     /// <summary>Validates the options without touching the data directory.</summary>
     /// <exception cref="ConfigurationException">A node would not start with them.</exception>
@@ -112,6 +120,13 @@ internal sealed class Node : INode
     {
         TimeSpan limit = _skipsTransfer ? TimeSpan.Zero : _options.ShutdownTimeout;
         await _cleanStop.RunAsync(limit).ConfigureAwait(false);
+    }
+
+    public void Disconnect()
+    {
+        _frontend.Listener.Dispose();
+        foreach (ClientConnection client in _clients.InAnyOrder)
+            client.End(ConnectionState.Killed);
     }
 
     public ValueTask DisposeAsync()

@@ -9,6 +9,12 @@ internal interface INode : IAsyncDisposable
     /// <summary>Completes when the stored data is loaded. Until then, data commands get LOADING.</summary>
     Task Loaded { get; }
 
+    /// <summary>Counts the ticks of Raft's clock, each of which needs the consensus lock. Thread-safe.</summary>
+    long Ticks { get; }
+
+    /// <summary>How long the running sync of the log, or of the term and vote, has taken so far. Thread-safe.</summary>
+    TimeSpan DiskWait { get; }
+
     /// <summary>Opens the data directory, restores the state and listens.</summary>
     /// <exception cref="Raft.Storage.StorageException">The data cannot be used.</exception>
     /// <exception cref="System.Net.Sockets.SocketException">A port cannot be listened on.</exception>
@@ -16,4 +22,7 @@ internal interface INode : IAsyncDisposable
 
     /// <summary>Transfers leadership, completes the requests in flight, and closes everything.</summary>
     Task StopAsync();
+
+    /// <summary>Closes the ports and the clients' connections at once. Thread-safe.</summary>
+    void Disconnect();
 }

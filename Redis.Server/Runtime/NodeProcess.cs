@@ -63,6 +63,7 @@ internal sealed class NodeProcess(
         try
         {
             AssemblyPreload.Run();
+            using HangWatchdog watchdog = new(); // it outlives the node, whose disposal may hang
             await using INode node = create(options, loggers, sink);
             TextFile.WarnOfInvalidUtf8(options.InvalidUtf8Locations, logger);
             await node.StartAsync().ConfigureAwait(false);
@@ -78,7 +79,9 @@ internal sealed class NodeProcess(
             Task end = Task.WhenAny(node.Ended, _stopRequested.Task);
             if (await Task.WhenAny(node.Loaded, end).ConfigureAwait(false) == node.Loaded)
                 ServiceNotification.Ready();
+            watchdog.Start(node, options, reason => ExitOnHang(node, reason, sink, logger));
             await end.ConfigureAwait(false);
+            watchdog.OnStopping();
             if (node.Ended.Exception?.InnerException is RejoinException)
             {
                 MustRestart = !_stopRequested.Task.IsCompleted;
@@ -138,6 +141,21 @@ internal sealed class NodeProcess(
         RestartException => ExitCode.MustRestart,
         _ => null,
     };
+
+    /// <summary>
+    /// A thread that waits for a disk can keep an exiting process and its sockets alive, so they are closed first.
+    /// </summary>
+    private void ExitOnHang(INode node, string reason, LogSink sink, ILogger logger)
+    {
+        logger.LogError("{Reason}. Exiting now", reason);
+        Platform.TryWait(Task.Factory.StartNew(() =>
+        {
+            node.Disconnect();
+            DeletePidFile(logger);
+        }, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default), HangWatchdog.Interval);
+        sink.Dispose();
+        Environment.Exit(ExitCode.DirectoryUnusable);
+    }
 
     private PosixSignalRegistration StopOn(PosixSignal signal, LogSink sink, ILogger logger) =>
         PosixSignalRegistration.Create(signal, context =>

@@ -1,0 +1,48 @@
+namespace Redis.Server.Runtime;
+
+/// <summary>
+/// Ends the two waits for a hung disk that the node cannot end itself. A few rare operations use the disk under the
+/// consensus lock, and would silence the node for good. And closing the node waits for the log's last sync.
+/// </summary>
+/// <remarks>It counts its own checks instead of reading a clock, so a pause of the whole process is no hang.</remarks>
+internal sealed class HangWatchdog : IDisposable
+{
+    public static readonly TimeSpan Interval = TimeSpan.FromSeconds(2);
+
+    // Far above any sync of a disk that is only slow, because an exit disconnects every client.
+    private static readonly TimeSpan LongestSilence = TimeSpan.FromSeconds(60), LongestSync = TimeSpan.FromSeconds(10);
+
+    private IDisposable? _thread;
+    private volatile bool _isStopping;
+    private long _ticks;
+    private TimeSpan _silentFor;
+    private TimeSpan _stoppingFor;
+
+    /// <summary>Call it once the node has loaded its data, before which it may hold the lock for long.</summary>
+    public void Start(INode node, ServerOptions options, Action<string> onHang) =>
+        _thread = Platform.Repeat("watchdog", Interval, () =>
+        {
+            if (Check(node.Ticks, node.DiskWait, options.ShutdownTimeout + options.Raft.PeriodicInterval) is { } reason)
+                onHang(reason);
+        });
+
+    public void OnStopping() => _isStopping = true;
+
+    /// <summary>Returns why the process must end, or null. Called once in each <see cref="Interval"/>.</summary>
+    /// <param name="ticks">See <see cref="INode.Ticks"/>.</param>
+    /// <param name="diskWait">See <see cref="INode.DiskWait"/>.</param>
+    /// <param name="stopTime">How long the node may take to hand over and to answer its clients.</param>
+    public string? Check(long ticks, TimeSpan diskWait, TimeSpan stopTime)
+    {
+        _silentFor = ticks == _ticks ? _silentFor + Interval : TimeSpan.Zero;
+        _stoppingFor += _isStopping ? Interval : TimeSpan.Zero;
+        _ticks = ticks;
+        if (_stoppingFor > stopTime && diskWait > LongestSync)
+            return $"The files cannot be closed, because a write to disk has taken {(long)diskWait.TotalSeconds} s";
+
+        return _silentFor >= LongestSilence && _silentFor > 2 * stopTime
+            ? $"The node has been blocked for {(long)_silentFor.TotalSeconds} s, probably by its disk" : null;
+    }
+
+    public void Dispose() => _thread?.Dispose();
+}
