@@ -47,6 +47,7 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
     /// <summary>Whether the node itself has a fault. A fatal entry and dead name servers affect all.</summary>
     public bool Affects(SimulatedNode node) => IsStalled(node) || HasFatalEntry || cluster.NameServers.AreDown
         || node.Held is not null || _soundOptions.ContainsKey(node) || node.SyncDelay > TimeSpan.Zero
+        || node.SyncTime != TimeSpan.Zero || node.HasSlowProcessor
         || node.DiskRate > 0 || node.Disk.Capacity < long.MaxValue || node.Disk.FailAt > 0 || node.Damage.IsPresent;
 
     /// <summary>A node by its id, or <c>leader</c>, or <c>f1</c>, <c>f2</c> and so on for the others.</summary>
@@ -121,7 +122,9 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
         foreach (SimulatedNode node in cluster.Nodes)
         {
             (node.Disk.CutAt, node.Disk.FailAt, node.SyncDelay, node.DiskRate) = (0, 0, TimeSpan.Zero, 0);
+            node.SyncTime = TimeSpan.Zero;
             node.FreeDisk();
+            node.FreeProcessor();
             if (_stalled.Remove(node))
             {
                 node.Pause(false);
@@ -187,6 +190,13 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
             "flip-bit" => () => FlipBit(node, Enum.Parse<DamagedFile>(words[1]), Number(words[2])),
             "slow-disk" => () => node.SyncDelay = Milliseconds(words[1]),
             "throttle-disk" => () => node.DiskRate = Number(words[1]),
+            "slow-syncs" => () => node.SyncTime = Milliseconds(words[1]), // -1 hangs
+            "limit-processor" => () => node.LimitProcessor(Milliseconds(words[1]), Milliseconds(words[2])),
+            "slow-processor" => () => node.EventCost = TimeSpan.FromMicroseconds(Number(words[1])),
+            "lose-packets" => () => ForEachLink(node, (from, to) => cluster.Network.Lose(from, to, Number(words[1]))),
+            "delay-links" => () =>
+                ForEachLink(node, (from, to) => cluster.Network.Delay(from, to, Milliseconds(words[1]))),
+            "narrow-links" => () => cluster.Network.Narrow(node.Id, Number(words[1])),
             "pause" => () => node.Pause(),
             "stall-apply" => () => node.StallApply(),
             "withhold-entries" => () => node.WithholdEntries(),
@@ -206,6 +216,15 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
             _ => throw new FormatException($"Not a step: {verb}"),
         };
         inject();
+    }
+
+    private void ForEachLink(SimulatedNode node, Action<int, int> impair)
+    {
+        foreach (SimulatedNode other in cluster.Nodes.Where(other => other != node))
+        {
+            impair(node.Id, other.Id);
+            impair(other.Id, node.Id);
+        }
     }
 
     /// <summary>A node that joined later would archive its files and rejoin, which needs a real process.</summary>

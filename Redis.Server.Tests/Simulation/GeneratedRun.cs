@@ -48,6 +48,7 @@ internal sealed class GeneratedRun : IDisposable
     private readonly Procedures _procedures;
     private readonly FatalEntries _fatalEntries;
     private readonly HealthyMajority _majority;
+    private readonly ElectionChecker _elections;
     private readonly Dictionary<ClientHistory, TimeSpan> _inContactAt = [];
     private readonly Dictionary<int, (Node? Server, long Snapshots, long Index)> _sampled = [];
     private readonly HashSet<SnapshotId> _seenSnapshots = [];
@@ -71,6 +72,8 @@ internal sealed class GeneratedRun : IDisposable
         _procedures = new Procedures(_cluster, _history, _operators, _faults);
         _fatalEntries = new FatalEntries(_cluster, _history, _operators, _faults);
         _majority = new HealthyMajority(_cluster, _history, _faults);
+        _elections = new ElectionChecker(_cluster, _faults, _procedures);
+        _cluster.Stepped += _elections.Observe;
         _cluster.Stepped += Observe;
         _cluster.Stepped += ObserveConditions;
         _cluster.Store.Writing = (name, file) => ArchiveSteps.CheckUpload(_cluster, _history, name, file);
@@ -338,7 +341,13 @@ internal sealed class GeneratedRun : IDisposable
             case "stop-reading" or "resume-reading":
                 _clients.Find(step.Words[0])?.PauseReading(step.Verb == "stop-reading");
                 break;
+            case "allow-elections":
+                if (_cluster.Now - _disturbedAt > 3 * ElectionTimeout)
+                    _elections.Allow(int.Parse(step.Words[0], CultureInfo.InvariantCulture));
+
+                break;
             default:
+                _elections.OnStep(step);
                 _faults.Execute(step);
                 _majority.Sample();
                 break;
@@ -350,6 +359,7 @@ internal sealed class GeneratedRun : IDisposable
     {
         _cluster.Scheduler.Invoke(() =>
         {
+            _elections.EndLimit();
             _faults.Heal();
             _cluster.VersionLimit = GroupVersion.Newest;
             foreach (ClientHistory client in _clients.Open)

@@ -62,6 +62,13 @@ public sealed class GeneratedScheduleTests
     }
 
     [Test]
+    [Category("Long")]
+    [Category(ScheduleProperty.Category)]
+    public void SlowDisksProcessorsAndLinks_BreakNoRule([Range(0, 3)] int part) => ServerProperties.Of(
+        ScheduleShape.Short(Features.None, Episode.Limp, Episode.Limp, Episode.Limp, Episode.ElectOnSlowDisks),
+        schedule => GeneratedRun.Run(schedule)).Check(TestScale.Of(4), part);
+
+    [Test]
     public void WritesJustBeforeExec_DecideItExactly([Range(0, 3)] int seed)
     {
         List<ServerStep> steps = [];

@@ -35,6 +35,8 @@ internal enum Episode
     ReadsAtDeposedLeader,
     UncommittedEntries,
     JobsInSnapshot,
+    Limp,
+    ElectOnSlowDisks,
 }
 
 /// <summary>What FsCheck decides about a schedule.</summary>

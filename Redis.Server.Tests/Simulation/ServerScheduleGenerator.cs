@@ -115,6 +115,8 @@ internal sealed class ServerScheduleGenerator
         Episode.OverlapSnapshots => OverlapSnapshots,
         Episode.LateFrames => LateFrames,
         Episode.Lag => Lag,
+        Episode.Limp => Limp,
+        Episode.ElectOnSlowDisks => ElectOnSlowDisks,
         Episode.LoseMajority => LoseMajority,
         Episode.Disks => Disks,
         Episode.Restart => Restart,
@@ -310,6 +312,64 @@ internal sealed class ServerScheduleGenerator
             $"delay leader {Follower()} {Pick(10, 50, 150)}", $"throttle leader {Follower()} {Pick(50_000, 500_000)}",
             $"slow-disk {Victim()} {Pick(10, 100, 500)}"));
         Traffic(_random.Next(3 * Election), 60);
+    }
+
+    /// <summary>In a calm cluster, one node's disk, processor or links are slow, or all disks are.</summary>
+    private void Limp()
+    {
+        Add("heal");
+        Traffic(6 * Election, 10);
+        int kind = _random.Next(4);
+        if (kind == 3)
+        {
+            SlowDownAllDisks();
+            Add("allow-elections 0");
+        }
+        else
+        {
+            string victim = Victim();
+            int syncTime = Pick(10, 180, 600, -1);
+            Add(kind switch
+            {
+                0 => $"slow-syncs {victim} {syncTime}",
+                1 => Pick($"limit-processor {victim} 16 4", $"limit-processor {victim} 120 280",
+                    $"slow-processor {victim} {Pick(200, 1000)}"),
+                _ => Pick($"lose-packets {victim} {Pick(2, 10, 30)}", $"delay-links {victim} {Pick(10, 40)}",
+                    $"narrow-links {victim} {Pick(100_000, 500_000)}"),
+            });
+
+            // A slow leader's disk matters only if it hangs. A deposed leader may win once more while it still limps.
+            Add($"allow-elections {(victim != "leader" ? 0 : kind > 0 ? 3 : syncTime < 0 ? 1 : 0)}");
+        }
+
+        Traffic(Pick(4, 10, 20) * Election, 80);
+        Add("heal");
+    }
+
+    /// <summary>Votes take long to save, and the power may fail meanwhile.</summary>
+    private void ElectOnSlowDisks()
+    {
+        SlowDownAllDisks();
+        Add($"slow-syncs {AnyNode()} {Pick(0, 20, 600, -1)}");
+        Add(Pick("isolate leader", Crash("leader"), $"transfer {Follower()}"));
+        Traffic(_random.Next(12 * Election), 30);
+
+        // A node that starts into a long outage disconnects its clients early, which docs/reliability.md lists.
+        if (_random.Next(2) == 0)
+        {
+            string victim = AnyNode();
+            Add(Crash(victim));
+            Add($"start {victim}");
+            Traffic(_random.Next(Election), 15);
+            Add("heal");
+        }
+    }
+
+    private void SlowDownAllDisks()
+    {
+        int syncTime = Pick(50, 120, 240, 600);
+        for (int node = 1; node <= _nodes; node++)
+            Add($"slow-syncs {node} {syncTime}");
     }
 
     /// <summary>Long enough for every deadline to pass.</summary>

@@ -56,6 +56,7 @@ internal sealed class ProcessDisk(SimulatedProcess process, FaultyDisk disk) : I
     private sealed class OpenFile(ProcessDisk disk, SimulatedProcess owner, IDiskFile file) : IDiskFile
     {
         private long _unsynced;
+        private long _lastOffset;
 
         public string Path => file.Path;
 
@@ -74,6 +75,7 @@ internal sealed class ProcessDisk(SimulatedProcess process, FaultyDisk disk) : I
             {
                 file.Write(bytes, offset);
                 _unsynced += bytes.Length;
+                _lastOffset = offset;
             }
             catch (PowerCutException)
             {
@@ -84,6 +86,7 @@ internal sealed class ProcessDisk(SimulatedProcess process, FaultyDisk disk) : I
 
         public void Sync()
         {
+            owner.OnSyncing(_lastOffset);
             owner.WaitForDisk(_unsynced);
             _unsynced = 0;
             disk.Change(file.Sync);

@@ -9,6 +9,7 @@ internal abstract class SimulatedMachine(SimulatedWorld world, int id)
     public const int Port = 6379;
 
     private bool _isSyncing;
+    private (TimeSpan Since, TimeSpan Stopped, TimeSpan Period) _quota;
 
     public int Id => id;
 
@@ -25,8 +26,20 @@ internal abstract class SimulatedMachine(SimulatedWorld world, int id)
     /// <summary>How far the wall clock is ahead.</summary>
     public TimeSpan ClockSkew { get; set; }
 
-    /// <summary>Added to the time that each sync of the log takes.</summary>
+    /// <summary>How late each sync of the log begins. The node cannot measure that.</summary>
     public TimeSpan SyncDelay { get; set; }
+
+    /// <summary>
+    /// How long each sync of the log's records, and of the term and vote, takes. With
+    /// <see cref="Timeout.InfiniteTimeSpan"/> it hangs. A new value also applies to the sync in progress.
+    /// </summary>
+    /// <remarks>Other files are synced under locks, where a simulated thread cannot wait.</remarks>
+    public TimeSpan SyncTime { get; set; }
+
+    /// <summary>How long each event occupies the processor. Other events queue meanwhile.</summary>
+    public TimeSpan EventCost { get; set; }
+
+    public bool HasSlowProcessor => EventCost > TimeSpan.Zero || _quota.Period > TimeSpan.Zero;
 
     /// <summary>The bytes per second at which the log is synced; 0 for no limit.</summary>
     public int DiskRate { get; set; }
@@ -100,6 +113,16 @@ internal abstract class SimulatedMachine(SimulatedWorld world, int id)
 
     /// <summary>Stops the process as SIGSTOP does, or lets it continue.</summary>
     public void Pause(bool isPaused = true) => Process?.IsPaused = isPaused;
+
+    /// <summary>Stops the process and lets it run in turns, as a processor quota does.</summary>
+    public void LimitProcessor(TimeSpan stopped, TimeSpan running) => _quota = (world.Now, stopped, stopped + running);
+
+    /// <summary>Ends <see cref="LimitProcessor"/> and <see cref="EventCost"/>. Queued events stay late.</summary>
+    public void FreeProcessor() => (_quota, EventCost) = (default, TimeSpan.Zero);
+
+    /// <summary>The first moment from the given one at which the quota lets the process run.</summary>
+    public TimeSpan NextRunningTime(TimeSpan from) => _quota.Period == TimeSpan.Zero ? from
+        : from + new TimeSpan(Math.Max(0, _quota.Stopped.Ticks - ((from - _quota.Since).Ticks % _quota.Period.Ticks)));
 
     /// <summary>Whether the background thread of this name exists. Between events it always waits.</summary>
     public bool HasThread(string name) => IsUp && Process!.WaitingThreads.Contains(name);

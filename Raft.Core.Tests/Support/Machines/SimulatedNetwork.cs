@@ -13,6 +13,8 @@ internal sealed class SimulatedNetwork
     private readonly HashSet<(int From, int To)> _cuts = [];
     private readonly Dictionary<(int From, int To), TimeSpan> _delays = [];
     private readonly Dictionary<(int From, int To), int> _rates = [];
+    private readonly Dictionary<(int From, int To), int> _losses = [];
+    private readonly Dictionary<int, int> _machineRates = [];
     private readonly List<SimulatedSocket> _sockets = [];
     private int _port;
 
@@ -22,7 +24,8 @@ internal sealed class SimulatedNetwork
         Upkeep();
     }
 
-    public IEnumerable<(int From, int To)> FaultyLinks => _cuts.Concat(_delays.Keys).Concat(_rates.Keys).Concat(
+    public IEnumerable<(int From, int To)> FaultyLinks => _cuts.Concat(_delays.Keys).Concat(_rates.Keys)
+        .Concat(_losses.Keys).Concat(_machineRates.Keys.SelectMany(LinksOf)).Concat(
         _sockets.Where(one => one.IsHeld || one.HasBacklog).Select(one => (one.NodeId, one.Peer.NodeId)));
 
     /// <summary>Nothing passes in this direction until <see cref="Heal"/>; as in TCP, it waits.</summary>
@@ -47,8 +50,45 @@ internal sealed class SimulatedNetwork
     /// <summary>Limits the bandwidth of each connection in one direction until <see cref="Heal"/>.</summary>
     public void Throttle(int from, int to, int bytesPerSecond) => _rates[(from, to)] = bytesPerSecond;
 
-    /// <summary>The bytes per second of a connection; 0 if there is no limit.</summary>
-    public int RateOf(int from, int to) => _rates.Count > 0 ? _rates.GetValueOrDefault((from, to)) : 0;
+    /// <summary>
+    /// Limits the bandwidth that a machine's connections to other machines share, in each direction, until
+    /// <see cref="Heal"/>.
+    /// </summary>
+    public void Narrow(int machine, int bytesPerSecond) => _machineRates[machine] = bytesPerSecond;
+
+    /// <summary>Loses a share of the segments in one direction until <see cref="Heal"/>. TCP repeats them.</summary>
+    public void Lose(int from, int to, int percent) => _losses[(from, to)] = percent;
+
+    /// <summary>The bytes per second at which a socket can send now; 0 if there is no limit.</summary>
+    public int RateOf(SimulatedSocket sender)
+    {
+        (int from, int to) = (sender.NodeId, sender.Peer.NodeId);
+        if (from > 0 && to > 0 && _machineRates.TryGetValue(from, out int outgoing))
+            return ShareOf(outgoing, other => other.NodeId == from);
+
+        if (from > 0 && to > 0 && _machineRates.TryGetValue(to, out int incoming))
+            return ShareOf(incoming, other => other.Peer.NodeId == to);
+
+        return _rates.Count > 0 ? _rates.GetValueOrDefault((from, to)) : 0;
+
+        int ShareOf(int rate, Predicate<SimulatedSocket> competes) =>
+            rate / (1 + _sockets.Count(other => other != sender && other.HasBacklog && competes(other)));
+    }
+
+    /// <summary>
+    /// How long the next segment waits for its retransmissions. The first comes after a fifth of the election timeout,
+    /// which by default is Linux's 200 ms, and each further one takes twice as long.
+    /// </summary>
+    public TimeSpan RetransmissionDelay(int from, int to)
+    {
+        const int mostLosses = 5;
+        int percent = _losses.Count > 0 ? _losses.GetValueOrDefault((from, to)) : 0;
+        int losses = 0;
+        while (percent > 0 && losses < mostLosses && _world.Random.Next(100) < percent)
+            losses++;
+
+        return _world.Settings.ElectionTimeout / 5 * ((1 << losses) - 1);
+    }
 
     /// <summary>
     /// Holds back what a node sends on its present connections to another, until <see cref="Heal"/>. It then arrives,
@@ -66,12 +106,14 @@ internal sealed class SimulatedNetwork
 
     public bool HasBacklog() => _sockets.Exists(static socket => socket.HasBacklog);
 
-    /// <summary>Ends all cuts, delays, limits and holds.</summary>
+    /// <summary>Ends all cuts, delays, limits, losses and holds.</summary>
     public void Heal()
     {
         _cuts.Clear();
         _delays.Clear();
         _rates.Clear();
+        _losses.Clear();
+        _machineRates.Clear();
         foreach (SimulatedSocket socket in _sockets)
         {
             socket.IsHeld = false;
@@ -142,6 +184,8 @@ internal sealed class SimulatedNetwork
                 socket.Reset(_world.RandomTime(3 * _world.Settings.ElectionTimeout));
         }
     }
+
+    private IEnumerable<(int, int)> LinksOf(int machine) => _world.Machines.Select(other => (machine, other.Id));
 
     private List<SimulatedSocket> Between(int from, int to) =>
         _sockets.FindAll(socket => socket.NodeId == from && socket.Peer.NodeId == to && !socket.IsClosed);

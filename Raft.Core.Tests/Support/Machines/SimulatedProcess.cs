@@ -1,4 +1,5 @@
 using Raft.Storage;
+using Raft.Storage.Driver;
 using Raft.Storage.Links;
 
 namespace Raft.Core.Tests.Harness.Machines;
@@ -23,6 +24,7 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
     private readonly List<IDeferredWork> _deferred = [];
     private bool _isPaused;
     private bool _isCleaningUp;
+    private TimeSpan? _busyUntil; // null until the first event, which starts the program at once
 
     public SimulatedProcess(SimulatedWorld world, SimulatedMachine machine)
     {
@@ -73,8 +75,19 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
         }
     }
 
-    /// <summary>Runs an event in this process.</summary>
+    /// <summary>Runs an event in this process, as soon as its processor is free.</summary>
     public void Run(Action work, string thread)
+    {
+        TimeSpan now = _scheduler.Now;
+        TimeSpan start = _busyUntil is { } busy ? Machine.NextRunningTime(busy > now ? busy : now) : now;
+        _busyUntil = start + Machine.EventCost;
+        if (start > now)
+            _scheduler.After(start - now, null, () => RunNow(work, thread), thread);
+        else
+            RunNow(work, thread);
+    }
+
+    private void RunNow(Action work, string thread)
     {
         if (!IsAlive)
             return;
@@ -119,13 +132,35 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
             Block(() => Machine.DiskRate == 0 || Machine.IsStopping, TimeSpan.FromSeconds((double)bytes / Machine.DiskRate));
     }
 
+    /// <summary>Lets the thread wait for <see cref="SimulatedMachine.SyncTime"/>. It must hold no lock.</summary>
+    public void WaitForSync()
+    {
+        bool hasChanged = true;
+        while (hasChanged && IsAlive && !Machine.IsStopping && Machine.SyncTime is { Ticks: not 0 } time)
+            hasChanged = Block(() => Machine.SyncTime != time || Machine.IsStopping, time);
+    }
+
+    /// <summary>Called before a sync of a file that was last written at an offset.</summary>
+    public void OnSyncing(long offset)
+    {
+        // The header of a new segment is synced under a lock.
+        if (offset > 0 && _scheduler.CurrentThread == LogThread)
+            WaitForSync();
+    }
+
     public void OnReading(int bytes)
     {
         if (_scheduler.CurrentThread != MaintenanceThread)
             Machine.LongestForegroundRead = Math.Max(Machine.LongestForegroundRead, bytes);
     }
 
-    public void Schedule(string thread, Action work) => _scheduler.After(WakeUpLatency(), this, work, thread);
+    public void Schedule(string thread, Action work)
+    {
+        if (thread == TermWriter.ThreadName)
+            SaveTermLater(work);
+        else
+            _scheduler.After(WakeUpLatency(), this, work, thread);
+    }
 
     public bool Block(Func<bool> condition, TimeSpan timeout)
     {
@@ -226,6 +261,15 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
     private void RunInBackground(Action work) => _scheduler.After(
         Random.Next(4) > 0 ? WakeUpLatency() : _world.RandomTime(_world.Settings.ElectionTimeout), this, work,
         MaintenanceThread);
+
+    /// <summary>The two syncs of the term and vote hold a lock, so their time passes before the work begins.</summary>
+    private void SaveTermLater(Action work) =>
+        _scheduler.After(_world.RandomTime(_world.Settings.SyncLatency), this, () =>
+        {
+            WaitForSync();
+            WaitForSync();
+            work();
+        }, TermWriter.ThreadName);
 
     private void Enter(Action work)
     {

@@ -26,6 +26,7 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
     private TimeSpan _silenceLimit = Timeout.InfiniteTimeSpan;
     private TimeSpan _lastArrival;
     private TimeSpan _busyUntil; // when a link of limited bandwidth has taken all that was sent
+    private TimeSpan _retransmitsUntil;
     private int _offset;
     private long _unread;
     private bool _hasReceivedEnd;
@@ -38,8 +39,8 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
         (_arrive, _wake) = (Arrive, Wake);
     }
 
-    /// <summary>Whether bytes still wait for a link of limited bandwidth, which a heal does not speed up.</summary>
-    public bool HasBacklog => _busyUntil > _world.Now;
+    /// <summary>Whether bytes still wait for a narrow or lossy link, which a heal does not speed up.</summary>
+    public bool HasBacklog => _busyUntil > _world.Now || _retransmitsUntil > _world.Now;
 
     /// <summary>Null at a client's end.</summary>
     public SimulatedProcess? Process { get; }
@@ -118,7 +119,7 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
 
         _unread += bytes.Length;
         BytesSent += bytes.Length;
-        int rate = _world.Network.RateOf(NodeId, Peer.NodeId);
+        int rate = _world.Network.RateOf(this);
         if (rate == 0)
             Transmit(bytes.ToArray());
         else
@@ -242,7 +243,9 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
 
     private void Transmit(byte[] segment, TimeSpan queued = default)
     {
-        _lastArrival = new TimeSpan(Math.Max(_lastArrival.Ticks, (_world.Now + queued + Latency()).Ticks));
+        TimeSpan lost = _world.Network.RetransmissionDelay(NodeId, Peer.NodeId);
+        _lastArrival = new TimeSpan(Math.Max(_lastArrival.Ticks, (_world.Now + queued + lost + Latency()).Ticks));
+        _retransmitsUntil = lost > TimeSpan.Zero ? _lastArrival : _retransmitsUntil;
         _inFlight.Enqueue((segment, _lastArrival));
         _world.Scheduler.After(_lastArrival - _world.Now, null, _arrive);
     }
