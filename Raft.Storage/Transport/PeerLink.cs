@@ -92,6 +92,9 @@ public sealed class PeerLink : IPeerLink, IDisposable
     /// </summary>
     internal bool HasOutbound => _outbound is not null;
 
+    /// <inheritdoc cref="ReconnectLoop.LastFailure"/>
+    internal string LastFailure => _reconnect.LastFailure;
+
     /// <summary>
     /// The send queue of the connection that the peer opened, if the protocol is two-way. Frames are sent on it while
     /// there is no outbound connection.

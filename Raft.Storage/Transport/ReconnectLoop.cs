@@ -10,6 +10,10 @@ internal sealed class ReconnectLoop(int nodeId, ILogger logger)
 {
     private readonly LoggedMessages _loggedFailures = new();
     private volatile string _address = "";
+    private volatile string _lastFailure = "";
+
+    /// <summary>Why the latest attempt failed; empty after a successful one. Thread-safe.</summary>
+    public string LastFailure => _lastFailure;
 
     /// <summary>The address of the current connection or attempt. Thread-safe.</summary>
     public string Address
@@ -48,11 +52,15 @@ internal sealed class ReconnectLoop(int nodeId, ILogger logger)
     }
 
     /// <summary>Each failure reason is logged once per outage. A successful connection ends the outage.</summary>
-    public void OnConnected() => _loggedFailures.Clear();
+    public void OnConnected()
+    {
+        _lastFailure = "";
+        _loggedFailures.Clear();
+    }
 
     private void LogOnce(Exception exception)
     {
-        string reason = LinkFailures.ReasonOf(exception);
+        string reason = _lastFailure = LinkFailures.ReasonOf(exception);
         if (_loggedFailures.Add($"{Address} {reason}"))
             logger.LogWarning("No connection to node {NodeId} at {Address}: {Reason}", nodeId, Address, reason);
     }

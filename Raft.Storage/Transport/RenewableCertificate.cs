@@ -140,7 +140,8 @@ public sealed class RenewableCertificate
         catch (Exception exception) when (exception is CryptographicException or ArgumentException
             or NotSupportedException)
         {
-            return $"it is incomplete, or {_keyFile} is not its key: {exception.Message}";
+            return exception is UnsupportedKeyException
+                ? exception.Message : $"it is incomplete, or {_keyFile} is not its key: {exception.Message}";
         }
 
         if ((FindTimeFault(candidate) ?? findFault(candidate)) is { } fault)
@@ -176,6 +177,9 @@ public sealed class RenewableCertificate
 
     private SslStreamCertificateContext Parse(Content content, X509Certificate2Collection authorities)
     {
+        using (X509Certificate2 withoutKey = X509Certificate2.CreateFromPem(content.Certificates))
+            UnsupportedKeyException.ThrowIfUnsupported(withoutKey);
+
         X509Certificate2 certificate = _passphrase.Length > 0
             ? X509Certificate2.CreateFromEncryptedPem(content.Certificates, content.Key, _passphrase)
             : X509Certificate2.CreateFromPem(content.Certificates, content.Key);

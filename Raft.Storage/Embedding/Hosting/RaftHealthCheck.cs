@@ -7,7 +7,7 @@ namespace Raft.Storage;
 /// Checks that a node can serve a linearizable read. A stopped node is always unhealthy. A running node that cannot
 /// serve the read reports the registration's <c>failureStatus</c>. With the default status, this is a readiness check.
 /// With <see cref="HealthStatus.Degraded"/>, only a stopped node is unhealthy, which makes it a liveness check.
-/// A node that serves is degraded while the states of any members differ, or a snapshot would not restore its own.
+/// A node that serves is degraded while something needs an operator, such as differing states or a slow or full disk.
 /// </summary>
 /// <typeparam name="TResult">The type of the state machine's results.</typeparam>
 /// <param name="node">The node to check.</param>
@@ -29,14 +29,9 @@ public sealed class RaftHealthCheck<TResult>(IRaftNode<TResult> node) : IHealthC
         if (!node.Completion.IsCompleted
             && (IsWitness ? node.IsReady : await CanReadAsync(cancellationToken).ConfigureAwait(false)))
         {
-            // All nodes report these faults at once, so they must not take a node out of service.
-            if (node is RaftNode<TResult> { SnapshotLoss: { } loss })
-                return HealthCheckResult.Degraded($"A snapshot would not restore the state, so the log grows: {loss}");
-
-            return Digests?.OpenDifference is { } found
-                ? HealthCheckResult.Degraded(
-                    $"The states of nodes {string.Join(", ", found.Differing)} differ at entry {found.Index}.")
-                : HealthCheckResult.Healthy();
+            // All nodes may report these faults at once, so they must not take a node out of service.
+            return node is RaftNode<TResult> own && string.Join(' ', FaultsOf(own)) is [_, ..] faults
+                ? HealthCheckResult.Degraded(faults) : HealthCheckResult.Healthy();
         }
 
         if (node.Completion.IsCompleted)
@@ -55,6 +50,25 @@ public sealed class RaftHealthCheck<TResult>(IRaftNode<TResult> node) : IHealthC
             { Cursors: { } cursors } => $"The node has applied {cursors.Applied} entries of {cursors.Committed}"
                 + " that it knows of, and no leader confirms that this is all.",
         });
+    }
+
+    private static IEnumerable<string> FaultsOf(RaftNode<TResult> node)
+    {
+        RaftReplica replica = node.Member.Replica;
+        if (node.SnapshotLoss is { } loss)
+            yield return $"A snapshot would not restore the state, so the log grows: {loss}";
+
+        if (replica.Digests.OpenDifference is { } found)
+            yield return $"The states of nodes {string.Join(", ", found.Differing)} differ at entry {found.Index}.";
+
+        if (replica.Files?.Log?.Statistics.SlowSync is { } sync)
+            yield return $"The disk is slow: a sync takes {(long)sync.TotalMilliseconds} ms.";
+
+        if (replica.Files?.FreeBytes is { } free && free < replica.Disk.WantedFreeBytes)
+            yield return $"The disk is nearly full: {free} bytes are free.";
+
+        if (replica.Scrubber.DamagedFiles > 0)
+            yield return "A damaged file has not been replaced yet, so a restart may fail.";
     }
 
     /// <summary>A read succeeds only if the node is a member, reaches a leader, and has caught up.</summary>

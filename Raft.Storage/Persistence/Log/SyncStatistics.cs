@@ -8,6 +8,19 @@ namespace Raft.Storage;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class SyncStatistics
 {
+    private static readonly TimeSpan Window = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan SlowAverage = TimeSpan.FromMilliseconds(100);
+
+    // Slow syncs count only once they have taken this long together, because every disk has an occasional one.
+    private static readonly TimeSpan SlowTotal = TimeSpan.FromSeconds(1);
+
+    // The syncs of the current window and of the one before it. Only the thread that syncs uses them.
+    private (TimeSpan Time, long Count) _current;
+    private (TimeSpan Time, long Count) _previous;
+    private long _windowBegan;
+
+    private long _recentTicks;
+    private long _slowAt; // the timestamp of the latest sync if the recent ones were slow then; otherwise 0
     private long _count;
     private long _totalTicks;
     private long _maxTicks;
@@ -48,6 +61,16 @@ public sealed class SyncStatistics
     /// </summary>
     public Action<TimeSpan>? Measured { get; set; }
 
+    /// <summary>
+    /// The average of the latest 5 to 10 seconds with syncs, or the duration of a running sync that has stalled.
+    /// </summary>
+    internal TimeSpan Recent => new(Math.Max(
+        Volatile.Read(ref _recentTicks), Running is var running && running >= SlowTotal ? running.Ticks : 0));
+
+    /// <summary><see cref="Recent"/> while the disk is slow; otherwise null. An idle disk is not slow.</summary>
+    internal TimeSpan? SlowSync => Running >= SlowTotal
+        || (Volatile.Read(ref _slowAt) is not 0 and long at && Platform.ElapsedSince(at) < 2 * Window) ? Recent : null;
+
     /// <summary>Resets the statistics (CONFIG RESETSTAT).</summary>
     public void Reset()
     {
@@ -66,6 +89,18 @@ public sealed class SyncStatistics
         Volatile.Write(ref _maxTicks, Math.Max(_maxTicks, elapsed.Ticks));
         Volatile.Write(ref _lastTicks, elapsed.Ticks);
         Volatile.Write(ref _count, _count + 1);
+        CountRecent(elapsed);
         Measured?.Invoke(elapsed);
+    }
+
+    private void CountRecent(TimeSpan elapsed)
+    {
+        if (Platform.ElapsedSince(_windowBegan) is var age && age >= Window)
+            (_previous, _current, _windowBegan) = (age < 2 * Window ? _current : default, default, Platform.Timestamp);
+
+        _current = (_current.Time + elapsed, _current.Count + 1);
+        TimeSpan total = _previous.Time + _current.Time, average = total / (_previous.Count + _current.Count);
+        Volatile.Write(ref _recentTicks, average.Ticks);
+        Volatile.Write(ref _slowAt, average > SlowAverage && total >= SlowTotal ? Platform.Timestamp : 0);
     }
 }

@@ -22,6 +22,7 @@ internal sealed class SeedListPolicy(MembershipContext context) : IBootstrapPoli
     public string? GetWaitReason(IReadOnlyList<SeedReply> replies)
     {
         SettingNames names = context.SettingNames;
+        string[] obstacles = [.. replies.Select(GetWaitReason).OfType<string>()];
         string own;
         try
         {
@@ -32,21 +33,22 @@ internal sealed class SeedListPolicy(MembershipContext context) : IBootstrapPoli
             return exception.Message;
         }
 
+        // A seed that refuses this node's login or certificate is the likelier cause, so every node names it.
+        string also = string.Concat(obstacles.Select(obstacle => $"; {obstacle}"));
         if (!_seeds.Any(seed => HostPort.AreSame(seed, own)))
         {
             return $"no node of {names.Seeds} belongs to a cluster, and this node is not listed, so it can only join. "
                 + $"To bootstrap one, {names.Seeds} must also contain this node's own {names.Address}, spelled "
-                + $"exactly '{own}'";
+                + $"exactly '{own}'{also}";
         }
 
         if (!HostPort.AreSame(_seeds[0], own))
         {
             return $"{_seeds[0]} bootstraps the cluster once all nodes of {names.Seeds} are waiting. {names.Seeds} "
                 + $"must be the same on all of them, and spell each address exactly as the {names.Address} of that "
-                + "node";
+                + $"node{also}";
         }
 
-        string[] obstacles = [.. replies.Select(GetWaitReason).OfType<string>()];
         if (obstacles.Length > 0)
             return string.Join("; ", obstacles);
 

@@ -11,18 +11,14 @@ internal sealed class HealthLog(MembershipContext context)
 {
     private const int MaxLagEntries = 50_000;
 
-    private static readonly TimeSpan SlowSync = TimeSpan.FromMilliseconds(200);
-
     // By node id, the problem that was last logged; empty for a healthy member.
     private readonly Dictionary<int, string> _problems = [];
-
-    private TimeSpan _syncTime;
-    private long _syncCount;
 
     // The acknowledged entry that was last reported as missing from this node's disk.
     private EntryId _reportedLostEntry;
 
     private bool _isDiskLow;
+    private bool _isDiskSlow;
 
     /// <summary>Call about once a second.</summary>
     public void Check(RaftStatus status)
@@ -44,15 +40,15 @@ internal sealed class HealthLog(MembershipContext context)
 
     private void CheckSyncs(SyncStatistics syncs)
     {
-        (TimeSpan time, long count) = (syncs.FsyncTotal, syncs.FsyncCount);
-        TimeSpan average = count > _syncCount ? (time - _syncTime) / (count - _syncCount) : TimeSpan.Zero;
-        (_syncTime, _syncCount) = (time, count);
-        if (average > SlowSync || syncs.Running > SlowSync)
+        TimeSpan? slow = syncs.SlowSync;
+        if (slow is { } sync && !_isDiskSlow)
         {
             context.Logger.LogWarning(
-                "Slow disk: syncing the log took {Milliseconds:0} ms on average in the last second. Every write waits "
-                + "for that", Math.Max(average.TotalMilliseconds, syncs.Running.TotalMilliseconds));
+                "Slow disk: a sync of the log takes {Milliseconds:0} ms. Writes wait once a majority of the disks is "
+                + "slow", sync.TotalMilliseconds);
         }
+
+        _isDiskSlow = slow is not null;
     }
 
     /// <summary>Warns early: on a full disk the next snapshot fails, and then the log cannot be compacted.</summary>
