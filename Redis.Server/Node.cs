@@ -48,11 +48,11 @@ internal sealed class Node : INode
         _host.Group.StateChanged += change => sink?.Role = change.Role == RaftRole.Leader ? 'M' : 'S';
 
         _clients = new ClientRegistry(_host.Membership.Instance);
-        ModuleContext parts = new(options, RenamedCommands.BuildTable(engine.Table, options.Security.RenamedCommands),
+        Parts = new(options, RenamedCommands.BuildTable(engine.Table, options.Security.RenamedCommands),
             Context, _host.Group, Proposer: _host.Consensus, ReadBarrier: _host.Consensus, Submitter: _host.Consensus,
             _host.ApplyLoop, _host.Status, _host.Capacity, _host.Membership, _host, _host.NodeClient, tls, engine.Users,
             _clients, _host.Meter, _host.Hooks, loggers);
-        _frontend = new NodeFrontend(parts, ModuleList.All, engine.UserEntries, RequestShutdown);
+        _frontend = new NodeFrontend(Parts, ModuleList.All, engine.UserEntries, RequestShutdown);
         _host.Ticked += _frontend.OnTick;
         _host.Ticked += () => Volatile.Write(ref _ticks, _ticks + 1);
         _cleanStop = new CleanStop(_host, _frontend.Listener, _frontend.Events, Scripts.Of(Context).Monitor,
@@ -66,6 +66,8 @@ internal sealed class Node : INode
     ];
 
     public RaftHost Host => _host;
+
+    public ModuleContext Parts { get; }
 
     /// <summary>The replicated state.</summary>
     public CommandContext Context { get; }
@@ -82,14 +84,21 @@ internal sealed class Node : INode
     public TimeSpan DiskWait => _host.Replica.Steps.DiskWait;
 
     /// <summary>Validates the options without touching the data directory.</summary>
-    /// <exception cref="ConfigurationException">A node would not start with them.</exception>
+    /// <exception cref="ConfigurationException">A node would not start with them, or form no cluster.</exception>
     public static void Check(ServerOptions options)
     {
         ConfigurationErrors errors = new();
         CommandTable table = new(Commands);
         errors.Try(() => ConfiguredUsers.Load(new UserDirectory(table, options.Security), options));
         errors.Try(() => RenamedCommands.BuildTable(table, options.Security.RenamedCommands));
-        errors.Try(() => new TlsEndpoint(options, NullLogger.Instance).Dispose());
+        errors.Try(() =>
+        {
+            // A node starts with such a certificate, and warns. Only a cluster of one node works with it.
+            using TlsEndpoint tls = new(options, NullLogger.Instance);
+            int founders = options.Raft.BootstrapName?.Count ?? options.Raft.Bootstrap.Count;
+            if (!options.Raft.FormsAlone && founders != 1 && tls.PeerFault is { } fault)
+                throw new ConfigurationException("the configuration", 0, "tls-*", $"No cluster can form: {fault}");
+        });
         if (options is { Port: 0, Tls.Port: 0, UnixSocket: "" })
         {
             errors.Add(new ConfigurationException("the configuration", 0, "port 0",

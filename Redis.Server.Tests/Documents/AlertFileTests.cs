@@ -1,5 +1,8 @@
+using System.Text.Encodings.Web;
+using System.Text.Json;
+using System.Text.Json.Nodes;
 using NUnit.Framework;
-using Redis.Server.Modules.Monitoring;
+using Redis.Server.Frontend.Hosting;
 
 namespace Redis.Server.Tests.Documents;
 
@@ -8,19 +11,22 @@ internal sealed class AlertFileTests
     private const string Header = """
         # Alerts for Prometheus: add this file to rule_files in prometheus.yml. Scrape each cluster as one job; other jobs
         # are ignored. docs/metrics.md describes the metrics.
-        # Generated from AlertRules.cs by the tests, with REWRITE_DOCS=1.
+        # Generated from Conditions.cs by the tests, with REWRITE_DOCS=1.
         groups:
           - name: redis-on-raft
             rules:
 
         """;
 
+    private static readonly JsonSerializerOptions Readable =
+        new() { WriteIndented = true, NewLine = "\n", Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
+
     /// <summary>With REWRITE_DOCS=1 in the environment the file is regenerated.</summary>
     [Test]
     public void TheFile_MatchesTheRuleTable()
     {
         string path = SourceTree.PathOf("docs", "deploy", "redis-raft.rules.yml");
-        string expected = (Header + string.Join('\n', AlertRules.All.Select(Yaml))).ReplaceLineEndings("\n");
+        string expected = (Header + string.Join('\n', Conditions.All.Select(Yaml))).ReplaceLineEndings("\n");
         if (Environment.GetEnvironmentVariable("REWRITE_DOCS") == "1")
             File.WriteAllText(path, expected);
 
@@ -28,10 +34,31 @@ internal sealed class AlertFileTests
             "Run the tests once with REWRITE_DOCS=1 and commit docs/deploy/redis-raft.rules.yml.");
     }
 
+    /// <summary>With REWRITE_DOCS=1 in the environment the panel is regenerated.</summary>
+    [Test]
+    public void TheDashboard_ShowsEveryCondition()
+    {
+        string path = SourceTree.PathOf("docs", "grafana-dashboard.json");
+        JsonNode dashboard = JsonNode.Parse(File.ReadAllText(path))!;
+        dashboard["panels"]!.AsArray().Single(panel => $"{panel!["title"]}" == "Conditions that hold")!["targets"] =
+            new JsonArray([.. Conditions.All.Select(row => new JsonObject
+            {
+                ["refId"] = row.Name,
+                ["expr"] = $"({row.Expression}) * 0 + 1",
+                ["legendFormat"] = $"{row.Name} {{{{instance}}}}",
+            })]);
+        string expected = dashboard.ToJsonString(Readable) + "\n";
+        if (Environment.GetEnvironmentVariable("REWRITE_DOCS") == "1")
+            File.WriteAllText(path, expected);
+
+        Assert.That(File.ReadAllText(path).ReplaceLineEndings("\n"), Is.EqualTo(expected),
+            "Run the tests once with REWRITE_DOCS=1 and commit docs/grafana-dashboard.json.");
+    }
+
     [Test]
     public void NoText_NeedsEscapingInYaml()
     {
-        foreach (AlertRule rule in AlertRules.All)
+        foreach (HealthCondition rule in Conditions.All)
         {
             Assert.That(rule.Summary + rule.Action, Does.Not.Match(@"[""\\\n]"), rule.Name);
             Assert.That(rule.Expression, Does.Match(@"^\w").And.Not.Match(@": | #|\n"), rule.Name);
@@ -41,11 +68,11 @@ internal sealed class AlertFileTests
     [Test]
     public void EveryRunbook_IsASectionOfTheManual()
     {
-        foreach (string[] target in AlertRules.All.Select(rule => rule.Runbook.Split('#')))
+        foreach (string[] target in Conditions.All.Select(rule => rule.Runbook.Split('#')))
             Assert.That(LinkTests.Anchors(SourceTree.PathOf("docs", target[0])), Does.Contain(target[1]));
     }
 
-    private static string Yaml(AlertRule rule) => $"""
+    private static string Yaml(HealthCondition rule) => $"""
               - alert: {rule.Name}
                 expr: {rule.Expression}
                 for: {rule.For}

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
 using System.Text.RegularExpressions;
 using NUnit.Framework;
+using Redis.Server.Frontend.Hosting;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Documents;
@@ -9,9 +10,6 @@ namespace Redis.Server.Tests.Documents;
 /// <summary>docs/metrics.md describes every metric and every field of INFO raft, and no others.</summary>
 internal sealed partial class MetricReferenceTests
 {
-    private const string Begin = "<!-- The table of metrics is generated: run the tests with REWRITE_DOCS=1. -->\n";
-    private const string End = "<!-- The end of the table of metrics. -->";
-
     private static string PagePath => SourceTree.PathOf("docs", "metrics.md");
 
     private static string PageText => File.ReadAllText(PagePath).ReplaceLineEndings("\n");
@@ -28,16 +26,21 @@ internal sealed partial class MetricReferenceTests
         // The listener also sees the nodes of concurrent tests, which have the same instruments.
         IEnumerable<string> rows = published.Where(instrument => instrument.Meter.Name == "RedisOnRaft")
             .Select(Row).Distinct().Order(StringComparer.Ordinal);
-        string page = PageText;
-        string expected = page[..page.IndexOf(Begin, StringComparison.Ordinal)] + Begin
-            + "| metric | type | meaning |\n|---|---|---|\n" + string.Concat(rows)
-            + page[page.IndexOf(End, StringComparison.Ordinal)..];
-        if (Environment.GetEnvironmentVariable("REWRITE_DOCS") == "1")
-            File.WriteAllText(PagePath, expected);
-
-        Assert.That(PageText, Is.EqualTo(expected),
-            "Run the tests once with REWRITE_DOCS=1 and commit docs/metrics.md.");
+        AssertTable("metrics", "| metric | type | meaning |\n|---|---|---|\n" + string.Concat(rows));
     }
+
+    [Test]
+    public void TheTableOfConditions_MatchesTheRows() => AssertTable("conditions",
+        "| alert | severity | field of `INFO raft` | meaning |\n|---|---|---|---|\n" + string.Concat(
+            from row in Conditions.All
+            let summary = Placeholder().Replace(row.Summary, match => match.Groups[1].Value switch
+            {
+                "labels.job" => "the cluster",
+                "labels.instance" => "a node",
+                _ => "…",
+            })
+            select $"| `{row.Name}` | {row.Severity} | {(row.Field is null ? "none" : $"`{row.Field}`")} "
+                + $"| [{char.ToUpperInvariant(summary[0])}{summary[1..]}]({row.Runbook}) |\n"));
 
     [Test]
     public void TheTablesOfInfoRaft_HaveEveryField()
@@ -45,7 +48,7 @@ internal sealed partial class MetricReferenceTests
         using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 2 });
         IEnumerable<string> replied = Names(RepliedField(), cluster.Leader.Call("INFO raft"));
 
-        // A healthy node omits some fields, such as the warnings, so the sources are searched as well.
+        // A healthy node omits some fields, so the sources are searched as well. The warnings have their own table.
         IEnumerable<string> written = Directory
             .GetFiles(SourceTree.PathOf("Redis.Server"), "*.cs", SearchOption.AllDirectories)
             .SelectMany(file => Names(
@@ -54,6 +57,19 @@ internal sealed partial class MetricReferenceTests
 
         Assert.That(Names(DocumentedField(), PageText.Split("\n## INFO raft\n")[1]),
             Is.EquivalentTo(replied.Union(written)), "Give each field one row in docs/metrics.md.");
+    }
+
+    private static void AssertTable(string name, string table)
+    {
+        string page = PageText;
+        string begin = $"<!-- The table of {name} is generated: run the tests with REWRITE_DOCS=1. -->\n";
+        string expected = page[..page.IndexOf(begin, StringComparison.Ordinal)] + begin + table
+            + page[page.IndexOf($"<!-- The end of the table of {name}. -->", StringComparison.Ordinal)..];
+        if (Environment.GetEnvironmentVariable("REWRITE_DOCS") == "1")
+            File.WriteAllText(PagePath, expected);
+
+        Assert.That(PageText, Is.EqualTo(expected),
+            "Run the tests once with REWRITE_DOCS=1 and commit docs/metrics.md.");
     }
 
     private static string Row(Instrument instrument)
@@ -69,6 +85,9 @@ internal sealed partial class MetricReferenceTests
 
     private static IEnumerable<string> Names(Regex pattern, string text) =>
         pattern.Matches(text).Select(match => match.Groups["name"].Value);
+
+    [GeneratedRegex(@"\{\{ \$([\w.]+)[^}]*\}\}")]
+    private static partial Regex Placeholder();
 
     [GeneratedRegex(@"raft_(?<name>\w+):")]
     private static partial Regex RepliedField();

@@ -56,9 +56,6 @@ internal sealed class MemoryAnnouncer(
         string lowered = wanted <= limit ? ""
             : $"maxmemory is lowered from {wanted >> 20} MB to {limit >> 20} MB, because {who} "
                 + $"{Members.Effective >> 20} MB of memory. Give the nodes more memory to store more";
-        if (lowered.Length > 0 && lowered != status.MaxMemoryWarning)
-            logger.LogWarning("{Warning}", lowered);
-
         List<string> small = [];
         foreach ((int node, long recorded) in records)
         {

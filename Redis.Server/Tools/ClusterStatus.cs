@@ -14,6 +14,12 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     private static readonly TimeSpan WatchInterval = TimeSpan.FromSeconds(1);
     private static readonly JsonSerializerOptions Indented = new() { WriteIndented = true };
 
+    // The warnings of releases before 0.8.0 keep their places and forms. All others are printed last.
+    private static readonly string[] AboveTable = FieldsOf("restore", "archive");
+    private static readonly string[] OfNode = FieldsOf("cluster", "access", "digest", "backup", "held", "options");
+    private static readonly string[] OfGroup = FieldsOf("maxmemory", "memory", "time");
+    private static readonly string[] Placed = [.. AboveTable, "raft_source_warning", .. OfNode, .. OfGroup];
+
     public static Subcommand Subcommand => new("status", "Shows all members of a cluster.", Define);
 
     private string TlsAdvice => access.Tls is null ? "If it needs TLS, add --tls and --cacert"
@@ -112,11 +118,15 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         long lastIndex = members.Max(m => m.Info?.Number("raft_current_index") ?? 0);
         long leader = LeaderOf(seed, members);
         if (json)
+        {
             ShowJson(output, members, leader, lastIndex);
+        }
         else
+        {
             ShowTable(output, seed, members, leader, lastIndex);
-        if (!json)
             ShowGroups(output);
+            ShowOtherWarnings(output, [.. members.Where(member => member.Info is not null)]);
+        }
         output.Flush();
         return leader > 0;
     }
@@ -171,11 +181,7 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         output.WriteLine(seed.IsUninitialized
             ? "not a member of a cluster yet"
             : $"cluster {seed.Field("raft_dbid")}{name}  term {seed.Term}  leader {leading}");
-        foreach (string field in (string[])["raft_restore_warning", "raft_archive_warning"])
-        {
-            if (seed.Field(field) is { Length: > 0 } warning)
-                output.WriteLine($"WARNING: {warning}");
-        }
+        Array.ForEach(AboveTable, field => ShowOnce(output, members, field));
         int width = MemberStatus.WidthOf(members.Select(member => member.Address));
         output.WriteLine(MemberStatus.Headings(width));
         foreach (MemberStatus member in members)
@@ -183,24 +189,43 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         RaftInfo link = members.Find(member => member.Id == leader)?.Info ?? seed;
         if (link.Field("raft_source") is { Length: > 0 } source)
             output.WriteLine($"source {source}");
-        if (link.Field("raft_source_warning") is { Length: > 0 } failure)
-            output.WriteLine($"WARNING: {failure}");
+        ShowOnce(output, members, "raft_source_warning");
         foreach (MemberStatus member in members)
+            Array.ForEach(OfNode, field => ShowOfNode(output, member, field));
+        Array.ForEach(OfGroup, field => ShowOnce(output, members, field));
+    }
+
+    /// <summary>Includes the warnings of later releases, which this one has no condition for.</summary>
+    private static void ShowOtherWarnings(TextWriter output, MemberStatus[] members)
+    {
+        foreach (string field in members.SelectMany(member => member.Info!.Fields.Keys).Except(Placed)
+            .Where(field => field.EndsWith("_warning", StringComparison.Ordinal)))
         {
-            foreach (string field in (string[])
-            [
-                "raft_cluster_warning", "raft_access_warning", "raft_digest_warning", "raft_backup_warning",
-                "raft_held_warning", "raft_options_warning",
-            ])
-            {
-                if (member.Info?.Field(field) is { Length: > 0 } warning)
-                    output.WriteLine($"WARNING of node {member.Id}: {warning}");
-            }
+            if (Conditions.All.Any(row => row.IsOfGroup && row.Field == field))
+                ShowOnce(output, members, field);
+            else
+                Array.ForEach(members, member => ShowOfNode(output, member, field));
         }
-        foreach (string field in (string[])["raft_maxmemory_warning", "raft_memory_warning", "raft_time_warning"])
+        foreach ((string node, Reading offset) in Conditions.WrongClocks([.. members
+            .Where(member => member.Info!.ClockAhead is not null)
+            .Select(member => ($"node {member.Id}", member.Info!.ClockAhead!.Value))]))
         {
-            foreach (string warning in members.Select(member => member.Info?.Field(field) ?? "").Except([""]))
-                output.WriteLine($"WARNING: {warning}");
+            output.WriteLine($"WARNING of {node}: {Conditions.ClockOff.Describe([offset], node)}");
         }
     }
+
+    /// <summary>Prints the longest text, which is that of the member that knows the cause.</summary>
+    private static void ShowOnce(TextWriter output, IEnumerable<MemberStatus> members, string field)
+    {
+        if (members.Select(member => member.Info?.Field(field) ?? "").MaxBy(text => text.Length) is [_, ..] warning)
+            output.WriteLine($"WARNING: {warning}");
+    }
+
+    private static void ShowOfNode(TextWriter output, MemberStatus member, string field)
+    {
+        if (member.Info?.Field(field) is [_, ..] warning)
+            output.WriteLine($"WARNING of node {member.Id}: {warning}");
+    }
+
+    private static string[] FieldsOf(params string[] names) => Array.ConvertAll(names, name => $"raft_{name}_warning");
 }

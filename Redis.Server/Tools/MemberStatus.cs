@@ -52,7 +52,7 @@ internal sealed record MemberStatus(long Id, string Address, bool IsVoting, Raft
         return $"{Id,-5} {Address.PadRight(width)} {role,-10} {(Info.IsVoting ? "yes" : "no"),-5} "
             + $"{Info.Number("raft_last_applied_index"),10} {Lag(lastIndex),8} "
             + $"{InfoText.HumanBytes(Info.Number("raft_file_size")),10} {Info.Number("raft_snapshot_last_idx"),10} "
-            + $"{Info.Number("raft_fsync_avg_microseconds") + " µs",10} "
+            + $"{Info.SyncMicroseconds + " µs",10} "
             + $"{(Info.Number("raft_disk_free_bytes") is >= 0 and long free ? InfoText.HumanBytes(free) : "unknown"),10}";
     }
 

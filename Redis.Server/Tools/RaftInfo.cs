@@ -18,7 +18,16 @@ internal sealed class RaftInfo
         }
         Members = [.. _fields.Where(f => f.Key.StartsWith("raft_node", StringComparison.Ordinal)
             && f.Value.Contains("id=", StringComparison.Ordinal)).Select(f => new RaftMember(f.Value))];
+        if (Number("raft_clock_unix_milliseconds") is > 0 and long time)
+            ClockAhead = (time - Platform.UnixMilliseconds) / 1000.0;
     }
+
+    /// <summary>The seconds by which the node's clock is ahead of this machine's; null before release 0.8.0.</summary>
+    public double? ClockAhead { get; }
+
+    /// <summary>The duration of recent syncs. Releases before 0.8.0 report only their overall average.</summary>
+    public long SyncMicroseconds => Number(_fields.ContainsKey("raft_fsync_recent_microseconds")
+        ? "raft_fsync_recent_microseconds" : "raft_fsync_avg_microseconds");
 
     public string State => Field("raft_state");
 

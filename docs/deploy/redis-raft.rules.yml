@@ -1,6 +1,6 @@
 # Alerts for Prometheus: add this file to rule_files in prometheus.yml. Scrape each cluster as one job; other jobs
 # are ignored. docs/metrics.md describes the metrics.
-# Generated from AlertRules.cs by the tests, with REWRITE_DOCS=1.
+# Generated from Conditions.cs by the tests, with REWRITE_DOCS=1.
 groups:
   - name: redis-on-raft
     rules:
@@ -135,13 +135,13 @@ groups:
           runbook: "docs/security.md#where-users-are-stored"
 
       - alert: RedisRaftCertificateExpires
-        expr: tls_certificate_left_seconds < 14 * 86400
+        expr: tls_file_left_seconds < tls_file_notice_seconds
         for: 1m
         labels:
           severity: critical
         annotations:
           summary: "{{ $labels.option }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          action: "Renew it as in docs/security.md. Nodes and clients refuse an expired certificate."
+          action: "Renew that file, and load authorities with CONFIG SET. Nodes and clients refuse an expired certificate."
           runbook: "docs/security.md#renewing"
 
       - alert: RedisRaftBackupOld
@@ -151,8 +151,8 @@ groups:
           severity: warning
         annotations:
           summary: "The last backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old"
-          action: "The nodes' logs say why the last backup failed. Check the directory or program of backup-to."
-          runbook: "docs/backups.md#set-up-backups"
+          action: "redis-raft-server status HOST:PORT says why. Check the directory or program of backup-to."
+          runbook: "docs/troubleshooting.md#backups-are-late"
 
       - alert: RedisRaftArchiveLate
         expr: max by (job) (raft_archive_overdue_seconds) > 30
@@ -162,7 +162,7 @@ groups:
         annotations:
           summary: "The log archive of {{ $labels.job }} is {{ $value }} s overdue"
           action: "The leader's log says why. Check the directory or program of backup-to on all nodes."
-          runbook: "docs/backups.md#the-log-archive"
+          runbook: "docs/troubleshooting.md#backups-are-late"
 
       - alert: RedisRaftArchiveGap
         expr: max by (job) (raft_archive_recent_gap) > 0
@@ -185,7 +185,7 @@ groups:
           runbook: "docs/backups.md#if-a-restore-fails"
 
       - alert: RedisRaftSnapshotOld
-        expr: raft_snapshot_age_seconds > 7 * 86400 and on (instance) raft_snapshot_overdue > 0
+        expr: raft_snapshot_age_seconds * raft_snapshot_overdue > 604800
         for: 1m
         labels:
           severity: warning
@@ -213,3 +213,73 @@ groups:
           summary: "The time of {{ $labels.job }} is {{ $value }} s ahead of the clocks"
           action: "Absolute expiry times come early, and TTLs last twice as long. This ends by itself after twice that time."
           runbook: "docs/troubleshooting.md#cluster-time-is-ahead"
+
+      - alert: RedisRaftMaxMemoryLowered
+        expr: max by (job) (raft_maxmemory_lowered) > 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} has lowered maxmemory to what its nodes can hold"
+          action: "Give the nodes more memory, or set maxmemory to the limit that status names."
+          runbook: "docs/troubleshooting.md#memory-is-full"
+
+      - alert: RedisRaftOptionsDiffer
+        expr: raft_options_differ > 0
+        for: 1h
+        labels:
+          severity: info
+        annotations:
+          summary: "The configuration of {{ $labels.instance }} differs from the options of its group"
+          action: "redis-raft-server status HOST:PORT names them. CONFIG REWRITE gives the node's file the group's values."
+          runbook: "docs/operations.md#change-options-at-run-time"
+
+      - alert: RedisRaftSourceLost
+        expr: max by (job) (raft_source_lost) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} does not follow the Redis of REPLICAOF"
+          action: "redis-raft-server status HOST:PORT says why. Remove the cause, or end the migration with REPLICAOF NO ONE."
+          runbook: "docs/migration.md#from-a-running-redis"
+
+      - alert: RedisRaftBackupsMissing
+        expr: raft_backup_files_missing > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The backup-to of {{ $labels.instance }} lacks files that were stored there"
+          action: "Check that it is mounted, and that all nodes share it."
+          runbook: "docs/backups.md#the-log-archive"
+
+      - alert: RedisRaftDiskSlow
+        expr: raft_slow_sync_milliseconds > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is slow: a sync takes {{ $value }} ms"
+          action: "Find what else uses or throttles that disk, or replace it. Writes wait once a majority of the disks is slow."
+          runbook: "docs/troubleshooting.md#a-disk-is-slow"
+
+      - alert: RedisRaftNoCluster
+        expr: raft_formation_waiting > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} cannot form or join its cluster"
+          action: "redis-raft-server status HOST:PORT says what it waits for."
+          runbook: "docs/troubleshooting.md#no-cluster-forms"
+
+      - alert: RedisRaftLinkRefused
+        expr: raft_link_refusals > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} cannot connect to other nodes, because a password or a certificate is refused"
+          action: "redis-raft-server status HOST:PORT says which."
+          runbook: "docs/troubleshooting.md#nodes-refuse-each-other"

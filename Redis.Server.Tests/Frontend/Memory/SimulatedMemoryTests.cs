@@ -227,6 +227,7 @@ internal sealed class SimulatedMemoryTests
 
         Assert.That(cluster[1].Call("SETRANGE a 2000000 x"), Does.StartWith("-OOM"));
         Assert.That(cluster[1].Call("INFO memory"), Does.Contain($"maxmemory:{HeapBudget.MaxMemoryFor(Small)}\r"));
+        cluster.RunFor(5000);
         Assert.That(cluster[1].Warnings, Has.Some.Contains("maxmemory is lowered from 1024 MB to 1 MB"));
 
         // The limit holds while that member is down, through a snapshot, a restart and a change of leader.

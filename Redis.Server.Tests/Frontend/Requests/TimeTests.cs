@@ -196,7 +196,7 @@ internal sealed class TimeTests : FreshSimulation
         Cluster[1].Call("RAFT.BACKUP DONE");
         Cluster.RunFor(10_000);
         long last = times.LastAt;
-        Assert.That(Cluster.Nodes.Select(node => node.Server.Host.Hooks.Metrics.Read("raft.backup.age.seconds")),
+        Assert.That(Cluster.Nodes.Select(node => node.Server.Host.Hooks.Metrics.Read("raft.backup.last.age.seconds")),
             Is.All.EqualTo(5.0).Within(1.0));
 
         foreach ((string name, string value) in BackupSteps.OptionsOf(keep: "2"))

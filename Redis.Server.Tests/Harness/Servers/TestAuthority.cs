@@ -7,15 +7,16 @@ namespace Redis.Server.Tests.Harness;
 /// <summary>A certificate authority for one test: PEM files for servers, certificates for clients.</summary>
 internal sealed class TestAuthority : IDisposable
 {
-    private static readonly DateTimeOffset Start = DateTimeOffset.UtcNow.AddDays(-1);
     private static readonly DateTimeOffset End = DateTimeOffset.UtcNow.AddDays(2);
 
+    private readonly DateTimeOffset _start;
     private readonly X509Certificate2 _root;
     private readonly string _directory = Directory.CreateTempSubdirectory("authority").FullName;
 
-    public TestAuthority(string name)
+    public TestAuthority(string name, int daysOld = 1)
     {
-        _root = TestCertificates.Authority(name, Start, End);
+        _start = DateTimeOffset.UtcNow.AddDays(-daysOld);
+        _root = TestCertificates.Authority(name, _start, End);
         CaFile = Write("ca.crt", _root.ExportCertificatePem());
         CaDirectory = Directory.CreateDirectory(Path.Combine(_directory, "authorities")).FullName;
         File.Copy(CaFile, Path.Combine(CaDirectory, "ca.pem"));
@@ -48,11 +49,11 @@ internal sealed class TestAuthority : IDisposable
             CertificateRevocationListBuilder.BuildCrlDistributionPointExtension([$"{address}/revoked.crl"]));
     }
 
-    private static X509Certificate2 Issue(string name, X509Certificate2 issuer, DateTimeOffset end,
+    private X509Certificate2 Issue(string name, X509Certificate2 issuer, DateTimeOffset end,
         params X509Extension[] extensions)
     {
         using ECDsa key = TestCertificates.NewKey();
-        using X509Certificate2 issued = TestCertificates.Certify(key, name, issuer, Start, end, extensions);
+        using X509Certificate2 issued = TestCertificates.Certify(key, name, issuer, _start, end, extensions);
         using X509Certificate2 withKey = issued.CopyWithPrivateKey(key);
         return X509CertificateLoader.LoadPkcs12(withKey.Export(X509ContentType.Pkcs12), null);
     }
@@ -62,7 +63,7 @@ internal sealed class TestAuthority : IDisposable
     {
         // Only Linux exports the key of a certificate that was loaded, so this one is written directly.
         using ECDsa key = TestCertificates.NewKey();
-        using X509Certificate2 certificate = TestCertificates.Certify(key, name, _root, Start, End.AddHours(-1), []);
+        using X509Certificate2 certificate = TestCertificates.Certify(key, name, _root, _start, End.AddHours(-1), []);
         string pem = passphrase is null
             ? key.ExportPkcs8PrivateKeyPem()
             : key.ExportEncryptedPkcs8PrivateKeyPem(passphrase,

@@ -132,7 +132,7 @@ internal sealed class AccessComparison(
             logger.LogInformation("All nodes have the same users and passwords for clients again");
 
         (_lastDifferences, _reportedDifferences) = (found, lasting);
-        nodeStatus.AccessWarning = string.Join("; ", lasting.Values);
+        nodeStatus.AccessWarning = lasting.Count == 0 ? "" : $"{string.Join("; ", lasting.Values)}. {Advice}";
     }
 
     private static string DifferenceOf(Raft.Core.Member member, AuthConfigSummary other, AuthConfigSummary own) =>

@@ -49,6 +49,9 @@ internal interface IGroupView
 
     ReplicaStatistics Statistics { get; }
 
+    /// <summary>The free space for the data directory; null if the file system does not report it.</summary>
+    long? DiskFreeBytes { get; }
+
     /// <summary>The connections to the other members.</summary>
     IReadOnlyList<PeerLink> Links { get; }
 

@@ -25,7 +25,7 @@ internal sealed class NodeFrontend : IDisposable
     private readonly ILogger _logger;
     private readonly AccessComparison _access;
     private readonly TlsEndpoint _tls;
-    private readonly CertificateExpiryMonitor _certificates;
+    private readonly NodeHealth _health;
     private readonly ClientMaintenance _maintenance;
     private readonly SlotIndexer _slotIndexer;
     private readonly InvalidationRelay _relay;
@@ -61,8 +61,7 @@ internal sealed class NodeFrontend : IDisposable
         _access = new AccessComparison(group, nodeStatus, nodeClient, users, options,
             loggers.CreateRaftLogger<AccessComparison>());
         _tls = tls;
-        _certificates = new CertificateExpiryMonitor(() => tls.CertificateExpiries,
-            loggers.CreateLogger<CertificateExpiryMonitor>());
+        _health = node.Health;
         Authenticator logins = new(group, nodeStatus, users, new NodeLogin(options.Raft, users), _access,
             new PeerRefusalLog(options, () => Platform.TickCount, _logger));
         PeerAcceptor peers =
@@ -103,7 +102,7 @@ internal sealed class NodeFrontend : IDisposable
         StatisticsInfo statistics =
             new(databases, scripts, channels, invalidations, users, clients, meter, hooks, _aboveLimit);
         RaftInfoSection raftInfo = new(options, databases, group, control, applyLoop,
-            nodeStatus, membership, meter, hooks);
+            nodeStatus, _health.Warnings, meter, hooks);
         ServerInfo info = new(options, databases, invalidations, group, applyLoop, control.Snapshots,
             nodeStatus, control, clients, meter, hooks, role, memoryInfo, statistics, replicationInfo, raftInfo);
         ClientCommands clientCommands =
@@ -178,7 +177,7 @@ internal sealed class NodeFrontend : IDisposable
     {
         _access.Start();
         _tls.Start();
-        _certificates.Start();
+        _health.Start();
         _maintenance.Start();
         Array.ForEach(_modules, module => module.Start());
     }
@@ -201,7 +200,7 @@ internal sealed class NodeFrontend : IDisposable
         _metrics.Dispose();
         _access.Dispose();
         _tls.Dispose();
-        _certificates.Dispose();
+        _health.Dispose();
         _maintenance.Dispose();
     }
 }

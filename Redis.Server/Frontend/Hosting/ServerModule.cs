@@ -89,4 +89,7 @@ internal sealed record ModuleContext(
     ServerOptions Options, CommandTable Commands, CommandContext Engine, IGroupView Group, IProposer Proposer,
     IReadBarrier ReadBarrier, IRequestSubmitter Submitter, ServerApplyLoop ApplyLoop, NodeStatus Status,
     NodeCapacity Capacity, ClusterMembership Membership, INodeControl Control, NodeClient NodeClient, TlsEndpoint Tls,
-    UserDirectory Users, ClientRegistry Clients, CommandMeter Meter, ModuleHooks Hooks, ILoggerFactory Loggers);
+    UserDirectory Users, ClientRegistry Clients, CommandMeter Meter, ModuleHooks Hooks, ILoggerFactory Loggers)
+{
+    public NodeHealth Health => field ??= new NodeHealth(this);
+}

@@ -11,8 +11,8 @@ namespace Redis.Server.Frontend.Info;
 
 /// <summary>Writes INFO raft. The field names follow RedisRaft, the Raft module for Redis.</summary>
 internal sealed class RaftInfoSection(ServerOptions options, Databases databases, IGroupView group,
-    INodeControl control, ServerApplyLoop applyLoop, NodeStatus nodeStatus, ClusterMembership membership,
-    CommandMeter meter, ModuleHooks hooks)
+    INodeControl control, ServerApplyLoop applyLoop, NodeStatus nodeStatus,
+    Func<OrderedDictionary<string, string>> getWarnings, CommandMeter meter, ModuleHooks hooks)
 {
     public void Write(StringBuilder text)
     {
@@ -38,64 +38,43 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
             Field(text, "held_index", held.Index);
             Field(text, "held_command", held.Command);
             Field(text, "held_user", held.User);
-            Field(text, "held_warning", $"it is held at {held}, and serves no data: see RAFT.HELD HELP");
         }
 
-        if (nodeStatus.AccessWarning is { Length: > 0 } warning)
-            Field(text, "access_warning", warning);
-
-        if (string.Join("; ", membership.ForeignClusterWarnings) is { Length: > 0 } foreign)
-            Field(text, "cluster_warning", foreign);
-
-        if (nodeStatus.OptionsWarning is { Length: > 0 } differences)
-            Field(text, "options_warning", differences);
-
-        if (nodeStatus.MaxMemoryWarning is { Length: > 0 } lowered)
-            Field(text, "maxmemory_warning", lowered);
-
-        if (nodeStatus.SmallMembers is { Count: > 0 } small)
-            Field(text, "memory_warning", string.Join("; ", small));
-
-        if (group.ClusterTimeAhead is > 0 and long ahead)
-        {
-            Field(text, "time_warning", $"cluster time is {ahead / 1000} s ahead of the clocks, and runs at half speed "
-                + $"for the next {ahead / 500} s. Until then EXPIREAT and EXAT expire early, and TTLs last longer");
-        }
-
+        // The warnings of releases before 0.8.0 keep their places, and all others come last.
+        OrderedDictionary<string, string> warnings = getWarnings();
+        Warn("held", "access", "cluster", "options", "maxmemory", "memory", "time");
         // Optional features of the server insert their own fields at named places like this one.
         hooks.InfoRows.Write("raft_warnings", text);
+        Warn("source", "restore", "archive", "backup");
         Section(text, "stats");
         Field(text, "appendreq_received", figures.Counters.AppendsReceived);
         Field(text, "appendreq_with_entry_received", figures.Counters.AppendsWithEntriesReceived);
         Field(text, "snapshotreq_received", figures.Counters.SnapshotPartsReceived);
         Field(text, "snapshotreq_received_bytes", figures.SnapshotBytesReceived);
-        Field(text, "disk_free_bytes", DiskSpace.FreeBytes(options.Directory));
+        Field(text, "disk_free_bytes", group.DiskFreeBytes ?? -1);
         Field(text, "clock_ahead_milliseconds", -figures.Clocks.Correction);
         Field(text, "time_ahead_milliseconds", group.Clock.Ahead);
         // How often applying entries had to move from a network thread to the dedicated apply thread.
         Field(text, "exec_throttled", applyLoop.HandOverCount);
         Field(text, "num_sessions", databases.Watchers);
-        WriteDigests(text, control.Digests);
-        hooks.InfoRows.Write("raft_stats", text);
-    }
-
-    /// <summary>
-    /// A warning for the operator if members' data differs or has differed; otherwise null. Thread-safe.
-    /// </summary>
-    private static string? Warning(StateDigests digests) =>
-        !digests.NeedsAttention ? null
-        : digests.IsDiverged ? "its data differs from the majority's, and it serves nothing until it has reloaded it"
-        : digests.Latest is { Outcome: ComparisonOutcome.NoMajority } split
-            ? $"the data of nodes {string.Join(", ", split.Differing)} differs, and no majority agrees"
-        : "its data differed from the majority's and was reloaded; its earlier files are in the folder 'diverged'";
-
-    private static void WriteDigests(StringBuilder text, StateDigests digests)
-    {
-        StateComparison? latest = digests.Latest;
+        StateComparison? latest = control.Digests.Latest;
         Field(text, "digest_index", latest?.Index ?? 0);
         Field(text, "digest_outcome", NameOf(latest?.Outcome));
-        if (Warning(digests) is { } warning)
-            Field(text, "digest_warning", warning);
+        Warn("digest");
+        hooks.InfoRows.Write("raft_stats", text);
+        Field(text, "fsync_recent_microseconds", (long)(figures.Syncs?.Recent.TotalMicroseconds ?? 0));
+        Field(text, "clock_unix_milliseconds", Platform.UnixMilliseconds + options.Raft.Failures.ClockOffset);
+        foreach ((string name, string warning) in warnings)
+            InfoText.Fields(text, (name, warning));
+
+        void Warn(params ReadOnlySpan<string> names)
+        {
+            foreach (string name in names)
+            {
+                if (warnings.Remove($"raft_{name}_warning", out string? warning))
+                    Field(text, $"{name}_warning", warning);
+            }
+        }
     }
 
     public static string NameOf(ComparisonOutcome? outcome) => outcome switch

@@ -9,6 +9,7 @@ internal static class LoginRefusal
     /// If the reply is a login error, appends advice on which options to check. Other replies are returned unchanged.
     /// </summary>
     public static string Explain(string reply) => IsLoginError(reply)
-        ? $"{reply.TrimEnd('.')}: set raft.cluster-password, and raft.cluster-user if there is one, as on the other nodes"
+        ? $"{reply.TrimEnd('.')}: set raft.cluster-password, and raft.cluster-user if there is one, to the same "
+            + "value on all nodes"
         : reply;
 }

@@ -33,6 +33,9 @@ internal static class CertificateCheck
         return (found & (X509ChainStatusFlags.PartialChain | X509ChainStatusFlags.UntrustedRoot)) != 0
             ? $"its certificate '{certificate.Subject}' was issued by '{certificate.Issuer}', which is no authority of tls-ca-cert-file or "
                 + "tls-ca-cert-dir, or its file lacks the certificates in between"
+            : found == X509ChainStatusFlags.NotValidForUsage
+                ? $"its certificate '{certificate.Subject}' will not do: {found}. Accepting connections needs the "
+                    + "extended key usage serverAuth, and opening them needs clientAuth"
             : $"its certificate '{certificate.Subject}' will not do: {(found == 0 ? errors : found)}";
     }
 

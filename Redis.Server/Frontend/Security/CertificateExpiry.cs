@@ -3,23 +3,52 @@ using System.Security.Cryptography.X509Certificates;
 
 namespace Redis.Server.Frontend.Security;
 
-/// <summary>The earliest expiry in one of this node's certificate chains.</summary>
-/// <param name="Option">The option that names the chain: tls-cert-file or tls-client-cert-file.</param>
-/// <param name="Subject">The subject of the certificate that expires first.</param>
-/// <param name="ExpiresAt">The expiry time of that certificate, in UTC.</param>
-internal sealed record CertificateExpiry(string Option, string Subject, DateTime ExpiresAt)
+/// <summary>When a certificate in one of this node's chains expires.</summary>
+/// <param name="Chain">The option that names the chain: tls-cert-file or tls-client-cert-file.</param>
+/// <param name="Option">The option of the file that has the certificate: that of the chain, or of authorities.</param>
+/// <param name="Path">That file.</param>
+/// <param name="Subject">The certificate's subject.</param>
+/// <param name="Notice">How long before its expiry the warning begins.</param>
+/// <param name="ExpiresAt">Its expiry time, in UTC.</param>
+internal sealed record CertificateExpiry(
+    string Chain, string Option, string Path, string Subject, TimeSpan Notice, DateTime ExpiresAt)
 {
-    public static CertificateExpiry Of(string option, SslStreamCertificateContext identity, X509ChainPolicy trust)
+    public static readonly TimeSpan MaxNotice = TimeSpan.FromDays(14);
+
+    public TimeSpan Left => ExpiresAt - Platform.UtcNow.UtcDateTime;
+
+    public string Warning => $"{Option}: the certificate '{Subject}' " + (Left > TimeSpan.Zero
+        ? $"expires on {CertificateCheck.FormatTime(ExpiresAt)}, in {Left.Days} days. Then other"
+        : $"expired on {CertificateCheck.FormatTime(ExpiresAt)}. Other")
+        + $" nodes and clients refuse this node: renew it in {Path}, " + (Option == Chain
+            ? "from where it loads by itself with its key" : $"and load it with CONFIG SET {Option} '{OptionValue}'");
+
+    private string? OptionValue => Option == "tls-ca-cert-dir" ? System.IO.Path.GetDirectoryName(Path) : Path;
+
+    /// <param name="file">The option that names the chain, and its value.</param>
+    /// <param name="identity">The chain.</param>
+    /// <param name="trusted">The authorities.</param>
+    /// <param name="files">The option and the file of each authority, by its thumbprint.</param>
+    public static IEnumerable<CertificateExpiry> Of((string Option, string Path) file,
+        SslStreamCertificateContext identity, X509Certificate2Collection trusted,
+        Dictionary<string, (string Option, string Path)> files)
     {
-        X509Certificate2[] chain = [identity.TargetCertificate, .. identity.IntermediateCertificates];
+        X509Certificate2 own = identity.TargetCertificate;
+        X509Certificate2[] chain = [own, .. identity.IntermediateCertificates];
 
         // During CA rotation the trust store has two CA certificates with the same subject. One valid certificate is
         // enough, so use the later expiry.
-        X509Certificate2? authority = trust.CustomTrustStore
+        X509Certificate2? authority = trusted
             .Where(candidate => candidate.SubjectName.RawData.AsSpan().SequenceEqual(chain[^1].IssuerName.RawData))
             .MaxBy(candidate => candidate.NotAfter);
-        X509Certificate2 earliest =
-            (authority is null ? chain : [.. chain, authority]).MinBy(candidate => candidate.NotAfter)!;
-        return new CertificateExpiry(option, earliest.Subject, earliest.NotAfter.ToUniversalTime());
+        foreach ((int index, X509Certificate2 one) in (authority is null ? chain : [.. chain, authority]).Index())
+        {
+            // Automatic renewals come after two thirds of the lifetime, so the last quarter means that one has failed.
+            // An issuer that expires before the node's certificate is overdue whatever its lifetime.
+            TimeSpan quarter = (one.NotAfter.ToUniversalTime() - one.NotBefore.ToUniversalTime()) / 4;
+            TimeSpan notice = quarter < MaxNotice && one.NotAfter >= own.NotAfter ? quarter : MaxNotice;
+            (string option, string path) = index == 0 ? file : files.GetValueOrDefault(one.Thumbprint, file);
+            yield return new(file.Option, option, path, one.Subject, notice, one.NotAfter.ToUniversalTime());
+        }
     }
 }

@@ -43,8 +43,16 @@ internal sealed class TlsEndpoint : IDisposable
             || option.Name == "raft.tls-enabled", Reconfigure);
     }
 
-    /// <summary>The expiry times of the certificates. The list instance changes only when they are reloaded.</summary>
-    public IReadOnlyList<CertificateExpiry> CertificateExpiries => _settings?.CertificateExpiries ?? [];
+    /// <summary>The expiry times of the certificates in this node's chains.</summary>
+    public IReadOnlyList<CertificateExpiry> CertificateExpiries =>
+        IsEnabled ? _settings?.CertificateExpiries ?? [] : [];
+
+    /// <summary>The earliest expiry of each chain.</summary>
+    public IEnumerable<CertificateExpiry> ChainExpiries =>
+        CertificateExpiries.GroupBy(one => one.Chain).Select(chain => chain.MinBy(one => one.ExpiresAt)!);
+
+    /// <inheritdoc cref="TlsSettings.PeerFault"/>
+    public string? PeerFault => IsEnabled ? _settings?.PeerFault : null;
 
     private bool IsEnabled => _options.Tls.Port > 0 || _options.PeersUseTls || _options.Tls.IsUsedByModule;
 

@@ -30,6 +30,7 @@ internal sealed class TlsSettings
     private readonly List<string> _skippedFiles;
     private readonly RenewableCertificate _identity;
     private readonly RenewableCertificate _clientIdentity;
+    private readonly Dictionary<string, (string Option, string Path)> _authorityFiles = []; // by thumbprint
     private volatile CertificateExpiry[] _expiries;
 
     private TlsSettings(ServerOptions options, TlsSettings? previous)
@@ -44,7 +45,7 @@ internal sealed class TlsSettings
 
         _protocols = Protocols(tls.Protocols);
         _ciphers = TlsCiphers.Policy(tls.Ciphers, tls.CipherSuites);
-        _trust = LoadTrustPolicy(options, out _skippedFiles);
+        _trust = LoadTrustPolicy(options, _authorityFiles, out _skippedFiles);
         _identity = previous?._identity ?? LoadIdentity(options, tls.CertFile, tls.KeyFile, tls.KeyFilePass, _trust);
         _clientIdentity = previous?._clientIdentity ?? (tls.ClientCertFile.Length == 0
             ? _identity
@@ -53,11 +54,20 @@ internal sealed class TlsSettings
         _expiries = ComputeExpiries();
     }
 
-    /// <summary>When the certificates expire. The list instance changes only when they do.</summary>
+    /// <summary>When the certificates of this node's chains expire.</summary>
     public IReadOnlyList<CertificateExpiry> CertificateExpiries => _expiries;
 
     /// <summary>For each file of tls-ca-cert-dir that gave no authority, the reason.</summary>
     public IReadOnlyList<string> SkippedFiles => _skippedFiles;
+
+    /// <summary>Why nodes with the same options refuse the certificate with which this one connects; or null.</summary>
+    public string? PeerFault => _peersUseTls && _authClients != TlsClientAuthentication.No
+        && _clientIdentity.Current.TargetCertificate.Extensions.OfType<X509EnhancedKeyUsageExtension>()
+            .Any(usages => !usages.EnhancedKeyUsages.Cast<Oid>().Any(one => one.Value == ClientUsage.Value))
+        ? $"the certificate of {(_clientIdentity == _identity ? "tls-cert-file" : "tls-client-cert-file")} lacks the "
+            + "extended key usage clientAuth, so other nodes refuse its connections. Give tls-client-cert-file a "
+            + "certificate that has it, or set tls-auth-clients to no and let passwords protect the nodes"
+        : null;
 
     /// <param name="options">The options.</param>
     /// <param name="previous">Settings whose certificates stay in use if they come from the same files.</param>
@@ -91,7 +101,7 @@ internal sealed class TlsSettings
     {
         TlsSection tls = options.Tls;
         X509ChainPolicy trust = tls.CaCertFile.Length + tls.CaCertDir.Length > 0
-            ? LoadTrustPolicy(options, out _) : OfflinePolicy(X509ChainTrustMode.System);
+            ? LoadTrustPolicy(options, [], out _) : OfflinePolicy(X509ChainTrustMode.System);
         SslStreamCertificateContext? identity = tls.CertFile.Length > 0
             ? LoadIdentity(options, tls.CertFile, tls.KeyFile, tls.KeyFilePass, trust).Current : null;
         return host => new SslClientAuthenticationOptions
@@ -122,8 +132,7 @@ internal sealed class TlsSettings
         if (!isShared)
             _clientIdentity.Poll(_trust.CustomTrustStore, FindClientFault, logger, isImmediate);
 
-        if (ComputeExpiries() is var expiries && !expiries.SequenceEqual(_expiries))
-            _expiries = expiries;
+        _expiries = ComputeExpiries();
     }
 
     /// <summary>
@@ -163,10 +172,14 @@ internal sealed class TlsSettings
         return chain.Build(pair.TargetCertificate);
     }
 
-    private CertificateExpiry[] ComputeExpiries() => _clientIdentity == _identity
-        ? [CertificateExpiry.Of("tls-cert-file", _identity.Current, _trust)]
-        : [CertificateExpiry.Of("tls-cert-file", _identity.Current, _trust),
-            CertificateExpiry.Of("tls-client-cert-file", _clientIdentity.Current, _trust)];
+    private CertificateExpiry[] ComputeExpiries() =>
+    [
+        .. ExpiriesOf("tls-cert-file", _pairOptions[0], _identity),
+        .. _clientIdentity == _identity ? [] : ExpiriesOf("tls-client-cert-file", _pairOptions[3], _clientIdentity),
+    ];
+
+    private IEnumerable<CertificateExpiry> ExpiriesOf(string option, string path, RenewableCertificate pair) =>
+        CertificateExpiry.Of((option, path), pair.Current, _trust.CustomTrustStore, _authorityFiles);
 
     private SslServerAuthenticationOptions Server(SslStreamCertificateContext pair, TlsClientAuthentication clients) =>
         new()
@@ -240,11 +253,13 @@ internal sealed class TlsSettings
         return protocols;
     }
 
-    private static X509ChainPolicy LoadTrustPolicy(ServerOptions options, out List<string> skipped)
+    private static X509ChainPolicy LoadTrustPolicy(
+        ServerOptions options, Dictionary<string, (string Option, string Path)> files, out List<string> skipped)
     {
         TlsSection tls = options.Tls;
         X509Certificate2Collection authorities =
             tls.CaCertFile.Length > 0 ? Read("tls-ca-cert", options.ResolvePath(tls.CaCertFile)) : [];
+        NoteFile("tls-ca-cert-file", tls.CaCertFile);
         skipped = [];
         foreach (string file in tls.CaCertDir.Length > 0 ? ListAuthorities(options.ResolvePath(tls.CaCertDir)) : [])
         {
@@ -254,6 +269,7 @@ internal sealed class TlsSettings
                 authorities.AddRange(IsEmptyOrSpecial(file)
                     ? throw new FormatException($"tls-ca-cert-dir: '{file}' is empty, or no regular file")
                     : Read("tls-ca-cert-dir", file));
+                NoteFile("tls-ca-cert-dir", Path.Combine(tls.CaCertDir, Path.GetFileName(file)));
             }
             catch (FormatException exception)
             {
@@ -265,6 +281,12 @@ internal sealed class TlsSettings
         policy.CustomTrustStore.AddRange(authorities);
         policy.ExtraStore.AddRange(authorities);
         return policy;
+
+        void NoteFile(string option, string path)
+        {
+            foreach (X509Certificate2 authority in authorities)
+                files.TryAdd(authority.Thumbprint, (option, path));
+        }
     }
 
     private static string[] ListAuthorities(string directory)
@@ -322,6 +344,10 @@ internal sealed class TlsSettings
         try
         {
             return new RenewableCertificate(certPath, keyPath, passphrase, trust.CustomTrustStore);
+        }
+        catch (UnsupportedKeyException exception)
+        {
+            throw new FormatException($"'{certPath}': {exception.Message}", exception);
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException
             or CryptographicException or ArgumentException)

@@ -5,28 +5,22 @@ namespace Redis.Server.Frontend.Statistics;
 /// <summary>
 /// The metrics of one node, published through System.Diagnostics.Metrics. Values are computed on demand, on the
 /// reader's thread. Modules (the server's optional features) add their metrics before the node starts. A module reads
-/// another module's metrics by name, so that it needs no reference to that module.
+/// another module's values by name, so that it needs no reference to that module.
 /// </summary>
 internal sealed class MetricRegistry : IDisposable
 {
     private readonly Dictionary<string, Func<double?>> _values = [];
 
-    /// <summary>For histograms and metrics with labels, which <see cref="Read"/> does not cover.</summary>
+    /// <summary>For histograms and metrics with labels.</summary>
     public Meter Meter { get; } = new("RedisOnRaft");
 
     /// <summary>Adds a gauge. While its value is null it exports no sample, so no alert can fire on it.</summary>
-    public void Gauge(string name, string description, Func<double?> value, string? unit = null)
-    {
-        _values.Add(name, value);
+    public void Gauge(string name, string description, Func<double?> value, string? unit = null) =>
         Meter.CreateObservableGauge(
             name, IEnumerable<Measurement<double>> () => value() is { } known ? [new(known)] : [], unit, description);
-    }
 
-    public void Counter(string name, string description, Func<double> value, string? unit = null)
-    {
-        _values.Add(name, () => value());
+    public void Counter(string name, string description, Func<double> value, string? unit = null) =>
         Meter.CreateObservableCounter(name, value, unit, description);
-    }
 
     /// <summary>Adds a value that <see cref="Read"/> returns but that is not exported.</summary>
     public void Unexported(string name, Func<double?> value) => _values.Add(name, value);

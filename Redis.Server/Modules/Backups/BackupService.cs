@@ -1,4 +1,3 @@
-using System.Text;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 
@@ -10,21 +9,25 @@ namespace Redis.Server.Modules.Backups;
 /// </summary>
 internal sealed class BackupService : IModuleService
 {
-    private readonly ModuleContext _node;
     private readonly ScheduledBackups _backups;
     private readonly RestoreLog _restoreLog;
     private readonly LogArchiver _archiver;
 
     public BackupService(ModuleContext node)
     {
-        _node = node;
         _backups = new ScheduledBackups(node, node.Loggers.CreateLogger<ScheduledBackups>());
         _archiver = new LogArchiver(node, node.Loggers.CreateLogger<LogArchiver>());
         _restoreLog = new RestoreLog(
             node.Engine, () => node.Group.Time, node.Loggers.CreateLogger<RestoreLog>()).Attach();
         RestoreAdmission.Attach(node);
-        BackupMetrics.Register(node, _archiver);
-        node.Hooks.InfoRows.Add("raft_warnings", WriteWarnings);
+        node.Health.Provide(Conditions.BackupOld, _backups.MeasureAge);
+        node.Health.Provide(Conditions.ArchiveLate, _archiver.MeasureDelay);
+        node.Health.Provide(Conditions.ArchiveGap, () => Reading.Count(_archiver.RecentGap));
+        node.Health.Provide(Conditions.BackupsMissing, () => Reading.Count(_archiver.DestinationWarning));
+        RestoreState restoring = RestoreState.Of(node.Engine);
+        node.Health.Provide(
+            Conditions.RestoreUnfinished, () => Reading.Count(restoring.Progress?.Warning(node.Group.Time)));
+        node.Hooks.Metrics.Unexported("raft.backup.last.age.seconds", () => _backups.SecondsSinceLast);
         node.Hooks.InfoRows.Add("raft_stats", _archiver.WriteInfo);
     }
 
@@ -41,17 +44,5 @@ internal sealed class BackupService : IModuleService
         _backups.Dispose();
         _archiver.Dispose();
         _restoreLog.Dispose();
-    }
-
-    private void WriteWarnings(StringBuilder text)
-    {
-        if (RestoreState.Of(_node.Engine).Progress is { } restore)
-            InfoText.Fields(text, ("raft_restore_warning", restore.Warning(_node.Group.Time)));
-
-        if (_archiver.Warning is { } warning)
-            InfoText.Fields(text, ("raft_archive_warning", warning));
-
-        if (_archiver.DestinationWarning is { } destination)
-            InfoText.Fields(text, ("raft_backup_warning", destination));
     }
 }

@@ -22,14 +22,31 @@ internal sealed partial class ScheduledBackups(ModuleContext node, ILogger logge
 
     private readonly CancellationTokenSource _stop = new();
     private readonly Lock _lock = new();
+    private readonly BackupTimes _times = BackupTimes.Of(node.Engine);
+    private readonly StoreActivity _activity = new();
     private BackgroundThread? _thread;
+
+    /// <summary>Null if there was no backup. Thread-safe.</summary>
+    public double? SecondsSinceLast =>
+        _times.LastAt > 0 ? Math.Max(0, node.Group.Clock.Estimate - _times.LastAt) / 1000.0 : null;
 
     private ServerOptions Options => node.Options;
 
     private TimeSpan Interval => Options.Backups.Interval;
 
     private bool IsDue => Interval > TimeSpan.Zero && node.Status.State == NodeState.Up
-        && node.Group.Clock.Estimate - BackupTimes.Of(node.Engine).LastAt >= Interval.TotalMilliseconds;
+        && node.Group.Clock.Estimate - _times.LastAt >= Interval.TotalMilliseconds;
+
+    /// <summary>Measures <see cref="Conditions.BackupOld"/>. Thread-safe.</summary>
+    public Reading MeasureAge()
+    {
+        if (Interval <= TimeSpan.Zero)
+            return new Reading(SecondsSinceLast ?? double.NaN, Limit: double.NaN);
+
+        double age = SecondsSinceLast ?? Math.Max(0, Platform.UnixMilliseconds - node.Status.StartedAt) / 1000.0;
+        string cause = _activity.Obstacle ?? "check backup-to on all nodes";
+        return new Reading(age, $"there has been no backup for {(long)age} s; {cause}", Interval.TotalSeconds);
+    }
 
     /// <summary>Starts the schedule now, or later when backup-every is set.</summary>
     public void Start()
@@ -82,7 +99,9 @@ internal sealed partial class ScheduledBackups(ModuleContext node, ILogger logge
             TimeSpan delay = Min(MaxPollInterval, Interval / 10);
             if (IsDue)
             {
+                _activity.Begin();
                 string failure = TryBackUp();
+                _activity.End(failure);
                 if (failure.Length > 0 && failure != lastFailure)
                     logger.LogWarning("The cluster could not be backed up: {Reason}", failure);
 

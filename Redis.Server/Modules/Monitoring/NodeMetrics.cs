@@ -21,15 +21,23 @@ internal static class NodeMetrics
         AddDisk(node, node.Hooks.Metrics);
         AddServer(node, node.Hooks.Metrics);
         AddProcess(node, node.Hooks.Metrics);
+        foreach (HealthCondition row in Conditions.All)
+        {
+            AddGauge(node, row, row.Gauge, reading => reading.Value);
+            AddGauge(node, row, row.Limit, reading => reading.Limit);
+        }
     }
 
-    /// <summary>Seconds since the latest snapshot was written, or since startup if there is none.</summary>
-    public static double SnapshotAge(ModuleContext node)
+    private static void AddGauge(ModuleContext node, HealthCondition row, Gauge? gauge, Func<Reading, double> value)
     {
-        FileInfo file = new(node.Options.ResolvePath(node.Options.DbFileName));
-        return file.Exists && node.Control.Snapshots.Latest.Size > 0
-            ? (Platform.UtcNow.UtcDateTime - file.LastWriteTimeUtc).TotalSeconds
-            : (Platform.UnixMilliseconds - node.Status.StartedAt) / 1000.0;
+        if (gauge is null)
+            return;
+
+        node.Hooks.Metrics.Meter.CreateObservableGauge(gauge.Name,
+            () => node.Health.Measure(row).Select(one => new Measurement<double>(
+                    value(one), one.Labels.Select(label => KeyValuePair.Create(label.Name, (object?)label.Text))))
+                .Where(sample => !double.IsNaN(sample.Value)),
+            gauge.Name.EndsWith(".seconds", StringComparison.Ordinal) ? "s" : null, gauge.Description);
     }
 
     private static void AddRaft(ModuleContext node, MetricRegistry metrics)
@@ -48,8 +56,6 @@ internal static class NodeMetrics
             () => Status() is { } status ? status.Cursors.Committed - applyLoop.AppliedIndex : 0);
         metrics.Gauge("raft.pending.bytes", "Uncommitted bytes on the leader",
             () => node.Group.Statistics.UncommittedBytes);
-        metrics.Gauge("raft.time.ahead.seconds", "How far cluster time is ahead of the clocks; leader only",
-            () => node.Group.ClusterTimeAhead / 1000, "s");
         metrics.Counter("raft.intake.held", "Times that backpressure from uncommitted writes paused clients",
             () => node.Group.Statistics.BackpressureHolds);
         metrics.Counter("raft.proposals", "Entries proposed by this node for its clients", () => counters.Proposals);
@@ -78,7 +84,7 @@ internal static class NodeMetrics
             () => node.Control.Snapshots.Latest.Size);
         metrics.Gauge("raft.snapshot.age.seconds",
             "Seconds since the latest snapshot was written, or since startup if there is none",
-            () => SnapshotAge(node), "s");
+            () => Conditions.SnapshotAge(node), "s");
         metrics.Gauge("raft.snapshot.overdue", "1 if the last snapshot failed, or one is due and has not begun",
             () => node.Control.Snapshots.IsOverdue ? 1 : 0);
         metrics.Counter("raft.snapshots.taken", "Snapshots taken", () => node.Control.Snapshots.TakenCount);
@@ -90,8 +96,6 @@ internal static class NodeMetrics
     {
         PerFollower("raft.peer.lag", "Entries that a member has not acknowledged; leader only",
             peer => peer.LagEntries);
-        PerFollower("raft.peer.silence", "Seconds since the last message from a member; leader only",
-            peer => peer.Silence.TotalSeconds);
         PerFollower("raft.peer.snapshot", "Fraction of a snapshot that a member has received; leader only",
             peer => peer.SnapshotSize is > 0 and long size ? (double)(peer.SnapshotReceived ?? 0) / size : 0);
         PerLink("raft.peer.waiting.bytes", "Bytes queued for another node", link => link.QueuedBytes);
@@ -122,13 +126,6 @@ internal static class NodeMetrics
             () => node.Group.Statistics.LogBytes);
         DiskScrubber scrubber = node.Group.Statistics.Scrubber;
         metrics.Counter("raft.scrub.passes", "Complete checks of the node's files", () => scrubber.PassCount);
-        metrics.Gauge("raft.disk.damage.found", "Files found damaged since startup", () => scrubber.DamageCount);
-        metrics.Gauge("raft.disk.damaged.files", "Damaged files that are not replaced yet",
-            () => scrubber.DamagedFiles);
-        metrics.Gauge("raft.disk.free.bytes", "Free space for the data directory, if the file system reports it",
-            () => DiskSpace.FreeBytes(node.Options.Directory) is >= 0 and long free ? free : null);
-        metrics.Gauge("raft.disk.wanted.bytes", "Free space that the node needs to stay clear of refusing writes",
-            () => node.Group.Statistics.DiskWantedBytes);
     }
 
     private static void AddServer(ModuleContext node, MetricRegistry metrics)
@@ -139,25 +136,8 @@ internal static class NodeMetrics
         metrics.Gauge("redis.memory.bytes", "Memory used by the data", () => node.Capacity.UsedMemory);
         metrics.Gauge("redis.memory.limit.bytes", "Memory of the data at which writes are refused",
             () => node.Capacity.WriteLimit is > 0 and long limit ? limit : null);
-        metrics.Gauge("raft.foreign.clusters",
-            "Other clusters whose nodes connect to this one or share its name in raft.bootstrap",
-            () => node.Membership.ForeignClusterWarnings.Count);
-        metrics.Gauge("raft.state.differs",
-            "1 while data differs without a majority, and for an hour after this node's has differed",
-            () => node.Control.Digests.NeedsAttention ? 1 : 0);
-        metrics.Meter.CreateObservableGauge("raft.held.index",
-            IEnumerable<Measurement<long>> () => node.Status.Held is { } held
-                ? [new(held.Index, new("command", held.Command), new KeyValuePair<string, object?>("user", held.User))]
-                : [new(0)],
-            null, "The entry at which this node is held, or 0");
-        metrics.Gauge("raft.small.members", "Members that cannot hold as much data as the group accepts",
-            () => node.Status.SmallMembers.Count);
-        metrics.Gauge("raft.access.differs", "1 while another node has different users or passwords for clients",
-            () => node.Status.AccessWarning.Length > 0 ? 1 : 0);
         metrics.Meter.CreateObservableGauge("tls.certificate.left.seconds",
-            () => node.Tls.CertificateExpiries.Select(
-                expiry => Labeled((expiry.ExpiresAt - Platform.UtcNow.UtcDateTime).TotalSeconds, "option",
-                    expiry.Option)),
+            () => node.Tls.ChainExpiries.Select(expiry => Labeled(expiry.Left.TotalSeconds, "option", expiry.Chain)),
             "s", "Seconds until a certificate of this node, or one in its chain, expires");
         metrics.Counter("redis.keys.expired", "Keys removed by expiry", () => node.Engine.Databases.ExpiredKeys);
         metrics.Counter("redis.keys.evicted", "Keys removed by eviction", () => node.Engine.Databases.EvictedKeys);

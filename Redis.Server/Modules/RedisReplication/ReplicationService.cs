@@ -34,6 +34,7 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
         node.Hooks.ExternalReplication = this;
         node.Hooks.NodeSubcommands["replicas"] = RenewFeed;
         node.Hooks.InfoRows.Add("raft_warnings", WriteSourceStatus);
+        node.Health.Provide(Conditions.SourceLost, MeasureSource);
         node.Hooks.InfoRows.Add("stats.sync", text => InfoText.Fields(text,
             ("sync_full", _replicas.FullSyncCount),
             ("sync_partial_ok", _replicas.PartialSyncCount),
@@ -140,17 +141,19 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
                 + (link.CopySize > 0 ? $" of {InfoText.HumanBytes(link.CopySize)}" : ""),
             _ => "connecting",
         };
-        string address = $"{source.Host}:{source.Port}";
-        InfoText.Fields(text, ("raft_source", $"{address}: {progress}".ReplaceLineEndings(" ")));
+        InfoText.Fields(text, ("raft_source", $"{source.Host}:{source.Port}: {progress}".ReplaceLineEndings(" ")));
+    }
+
+    private Reading MeasureSource()
+    {
+        if (_state.Source is not { } source)
+            return new Reading(0);
 
         // A copy that keeps failing spends most of its time in the next attempt.
         string failure = source.StopReason.Length > 0 ? source.StopReason
-            : leads && link?.State != SourceLinkState.Connected ? _connector.LastFailure : "";
-        if (failure.Length > 0)
-        {
-            InfoText.Fields(text,
-                ("raft_source_warning", $"{address} is not followed: {failure}".ReplaceLineEndings(" ")));
-        }
+            : _group.State.Role == RaftRole.Leader && _connector.Link?.State != SourceLinkState.Connected
+                ? _connector.LastFailure : "";
+        return Reading.Count(failure.Length > 0 ? $"{source.Host}:{source.Port} is not followed: {failure}" : "");
     }
 
     /// <summary>

@@ -10,7 +10,7 @@ internal sealed partial class Scrape
 
     private readonly List<Sample> _samples = [];
 
-    public double Time { get; } = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() / 1000.0;
+    public double Time { get; init; } = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() / 1000.0;
 
     public IReadOnlyList<Sample> Samples => _samples;
 

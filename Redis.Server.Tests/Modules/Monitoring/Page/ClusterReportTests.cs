@@ -2,6 +2,7 @@ using System.Text;
 using System.Text.Json;
 using NUnit.Framework;
 using Redis.Server.Engine.Commands;
+using Redis.Server.Frontend.Hosting;
 using Redis.Server.Frontend.Statistics;
 using Redis.Server.Modules.Monitoring;
 using Redis.Server.Tests.Modules.Monitoring.Alerts;
@@ -13,9 +14,6 @@ namespace Redis.Server.Tests.Modules.Monitoring.Page;
 internal sealed class ClusterReportTests
 {
     private const long Gigabyte = 1_000_000_000;
-
-    /// <summary>The alerts about several clusters in one Prometheus job, and about Prometheus itself.</summary>
-    private static readonly string[] Elsewhere = ["RedisRaftSeveralLeaders", "RedisRaftNodeDown"];
 
     private static readonly NodeReport Healthy = new()
     {
@@ -78,12 +76,12 @@ internal sealed class ClusterReportTests
         Assert.That(report.Members[0].Latest!.History, Is.Empty, "it is sent once");
     }
 
-    /// <summary>The page warns in the same cases as the Prometheus rules, with the same thresholds and texts.</summary>
+    /// <summary>For a member before 0.8.0 too, the page has the thresholds and texts of the rules.</summary>
     [TestCase("RedisRaftDiskFull", "raft_disk_free_bytes", 7 * Gigabyte, 7 * Gigabyte - 1,
         "The disk of node1:6379 has 6.52 GB free. A leader whose disk is nearly full refuses writes")]
     [TestCase("RedisRaftMemberSilent", "raft_peer_silence{peer=\"1\"}", 10, 10.1,
         "Node 1 of the cluster has not answered the leader for 10 s")]
-    [TestCase("RedisRaftCertificateExpires", "tls_certificate_left_seconds{option=\"tls-cert-file\"}", 14 * 86400,
+    [TestCase("RedisRaftCertificateExpires", "tls_file_left_seconds{option=\"tls-cert-file\"}", 14 * 86400,
         14 * 86400 - 1, "tls-cert-file of node1:6379 expires in 13d 23h")]
     [TestCase("RedisRaftSnapshotOld", "raft_snapshot_age_seconds", 7 * 86400, 7 * 86400 + 3600,
         "The newest snapshot of node1:6379 is 7d 1h old")]
@@ -115,13 +113,14 @@ internal sealed class ClusterReportTests
     [TestCase("RedisRaftClockOff", "process_clock_seconds", 2, 2.5, "The clock of node1:6379 is 2 s off")]
     public void AWarning_IsTheAlert(string alert, string metric, double good, double bad, string summary)
     {
-        string rule = AlertRules.All.Single(one => one.Name == alert).Expression;
+        string rule = Conditions.All.Single(one => one.Name == alert).Expression;
         foreach (double value in (double[])[good, bad])
         {
             Scrape scrape = new();
             double shown = alert == "RedisRaftClockOff" ? scrape.Time + value : value;
             scrape.Take("node1:6379", $"raft_snapshot_overdue 1\nraft_disk_wanted_bytes {7 * Gigabyte}\n"
                 + "raft_backup_interval_seconds 86400\nredis_memory_limit_bytes 1000\n"
+                + $"tls_file_notice_seconds{{option=\"tls-cert-file\"}} {14 * 86400}\n"
                 + FormattableString.Invariant($"{metric} {shown:R}"));
             Assert.That(Expression.Evaluate(rule, scrape), Has.Count.EqualTo(value == bad ? 1 : 0), "the rule");
             Assert.That(With(alert, value).Warnings.Select(warning => (warning.Alert, warning.Summary)),
@@ -146,17 +145,17 @@ internal sealed class ClusterReportTests
     }
 
     [Test]
-    public void EveryAlert_HasAText()
+    public void TheWarningsOfAllMembers_AreShown_AndThoseOfTheGroupOnce()
     {
-        string[] shown = [.. GetType().GetMethod(nameof(AWarning_IsTheAlert))!.GetCustomAttributes(false)
-            .OfType<TestCaseAttribute>().Select(one => (string)one.Arguments[0]!), "RedisRaftNoLeader", .. Elsewhere];
-        Assert.That(AlertRules.All.Select(rule => rule.Name), Is.EquivalentTo(shown),
-            "the page, or the list above, lacks one");
-        foreach (PageWarning warning in AlertRules.All.Select(rule => rule.Fire()))
-        {
-            Assert.That(warning.Summary, Is.Not.Empty.And.Not.Contain("{{"));
-            Assert.That(warning.Action, Is.Not.Empty);
-        }
+        PageWarning[] WarningsOf(int id) =>
+        [
+            Conditions.ArchiveLate.Fire(new Reading(40 + id), ""),
+            new("OfALaterRelease", Conditions.Critical, $"Node {id} is unwell", "Wait."),
+        ];
+        ClusterReport report = Report(
+            Member(1, Healthy with { Warnings = WarningsOf(1) }), Member(2, Healthy with { Warnings = WarningsOf(2) }));
+        Assert.That(report.Warnings.Select(warning => warning.Summary),
+            Is.EqualTo(["Node 1 is unwell", "Node 2 is unwell", "The log archive of the cluster is 41 s overdue"]));
     }
 
     [Test]

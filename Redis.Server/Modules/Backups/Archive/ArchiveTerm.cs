@@ -85,6 +85,7 @@ internal sealed class ArchiveTerm : IDisposable
         _lacksBackup ? "backup-to lacks the last scheduled backup: check that all nodes share it"
         : _node.Group.Time - Volatile.Read(ref _lackedFilesAt) < TimeSpan.MillisecondsPerDay
             ? "backup-to lacked entries that had been archived: check that it is mounted, and that all nodes share it"
+                + ". This warning stays for a day"
         : null;
 
     /// <summary>Whether to upload now. The space that a backup has freed in a full store is left to it.</summary>
@@ -217,7 +218,7 @@ internal sealed class ArchiveTerm : IDisposable
     private void Inspect()
     {
         _inspection = (Platform.Timestamp, Backups.LastAt);
-        (long scheduledAt, string? before) = (Backups.ScheduledAt, Warning);
+        long scheduledAt = Backups.ScheduledAt;
         long index;
         long time;
         try
@@ -243,9 +244,6 @@ internal sealed class ArchiveTerm : IDisposable
             Volatile.Write(ref _lackedFilesAt, _node.Group.Time);
             MoveTo(index, time);
         }
-
-        if (Warning is { } warning && warning != before)
-            _logger.LogWarning("The log archive needs attention: {Warning}", warning);
     }
 
     /// <summary>

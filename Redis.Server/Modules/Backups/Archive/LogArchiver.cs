@@ -31,9 +31,6 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
     private const string BaseFailure = "The first snapshot of the log archive cannot be stored";
     private const string BudgetFailure = "The log archive cannot be kept within its size limit";
 
-    /// <summary>How long the archive may be overdue before <see cref="Warning"/> reports it.</summary>
-    private const double LateSeconds = 30;
-
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan MaxRetryDelay = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan FailureLogInterval = TimeSpan.FromMinutes(5);
@@ -43,6 +40,7 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
     private readonly CancellationTokenSource _stop = new();
     private readonly object _gate = new();
     private readonly Lock _lock = new();
+    private readonly StoreActivity _activity = new();
     private BackgroundThread? _thread;
     private bool _isWoken;
     private long _enabledAt;
@@ -53,20 +51,11 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
     // Null unless this node leads.
     private volatile ArchiveTerm? _term;
 
-    /// <summary>The number of seconds by which the archive's lag exceeds backup-archive-every. Thread-safe.</summary>
-    public double OverdueSeconds => !IsActive ? 0 : Math.Max(0, ((node.Group.Time
-        - Math.Max(_state.Current.Last.Time, Volatile.Read(ref _enabledAt))) / 1000.0) - Interval.TotalSeconds);
-
-    /// <summary>Whether the archive has a gap whose end lies within the last day. Thread-safe.</summary>
-    public bool HasRecentGap =>
-        _state.Current.GapTo is > 0 and long end && node.Group.Time - end < TimeSpan.MillisecondsPerDay;
-
-    /// <summary>The warning that the <c>status</c> subcommand shows, or null. Thread-safe.</summary>
-    public string? Warning =>
-        OverdueSeconds > LateSeconds ? $"the log archive is {OverdueSeconds:0} s overdue; the leader's log says why"
-        : HasRecentGap && _state.Current is var state
+    /// <summary>Describes a gap of the archive whose end lies within the last day; else null. Thread-safe.</summary>
+    public string? RecentGap =>
+        _state.Current is { GapTo: > 0 } state && node.Group.Time - state.GapTo < TimeSpan.MillisecondsPerDay
             ? $"the log archive has a gap from {LogPoint.Format(state.GapFrom)} to {LogPoint.Format(state.GapTo)}"
-        : null;
+            : null;
 
     /// <summary>What this node has found wrong with its own destination as leader, or null. Thread-safe.</summary>
     public string? DestinationWarning => _term?.Warning;
@@ -81,6 +70,16 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
 
     private bool IsActive => IsEnabled && node.Status.State == NodeState.Up
         && node.Group.AppliedVersion >= GroupVersion.LogArchive;
+
+    /// <summary>Measures the seconds by which the archive's lag exceeds backup-archive-every. Thread-safe.</summary>
+    public Reading MeasureDelay()
+    {
+        long lag = node.Group.Time - Math.Max(_state.Current.Last.Time, Volatile.Read(ref _enabledAt));
+        double overdue = IsActive ? Math.Max(0, (lag / 1000.0) - Interval.TotalSeconds) : 0;
+        string cause = node.Group.State.Role != RaftRole.Leader ? "the leader's log says why"
+            : _activity.Obstacle ?? "the leader is catching up. If that lasts, backup-to is too slow";
+        return new Reading(overdue, $"the log archive is {(long)overdue} s overdue; {cause}");
+    }
 
     public void Start()
     {
@@ -146,6 +145,7 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
         IBackupStore store = node.Options.Backups.OpenStore(
             node.Options.ResolvePath(destination), BackupStores.DefaultTimeout, _stop.Token);
         using ArchiveTerm term = _term = new(node, logger, store, leadership.Term, IsCurrent, _stop.Token);
+        _activity.End(""); // the attempts below are timed one by one
         try
         {
             while (IsCurrent())
@@ -193,7 +193,9 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
     {
         try
         {
+            _activity.Begin();
             work();
+            _activity.End("");
             return true;
         }
         catch (OperationCanceledException)
@@ -202,6 +204,7 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
         }
         catch (Exception exception)
         {
+            _activity.End(exception.Message);
             if (loggedAt is not { } last || Platform.ElapsedSince(last) > FailureLogInterval)
             {
                 bool isBug = !_stop.IsCancellationRequested

@@ -1,115 +1,43 @@
-using System.Globalization;
+using static Redis.Server.Frontend.Hosting.Conditions;
 
 namespace Redis.Server.Modules.Monitoring;
 
-/// <summary>
-/// Evaluates the <see cref="AlertRules"/> on the members' status reports, for the cluster's monitoring web page. It
-/// omits the two rules that only Prometheus can observe: several clusters in one Prometheus job, and a failed scrape.
-/// </summary>
+/// <summary>Combines the members' warnings for the cluster page, and adds those that no single node can find.</summary>
 internal static class AlertEvaluator
 {
-    private const double Day = 86400;
-
     /// <summary>The alerts that are firing, critical ones first.</summary>
     /// <param name="leader">The leader's id, or 0.</param>
     /// <param name="members">All members. The last report of a member that no longer responds is ignored.</param>
     public static IReadOnlyList<PageWarning> Evaluate(int leader, IReadOnlyList<MemberReport> members)
     {
-        // Trouble is empty if the member's latest report is current.
         MemberReport[] fresh = [.. members.Where(member => member is { Trouble: "", Latest: not null })];
-        List<PageWarning> firing = [];
-        if (leader == 0 && members.Count > 0)
-            firing.Add(AlertRules.NoLeader.Fire());
-
-        foreach (MemberReport member in members.Where(member => member.Lag?.Silence > AlertRules.MaxSilenceSeconds))
-        {
-            firing.Add(AlertRules.MemberSilent.Fire(("peer", Number(member.Id)),
-                ("value", Number((long)member.Lag!.Silence))));
-        }
-
-        // Each member's clock offset is measured against the median offset.
-        double[] clocks = [.. fresh.Select(member => member.ClockAhead).Order()];
-        foreach (MemberReport member in fresh)
-            firing.AddRange(Evaluate(member, member.Latest!, member.ClockAhead - clocks[(clocks.Length - 1) / 2]));
-
-        if (fresh.Any(member => member.Latest!.IsRestoring))
-            firing.Add(AlertRules.RestoreUnfinished.Fire());
-
-        if (fresh.Select(member => member.Latest!.SmallMembers).DefaultIfEmpty().Max() is > 0 and int small)
-            firing.Add(AlertRules.MemberTooSmall.Fire(("value", Number(small))));
-
-        if (fresh.Select(member => member.Latest!.ClusterTimeAhead).DefaultIfEmpty().Max() is > 0 and double ahead)
-            firing.Add(AlertRules.ClusterTimeAhead.Fire(("value", Number((long)ahead))));
-
-        double overdue = fresh.Select(member => member.Latest!.ArchiveOverdue).DefaultIfEmpty().Max();
-        if (overdue > AlertRules.MaxArchiveOverdueSeconds)
-            firing.Add(AlertRules.ArchiveLate.Fire(("value", Number((long)overdue))));
-
-        if (fresh.Any(member => member.Latest!.HasArchiveGap))
-            firing.Add(AlertRules.ArchiveGap.Fire());
-
-        double every = fresh.Select(member => member.Latest!.BackupEvery).DefaultIfEmpty().Max();
-        double age = fresh.Select(member => member.Latest!.BackupAge).DefaultIfEmpty().Max();
-        if (every > 0 && age > 2 * every)
-            firing.Add(AlertRules.BackupOld.Fire(("value", Duration(age))));
-
-        return [.. firing.OrderBy(warning => warning.Severity != AlertRules.Critical)];
+        IEnumerable<PageWarning> firing = fresh.OrderBy(member => member.Id != leader)
+            .SelectMany(member => member.Latest!.Warnings ?? ReadingsOf(member.Latest)
+                .Where(one => one.Row.Holds(one.Reading)).Select(one => one.Row.Fire(one.Reading, member.Address)))
+            .Concat(WrongClocks([.. fresh.Select(member => (member.Address, member.ClockAhead))])
+                .Select(clock => ClockOff.Fire(clock.Offset, clock.Node)))
+            .DistinctBy(one => All.Any(row => row.IsOfGroup && row.Name == one.Alert) ? one.Alert : one.Summary);
+        return [.. (leader == 0 && members.Count > 0 ? firing.Prepend(NoLeader.Fire(new(0), "")) : firing)
+            .OrderBy(warning => warning.Severity != Critical)];
     }
 
-    private static IEnumerable<PageWarning> Evaluate(MemberReport member, NodeReport node, double clockAhead)
-    {
-        (string, string) instance = ("instance", member.Address);
-
-        // DiskFree is negative if unknown.
-        if (node.DiskFree >= 0 && node.DiskFree < node.DiskWanted)
-            yield return AlertRules.DiskFull.Fire(instance, ("value", Size(node.DiskFree)));
-
-        if (node.DamagedFiles > 0)
-            yield return AlertRules.FileDamaged.Fire(instance);
-
-        if (node.DamageFound > 0)
-            yield return AlertRules.DiskUnreliable.Fire(instance, ("value", Number(node.DamageFound)));
-
-        double percent = node.MemoryLimit > 0 ? 100.0 * node.Memory / node.MemoryLimit : 0;
-        if (percent > AlertRules.MaxMemoryPercent)
-            yield return AlertRules.MemoryFull.Fire(instance, ("value", Number((long)percent)));
-
-        if (node.ForeignClusters > 0)
-            yield return AlertRules.ForeignClusters.Fire(instance);
-
-        if (node.StateDiffers)
-            yield return AlertRules.StateDiffers.Fire(instance);
-
-        if (node.Held is { } held)
-        {
-            yield return AlertRules.NodeHeld.Fire(
-                instance, ("value", Number(held.Index)), ("command", held.Command), ("user", held.User));
-        }
-
-        if (node.AccessDiffers)
-            yield return AlertRules.AccessDiffers.Fire(instance);
-
-        foreach (CertificateReport certificate in node.Certificates.Where(
-            one => one.SecondsLeft < AlertRules.MinCertificateDays * Day))
-        {
-            yield return AlertRules.CertificateExpires.Fire(instance, ("option", certificate.Option),
-                ("value", Duration(certificate.SecondsLeft)));
-        }
-
-        if (node.IsSnapshotOverdue && node.SnapshotAge > AlertRules.MaxSnapshotDays * Day)
-            yield return AlertRules.SnapshotOld.Fire(instance, ("value", Duration(node.SnapshotAge)));
-
-        if (Math.Abs(clockAhead) > AlertRules.MaxClockSkewSeconds)
-            yield return AlertRules.ClockOff.Fire(instance, ("value", Number((long)Math.Round(clockAhead))));
-    }
-
-    private static string Number(long number) => number.ToString(CultureInfo.InvariantCulture);
-
-    /// <summary>Formats a size as "6.52 G". The alert's summary template appends the "B".</summary>
-    private static string Size(long bytes) =>
-        bytes < 1024 ? $"{Number(bytes)} " : InfoText.HumanBytes(bytes).Insert(InfoText.HumanBytes(bytes).Length - 1, " ");
-
-    private static string Duration(double seconds) => Math.Abs(seconds) >= Day
-        ? $"{Number((long)(seconds / Day))}d {Number((long)(Math.Abs(seconds) % Day / 3600))}h"
-        : $"{Number((long)(seconds / 3600))}h {Number((long)(Math.Abs(seconds) % 3600 / 60))}m";
+    /// <summary>A release before 0.8.0 reports only figures. New conditions need no line here.</summary>
+    private static IEnumerable<(HealthCondition Row, Reading Reading)> ReadingsOf(NodeReport node) =>
+    [
+        .. node.Followers.Select(one => (MemberSilent, new Reading(one.Silence) { Labels = [("peer", $"{one.Id}")] })),
+        (DiskFull, new(node.DiskFree < 0 ? double.NaN : node.DiskFree, Limit: node.DiskWanted)),
+        (FileDamaged, new(node.DamagedFiles)), (DiskUnreliable, new(node.DamageFound)),
+        (MemoryFull, new(node.MemoryLimit > 0 ? 100.0 * node.Memory / node.MemoryLimit : 0)),
+        (MemberTooSmall, new(node.SmallMembers)), (ForeignClusters, new(node.ForeignClusters)),
+        (StateDiffers, new(node.StateDiffers ? 1 : 0)), (AccessDiffers, new(node.AccessDiffers ? 1 : 0)),
+        (NodeHeld, node.Held is not { } held ? new(0)
+            : new(held.Index) { Labels = [("command", held.Command), ("user", held.User)] }),
+        .. node.Certificates.Select(one => (CertificateExpires,
+            new Reading(one.SecondsLeft, Limit: CertificateExpiry.MaxNotice.TotalSeconds)
+            { Labels = [("option", one.Option)] })),
+        (BackupOld, new(node.BackupEvery > 0 ? node.BackupAge : 0, Limit: node.BackupEvery)),
+        (ArchiveLate, new(node.ArchiveOverdue)), (ArchiveGap, new(node.HasArchiveGap ? 1 : 0)),
+        (RestoreUnfinished, new(node.IsRestoring ? 1 : 0)), (ClusterTimeAhead, new(node.ClusterTimeAhead)),
+        (SnapshotOld, new(node.IsSnapshotOverdue ? node.SnapshotAge : 0)),
+    ];
 }

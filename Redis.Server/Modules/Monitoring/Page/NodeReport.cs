@@ -73,9 +73,6 @@ internal sealed record NodeReport
     /// <summary>Free bytes on the disk; negative if unknown.</summary>
     public required long DiskFree { get; init; }
 
-    /// <summary>The free bytes below which the disk counts as nearly full; 0 from a release before 0.5.0.</summary>
-    public long DiskWanted { get; init; }
-
     /// <summary>The size of the log files in bytes.</summary>
     public required long Log { get; init; }
 
@@ -85,59 +82,30 @@ internal sealed record NodeReport
     /// <summary>Seconds since the latest snapshot.</summary>
     public required double SnapshotAge { get; init; }
 
-    /// <summary>Whether the last snapshot failed, or one is due and has not begun.</summary>
-    public bool IsSnapshotOverdue { get; init; }
-
-    /// <summary>
-    /// Seconds since the last backup. Before the first backup, it is the seconds since startup if backups are
-    /// scheduled, and a negative number if they are not.
-    /// </summary>
-    public required double BackupAge { get; init; }
-
     /// <summary>The interval of scheduled backups (backup-every) in seconds; 0 if none are scheduled.</summary>
     public required double BackupEvery { get; init; }
 
     /// <summary>Seconds since the last backup; null if there was none.</summary>
     public double? LastBackupAge { get; init; }
 
-    /// <summary>The number of other clusters found at the addresses of its peers.</summary>
+    /// <summary>Its firing alerts; null from a release before 0.8.0.</summary>
+    public IReadOnlyList<PageWarning>? Warnings { get; init; }
+
+    // The measurements of Conditions, which releases before 0.8.0 exchange in place of Warnings. Add no more.
+    public long DiskWanted { get; init; }
+    public bool IsSnapshotOverdue { get; init; }
+    public required double BackupAge { get; init; }
     public int ForeignClusters { get; init; }
-
-    /// <summary>Whether another node has different users or passwords for clients.</summary>
     public bool AccessDiffers { get; init; }
-
-    /// <summary>The number of members that cannot hold as much data as the group accepts.</summary>
     public int SmallMembers { get; init; }
-
-    /// <summary>On the leader, the seconds by which cluster time is ahead of the clocks; otherwise 0.</summary>
     public double ClusterTimeAhead { get; init; }
-
-    /// <summary>Damaged files that are not replaced yet.</summary>
     public int DamagedFiles { get; init; }
-
-    /// <summary>Files found damaged since startup.</summary>
     public long DamageFound { get; init; }
-
-    /// <summary>
-    /// True if the nodes' data has diverged and no majority has the same data. Also true if this node's data has
-    /// differed from the majority's within the last hour.
-    /// </summary>
     public bool StateDiffers { get; init; }
-
-    /// <summary>Null unless the node is held.</summary>
     public HeldReport? Held { get; init; }
-
-    /// <summary>Whether a restore is in progress or was interrupted.</summary>
     public bool IsRestoring { get; init; }
-
-    /// <summary>
-    /// Seconds by which the periodic copy of the Raft log to the backup store (the log archive) is overdue.
-    /// </summary>
     public double ArchiveOverdue { get; init; }
-
-    /// <summary>Whether the log archive has had a gap within the last day.</summary>
     public bool HasArchiveGap { get; init; }
-
     public required IReadOnlyList<CertificateReport> Certificates { get; init; }
 
     /// <summary>The port of its monitoring page (metrics-port), or 0.</summary>
@@ -160,8 +128,9 @@ internal sealed record NodeReport
     /// <param name="slowLog">A copy of its slow log, taken on the apply thread.</param>
     public static NodeReport Of(ModuleContext node, ActivityHistory history, IReadOnlyList<SlowLogEntry> slowLog)
     {
-        MetricRegistry metrics = node.Hooks.Metrics;
         RaftStatus? status = node.Group.Status;
+        string address = status?.Configuration.Find(node.Group.Self.NodeId)?.Address ?? "this node";
+        Reading? backup = node.Health.Measure(Conditions.BackupOld).FirstOrDefault();
         (long p50, long p99) = node.Meter.ReplyLatency.Percentiles();
         return new NodeReport
         {
@@ -184,32 +153,36 @@ internal sealed record NodeReport
             MemoryLimit = node.Capacity.WriteLimit,
             ProcessMemory = Environment.WorkingSet,
             MachineMemory = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes,
-            DiskFree = DiskSpace.FreeBytes(node.Options.Directory),
+            DiskFree = node.Group.DiskFreeBytes ?? -1,
             DiskWanted = node.Group.Statistics.DiskWantedBytes,
             Log = node.Group.Statistics.LogBytes,
             Snapshot = node.Control.Snapshots.Latest.Size,
-            SnapshotAge = NodeMetrics.SnapshotAge(node),
+            SnapshotAge = Conditions.SnapshotAge(node),
             IsSnapshotOverdue = node.Control.Snapshots.IsOverdue,
-            BackupAge = metrics.Read("raft.backup.age.seconds") ?? -1,
-            BackupEvery = metrics.Read("raft.backup.interval.seconds") ?? 0,
-            LastBackupAge = metrics.Read("raft.backup.last.age.seconds"),
-            ForeignClusters = node.Membership.ForeignClusterWarnings.Count,
-            AccessDiffers = node.Status.AccessWarning.Length > 0,
-            SmallMembers = node.Status.SmallMembers.Count,
-            ClusterTimeAhead = metrics.Read("raft.time.ahead.seconds") ?? 0,
-            DamagedFiles = (int)(metrics.Read("raft.disk.damaged.files") ?? 0),
-            DamageFound = (long)(metrics.Read("raft.disk.damage.found") ?? 0),
-            StateDiffers = node.Control.Digests.NeedsAttention,
+            BackupAge = backup?.Value is >= 0 and double age ? age : -1,
+            BackupEvery = backup?.Limit is > 0 and double every ? every : 0,
+            LastBackupAge = node.Hooks.Metrics.Read("raft.backup.last.age.seconds"),
+            Warnings = [.. Conditions.All.SelectMany(
+                row => node.Health.Measure(row).Where(row.Holds).Select(reading => row.Fire(reading, address)))],
+            ForeignClusters = (int)ValueOf(Conditions.ForeignClusters),
+            AccessDiffers = ValueOf(Conditions.AccessDiffers) > 0,
+            SmallMembers = (int)ValueOf(Conditions.MemberTooSmall),
+            ClusterTimeAhead = ValueOf(Conditions.ClusterTimeAhead),
+            DamagedFiles = (int)ValueOf(Conditions.FileDamaged),
+            DamageFound = (long)ValueOf(Conditions.DiskUnreliable),
+            StateDiffers = ValueOf(Conditions.StateDiffers) > 0,
             Held = node.Status.Held is { } held ? new HeldReport(held.Index, held.Command, held.User) : null,
-            ArchiveOverdue = metrics.Read("raft.archive.overdue.seconds") ?? 0,
-            HasArchiveGap = metrics.Read("raft.archive.recent.gap") > 0,
-            IsRestoring = metrics.Read("raft.restore.unfinished") > 0,
-            Certificates = [.. node.Tls.CertificateExpiries.Select(expiry =>
-                new CertificateReport(expiry.Option, (expiry.ExpiresAt - Platform.UtcNow.UtcDateTime).TotalSeconds))],
+            ArchiveOverdue = ValueOf(Conditions.ArchiveLate),
+            HasArchiveGap = ValueOf(Conditions.ArchiveGap) > 0,
+            IsRestoring = ValueOf(Conditions.RestoreUnfinished) > 0,
+            Certificates =
+                [.. node.Tls.ChainExpiries.Select(one => new CertificateReport(one.Chain, one.Left.TotalSeconds))],
             PagePort = node.Options.Monitoring.MetricsPort,
             Now = new Activity(node.Meter.Sampler.Requests.PerSecond, p50, p99),
             History = history.Latest,
             Slow = SlowCommand.LatestOf(slowLog, node.Commands),
         };
+
+        double ValueOf(HealthCondition row) => node.Health.Measure(row).Sum(reading => reading.Value);
     }
 }

@@ -151,7 +151,8 @@ function drawHeadline(text, style) {
 }
 
 function draw(report) {
-  const { members, leader, warnings, now } = report;
+  const { members, leader, now } = report;
+  const warnings = report.warnings.filter(warning => warning.severity !== "info");
   const severe = warnings.some(warning => warning.severity === "critical");
   const gone = members.filter(member => member.trouble).length;
   const headline = report.cluster === "" ? "This node is not in a cluster"
@@ -165,7 +166,7 @@ function draw(report) {
     leader ? `leader: node ${leader}` : "", `${count(now.requests)} requests per second`, backup]
     .filter(Boolean).join(" · ");
 
-  show("attention", warnings, () => warnings.map(warning =>
+  show("attention", report.warnings, () => report.warnings.map(warning =>
     element("div", `note ${warning.severity === "critical" ? "bad" : "warn"}`,
       element("span", "theirs", warning.summary), element("span", "", warning.action))));
   show("members", members.map(member => ({ member, leader, isAsked: member.id === report.asked })),

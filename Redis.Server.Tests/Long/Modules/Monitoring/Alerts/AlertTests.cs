@@ -2,7 +2,7 @@ using System.Runtime.Versioning;
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using NUnit.Framework;
-using Redis.Server.Modules.Monitoring;
+using Redis.Server.Frontend.Hosting;
 using Redis.Server.Tests.Documents.Walks;
 
 namespace Redis.Server.Tests.Modules.Monitoring.Alerts;
@@ -17,7 +17,7 @@ namespace Redis.Server.Tests.Modules.Monitoring.Alerts;
 internal sealed partial class AlertTests
 {
     private static readonly IReadOnlyDictionary<string, string> Rules =
-        AlertRules.All.ToDictionary(rule => rule.Name, rule => rule.Expression);
+        Conditions.All.ToDictionary(rule => rule.Name, rule => rule.Expression);
 
     private IReadOnlyList<Sample> _earlier = [];
 
@@ -70,7 +70,7 @@ internal sealed partial class AlertTests
     [Test]
     public async Task ACertificateThatExpiresSoon_Fires_AndIsReported()
     {
-        using TestAuthority authority = new("ours"); // for two days
+        using TestAuthority authority = new("ours", daysOld: 90); // for two more days
         int port = LoopbackPorts.Next();
         using TestCluster cluster = new(
             [.. TestCluster.ProductTiming, .. authority.ServerOptions("node"),

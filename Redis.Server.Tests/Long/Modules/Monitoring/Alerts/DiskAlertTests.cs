@@ -1,5 +1,5 @@
 using NUnit.Framework;
-using Redis.Server.Modules.Monitoring;
+using Redis.Server.Frontend.Hosting;
 
 namespace Redis.Server.Tests.Modules.Monitoring.Alerts;
 
@@ -60,5 +60,5 @@ internal sealed class DiskAlertTests
     }
 
     private static async Task<bool> FiresAsync(int port) =>
-        Expression.Evaluate(AlertRules.DiskFull.Expression, await Scrape.OfAsync(port)).Count > 0;
+        Expression.Evaluate(Conditions.DiskFull.Expression, await Scrape.OfAsync(port)).Count > 0;
 }

@@ -1,0 +1,94 @@
+using Microsoft.Extensions.Logging.Abstractions;
+using NUnit.Framework;
+using Raft.Core.Tests.Harness;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Security;
+
+namespace Redis.Server.Tests.Frontend.Health;
+
+/// <summary>When a certificate is reported, and what is said of one that cannot work.</summary>
+[FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+internal sealed class CertificateAdviceTests : IDisposable
+{
+    // .NET cannot create such a certificate. Its key is not needed, because the algorithm is checked first.
+    private const string Ed25519 = """
+        -----BEGIN CERTIFICATE-----
+        MIIBMjCB5aADAgECAhRv/CpB58yVLTohHOYLOaGgYHlSdzAFBgMrZXAwDzENMAsG
+        A1UEAwwEbm9kZTAeFw0yNjEyMzExNDE3MjFaFw0yNzAxMDExNDE3MjFaMA8xDTAL
+        BgNVBAMMBG5vZGUwKjAFBgMrZXADIQCZW7frjQJPvsy5stgdVbADboe1q2aFf8Yd
+        LPDyxCErNKNTMFEwHQYDVR0OBBYEFMzt/505PUdOJZRBY6tmRA5uWbCEMB8GA1Ud
+        IwQYMBaAFMzt/505PUdOJZRBY6tmRA5uWbCEMA8GA1UdEwEB/wQFMAMBAf8wBQYD
+        K2VwA0EAM4nsZxzsm0ambP3jpzrLY8MiEfTvwA3BPYfTTKIfR64pl9hTaTvTd7C5
+        +Vtv1IygO685eGj3gozO4H2D+Lz5CQ==
+        -----END CERTIFICATE-----
+        """;
+
+    private readonly TemporaryDirectory _directory = new();
+    private readonly PemAuthority _authority = new();
+
+    public void Dispose()
+    {
+        _authority.Dispose();
+        _directory.Dispose();
+    }
+
+    [TestCase(0, 6, 1.5)]
+    [TestCase(-8, 48, 14)]
+    [TestCase(-8, 357, 14)]
+    public void TheNotice_Is14Days_OrAQuarterOfTheLifetime(int from, int to, double days)
+    {
+        using TlsEndpoint tls = new(Options(_authority.Issue("node", from, to)), NullLogger.Instance);
+        CertificateExpiry own = tls.CertificateExpiries[0];
+        Assert.That((own.Option, own.Notice.TotalDays), Is.EqualTo(("tls-cert-file", days)));
+        Assert.That(own.Warning, Does.Contain($"renew it in {_directory["node.crt"]}, from where it loads by itself"));
+    }
+
+    [Test]
+    public void EachCertificateOfTheChain_NamesItsOwnFile([Values("tls-ca-cert-file", "tls-ca-cert-dir")] string option)
+    {
+        string all = Directory.CreateDirectory(_directory["all"]).FullName;
+        File.WriteAllText(Path.Combine(all, "a.pem"), _authority.Root);
+        string[] more = option == "tls-ca-cert-file" ? [] : ["--tls-ca-cert-file", "", $"--{option}", all];
+        using TlsEndpoint tls = new(Options(_authority.Issue("node"), more), NullLogger.Instance);
+        Assert.That(tls.CertificateExpiries.Select(one => one.Option),
+            Is.EqualTo(["tls-cert-file", "tls-cert-file", option]));
+        Assert.That(tls.CertificateExpiries[2].Warning, Does.EndWith(more.Length == 0
+            ? $"CONFIG SET {option} '{_directory["ca.crt"]}'"
+            : $"a.pem, and load it with CONFIG SET {option} '{all}'"));
+        Assert.That(tls.ChainExpiries.Single().Subject, Is.EqualTo("CN=node"));
+    }
+
+    [TestCase("--tls-cluster yes", true)]
+    [TestCase("--tls-cluster yes --tls-auth-clients optional --raft.bootstrap a:1,b:1,c:1", true)]
+    [TestCase("--tls-cluster yes --tls-auth-clients no", false)]
+    [TestCase("--tls-cluster yes --tls-client-cert-file CLIENT.crt --tls-client-key-file CLIENT.key", false)]
+    [TestCase("--tls-cluster yes --raft.standalone yes", false)]
+    [TestCase("--tls-cluster yes --raft.bootstrap a:1", false)]
+    [TestCase("--tls-cluster no", false)]
+    public void WithoutClientAuth_TheCheckFails_OnlyWhereNoClusterForms(string options, bool fails)
+    {
+        string client = _directory["client"];
+        _authority.Issue("client", usage: TestCertificates.ClientUsage).Write(client);
+        ServerOptions given = Options(_authority.IssueFaulty("server only"),
+            [.. options.Split(' ').Select(word => word.Replace("CLIENT", client, StringComparison.Ordinal))]);
+        Assert.That(() => Node.Check(given), !fails ? Throws.Nothing
+            : Throws.Exception.With.Message.Contains("clientAuth").And.Message.Contains("tls-client-cert-file"));
+        Assert.That(() => new TlsEndpoint(given, NullLogger.Instance).Dispose(), Throws.Nothing, "the node starts");
+    }
+
+    [Test]
+    public void AnEd25519Key_IsNamed() => Assert.That(
+        () => Node.Check(Options(_authority.Issue("node") with { Certificates = Ed25519 })),
+        Throws.Exception.With.Message.Contains("has an Ed25519 key").And.Message.Contains("ECDSA or RSA"));
+
+    private ServerOptions Options(PemPair pair, params string[] more)
+    {
+        pair.Write(_directory["node"]);
+        File.WriteAllText(_directory["ca.crt"], _authority.Root);
+        return CommandLine.Parse(ModuleList.All,
+        [
+            "--tls-port", "6380", "--tls-cert-file", _directory["node.crt"], "--tls-key-file", _directory["node.key"],
+            "--tls-ca-cert-file", _directory["ca.crt"], .. more,
+        ], TextReader.Null);
+    }
+}

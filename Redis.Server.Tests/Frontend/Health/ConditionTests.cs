@@ -1,0 +1,354 @@
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+using System.Text.RegularExpressions;
+using NUnit.Framework;
+using Raft.Core.Tests.Harness;
+using Redis.Server.Frontend.Hosting;
+using Redis.Server.Tests.Simulation;
+
+namespace Redis.Server.Tests.Frontend.Health;
+
+/// <summary>Causes each row of <see cref="Conditions"/>, sees it wherever it is reported, and cures it.</summary>
+[FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+internal sealed class ConditionTests : FreshSimulation, IDisposable
+{
+    private const string Archive = "--backup-to store --backup-archive-every 1";
+
+    private readonly TemporaryDirectory _directory = new();
+
+    // The warning of status, and the action of the alert.
+    private string _advice = "";
+
+    private static IEnumerable<string> Names => Conditions.All.Select(row => row.Name);
+
+    private Raft.Storage.SyncStatistics SyncsOfNode2 => Cluster[2].Server.Parts.Group.Statistics.Syncs!;
+
+    public void Dispose() => _directory.Dispose();
+
+    [TestCaseSource(nameof(Names))]
+    public void ACondition_IsReportedEverywhere_UntilItIsCured(string name)
+    {
+        HealthCondition row = Conditions.All.Single(one => one.Name == name);
+        Case fault = CaseOf(name["RedisRaft".Length..]);
+        List<string> log = [];
+        Cluster = SimulatedCluster.Start(new ClusterSettings { Options = fault.Options, Trace = log.Add });
+        using HealthViews views = new(Cluster);
+        Assert.That(views.Rules(), Is.Empty, "a healthy cluster");
+        Assert.That(views.Status(Cluster[1]).Text, Does.Not.Contain("WARNING"));
+
+        fault.Cause();
+        Await("the rule to hold", () => views.Rules().Contains(name));
+        SimulatedNode asked = Cluster[1];
+        if (row.Field is { } field)
+        {
+            Await("the log", () => log.Exists(line => line.Contains($" {name}: ", StringComparison.Ordinal)
+                && line.Contains(fault.Says, StringComparison.Ordinal)), row.LogAfter + 70);
+            asked = Cluster.Nodes.First(node => node.IsUp && node.Info().Field(field).Length > 0);
+        }
+
+        (int code, string status) = views.Status(asked);
+        TestContext.Out.WriteLine(status);
+        Assert.That(status, Does.Contain(fault.Says));
+        Assert.That(code, Is.EqualTo(status.Contains("leader none", StringComparison.Ordinal) ? 6 : 0));
+        if (row.Field is not null || row == Conditions.ClockOff)
+            Assert.That(status, Does.Match($"WARNING.*{Regex.Escape(fault.Says)}.*See docs/{row.Runbook}"));
+
+        // The page shows a node that is down among the members, and knows nothing of Prometheus's jobs.
+        if (row != Conditions.NodeDown && row != Conditions.SeveralLeaders)
+        {
+            PageWarning shown = views.Page(asked).First(warning => warning.Alert == name);
+            Assert.That(shown.Summary, Does.Not.Contain("{{").And.Not.Contain("  "));
+            if (Names.TakeWhile(other => other != Conditions.MaxMemoryLowered.Name).Contains(name))
+                Assert.That(views.Page(asked, isOfEarlierRelease: true).Select(one => one.Alert), Does.Contain(name));
+        }
+
+        _advice = $"{status} {row.Action}";
+        fault.Cure();
+        Await("the rule to end", () => !views.Rules().Contains(name));
+        Await("a leader", () => Cluster[1].KnowsLeader);
+        Assert.That(Cluster.Members.Select(node => node.Info().Field(row.Field ?? "")), Is.All.Empty);
+        Assert.That(views.Page(Cluster[1]).Select(warning => warning.Alert), Does.Not.Contain(name));
+        Assert.That(views.Status(Cluster[1]).Text, Does.Not.Contain(fault.Says));
+    }
+
+    [Test]
+    public void WithTheDefaultUserOff_EveryNodeNamesTheOption_WhichFormsTheCluster()
+    {
+        Cluster = new SimulatedCluster(
+            new ClusterSettings { Options = "--user default off --user app on >secret ~* +@all" });
+        using HealthViews views = new(Cluster);
+        Cluster.Nodes.ToList().ForEach(node => node.Start());
+        Cluster.RunFor(16_000);
+        foreach (SimulatedNode node in Cluster.Nodes)
+        {
+            Assert.That(node.Warnings, Has.One.Contains("set raft.cluster-password"));
+            Assert.That(views.Status(node, "--user", "app", "--password", "secret").Text,
+                Does.Match("WARNING.*NOAUTH.*set raft.cluster-password"));
+        }
+
+        Cluster.Nodes.ToList().ForEach(node => node.Configure("raft.cluster-password", "ours"));
+        Cluster.RunUntil(() => Cluster.Nodes.All(node => node.Voters == 3));
+    }
+
+    [Test]
+    public void AConditionThatComesAndGoes_IsLoggedOnce_AndAgainAfterAQuietMinute()
+    {
+        foreach (int pause in (int[])[6000, 6000, 70_000, 0])
+        {
+            Send(1, "CONFIG SET maxmemory 100gb");
+            Cluster.RunFor(6000);
+            Assert.That(Cluster[1].Warnings, Has.Exactly(pause > 0 ? 1 : 2).StartsWith("RedisRaftMaxMemoryLowered"));
+            Send(1, "CONFIG SET maxmemory 1gb");
+            Cluster.RunFor(pause);
+        }
+    }
+
+    [Test]
+    public void ReleasedWarnings_KeepTheirPlaces_AndOthersComeLast()
+    {
+        using HealthViews views = new(Cluster);
+        Cluster[2].FillDisk(1_000_000);
+        Send(1, "CONFIG SET maxmemory 100gb");
+        Cluster[1].Call("RAFT.RESTORE BEGIN REPLACE");
+        Cluster.RunFor(1000);
+
+        Assert.That(views.Status(Cluster[1]).Text, Does.Match("(?s)WARNING: a restore.*fsync avg.*node 3: its "
+            + "configuration.*WARNING: maxmemory is[^\n]*\nWARNING of node 2: The disk[^\n]*\n$"));
+        Assert.That(Cluster[2].Call("INFO raft"), Does.Match(
+            "(?s)raft_maxmemory_warning.*raft_restore_warning.*# raft_stats.*raft_disk_full_warning:[^\n]*\n$"));
+    }
+
+    [Test]
+    public void FsyncAvg_ShowsRecentSyncs_AndOneSlowSyncIsNoWarning()
+    {
+        Write(times: 100, pause: 0);
+        Cluster.RunFor(11_000);
+        Sync(times: 1, milliseconds: 900);
+        Assert.That(Cluster[2].Info().SyncMicroseconds, Is.EqualTo(900_000));
+        Assert.That(Cluster[2].Info().Number("raft_fsync_avg_microseconds"), Is.LessThan(50_000));
+        Assert.That(Cluster[2].Info().Field("raft_slow_disk_warning"), Is.Empty);
+
+        Cluster[2].Post(() => SyncsOfNode2.Begin());
+        Cluster.RunFor(3000);
+        Assert.That(Cluster[2].Info().Field("raft_slow_disk_warning"), Does.Contain("is slow"), "a sync that hangs");
+    }
+
+    private Case CaseOf(string name) => name switch
+    {
+        "NoLeader" => new("leader none", () => Each([2, 3], node => node.Crash()), StartAll),
+        "MemberSilent" => new("Node 3 of the cluster has not answered", () => Cluster[3].Crash(), StartAll),
+        "NodeDown" => new("no answer", () => Cluster[3].Crash(), StartAll),
+        "SeveralLeaders" or "ForeignClusters" => new("another cluster",
+            () => Replace(Cluster[3], $"--raft.bootstrap {Cluster[3].Address}"),
+            () => Replace(Cluster[3], "--raft.id 0")),
+        "DiskFull" => new("The disk of node 2 has", () => Cluster[2].FillDisk(1_000_000), () => Cluster[2].FreeDisk()),
+        "FileDamaged" => new("node 2 has damaged files", () => DamageSnapshot(canReplace: false),
+            () => Send(2, "CONFIG SET raft.snapshot-fail no")),
+        "DiskUnreliable" => new("has damaged 1 files", () => DamageSnapshot(canReplace: true),
+            () => Cluster[2].Restart()),
+        "MemoryFull" => new("% of maxmemory", () => Cluster[1].Call("SETRANGE a 235000 x"),
+            () => Send(1, "CONFIG SET maxmemory 1mb"), "--maxmemory 250000"),
+        "MemberTooSmall" => new("node 3 has memory for 1 MB", () => Resize(Cluster[3], 8 << 20),
+            () => Resize(Cluster[3], Cluster.Settings.Memory)),
+        "StateDiffers" => new("its data differed", () =>
+        {
+            Cluster[2].Call("RAFT.DEBUG EXEC SET stray 1");
+            Cluster[1].Call("RAFT.COMPARE");
+        }, () => Skip(TimeSpan.FromHours(1))),
+        "NodeHeld" => new("it is held at entry", Hold, () => Send(3, "RAFT.HELD RELOAD")),
+        "AccessDiffers" => new("other users or passwords", () => Restart(Cluster[2], "--user ann on >secret +get"),
+            () => Restart(Cluster[2], "")),
+        "CertificateExpires" => AuthorityExpires(),
+        "BackupOld" => new("backup-to hangs", () => Cluster.Store.Latency = TimeSpan.FromSeconds(60),
+            () => Cluster.Store.Heal(), "--backup-to store --backup-archive-every 0 --backup-every 10"),
+        "ArchiveLate" => new("backup-to hangs", () => Cluster.Store.Latency = TimeSpan.FromSeconds(60),
+            () => Cluster.Store.Heal(), Archive),
+        "ArchiveGap" => new("the log archive has a gap", () =>
+        {
+            ArchiveElsewhere();
+            Cluster[1].Compact();
+            Send(2, "RAFT.TRANSFER_LEADER 1");
+        }, () => Skip(TimeSpan.FromHours(25)), Archive),
+        "BackupsMissing" => new("backup-to lacked entries", ArchiveElsewhere, () =>
+        {
+            Cluster[2].Store = Cluster.Store;
+            Restart(Cluster[2], "");
+            Cluster.RunFor(15_000);
+            Skip(TimeSpan.FromHours(25));
+        }, Archive),
+        "RestoreUnfinished" => new("a restore is unfinished", () => Cluster[1].Call("RAFT.RESTORE BEGIN REPLACE"),
+            () => Follow(1, "RAFT.RESTORE ABORT")),
+        "SnapshotOld" => new("The newest snapshot of node 2", () =>
+        {
+            Send(2, "CONFIG SET raft.snapshot-fail yes");
+            Cluster[2].Call("RAFT.DEBUG COMPACT");
+            Skip(TimeSpan.FromDays(8));
+        }, () =>
+        {
+            Send(2, "CONFIG SET raft.snapshot-fail no");
+            Follow(2, "RAFT.DEBUG COMPACT");
+        }),
+        "ClockOff" => new("The clock of node 2 is 3 s off", () => Cluster[2].ClockSkew = TimeSpan.FromSeconds(3),
+            () => Cluster[2].ClockSkew = TimeSpan.Zero),
+        "ClusterTimeAhead" => new("s ahead of the clocks", () =>
+        {
+            Skip(TimeSpan.FromSeconds(30));
+            Skip(TimeSpan.FromSeconds(-30));
+        }, () => Cluster.RunFor(30_000)),
+        "MaxMemoryLowered" => new("maxmemory is lowered", () => Send(1, "CONFIG SET maxmemory 100gb"),
+            () => Send(1, "CONFIG SET maxmemory 1gb")),
+        "OptionsDiffer" => new("timeout '0' (the group has '60')", () =>
+        {
+            Each([1, 2, 3], node =>
+            {
+                File.WriteAllText(node.ConfigFile = _directory[$"{node.Id}.conf"], "");
+                Restart(node, "");
+            });
+            Send(1, "CONFIG SET timeout 60");
+        }, () => Each([1, 2, 3], node => Follow(node.Id, "CONFIG REWRITE"))),
+        "SourceLost" => new("10.0.0.99:6379 is not followed", () => Send(1, "REPLICAOF 10.0.0.99 6379"),
+            () => Follow(1, "REPLICAOF NO ONE")),
+        "DiskSlow" => new("The disk of node 2 is slow: a sync takes 300 ms", () => Sync(times: 60, milliseconds: 300),
+            () => Write(times: 10, pause: 100)),
+        "NoCluster" => new("raft.cluster-name is", () => Restart(Cluster.AddNode(), "--raft.cluster-name other"),
+            () => Restart(Cluster[4], "")),
+        "LinkRefused" => new("set raft.cluster-password", () => Restart(Cluster[3], "--raft.cluster-password wrong"),
+            () => Send(3, "CONFIG SET raft.cluster-password ours"),
+            "--raft.cluster-user nodes --raft.cluster-password ours"),
+        _ => throw new AssertionException($"Add the cause and the cure of {name} here."),
+    };
+
+    /// <summary>The authority is extended with the same key, and all files are renewed, as cert-manager does.</summary>
+    private Case AuthorityExpires()
+    {
+        using ECDsa authorityKey = TestCertificates.NewKey(), key = TestCertificates.NewKey();
+        CertificateRequest request = new("CN=authority", authorityKey, HashAlgorithmName.SHA256);
+        request.CertificateExtensions.Add(X509BasicConstraintsExtension.CreateForCertificateAuthority());
+        DateTimeOffset start = SimulatedTime.Start.AddDays(-900);
+        using X509Certificate2 old = request.CreateSelfSigned(start, SimulatedTime.Start.AddDays(20));
+        using X509Certificate2 extended = request.CreateSelfSigned(start, SimulatedTime.Start.AddDays(3650));
+        using X509Certificate2 own =
+            TestCertificates.Certify(key, "node", extended, start, SimulatedTime.Start.AddDays(90), []);
+        new PemPair(own.ExportCertificatePem(), key.ExportPkcs8PrivateKeyPem()).Write(_directory["node"]);
+        File.WriteAllText(_directory["ca.crt"], old.ExportCertificatePem());
+        string renewed = extended.ExportCertificatePem();
+        return new Case("tls-ca-cert-file: the certificate 'CN=authority' expires on", () =>
+        {
+            Cluster[2].Arguments =
+            [
+                "--tls-replication", "yes", "--tls-ca-cert-file", _directory["ca.crt"],
+                "--tls-cert-file", _directory["node.crt"], "--tls-key-file", _directory["node.key"],
+            ];
+            Restart(Cluster[2], "");
+            Skip(TimeSpan.FromDays(7));
+        }, () =>
+        {
+            File.WriteAllText(_directory["ca.crt"], renewed);
+            Follow(2, "CONFIG SET tls-ca-cert-file '[^']+'");
+        });
+    }
+
+    private void Hold()
+    {
+        SimulatedNode node = Cluster[3];
+        Restart(node, FatalEntries.Options);
+        Send(1, "SET fatal:throw x");
+        Await("the node to be held", () =>
+        {
+            if (node.HasDiedInEntry)
+                node.Restart();
+
+            return node.Held is not null;
+        });
+    }
+
+    private void DamageSnapshot(bool canReplace)
+    {
+        Write(times: 1, pause: 100);
+        Cluster[2].Compact();
+        Send(2, $"CONFIG SET raft.snapshot-fail {(canReplace ? "no" : "yes")}");
+        Cluster[2].Damage.Flip(DamagedFile.Snapshot, place: 74);
+    }
+
+    /// <summary>Node 2 leads, and has a destination of its own.</summary>
+    private void ArchiveElsewhere()
+    {
+        Write(times: 1, pause: 1500, bytes: 40_000);
+        Cluster[2].Store = new SimulatedStore();
+        Restart(Cluster[2], "");
+        Cluster.Converge();
+        Send(1, "RAFT.TRANSFER_LEADER 2");
+        Write(times: 2, pause: 1500, bytes: 40_000);
+    }
+
+    /// <summary>Sends the command that the advice names.</summary>
+    private void Follow(int node, string pattern)
+    {
+        Assert.That(_advice, Does.Match(pattern));
+        Send(node, Regex.Match(_advice, pattern).Value);
+    }
+
+    private void Send(int node, string command) => Assert.That(Cluster[node].Call(command), Is.EqualTo("OK"), command);
+
+    private void Write(int times, int pause, int bytes = 100)
+    {
+        for (int i = 0; i < times; i++, Cluster.RunFor(pause))
+            Send(Cluster.Leader.Id, $"SET key {new string('x', bytes)}");
+    }
+
+    /// <summary>The simulator delays a sync before it begins, so its duration is recorded here.</summary>
+    private void Sync(int times, int milliseconds)
+    {
+        for (int i = 0; i < times; i++, Cluster.RunFor(milliseconds))
+            Cluster[2].Post(() => SyncsOfNode2.Count(TimeSpan.FromMilliseconds(milliseconds)));
+    }
+
+    /// <summary>Sets all clocks, and writes the new time to the log.</summary>
+    private void Skip(TimeSpan time)
+    {
+        Each([1, 2, 3], node => node.ClockSkew += time);
+        Cluster.RunFor(1000);
+        Write(times: 1, pause: 1000);
+    }
+
+    private void Resize(SimulatedNode node, long memory)
+    {
+        node.Memory = memory;
+        Restart(node, "");
+    }
+
+    private void Replace(SimulatedNode node, string options)
+    {
+        node.ReplaceDisk();
+        Restart(node, options);
+    }
+
+    private void Restart(SimulatedNode node, string options)
+    {
+        node.Options = options;
+        node.Restart();
+        Cluster.RunFor(1000);
+    }
+
+    private void StartAll() => Each([1, 2, 3], node => node.Start());
+
+    private void Each(int[] ids, Action<SimulatedNode> act) => Array.ForEach(ids, id => act(Cluster[id]));
+
+    private void Await(string what, Func<bool> condition, int seconds = 120)
+    {
+        TimeSpan end = Cluster.Now + TimeSpan.FromSeconds(seconds);
+        do
+        {
+            Assert.That(Cluster.Now, Is.LessThan(end), () =>
+                $"waiting for {what}\n{string.Join('\n', Cluster.Nodes.SelectMany(node => node.Warnings))}");
+            Cluster.RunFor(3000);
+        }
+        while (!condition());
+    }
+
+    /// <param name="Says">What status and the log say.</param>
+    /// <param name="Cause">Makes the condition hold in a healthy cluster of three, which node 1 leads.</param>
+    /// <param name="Cure">What the advice says, or the time that passes.</param>
+    /// <param name="Options">Those of all nodes.</param>
+    private sealed record Case(string Says, Action Cause, Action Cure, string Options = "");
+}

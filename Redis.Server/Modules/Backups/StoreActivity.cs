@@ -1,0 +1,29 @@
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>
+/// Remembers why work with backup-to does not succeed. A store that hangs causes no error, and so no line in the log.
+/// Used by one thread, and readable from any.
+/// </summary>
+internal sealed class StoreActivity
+{
+    private const int HungSeconds = 10;
+    private const long Never = long.MaxValue / 2;
+
+    private long _beganAt = Never;
+    private volatile string _failure = "";
+
+    /// <summary>The cause of a delay; null if none is known.</summary>
+    public string? Obstacle =>
+        (Platform.TickCount - Volatile.Read(ref _beganAt)) / 1000 is >= HungSeconds and long seconds
+            ? $"an attempt has been running for {seconds} s. Check whether the disk or the program of backup-to hangs"
+        : _failure is [_, ..] failure ? $"the last attempt failed: {failure}" : null;
+
+    public void Begin() => Volatile.Write(ref _beganAt, Platform.TickCount);
+
+    /// <param name="failure">Empty after a success.</param>
+    public void End(string failure)
+    {
+        _failure = failure;
+        Volatile.Write(ref _beganAt, Never);
+    }
+}
