@@ -64,8 +64,8 @@ internal sealed class TlsMemoryTests
         for (; process.Data < MaxData; process.Data += 1 << 20)
             process.Run(1);
 
-        Assert.That(process.Clients, Is.InRange(450, 570));
-        Assert.That(process.Peak, Is.AtMost(Ceiling + (6 << 20)));
+        Assert.That(process.Clients, Is.InRange(430, 500));
+        Assert.That(process.Peak, Is.AtMost(Ceiling + (2 << 20)));
     }
 
     [Test]
@@ -84,7 +84,7 @@ internal sealed class TlsMemoryTests
 
         Assert.That(clients, Is.EqualTo(800));
         Assert.That(process.Clients, Is.InRange(400, 700));
-        Assert.That(process.Peak, Is.AtMost(Ceiling + (6 << 20)));
+        Assert.That(process.Peak, Is.AtMost(Ceiling + (2 << 20)));
     }
 
     [Test]

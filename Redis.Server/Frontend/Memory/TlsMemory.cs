@@ -25,6 +25,9 @@ internal sealed class TlsMemory(
     private const int HandshakeBytes = ConnectionBytes / 2;
     private const int GrowthBytes = ConnectionBytes / 4;
 
+    // The kernel's memory for a socket counts towards the container too, but not towards the size of the process.
+    private const int SocketBytes = 8 << 10;
+
     // Even a full node has space for connections of this part of its container.
     private const int AllowanceDivisor = 16;
 
@@ -70,7 +73,7 @@ internal sealed class TlsMemory(
     public bool MayGrow()
     {
         resident.MakeSpaceFor(GrowthBytes);
-        return resident.FreeBytes >= 0 || countClients() <= _allowance;
+        return !MustClose(countClients());
     }
 
     /// <summary>Called ten times a second.</summary>
@@ -91,18 +94,22 @@ internal sealed class TlsMemory(
         long leastData = maxData is { } most
             ? Math.Max(most / 2, most - ((long)excess * ConnectionBytes)) : MemoryBudget.Unlimited;
         bool isLimited = IsExhausted || DataLimit < maxData;
-        if ((resident.FreeBytes < 0 && excess > 0) || IsWorthMeasuring(clients, isLimited, _fittingData > leastData))
+        if (MustClose(clients) || IsWorthMeasuring(clients, isLimited, _fittingData > leastData))
         {
             resident.ReleaseFor(0);
             long free = resident.FreeBytes;
             (_checks, _measuredClients, _fittingData) = (0, clients, data + free - _wantedFree);
-            if (free < 0)
-                closeClients((int)Math.Min(excess, ((_minFree / 2) - free) / ConnectionBytes));
+            if (MustClose(clients))
+                closeClients((int)Math.Min(excess, ((_minFree * 3 / 4) - free) / ConnectionBytes));
         }
 
         Volatile.Write(ref _dataLimit, Math.Max(_fittingData, leastData));
         WarnOnce(clients, IsExhausted || DataLimit < Math.Min(data, maxData ?? 0), isLimited);
     }
+
+    // This stays well below the free bytes at which clients are refused, so that accepting one does not end another.
+    private bool MustClose(int clients) =>
+        clients > _allowance && resident.FreeBytes < Math.Min((long)clients * SocketBytes, _minFree / 2);
 
     private bool IsWorthMeasuring(int clients, bool isLimited, bool mayEvictMore)
     {
