@@ -144,6 +144,35 @@ internal sealed class RecipeTests(BurstTarget target, int connections) : BurstFi
     }
 
     [Test]
+    public void IdsThatCountWithinTheMillisecond_NeverUseItUp()
+    {
+        // The usual generator asks TIME again instead of failing, and would never end.
+        const string next = Now + """
+            local tick = string.format('%.0f', math.floor(now / 1000))
+            local serial = redis.call('HINCRBY', KEYS[1], tick, 1)
+            assert(serial <= 340)
+            return tick .. '-' .. serial
+            """;
+
+        Assert.That(TextsOf(Burst(_ => [Script(next)], count: 1000)).Distinct().Count(), Is.EqualTo(1000));
+    }
+
+    [Test]
+    public void SamplingByTheLastDigits_TakesItsShare_OfABurstAndOfSingleCalls()
+    {
+        Request sample = Script(Now + "redis.call('INCR', KEYS[1]) return t[2] % 100 < 25 and 1 or 0");
+        long sampled = 0;
+        for (int call = 0; call < 100; call++, Pass(1))
+        {
+            _clients[0].Send([sample]);
+            sampled += NumberOf(_clients[0].Read()!);
+        }
+
+        Assert.That(sampled, Is.InRange(4, 50));
+        Assert.That(Burst(_ => [sample]).Sum(NumberOf), Is.InRange(15, 90));
+    }
+
+    [Test]
     public void TheTimesOfTransactions_Increase_AndStandStillWithinEach()
     {
         Reply[] replies = Burst(_ =>
@@ -195,14 +224,14 @@ internal sealed class RecipeTests(BurstTarget target, int connections) : BurstFi
     private Reply Call(params string[] words) => _clients[0].Call(words);
 
     /// <summary>Sends all calls before it reads a reply, and returns the last reply of each call.</summary>
-    private Reply[] Burst(Func<int, Request[]> requestsOf)
+    private Reply[] Burst(Func<int, Request[]> requestsOf, int count = Calls)
     {
-        Request[][] calls = [.. Enumerable.Range(0, Calls).Select(requestsOf)];
+        Request[][] calls = [.. Enumerable.Range(0, count).Select(requestsOf)];
         foreach ((int number, Connection client) in _clients.Index())
             client.Send(calls.Where((_, call) => call % _clients.Length == number).SelectMany(requests => requests));
 
-        Reply[] replies = new Reply[Calls];
-        for (int call = 0; call < Calls; call++)
+        Reply[] replies = new Reply[count];
+        for (int call = 0; call < count; call++)
         {
             foreach (Request request in calls[call])
             {

@@ -89,7 +89,67 @@ internal sealed class TimeTests : FreshSimulation
         client.Send(Enumerable.Repeat("EVAL \"local t = redis.call('TIME') redis.call('SET', 'k', 1, 'PX', 1000) "
             + "return redis.call('PEXPIRETIME', 'k') - t[1] * 1000 - math.floor(t[2] / 1000)\" 0", 500));
 
-        Assert.That(client.ReadReplies(500).Select(reply => reply.AsString), Is.All.EqualTo("1000"));
+        // The first calls have exactly that millisecond, and the burst spills into the next three.
+        string[] lives = [.. client.ReadReplies(500).Select(reply => reply.AsString)];
+        Assert.That(lives[..15], Is.All.EqualTo("1000"));
+        Assert.That(lives, Is.All.AnyOf("1000", "999", "998", "997"));
+    }
+
+    [Test]
+    public void ForALoneClient_TheLastDigitsVary([Values(Read, Write)] string script)
+    {
+        using SimulatedClient client = Cluster[1].Connect();
+        List<long> digits = [];
+        for (int i = 0; i < 200; i++, Cluster.RunFor(2))
+            digits.Add(Ask(client, script) % 100);
+
+        Assert.That(digits.Distinct().Count(), Is.GreaterThan(70));
+        Assert.That(digits.Count(last => last % 2 == 0), Is.InRange(70, 130));
+    }
+
+    [Test]
+    public void InABurst_AtMost200WritesShareAMillisecond_AndAllLastDigitsOccur()
+    {
+        ScriptClock clock = new();
+        long[] times = [.. Enumerable.Range(0, 70_000).Select(_ => clock.Next(TwoHours))];
+
+        Assert.That(times.CountBy(time => time / 1000).Max(group => group.Value), Is.LessThanOrEqualTo(200));
+        Assert.That(times.CountBy(time => time % 100).Select(group => group.Value).ToArray(),
+            Has.Length.EqualTo(100).And.All.InRange(600, 800));
+    }
+
+    [TestCase(150, 1)]
+    [TestCase(300, 401)]
+    [TestCase(900, 701)]
+    [TestCase(2000, 901)]
+    public void UnderASustainedLoad_TimeStaysNearClusterTime(int perMillisecond, int mostAhead)
+    {
+        ScriptClock clock = new();
+        long previous = 0, ahead = 0, leastStep = long.MaxValue;
+        for (long now = TwoHours; now < TwoHours + 2000; now++)
+        {
+            for (int i = 0; i < perMillisecond; i++)
+            {
+                long time = clock.Next(now);
+                (leastStep, previous) = (Math.Min(leastStep, time - previous), time);
+                ahead = Math.Max(ahead, (time / 1000) - now);
+            }
+        }
+
+        Assert.That(ahead, Is.LessThanOrEqualTo(mostAhead));
+        Assert.That(leastStep, perMillisecond <= 1000 ? Is.Positive : Is.Zero);
+    }
+
+    [Test]
+    public void InGroupVersion8_WritesCountSingleMicroseconds()
+    {
+        Cluster = new SimulatedCluster(new ClusterSettings()) { VersionLimit = GroupVersion.SpacedScriptTime - 1 };
+        Cluster.Form();
+        using SimulatedClient client = Cluster[1].Connect();
+        client.Send(Write, Write, Write);
+
+        Assert.That(client.ReadReplies(3).Select(reply => MicrosecondsOf(reply) % 1000),
+            Is.EqualTo(new long[] { 100, 101, 102 }));
     }
 
     [Test]
@@ -133,7 +193,8 @@ internal sealed class TimeTests : FreshSimulation
         restored.Restore(extras);
 
         Assert.That(times, Is.Unique.And.Ordered);
-        Assert.That(restored.Next(TwoHours + 1), Is.EqualTo(times[^1] + 1));
+        Assert.That(restored.Next(TwoHours + 1),
+            Is.EqualTo(clock.Next(TwoHours + 1)).And.GreaterThan(times[^1]));
         Assert.That(restored.Next(5) / 1000, Is.EqualTo(5));
         Assert.That(() => restored.Restore(new RdbExtras { { "raft-script-time", "x"u8.ToArray() } }),
             Throws.TypeOf<FormatException>());

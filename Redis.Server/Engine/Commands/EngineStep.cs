@@ -16,13 +16,15 @@ internal sealed class EngineStep(CommandContext context)
     private long _seed; // beside the term; the generator is seeded only when it is used
     private long _reads;
     private long _microseconds; // 0 until the step asks for the time
-    private long _microsecondsOfLastRead;
 
     /// <summary>The entry being applied; for a read, the last applied one.</summary>
     public EntryPosition Entry { get; private set; }
 
     /// <summary>Changes with each entry, also with one that is applied again after an earlier snapshot.</summary>
     public long EntriesBegun { get; private set; }
+
+    /// <summary>The value of TIME that this node has last counted for a read; 0 if there was none.</summary>
+    public long MicrosecondsOfLastRead { get; private set; }
 
     /// <summary>True while an entry is applied, false during a read. Only entries may change state.</summary>
     public bool IsApplying { get; private set; }
@@ -88,7 +90,10 @@ internal sealed class EngineStep(CommandContext context)
             return LeaderClockNow * 1000;
 
         if (_microseconds == 0)
-            _microseconds = IsApplying ? _state.ScriptClock.Next(context.Now) : clockOfRead?.Invoke() ?? NextForRead();
+        {
+            _microseconds = IsApplying ? _state.ScriptClock.Next(context.Now, context.Version)
+                : clockOfRead?.Invoke() ?? NextForRead();
+        }
 
         return _microseconds;
     }
@@ -160,7 +165,7 @@ internal sealed class EngineStep(CommandContext context)
         if (_state.ScriptClock.LatestAt(now) is var latest && latest >= now * 1000)
             return latest;
 
-        return _microsecondsOfLastRead = _microsecondsOfLastRead / 1000 == now
-            ? Math.Min(_microsecondsOfLastRead + 1, (now * 1000) + 999) : now * 1000;
+        return MicrosecondsOfLastRead = MicrosecondsOfLastRead / 1000 == now
+            ? Math.Min(MicrosecondsOfLastRead + 1, (now * 1000) + 999) : ScriptClock.FirstOfRead(now, context.Version);
     }
 }

@@ -9,13 +9,22 @@ namespace Redis.Server.Engine.Commands;
 /// milliseconds, which a whole batch shares. But rate limiters, queues and id generators name things after TIME, so
 /// each request must get a later value than the one before, as in Redis.
 /// </summary>
+/// <remarks>
+/// Scripts also rely on what a real clock does. An id generator counts within the millisecond, and loops once its few
+/// hundred numbers are used up, so values are spaced. Others sample by the last two digits, so those vary.
+/// </remarks>
 internal sealed class ScriptClock : ISnapshotPart
 {
     private const string Field = "raft-script-time";
 
     // Reads count from the start of a millisecond, and cannot change this state. Entries begin here, so that time does
     // not go back from a read to the next write.
-    private const int FirstMicrosecond = 100;
+    private const int FirstMicrosecond = 200;
+    private const int LegacyFirstMicrosecond = 100;
+
+    // An entry begins early enough that the next few still have the millisecond by which keys expire.
+    private const int EntryJitter = 700;
+    private const int ReadJitter = 100;
 
     // A burst spills into the next few milliseconds. A value further ahead has come with an imported file, from a
     // cluster with another time, and must not separate TIME from the clock that expires keys.
@@ -26,8 +35,30 @@ internal sealed class ScriptClock : ISnapshotPart
     /// <summary>The latest value that an entry got, as seen at a time in milliseconds; 0 if there is none.</summary>
     public long LatestAt(long now) => _latest - (now * 1000) > MaxMicrosecondsAhead ? 0 : _latest;
 
+    /// <summary>The value of a node's first read in a millisecond.</summary>
+    public static long FirstOfRead(long now, int version) =>
+        (now * 1000) + (version < GroupVersion.SpacedScriptTime ? 0 : Hash(now, 0) % ReadJitter);
+
     /// <summary>Takes the value for a request of an entry with this timestamp.</summary>
-    public long Next(long now) => _latest = Math.Max(LatestAt(now) + 1, (now * 1000) + FirstMicrosecond);
+    public long Next(long now, int version = GroupVersion.Newest)
+    {
+        (long latest, long start) = (LatestAt(now), now * 1000);
+        if (version < GroupVersion.SpacedScriptTime)
+            return _latest = Math.Max(latest + 1, start + LegacyFirstMicrosecond);
+
+        uint random = Hash(now, latest);
+        if (latest < start + FirstMicrosecond)
+            return _latest = start + FirstMicrosecond + (random % EntryJitter);
+
+        // Under a load that lasts, the spacing yields, so that TIME stays near the clock that expires keys.
+        return _latest = latest + (latest - start) switch
+        {
+            < 400_000 => 5 + (random % 2),
+            < 700_000 => 3,
+            < 900_000 => 1,
+            _ => 0,
+        };
+    }
 
     public void Save(RdbExtras extras)
     {
@@ -38,4 +69,12 @@ internal sealed class ScriptClock : ISnapshotPart
     public void Restore(RdbExtras extras) => _latest = extras.Find(Field) is not { } text ? 0
         : Numbers.TryParseInteger(text, out long latest) ? latest
         : throw new FormatException($"the field {Field} is not a number");
+
+    /// <summary>Multiplies twice by 2^64 over the golden ratio, because once leaves a pattern in near inputs.</summary>
+    private static uint Hash(long now, long latest)
+    {
+        const ulong golden = 0x9E3779B97F4A7C15;
+        ulong mixed = unchecked((ulong)(now + latest) * golden);
+        return (uint)(unchecked((mixed ^ (mixed >> 29)) * golden) >> 32);
+    }
 }

@@ -107,6 +107,9 @@ internal static class GroupVersion
     /// <summary>TIME in scripts and transactions counts microseconds (<see cref="Commands.ScriptClock"/>).</summary>
     public const int ScriptMicroseconds = 8;
 
+    /// <summary>At most 200 writes share a millisecond of TIME, and its last digits vary.</summary>
+    public const int SpacedScriptTime = 9;
+
     /// <summary>Scripts may call node-local commands (INFO). The leader's reply is replicated as an entry.</summary>
     public const int ScriptNodeQueries = 3;
 
