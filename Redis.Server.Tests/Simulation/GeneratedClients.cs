@@ -191,7 +191,7 @@ internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory hist
         {
             Inner = inner,
             Token = hasToken ? Encoding.Latin1.GetString(request.Args[1]) : null,
-            MayPop = command is not (null or ScriptCommand) && command.Takes(args)
+            MayPop = command is not (null or ScriptCommand) && command.Pops(args)
                 && (!hasToken || command.MayWait(args)),
             MayBlockForever = command?.MayWait(args) == true && !inner.Args[^1].AsSpan().StartsWith("0."u8),
         };

@@ -72,16 +72,13 @@ internal sealed class RespWriter : IDisposable
     public Func<long, bool>? HasMemoryFor { get; set; }
 
     /// <summary>
-    /// The length above which the reply is dropped and <see cref="IsDeferred"/> is set. The caller then generates the
-    /// reply again on a thread where it does not delay other clients.
+    /// The length above which the reply is dropped and <see cref="ExceedsInlineLimit"/> is set. The caller then
+    /// generates the reply again on a thread where it does not delay other clients.
     /// </summary>
     public int DeferralThreshold { get; set; } = int.MaxValue;
 
-    /// <summary>
-    /// Whether the reply was dropped for exceeding <see cref="DeferralThreshold"/>. This is unrelated to
-    /// <see cref="BeginDeferred"/>.
-    /// </summary>
-    public bool IsDeferred { get; private set; }
+    /// <summary>Whether the reply was dropped for exceeding <see cref="DeferralThreshold"/>.</summary>
+    public bool ExceedsInlineLimit { get; private set; }
 
     /// <summary>
     /// Whether the reply was dropped as too long (<see cref="MayGrowTo"/>, <see cref="DeferralThreshold"/>). Output is
@@ -155,7 +152,7 @@ internal sealed class RespWriter : IDisposable
         ErrorCount = 0;
         IsMuted &= !IsDropped; // undo the muting by Drop
         IsDropped = false;
-        IsDeferred = false;
+        ExceedsInlineLimit = false;
         IsOutOfMemory = false;
         if (_buffer.Length > MaxRetainedSize)
             Dispose();
@@ -526,7 +523,7 @@ internal sealed class RespWriter : IDisposable
         if ((long)Length + size > DeferralThreshold && !IsDropped)
         {
             Drop();
-            IsDeferred = true;
+            ExceedsInlineLimit = true;
         }
 
         if (MayGrowTo is { } mayGrowTo && Length > MaxRetainedSize && !mayGrowTo((long)Length + size))

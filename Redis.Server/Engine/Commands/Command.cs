@@ -63,7 +63,7 @@ internal class Command
         Handler = handler;
         Keys = keys;
         bool mayRunPop = MayWrite && (categories & AclCategories.Scripting) != 0;
-        TakesIf = keys.Any(key => mayRunPop || (key.Flags & Popped) == Popped) ? Always : null;
+        PopsIf = keys.Any(key => mayRunPop || (key.Flags & Popped) == Popped) ? Always : null;
         SingleKeyPosition =
             keys is [{ Begin: BeginSearch.Index, Find: FindKeys.Range, LastKey: 0 } one] ? one.Position : 0;
     }
@@ -242,9 +242,9 @@ internal class Command
     /// Selects the pops: the calls whose reply may be the only copy of what they remove. The default is all calls of a
     /// script that may write, and of a command that reads and deletes through one key.
     /// </summary>
-    public CallPredicate? TakesIf { get; init; }
+    public CallPredicate? PopsIf { get; init; }
 
-    public bool Takes(in CommandArgs args) => TakesIf?.Invoke(args) == true;
+    public bool Pops(in CommandArgs args) => PopsIf?.Invoke(args) == true;
 
     /// <summary>Selects the calls of a blocking command that may block; null if all may.</summary>
     public CallPredicate? WaitsIf { get; init; }

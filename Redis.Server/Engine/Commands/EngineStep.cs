@@ -58,7 +58,7 @@ internal sealed class EngineStep(CommandContext context)
     /// result to store (<see cref="CurrentRequest.NeedsWriteBack"/>). Or its reply may be too long for a network
     /// thread, so that the apply thread must build it.
     /// </summary>
-    public bool WillRunAgain => context.Reply.IsDeferred
+    public bool WillRunAgain => context.Reply.ExceedsInlineLimit
         || (_databases.LeaderClock > 0 && (_databases.SawExpiredKey || context.Request.NeedsWriteBack));
 
     /// <summary>Random numbers, the same for this entry on every replica.</summary>

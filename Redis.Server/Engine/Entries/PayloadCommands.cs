@@ -83,19 +83,19 @@ internal sealed class PayloadCommands(CommandTable table) : ITransactionReader
     }
 
     /// <summary>Whether the request is or contains a pop. With a token it is none: a retry gets its reply.</summary>
-    public bool Takes(ReadOnlySpan<byte> payload)
+    public bool Pops(ReadOnlySpan<byte> payload)
     {
-        bool takes = false;
+        bool pops = false;
         payload = FramesIn(payload);
         while (TryTake(ref payload, out Command? command, out CommandArgs args, unwrapsOnce: false))
         {
             if (command == OnceCommand.Row)
                 return false;
 
-            takes |= command?.Takes(args) == true;
+            pops |= command?.Pops(args) == true;
         }
 
-        return takes;
+        return pops;
     }
 
     /// <summary>Folds the commands into one value, beginning with the default.</summary>

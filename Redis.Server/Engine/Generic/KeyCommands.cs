@@ -25,10 +25,10 @@ internal static class KeyCommands
         new("rename", 3, CommandFlags.Write, AclCategories.Keyspace, Rename,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete),
             Keys.At(2, KeyFlags.Overwrite | KeyFlags.Update))
-        { Traits = CommandTraits.MayGrow | CommandTraits.ReportsTarget, TakesIf = null },
+        { Traits = CommandTraits.MayGrow | CommandTraits.ReportsTarget, PopsIf = null },
         new("renamenx", 3, CommandFlags.Write | CommandFlags.Fast, AclCategories.Keyspace, RenameNx,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete),
-            Keys.At(2, KeyFlags.Overwrite | KeyFlags.Insert)) { Traits = CommandTraits.MayGrow, TakesIf = null },
+            Keys.At(2, KeyFlags.Overwrite | KeyFlags.Insert)) { Traits = CommandTraits.MayGrow, PopsIf = null },
         new("flushall", -1, CommandFlags.Write, AclCategories.Keyspace | AclCategories.Dangerous, FlushAll),
         new("flushdb", -1, CommandFlags.Write, AclCategories.Keyspace | AclCategories.Dangerous, FlushDb),
         new("dbsize", 1, CommandFlags.ReadOnly | CommandFlags.Fast, AclCategories.Keyspace, DbSize),

@@ -126,7 +126,7 @@ internal static class OutageRules
 
     /// <summary>The policy of one command, which <see cref="ClientRequest.Classify"/> gives to its request.</summary>
     public static OutagePolicy PolicyOf(Command command, in CommandArgs args) =>
-        command.Takes(args) ? command is ScriptCommand ? OutagePolicy.Script : OutagePolicy.Pop
+        command.Pops(args) ? command is ScriptCommand ? OutagePolicy.Script : OutagePolicy.Pop
         : IsLock(command, args) ? OutagePolicy.CloseInsteadOfError : OutagePolicy.Plain;
 
     public static OutagePolicy Max(OutagePolicy one, OutagePolicy other) => one > other ? one : other;

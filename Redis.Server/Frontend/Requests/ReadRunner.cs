@@ -89,7 +89,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         }
 
         // The reply was discarded. Either it was too long for a network thread, or the read needs a log entry first.
-        return _context.Reply.IsDeferred ? DeferToApplyThread(queue)
+        return _context.Reply.ExceedsInlineLimit ? DeferToApplyThread(queue)
             : !TryWaitForEntry(queue, read, _context.Request.NeedsWriteBack ? read.Payload.ToArray() : null);
     }
 

@@ -28,7 +28,7 @@ internal static class SetCommands
             Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)),
         new("smove", 4, CommandFlags.Write | CommandFlags.Fast, AclCategories.Set, SMove,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete),
-            Keys.At(2, KeyFlags.ReadWrite | KeyFlags.Insert)) { Traits = CommandTraits.MayGrow, TakesIf = null },
+            Keys.At(2, KeyFlags.ReadWrite | KeyFlags.Insert)) { Traits = CommandTraits.MayGrow, PopsIf = null },
         new("sinter", -2, CommandFlags.ReadOnly, AclCategories.Set, SetAlgebra.SInter,
             Keys.Range(1, -1, KeyFlags.ReadOnly | KeyFlags.Access)),
         new("sinterstore", -3, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.Set, SetAlgebra.SInterStore,

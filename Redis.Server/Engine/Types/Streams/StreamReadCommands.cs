@@ -23,7 +23,7 @@ internal static class StreamReadCommands
             Effect = EffectForm.None,
             Since = GroupVersion.Streams, WaitsIf = StreamReadArguments.HasBlock,
             QuickIf = StreamReadArguments.IsSmallRead, KeyParser = StreamReadArguments.ParseKeys,
-            WakesAt = StreamClaimWait.NextTime, Traits = CommandTraits.MayGrow, TakesIf = Command.Always,
+            WakesAt = StreamClaimWait.NextTime, Traits = CommandTraits.MayGrow, PopsIf = Command.Always,
         },
     ];
 

@@ -18,7 +18,7 @@ internal static class StringCommands
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update | KeyFlags.VariableFlags))
         {
             Effect = EffectForm.String, Traits = CommandTraits.MayRunInline, KeyFlagsOf = KeyFlagsOfSet,
-            TakesIf = static args => args.Count > 3 && (KeyFlagsOfSet(args) & KeyFlags.Access) != 0,
+            PopsIf = static args => args.Count > 3 && (KeyFlagsOfSet(args) & KeyFlags.Access) != 0,
         },
         new("setnx", 3, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Fast, AclCategories.String, SetNx,
             Keys.At(1, KeyFlags.Overwrite | KeyFlags.Insert)),
@@ -33,7 +33,7 @@ internal static class StringCommands
         new("getdel", 2, CommandFlags.Write | CommandFlags.Fast, AclCategories.String, GetDel,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete)),
         new("getset", 3, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Fast, AclCategories.String, GetSet,
-            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update)) { TakesIf = Command.Always },
+            Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update)) { PopsIf = Command.Always },
         new("mget", -2, CommandFlags.ReadOnly | CommandFlags.Fast, AclCategories.String, MGet,
             Keys.Range(1, -1, KeyFlags.ReadOnly | KeyFlags.Access)),
         new("mset", -3, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.String, MSet,

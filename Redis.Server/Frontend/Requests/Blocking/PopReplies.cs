@@ -54,9 +54,9 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
             return false;
 
         // Only the client's node can build the reply to a local command.
-        bool takes = request.Command?.Takes(request.Args) ?? (request.Payload.Span is [EntryPayload.Transaction, ..]
-            && _commands.Takes(payload) && !_commands.Any(payload, static command => command.Has(CommandFlags.Local)));
-        if (!takes)
+        bool pops = request.Command?.Pops(request.Args) ?? (request.Payload.Span is [EntryPayload.Transaction, ..]
+            && _commands.Pops(payload) && !_commands.Any(payload, static command => command.Has(CommandFlags.Local)));
+        if (!pops)
             return false;
 
         (_reply.Version, _reply.ErrorWritten) = (new Envelope(payload).IsResp3 ? 3 : 2, context.Reply.ErrorWritten);
