@@ -70,7 +70,8 @@ internal sealed class EvictionEntryTests
 
     [Test]
     public void WithoutKeys_NoVictimIsChosen() => Assert.That(
-        new VictimSampler(_node.Databases, static _ => true).Choose(1000, EvictionScope.AllKeys, EvictionOrder.Lru, 5),
+        new VictimSampler(_node.Databases, static (_, _) => true)
+            .Choose(1000, EvictionScope.AllKeys, EvictionOrder.Lru, 5),
         Is.Empty);
 
     private void Fill(string prefix, int count) =>

@@ -46,7 +46,9 @@ internal sealed class BackupSteps(SimulatedCluster cluster, RunHistory history)
         cluster.Converge();
         using OracleEngine saved = new([], file);
         saved.Context.Databases.Now = history.Log[^1].Time;
-        if (!cluster.Leader.Digest.Equals(Digest.Of(saved.Context.Databases)))
+        Func<Databases, Digest> digestOf = history.Features.HasFlag(Features.ChangeStream)
+            ? ChangeStreamChecker.DigestOfOtherKeys : static databases => Digest.Of(databases);
+        if (!digestOf(cluster.Leader.Server.Context.Databases).Equals(digestOf(saved.Context.Databases)))
             throw new SimulationException("restore", "the cluster has other data than the backup");
     }
 

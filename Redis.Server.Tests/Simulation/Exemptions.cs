@@ -41,7 +41,7 @@ internal static class Exemptions
             "ScriptCache._uses CachedScript.LastUse CachedScript.LruNode Reservations._sequence Reservation.Sequence",
 
             // Buffers with unused space. StateDigest has their content.
-            "RecentChanges._hashes RecentChanges._indexes",
+            "RecentChanges._hashes RecentChanges._indexes PendingChanges._bytes",
 
             // A waiter that has been served needs none. StateDigest has those of the others.
             "BlockedClient.User",

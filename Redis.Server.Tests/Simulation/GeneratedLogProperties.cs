@@ -10,6 +10,7 @@ using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.PubSub;
 using Redis.Server.Engine.Rdb;
 using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
 using Redis.Server.Frontend.Cluster;
 using Redis.Server.Protocol;
 using Redis.Server.Tests.Oracle.Families;
@@ -99,9 +100,16 @@ public sealed class GeneratedLogProperties
         engine.Context.Version = GroupVersion.Newest;
         using SnapshotTwin twin = new(log, engine, snapshotEvery: 8, seed: steps.Sum(step => step.Number));
         using EffectReplica replica = new(engine, compareEvery: 1);
+        ChangeStreamChecker changes = new(log, engine) { ComparesValues = true };
         (long term, long time) = (1, SimulatedTime.Start.ToUnixTimeMilliseconds());
         long[] sessions = [1L << 32, 2L << 32, 3L << 32];
         Append(EntryType.Noop, []);
+        if (steps is [{ Number: < 50 }, ..])
+        {
+            DataOptions recording = new() { ChangeStream = new(ChangeStreamChecker.Key, MaxLength: 30) };
+            Append(EntryType.Application, [EntryPayload.Options, .. DataOptionsCodec.Encode(recording)]);
+        }
+
         foreach (Step step in steps)
         {
             int node = step.Number % sessions.Length;
@@ -133,6 +141,7 @@ public sealed class GeneratedLogProperties
             engine.Apply(log[^1]);
             twin.OnApplied();
             replica.OnApplied();
+            changes.OnApplied();
         }
 
         ReadOnlyMemory<byte> PayloadOf(Step step, int node) => step.Kind switch

@@ -23,6 +23,23 @@ public sealed class GeneratedScheduleTests
         }
     }
 
+    [Test]
+    [Category("Long")]
+    public void TheStreamOfChanges_EqualsTheModel(
+        [Values("LittleMemory, RedisReplica", "ReplicaOf, Import", "Restore, Archive, Backups", "Upgrade, MixedOptions",
+            "Recovery, GeneratedScripts, FatalEntries")] string others,
+        [Range(0, 1)] int seed)
+    {
+        ScheduleShape shape = ScheduleShape.Of(seed + (2 * others.Length)) with
+        {
+            Features = Features.ChangeStream | Enum.Parse<Features>(others),
+            Episodes = [Episode.LoseLeader, Episode.InstallSnapshot, Episode.Restart],
+            TrafficPercent = 30,
+        };
+
+        Assert.That(GeneratedRun.Run(ServerScheduleGenerator.Generate(shape)).Failure, Is.Null);
+    }
+
     [TestCaseSource(typeof(StoredSchedules), nameof(StoredSchedules.OnceFailed),
         new object[] { "Redis.Server.Tests/Simulation" })]
     [Category("Long")]

@@ -34,6 +34,8 @@ internal sealed class HistoryChecker
         using EffectReplica replica = new(engine, compareEvery: 16);
         history.StateRules.Add(_ => twin.OnApplied());
         history.StateRules.Add(_ => replica.OnApplied());
+        ChangeStreamChecker changes = new(history.Log, engine);
+        history.StateRules.Add(_ => changes.OnApplied());
         history.UsedBytes.Add(engine.Context.Budget.UsedBytes);
         history.StateRules.Add(_ => history.UsedBytes.Add(engine.Context.Budget.UsedBytes));
         SampleSnapshots(history);

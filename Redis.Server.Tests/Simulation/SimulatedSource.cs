@@ -97,19 +97,6 @@ internal sealed class SimulatedSource : IDisposable
 
     private static int Number(string word) => int.Parse(word, CultureInfo.InvariantCulture);
 
-    /// <summary>The cluster keeps the replies of its own tokens, so they are left out.</summary>
-    private static Digest DigestOfKeys(Databases databases)
-    {
-        Digest all = default;
-        foreach (Keyspace keyspace in databases.Used.ToArray().Where(one => one.Count > 0))
-        {
-            all.Add(keyspace.Number);
-            all.AddUnordered(Digest.Of(keyspace));
-        }
-
-        return all;
-    }
-
     /// <summary>APPEND shows a command that is lost, repeated or out of order.</summary>
     private void Write(int number)
     {
@@ -150,7 +137,7 @@ internal sealed class SimulatedSource : IDisposable
         using MemoryStream file = new(CreateFile());
         Databases loaded = new();
         new RdbReader(file, new DataOptions()).Load(loaded);
-        _states[_stream.Count] = DigestOfKeys(loaded);
+        _states[_stream.Count] = ChangeStreamChecker.DigestOfOtherKeys(loaded);
         _links.ForEach(Flush);
     }
 
@@ -268,7 +255,7 @@ internal sealed class SimulatedSource : IDisposable
         long? offset = source is { ReplicationId.Length: > 0 } ? source.Offset : null;
         if ((offset ?? _applied) is { } at
             && (!_states.TryGetValue(at, out Digest expected)
-                || !expected.Equals(DigestOfKeys(oracle.Context.Databases))))
+                || !expected.Equals(ChangeStreamChecker.DigestOfOtherKeys(oracle.Context.Databases))))
         {
             throw new SimulationException("source", $"entry {oracle.Last} leaves other data than offset {at}");
         }

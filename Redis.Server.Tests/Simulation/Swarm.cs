@@ -100,7 +100,10 @@ internal enum Features
     /// <summary>Clients run the generated scripts that are also compared with redis-server.</summary>
     GeneratedScripts = 1 << 28,
 
-    All = (2 * GeneratedScripts) - 1,
+    /// <summary>The group records a stream of changes, whose selection and length follow from the seed.</summary>
+    ChangeStream = 1 << 29,
+
+    All = (2 * ChangeStream) - 1,
 }
 
 /// <summary>Configures a cluster for the features of a run.</summary>
@@ -148,7 +151,7 @@ internal static class Swarm
     /// <summary>Leaves out what the simulated operators can do only with a single group.</summary>
     public static Features Supported(Features features) => !features.HasFlag(Features.Groups) ? features : features
         & ~(Features.Names | Features.Recovery | Features.NodeUser | Features.Rotation | Features.Replacements
-            | Features.LittleMemory | Features.FatalEntries);
+            | Features.ChangeStream | Features.LittleMemory | Features.FatalEntries);
 
     /// <summary>The name of one of <see cref="Options"/>, a blank and a value.</summary>
     public static string DrawOption(Random random)
@@ -234,6 +237,7 @@ internal static class Swarm
         Features.TokenExpiry => $"--once-retention {ShortRetention / 1000}",
         Features.FullQueues => "--client-output-buffer-limit pubsub 1000 0 0",
         Features.BusyScripts => "--busy-reply-threshold 1 --script-max-memory 1mb",
+        Features.ChangeStream => ChangeStreamChecker.OptionsOf(seed),
         Features.FatalEntries => FatalEntries.Options,
         Features.Administration when seed % 4 == 0 => "--raft.preferred-leader "
             + $"{(all.HasFlag(Features.Names) ? SimulatedNameServers.NameOf(2) : "10.0.0.2")}:{SimulatedNode.Port}",

@@ -91,6 +91,9 @@ internal sealed class SharedOptions(ServerOptions options, CommandContext contex
             OnceRetention = data.OnceRetention,
             MaxMemory = context.Version >= GroupVersion.MemoryBudget ? data.MaxMemoryIn(context.Version) : 0,
             Eviction = context.Version >= GroupVersion.Eviction ? data.Evicts : EvictionScope.None,
+            // A version that is only proposed is enough, so that a new group records its very first write.
+            ChangeStream = consensus.Group.Version >= GroupVersion.ChangeStream && context.State.Slots is null
+                ? data.ChangeStream.Value : null,
         };
     }
 

@@ -3,6 +3,7 @@ using NUnit.Framework;
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Execution;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Values;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Statistics;
 using Redis.Server.Protocol;
@@ -36,6 +37,30 @@ internal sealed class AllocationTests
         for (int i = 0; i < 1000; i++)
             Run(context, parser, frame, i);
         Assert.That(GC.GetAllocatedBytesForCurrentThread() - before, Is.Zero);
+    }
+
+    // A long stream needs a page in its table of nodes for every 20,000 events.
+    [TestCase(10, 0)]
+    [TestCase(1000, 0)]
+    [TestCase(ChangeStreamOptions.DefaultMaxLength, 1)]
+    public void A_recorded_change_allocates_nothing(long length, int pages)
+    {
+        byte[] frame = "*3\r\n$3\r\nSET\r\n$7\r\nkey:123\r\n$1\r\nx\r\n"u8.ToArray();
+        RequestParser parser = new();
+        using RespWriter reply = new();
+        CommandContext context = new() { Table = new CommandTable(ReplicatedCommands.Rows), Reply = reply };
+        context.State.Changes.Configure(new ChangeStreamOptions("changes", MaxLength: length));
+        List<(int Event, long Bytes)> allocations = [];
+        for (int i = 0; i < length + 20_000; i++)
+        {
+            long before = GC.GetAllocatedBytesForCurrentThread();
+            Run(context, parser, frame, i);
+            if (GC.GetAllocatedBytesForCurrentThread() - before is > 0 and long bytes && i > length + 2000)
+                allocations.Add((i, bytes));
+        }
+
+        Assert.That(allocations.ToArray(), Has.Length.AtMost(pages), string.Join(' ', allocations));
+        Assert.That(context.Keyspace.Peek("changes"u8).Object!.Count, Is.InRange(length, length * 101 / 100));
     }
 
     [Test]

@@ -114,12 +114,13 @@ internal sealed class EngineStep(CommandContext context)
         _databases.ShrinksValues = context.Version >= GroupVersion.MemoryBudget;
         _databases.StoredReplies.Uncount(time);
         Effects?.BeginEntry();
+        _state.Changes.BeginEntry(entry.Index);
         _state.Waiting.BeginEntry();
     }
 
     /// <summary>
-    /// Ends an entry: serves the blocked commands whose keys are ready, and deletes at most
-    /// <paramref name="maxExpiries"/> expired keys.
+    /// Ends an entry: serves the blocked commands whose keys are ready, deletes at most
+    /// <paramref name="maxExpiries"/> expired keys, and appends the entry's events to the stream of changes.
     /// </summary>
     public void EndEntry(int maxExpiries)
     {
@@ -129,8 +130,11 @@ internal sealed class EngineStep(CommandContext context)
             _databases.RemoveExpired(maxExpiries);
             _databases.StoredReplies.ExpireDue(context.Now);
             _state.Waiting.EndEntry(); // a blocked consumer's stream may have just expired, along with its group
+            while (_state.Changes.AppendPending())
+                _state.Waiting.EndEntry();
         }
 
+        _state.Changes.EndEntry();
         _state.ReplicatedWatches.EndEntry();
         _databases.RecentChanges.EndEntry();
         _databases.EndEntry();

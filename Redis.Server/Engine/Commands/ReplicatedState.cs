@@ -20,6 +20,9 @@ internal sealed class ReplicatedState(CommandContext context)
     /// <summary>Keeps TIME increasing from one entry to the next.</summary>
     public ScriptClock ScriptClock { get; } = new();
 
+    /// <summary>Records key events in a stream, if an option names one.</summary>
+    public ChangeStream Changes { get; } = new(context);
+
     /// <summary>
     /// The quorum size as of the last applied entry. At least this many nodes have every applied entry on disk.
     /// </summary>

@@ -160,6 +160,12 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     public void OnConsumerCreated(ReadOnlySpan<byte> key, StreamGroup group, ReadOnlySpan<byte> consumer) =>
         Begin(5, "XGROUP"u8).With("CREATECONSUMER"u8).With(key).With(group.Name).With(consumer);
 
+    public void OnChangeAppended(ReadOnlySpan<byte> key, StreamId id, CommandArgs fields) =>
+        Begin(3 + fields.Count, "XADD"u8, database: 0).With(key).With(id).With(fields, 0, fields.Count);
+
+    public void OnChangesTrimmed(ReadOnlySpan<byte> key, long length) =>
+        Begin(5, "XTRIM"u8, database: 0).With(key).With("MAXLEN"u8).With("="u8).With(length);
+
     public void OnFieldExpiring(int database, ReadOnlySpan<byte> key, ReadOnlySpan<byte> field)
     {
         if (_context.Step.IsApplying)

@@ -89,14 +89,15 @@ internal static class EvictionPayload
         return keyspace.FirstExpiring;
     }
 
-    /// <summary>Returns false if the key's slot is migrating.</summary>
+    /// <summary>Returns false if the key's slot is migrating, or the key is the stream of changes.</summary>
     private static bool TryEvict(CommandContext context, Keyspace keyspace, ReadOnlySpan<byte> key)
     {
-        if (context.State.Slots?.IsSettled(key) == false)
+        if (context.State.Slots?.IsSettled(key) == false || context.State.Changes.IsPinned(keyspace, key))
             return false;
 
         if (keyspace.Evict(key, needsExpiry: context.Options.Eviction == EvictionScope.Volatile))
             ReservedKeys.Of(context)?.OnDeleted(keyspace.Number, key);
+        context.State.Changes.AppendIfMany();
         return true;
     }
 

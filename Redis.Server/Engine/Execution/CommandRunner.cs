@@ -384,6 +384,7 @@ internal sealed class CommandRunner
                     DataOptions options = DataOptionsCodec.Decode(payload[1..]);
                     _once.OnOptionsChanging(options);
                     _context.Options = options;
+                    _context.State.Changes.Configure(options.ChangeStream);
                     break;
                 case EntryPayload.Version when payload[1] <= GroupVersion.Newest:
                     if (_context.Version < GroupVersion.OrderedRights)

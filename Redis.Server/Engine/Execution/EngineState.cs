@@ -29,7 +29,7 @@ internal static class EngineState
             new BlockedClientsPart(context.Databases.Blocked), Scripts.Of(context).Cache, Scripts.Of(context).Libraries,
             new DataOptionsPart(context), new GroupVersionPart(context), new StoredRepliesPart(context.Databases),
             context.State.ReplicatedWatches, context.Databases.RecentChanges, SubscriberCounts.Of(context),
-            context.Budget.Members, context.State.ScriptClock,
+            context.Budget.Members, context.State.ScriptClock, context.State.Changes,
         ];
         context.State.EntryKinds.Add(
             EntryPayload.Subscribers, new EntryKind(SubscriberCounts.Of(context).Apply, SubscribersPayload.IsQuick));

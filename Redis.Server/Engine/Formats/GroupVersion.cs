@@ -110,6 +110,9 @@ internal static class GroupVersion
     /// <summary>At most 200 writes share a millisecond of TIME, and its last digits vary.</summary>
     public const int SpacedScriptTime = 9;
 
+    /// <summary>Key events can be appended to a stream (<see cref="Commands.ChangeStream"/>).</summary>
+    public const int ChangeStream = 9;
+
     /// <summary>Scripts may call node-local commands (INFO). The leader's reply is replicated as an entry.</summary>
     public const int ScriptNodeQueries = 3;
 

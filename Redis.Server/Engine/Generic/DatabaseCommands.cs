@@ -118,7 +118,10 @@ internal static class DatabaseCommands
         }
 
         if (first != second)
+        {
             context.Databases[(int)first].Swap(context.Databases[(int)second]);
+            context.State.Changes.Reset("swapdb"u8);
+        }
 
         ReservedKeys.Of(context)?.OnSwapped((int)first, (int)second);
         context.Reply.Ok();

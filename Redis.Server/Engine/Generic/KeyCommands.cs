@@ -82,6 +82,7 @@ internal static class KeyCommands
         if (IsAsync(args))
             context.Databases.CountLazilyFreed(context.Keyspace.Count);
         context.Keyspace.Flush();
+        context.State.Changes.Reset("flush"u8);
         EndFlush(context, args);
     }
 
@@ -92,6 +93,7 @@ internal static class KeyCommands
         if (IsAsync(args))
             context.Databases.CountLazilyFreed(context.Databases.Count);
         context.Databases.Flush();
+        context.State.Changes.Reset("flush"u8);
         EndFlush(context, args);
     }
 

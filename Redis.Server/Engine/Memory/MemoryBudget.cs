@@ -109,7 +109,7 @@ internal sealed class MemoryBudget(CommandContext context)
     /// </summary>
     public bool CanEvict(EvictionScope scope) => scope != EvictionScope.None && context.Version >= GroupVersion.Eviction
         && context.State is { IsReplica: false, WriteGuard: not { IsReadOnly: true } }
-        && _databases.CountEvictable(scope) > 0;
+        && _databases.CountEvictable(scope) > context.State.Changes.CountPinned(scope);
 
     /// <summary>Whether keys are evicted to make space for a write. Thread-safe.</summary>
     public bool EvictsForWrites => CanEvict(context.Options.Eviction)
@@ -167,6 +167,7 @@ internal sealed class MemoryBudget(CommandContext context)
     /// </summary>
     public void Run(Command command, in CommandArgs args, long admittedBytes = 0)
     {
+        context.State.Changes.AppendIfMany();
         Settle();
         if (Members.Effective == 0)
         {

@@ -1,4 +1,6 @@
 using System.Buffers.Binary;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Rdb;
@@ -6,13 +8,16 @@ namespace Redis.Server.Engine.Rdb;
 /// <summary>
 /// Encodes <see cref="DataOptions"/> (the settings that must be equal on all replicas) for log entries and snapshots,
 /// as 8-byte little-endian values in a fixed order. New options are appended. Options that are missing from older data
-/// get their defaults.
+/// get their defaults. The options of the stream of changes come last, because they include texts.
 /// </summary>
 internal static class DataOptionsCodec
 {
+    private const int ChangeStreamOffset = 22 * sizeof(long);
+
     public static byte[] Encode(DataOptions options)
     {
-        long[] memory = options.MaxMemory == 0 ? [] : [options.MaxMemory, (long)options.Eviction];
+        long[] memory = options is { MaxMemory: 0, ChangeStream: null }
+            ? [] : [options.MaxMemory, options.MaxMemory == 0 ? 0 : (long)options.Eviction];
         long[] values =
         [
             options.ProtoMaxBulkLen, options.ListMaxListpackSize, options.HashMaxListpackEntries,
@@ -33,7 +38,9 @@ internal static class DataOptionsCodec
         for (int i = 0; i < values.Length; i++)
             BinaryPrimitives.WriteInt64LittleEndian(bytes.AsSpan(i * sizeof(long)), values[i]);
 
-        return bytes;
+        return options.ChangeStream is not { } changes ? bytes
+            : new ByteBuilder().PutRaw(bytes).Put((long)changes.Events).Put(changes.MaxLength)
+                .PutWord(ByteText.Encode(changes.Key)).PutWord(ByteText.Encode(changes.Patterns)).ToArray();
     }
 
     public static DataOptions Decode(ReadOnlySpan<byte> bytes)
@@ -63,7 +70,16 @@ internal static class DataOptionsCodec
                 (Value(bytes, 18, defaults.StreamIdmp.Duration), Value(bytes, 19, defaults.StreamIdmp.MaxSize)),
             MaxMemory = Value(bytes, 20, 0),
             Eviction = (EvictionScope)Value(bytes, 21, 0),
+            ChangeStream = bytes.Length > ChangeStreamOffset ? DecodeChangeStream(bytes) : null,
         };
+    }
+
+    private static ChangeStreamOptions DecodeChangeStream(ReadOnlySpan<byte> bytes)
+    {
+        ByteReader reader = new(bytes, ChangeStreamOffset);
+        (EventClass events, long maxLength) = ((EventClass)reader.Long(), reader.Long());
+        string key = ByteText.Decode(reader.Word());
+        return new ChangeStreamOptions(key, events, ByteText.Decode(reader.Word()), maxLength);
     }
 
     private static long Value(ReadOnlySpan<byte> bytes, int index, long defaultValue) =>

@@ -3,7 +3,7 @@ namespace Redis.Server.Engine.Store;
 /// <summary>
 /// Forwards changes to several observers. Observers subscribe only while needed, to keep writes cheap.
 /// </summary>
-internal sealed class KeyspaceObservers(IReadOnlyList<IKeyspaceObserver> observers) : IKeyspaceObserver
+internal sealed class KeyspaceObservers(IKeyspaceObserver[] observers) : IKeyspaceObserver
 {
     /// <summary>The subscribed observers.</summary>
     public IReadOnlyList<IKeyspaceObserver> Observers => observers;

@@ -8,7 +8,7 @@ namespace Redis.Server.Engine.Store;
 /// </summary>
 /// <param name="databases">The keys.</param>
 /// <param name="mayEvict">Whether the group may delete a key now.</param>
-internal sealed class VictimSampler(Databases databases, Func<ReadOnlySpan<byte>, bool> mayEvict)
+internal sealed class VictimSampler(Databases databases, Func<Keyspace, ReadOnlySpan<byte>, bool> mayEvict)
 {
     // These bound the time for which one choice, and its entry, hold up the apply loop.
     private const int MaxVictims = 8192;
@@ -88,7 +88,7 @@ internal sealed class VictimSampler(Databases databases, Func<ReadOnlySpan<byte>
 
             (Keyspace keyspace, int index) = _samples[i];
             ReadOnlySpan<byte> key = keyspace.KeyAt(index);
-            if (!mayEvict(key))
+            if (!mayEvict(keyspace, key))
                 continue;
             _victims.Add(_samples[i]);
             freed += keyspace.CountedBytesAt(index);

@@ -12,6 +12,9 @@ internal sealed record DataOptions
     /// <summary>The keys that may be evicted, from <see cref="Formats.GroupVersion.Eviction"/> on.</summary>
     public EvictionScope Eviction { get; init; }
 
+    /// <summary>The stream of changes, from <see cref="Formats.GroupVersion.ChangeStream"/> on; null: none.</summary>
+    public ChangeStreamOptions? ChangeStream { get; init; }
+
     /// <summary>proto-max-bulk-len: the longest string, in bytes.</summary>
     public long ProtoMaxBulkLen { get; init; } = 512L * 1024 * 1024;
 

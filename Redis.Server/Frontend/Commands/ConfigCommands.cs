@@ -10,7 +10,7 @@ using Local = Redis.Server.Frontend.Requests.LocalCommand<Redis.Server.Frontend.
 namespace Redis.Server.Frontend.Commands;
 
 /// <summary>CONFIG. It concerns this node only, except for the options with <see cref="OptionFlags.Group"/>.</summary>
-internal sealed class ConfigCommands(ServerOptions options, Databases databases, INodeControl control,
+internal sealed class ConfigCommands(ServerOptions options, CommandContext context, INodeControl control,
     UserDirectory users, ClientRegistry clients, CommandMeter meter, NodeStatus nodeStatus, TimeAboveLimit aboveLimit)
 {
     private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.Loading |
@@ -57,7 +57,10 @@ internal sealed class ConfigCommands(ServerOptions options, Databases databases,
         for (int i = 2; i < args.Count; i += 2)
             pairs.Add((ByteText.Decode(args[i]), ByteText.Decode(args[i + 1])));
 
-        if (options.Table.Set(pairs, client.IsAllowedBy(options.Security.ProtectedConfigs)) is { } refusal)
+        string? refusal = pairs.Select(pair => options.Data.ChangeStream.RefusalOf(pair.Name, pair.Value, context))
+            .FirstOrDefault(error => error is not null)
+            ?? options.Table.Set(pairs, client.IsAllowedBy(options.Security.ProtectedConfigs));
+        if (refusal is not null)
             return reply.Fail(ByteText.Encode(refusal));
 
         List<Option> changed = pairs.ConvertAll(pair => options.Table.Find(pair.Name)!);
@@ -90,7 +93,7 @@ internal sealed class ConfigCommands(ServerOptions options, Databases databases,
         meter.Statistics.Reset();
         meter.SlowLog.Statistics = default;
         clients.ResetStatistics();
-        databases.ResetStatistics();
+        context.Databases.ResetStatistics();
         aboveLimit.Reset();
         users.Log.ResetCounts();
         reply.Ok();

@@ -46,6 +46,8 @@ internal sealed class DataSection(OptionTable table)
 
     public EventClass NotifyKeyspaceEvents => _notifyKeyspaceEvents.Value;
 
+    public ChangeStreamSection ChangeStream { get; } = new(table);
+
     private readonly IntegerOption _busyReplyThreshold = table.Add(new IntegerOption(
         "busy-reply-threshold", 5000, 0, long.MaxValue, "ms", Group,
         "Run time of a script after which other clients get BUSY.")

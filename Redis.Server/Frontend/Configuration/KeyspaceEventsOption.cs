@@ -2,9 +2,10 @@ using System.Text;
 
 namespace Redis.Server.Frontend.Configuration;
 
-/// <summary>notify-keyspace-events: a set of event classes, written as letters.</summary>
-internal sealed class KeyspaceEventsOption(string name, OptionFlags flags, string summary)
-    : Option<EventClass>(name, EventClass.None, flags, summary)
+/// <summary>A set of event classes, written with the letters of notify-keyspace-events.</summary>
+internal sealed class KeyspaceEventsOption(
+    string name, OptionFlags flags, string summary, EventClass initial = EventClass.None)
+    : Option<EventClass>(name, initial, flags, summary)
 {
     // Ordered as Redis prints them in CONFIG GET.
     private static readonly (char Letter, EventClass Class)[] Letters =
@@ -59,7 +60,7 @@ internal sealed class KeyspaceEventsOption(string name, OptionFlags flags, strin
     // When the class A is set, Redis omits the classes n, o and c from CONFIG GET. FileLines keeps them, so that a
     // rewrite loses nothing.
     protected override string Format(EventClass value) => LettersOf(value,
-        EventClass.New | EventClass.Overwritten | EventClass.TypeChanged);
+        Has(OptionFlags.NotInRedis) ? default : EventClass.New | EventClass.Overwritten | EventClass.TypeChanged);
 
     private static string LettersOf(EventClass value, EventClass omittedWithAll)
     {

@@ -133,7 +133,8 @@ internal sealed class OptionTable
         }
     }
 
-    private static string Failed(string name, string reason) =>
+    /// <summary>The error reply of CONFIG SET for a refused value.</summary>
+    public static string Failed(string name, string reason) =>
         $"ERR CONFIG SET failed (possibly related to argument '{name}') - {reason}";
 
     private static string? MatchName(Option option, string name, IReadOnlyList<string> patterns)

@@ -35,7 +35,8 @@ internal sealed class Evictor
     {
         (_context, _group, _proposer, _applyLoop) = (context, group, proposer, applyLoop);
         (_pause, _options, _capacity, _connections, _propose) = (pause, options, capacity, connections, Propose);
-        _sampler = new VictimSampler(context.Databases, key => context.State.Slots?.IsSettled(key) != false);
+        _sampler = new VictimSampler(context.Databases, (keyspace, key) =>
+            context.State.Slots?.IsSettled(key) != false && !context.State.Changes.IsPinned(keyspace, key));
         applyLoop.Observers.EvictionDue = OnDue;
         capacity.Deferred.TargetLowered = () => applyLoop.Add(Work.Run(CheckTarget));
         applyLoop.EntriesApplied += CheckTarget;

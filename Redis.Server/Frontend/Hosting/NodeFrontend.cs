@@ -102,7 +102,7 @@ internal sealed class NodeFrontend : IDisposable
         StatisticsInfo statistics =
             new(databases, scripts, channels, invalidations, users, clients, meter, hooks, _aboveLimit);
         RaftInfoSection raftInfo = new(options, databases, group, control, applyLoop,
-            nodeStatus, _health.Warnings, meter, hooks);
+            nodeStatus, _health.Warnings, meter, hooks, context.State.Changes);
         ServerInfo info = new(options, databases, invalidations, group, applyLoop, control.Snapshots,
             nodeStatus, control, clients, meter, hooks, role, memoryInfo, statistics, replicationInfo, raftInfo);
         ClientCommands clientCommands =
@@ -121,7 +121,7 @@ internal sealed class NodeFrontend : IDisposable
             new PubSubCommands(context, channels, group),
             new ServerCommands(scripts, group, control, role, info, replicationInfo, clock, requestShutdown),
             new SaveCommands(group, control.Snapshots),
-            new ConfigCommands(options, databases, control, users, clients, meter, nodeStatus, _aboveLimit),
+            new ConfigCommands(options, context, control, users, clients, meter, nodeStatus, _aboveLimit),
             new SlowLogCommands(meter),
             new LatencyCommands(options, commands, meter),
             new HotKeysCommands(meter, hooks),

@@ -12,7 +12,7 @@ namespace Redis.Server.Frontend.Info;
 /// <summary>Writes INFO raft. The field names follow RedisRaft, the Raft module for Redis.</summary>
 internal sealed class RaftInfoSection(ServerOptions options, Databases databases, IGroupView group,
     INodeControl control, ServerApplyLoop applyLoop, NodeStatus nodeStatus,
-    Func<OrderedDictionary<string, string>> getWarnings, CommandMeter meter, ModuleHooks hooks)
+    Func<OrderedDictionary<string, string>> getWarnings, CommandMeter meter, ModuleHooks hooks, ChangeStream changes)
 {
     public void Write(StringBuilder text)
     {
@@ -64,6 +64,9 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
         hooks.InfoRows.Write("raft_stats", text);
         Field(text, "fsync_recent_microseconds", (long)(figures.Syncs?.Recent.TotalMicroseconds ?? 0));
         Field(text, "clock_unix_milliseconds", Platform.UnixMilliseconds + options.Raft.Failures.ClockOffset);
+        if (changes.IsRecording || changes.IsStalled)
+            Field(text, "change_stream", changes.IsStalled ? "stalled" : "recording");
+
         foreach ((string name, string warning) in warnings)
             InfoText.Fields(text, (name, warning));
 

@@ -137,6 +137,7 @@ internal sealed class RestorePreflight(RestoreRequest request, Action<string> ou
         // INFO keyspace has one line per database: "keys=N,expires=…".
         long keys = leader.Fields.Values.Where(line => line.StartsWith("keys=", StringComparison.Ordinal))
             .Sum(line => long.Parse(line.Split('=', ',')[1], CultureInfo.InvariantCulture));
+        keys -= leader.Field("raft_change_stream") == "recording" ? 1 : 0; // even an empty cluster has that key
         if (keys > 0 && !request.Replaces)
             throw new IOException($"{name}: the cluster has {keys} keys. With --replace they are lost");
 

@@ -16,7 +16,15 @@ internal sealed class ShardingModule : ServerModule, ISubcommandSource
         OptionConstraint singleGroup = new("raft.standalone", "raft.sharding", () =>
             sharding.IsEnabled && options.Raft.IsStandalone
                 ? "raft.standalone is for a single group, and excludes raft.sharding yes" : null);
-        options.Table.Constraints = [.. options.Table.Constraints, singleGroup];
+        options.Table.Constraints =
+        [
+            .. options.Table.Constraints, singleGroup,
+            ExcludesChangeStream("raft.sharding"), ExcludesChangeStream("raft.slot-config"),
+        ];
+
+        OptionConstraint ExcludesChangeStream(string name) => new(ChangeStreamSection.KeyOption, name, () =>
+            options.Data.ChangeStream.Value is not null && !options.Table.Find(name)!.IsDefault
+                ? $"{ChangeStreamSection.NeedsOneGroup} ({name})" : null);
     }
 
     /// <summary>With sharding, followers redirect clients by default, as Redis Cluster does.</summary>

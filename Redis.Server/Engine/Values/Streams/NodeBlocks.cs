@@ -11,7 +11,7 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
 {
     // The default of stream-node-max-bytes, and the space reserved for a node. The reserved space is larger because a
     // node's last entry may exceed the limit.
-    private const int DefaultNodeSize = 4096;
+    public const int DefaultNodeSize = 4096;
     private const int NodeCapacity = DefaultNodeSize + 512;
 
     // No node starts at offset 0 of a block, because ListPack takes offset 0 to mean that it owns the whole array.
@@ -32,6 +32,13 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
 
     // An emptied block that is kept for reuse.
     private byte[]? _spareBlock;
+    private byte[]? _spareNode;
+
+    /// <summary>
+    /// Whether nodes get arrays of their own, and a new node takes that of the last one removed. A stream of any length
+    /// that is trimmed as it grows then allocates no nodes.
+    /// </summary>
+    public bool ReusesNodes { get; set; }
 
     /// <summary>Whether less space is reserved ahead. That shows in MEMORY USAGE, which old logs store.</summary>
     public bool SavesMemory { get; set; }
@@ -44,6 +51,12 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     /// <param name="streamBytes">The size of all the stream's nodes.</param>
     public ListPack AllocateNode(int entryBytes, long streamBytes)
     {
+        if (ReusesNodes && entryBytes <= DefaultNodeSize)
+        {
+            (byte[]? spare, _spareNode) = (_spareNode, null);
+            return spare is null ? ListPack.Create(DefaultNodeSize) : ListPack.CreateIn(spare, 0, spare.Length);
+        }
+
         int factor = SavesMemory ? SavingFactor : 1;
         long share = streamBytes / MinBlockCount / factor;
         if (entryBytes > DefaultNodeSize || (SavesMemory && streamBytes < MinBlockCount * DefaultNodeSize))
@@ -128,7 +141,11 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
         OnLeaving(removed);
         byte[] block = removed.Pack.BackingArray;
         if (!removed.Pack.IsSlice)
+        {
+            if (ReusesNodes && block.Length == DefaultNodeSize && removed.IsUnshared(nodes.Generation))
+                _spareNode = block;
             return 0;
+        }
 
         // Find the block's remaining nodes, from first up to end. They are the removed node's neighbors in the table.
         IdPosition first = nodes.Seek(id);

@@ -97,7 +97,8 @@ internal sealed class StreamValue : RedisObject
 
     // About how much more heap the stream takes than it counts.
     private long ExcessBytes =>
-        MemoryBytes + (UnlistedBytes * (1L + _groups.Count)) + _blocks.UnusedBytes - CountedBytes;
+        MemoryBytes + (UnlistedBytes * (1L + _groups.Count)) + _blocks.UnusedBytes - CountedBytes
+        - (_blocks.ReusesNodes ? NodeBlocks.DefaultNodeSize : 0);
 
     /// <summary>Adds an entry. Its id has to be higher than <see cref="LastId"/>.</summary>
     /// <param name="id">The new entry's id.</param>
@@ -186,6 +187,20 @@ internal sealed class StreamValue : RedisObject
             UpdateFirstId();
         return before - _count;
     }
+
+    /// <summary>Removes the oldest nodes, except the last, until the entries count at most this many bytes.</summary>
+    public void TrimToBytes(long maxBytes)
+    {
+        while (_countedNodeBytes > maxBytes && _nodes.Count > 1)
+        {
+            _count -= _nodes.ValueAt(_nodes.First).Entries;
+            RemoveNode(_nodes.First);
+            UpdateFirstId();
+        }
+    }
+
+    /// <summary>Turns on <see cref="NodeBlocks.ReusesNodes"/>.</summary>
+    public void ReuseNodes() => _blocks.ReusesNodes = true;
 
     public bool Contains(StreamId id) => Range(id, id).MoveNext();
 
@@ -415,15 +430,14 @@ internal sealed class StreamValue : RedisObject
 
     private void BeginNode(StreamId id, CommandArgs pairs)
     {
-        ListPack pack = ListPack.Create();
         if (_nodes.Count > 0)
         {
             ref StreamNode full = ref NodeForWrite(_nodes.Last);
             _blocks.SealNode(ref full);
             Account(full, 1);
-            pack = _blocks.AllocateNode(pairs.TotalLength, _nodeBytes);
         }
 
+        ListPack pack = _nodes.Count > 0 ? _blocks.AllocateNode(pairs.TotalLength, _nodeBytes) : ListPack.Create();
         StreamNode node = StreamNode.CreateWithMasterEntry(pairs, _nodes.Generation, pack);
         Account(node, 1);
         _nodes.TryAdd(id, node);

@@ -54,8 +54,9 @@ internal sealed class RestoreState(CommandContext context)
     /// <param name="error">The error reply if it cannot start.</param>
     public long Begin(bool replaces, out string error)
     {
+        long keys = context.Databases.Count - (context.State.Changes.IsRecording ? 1 : 0);
         error = context.State.IsReplica ? "ERR the cluster follows a Redis: end that with REPLICAOF NO ONE"
-            : !replaces && context.Databases.Count > 0 ? $"ERR the cluster has {context.Databases.Count} keys"
+            : !replaces && keys > 0 ? $"ERR the cluster has {keys} keys"
             : "";
         if (error.Length > 0)
             return 0;

@@ -99,6 +99,9 @@ internal sealed class SourceCommands(CommandContext context)
 
         Reply.Clear();
         context.Select(database);
+        if (!context.State.Changes.AdmitUpstream(command, args))
+            return null;
+
         context.Observers.OnCalling(isInScript: false);
         try
         {

@@ -1,0 +1,256 @@
+using System.Text;
+using NUnit.Framework;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Rdb;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+using Redis.Server.Modules.RedisReplication;
+using Redis.Server.Protocol;
+
+namespace Redis.Server.Tests.Engine.Commands;
+
+/// <summary>The rows of the table in docs/changes.md, on one engine.</summary>
+internal sealed class ChangeStreamTests
+{
+    private static readonly ChangeStreamOptions On = new("changes");
+
+    private LocalExecutor _node = null!;
+    private StreamId _last;
+
+    private ChangeStream Changes => _node.Context.State.Changes;
+
+    private StreamValue Stream => (StreamValue)_node.Keyspace.Peek("changes"u8).Object!;
+
+    [SetUp]
+    public void Start()
+    {
+        (_node, _last) = (new LocalExecutor(), default);
+        Configure(On);
+        Assert.That(Follow(), Is.EqualTo("reset start"));
+    }
+
+    [TearDown]
+    public void Stop() => _node.Dispose();
+
+    [TestCase("SET a 1; GET a; GET b; DEL b; SETNX a 2; DEL a", "0 a set, 0 a del")]
+    [TestCase("RPUSH l x; RENAME l m; LPOP m", "0 l rpush, 0 l rename_from, 0 m rename_to, 0 m lpop, 0 m del")]
+    [TestCase("SET a 1; MOVE a 3", "0 a set, 0 a move_from, 3 a move_to")]
+    [TestCase("SET \"\" 1; SET 007 1; SET 7 1", "0  set, 0 007 set, 0 7 set")]
+    [TestCase("EVAL \"redis.call('SET', 'a', 1) redis.call('INCR', 'b') error()\" 0", "0 a set, 0 b incrby")]
+    [TestCase("XGROUP CREATE changes g 0; XREADGROUP GROUP g c STREAMS changes >; XTRIM changes MAXLEN 0", "")]
+    [TestCase("SET a 1; COPY a changes DB 1", "0 a set, 1 changes copy_to")]
+    [TestCase("SWAPDB 1 1; SWAPDB 1 2", "reset swapdb")]
+    [TestCase("SWAPDB 0 1; SET a 1", "reset swapdb, 0 a set")]
+    [TestCase("FLUSHALL", "reset flush")]
+    [TestCase("SET a 1; FLUSHDB; SET b 1", "gap, reset flush, 0 b set")]
+    [TestCase("EVAL \"redis.call('SET', 'a', 1) redis.call('FLUSHALL') redis.call('SET', 'b', 1)\" 0",
+        "0 a set, reset flush, 0 b set")]
+    [TestCase("DEL changes", "reset stream")]
+    [TestCase("RENAME changes old", "0 old rename_to, reset stream")]
+    [TestCase("SET a 1; XTRIM changes MAXLEN 0; SET b 1", "gap, 0 b set")]
+    [TestCase("SET changes mine; SET a 1; DEL changes; SET b 1", "reset stream, 0 b set")]
+    [TestCase("XSETID changes 99999999999999-99; SET a 1", "reset stream, 0 a set")]
+    public void Requests_LeaveTheseEvents(string requests, string events)
+    {
+        Run(requests.Split("; "));
+
+        Assert.That(Follow(), Is.EqualTo(events));
+    }
+
+    [Test]
+    public void Expiries_AreRecorded_AlsoOfFieldsAndOnAccess()
+    {
+        Configure(On with { Events = EventClass.Expired | EventClass.Hash });
+        Run("SET a 1 PX 10", "SET b 1 PX 20", "HSETEX h PX 30 FIELDS 1 f v");
+        _ = Follow();
+        _node.Now += 25;
+        Run("INCR b");
+        _node.Tick(_node.Now + 10);
+
+        Assert.That(Follow(), Is.EqualTo("0 b expired, 0 a expired, 0 h hexpired"));
+    }
+
+    [Test]
+    public void AChangedSelection_IsAReset_ButAChangedLengthIsNot()
+    {
+        ChangeStreamOptions some = On with { Events = EventClass.New | EventClass.Generic, Patterns = "user:* *:lock" };
+        Configure(some);
+        Configure(some with { MaxLength = 50 });
+        Run("SET user:1 x", "SET other x", "SET a:lock x", "DEL other user:1");
+
+        Assert.That(Follow(), Is.EqualTo("reset selection, 0 user:1 new, 0 a:lock new, 0 user:1 del"));
+    }
+
+    [Test]
+    public void TurningItOff_EndsTheStreamWithAReset_AndTheNumbersContinueLater()
+    {
+        Configure(null);
+        Run("SET a 1");
+        Assert.That(Follow(), Is.EqualTo("reset stop"));
+        Assert.That(_node.Databases.Observer, Is.Null);
+
+        Run("DEL changes");
+        _node.Now -= 5000;
+        Configure(On);
+        Assert.That(Follow(), Is.EqualTo("reset start"));
+    }
+
+    [Test]
+    public void AnotherName_MovesTheRecording()
+    {
+        Configure(On with { Key = "other" });
+        Run("SET a 1");
+
+        Assert.That((Follow(), Follow("other")), Is.EqualTo(("reset stop", "reset start, 0 a set")));
+    }
+
+    [TestCase("SET changes mine", "GET changes", "mine")]
+    [TestCase("XADD changes 18446744073709551615-5 a b", "XLEN changes", "2")]
+    public void AValueThatTakesNoEvents_IsKept_AndWritesGoOn(string request, string read, string value)
+    {
+        Run(request);
+
+        Assert.That(Run("SET a 1").AsString, Is.EqualTo("OK"));
+        Assert.That((Changes.IsStalled, Run(read).AsString), Is.EqualTo((true, value)));
+        Run("DEL changes");
+        Assert.That((Changes.IsStalled, Follow()), Is.EqualTo((false, "reset stream")));
+    }
+
+    [Test]
+    public void AStreamThatExpires_BeginsAgain()
+    {
+        Run("PEXPIRE changes 10");
+        _node.Now += 20;
+        Run("SET a 1");
+
+        Assert.That(Follow(), Is.EqualTo("0 a set, reset stream"));
+    }
+
+    [Test]
+    public void TheLength_IsKept_AndTrimmingLeavesAGap([Values(1, 10, 1000)] int length)
+    {
+        Configure(On with { MaxLength = length });
+        Run("EVAL \"for i = 1, 8000 do redis.call('SET', 'key' .. i, 1) end\" 0");
+
+        Assert.That(Stream.Count, Is.InRange(length, length * 101 / 100));
+        Assert.That(Follow(), Does.StartWith("gap, 0 key").And.EndWith("0 key8000 set"));
+    }
+
+    [Test]
+    public void ALongScript_AppendsItsEventsInOrder_BeforeItEnds()
+    {
+        Reply seen = Run(
+            "EVAL \"for i = 1, 8000 do redis.call('SET', 'key' .. i, 1) end return redis.call('XLEN', 'changes')\" 0");
+
+        Assert.That(seen.AsString, Has.Length.EqualTo(4));
+        Assert.That(Follow().Split(", "), Is.EqualTo(Enumerable.Range(1, 8000).Select(i => $"0 key{i} set")));
+    }
+
+    [Test]
+    public void TheEvents_TakeAnEighthOfMaxMemory_AndWhatCannotFitIsAReset()
+    {
+        Configure(On, new DataOptions { MaxMemory = 800_000 });
+        for (int i = 0; i < 300; i++)
+            Run($"SET {new string('k', 1000)} 1");
+
+        Assert.That(Stream.CountedBytes, Is.InRange(90_000, 101_000));
+        _ = Follow();
+        Run($"SET {new string('k', 12_500)} 1", $"SET {new string('k', 12_501)} 1");
+        Assert.That(Follow(), Is.EqualTo($"0 {new string('k', 12_500)} set, reset size"));
+
+        _node.Run(["MSET", .. Enumerable.Repeat(new string('k', 1000), 2 * 200)]);
+        Assert.That(Follow(), Does.StartWith("reset size, 0 kk"));
+    }
+
+    [Test]
+    public void AboveMaxMemory_DeletionsAndExpiriesAreRecorded()
+    {
+        Run("SET a 1", "SET b 1 PX 10");
+        _ = Follow();
+        Configure(On, new DataOptions { MaxMemory = 1 });
+
+        Assert.That(Run("SET c 1").AsString, Does.StartWith("OOM"));
+        Run("DEL a");
+        _node.Tick(_node.Now + 20);
+        Assert.That(Follow(), Is.EqualTo("0 a del, 0 b expired"));
+    }
+
+    [Test]
+    public void Eviction_IsRecorded_AndSparesOnlyTheStream([Values] bool isVolatile)
+    {
+        Run("SET a 1 EX 100", "COPY a changes DB 1", "EXPIRE changes 50");
+        _ = Follow();
+        Configure(On, new DataOptions
+        {
+            MaxMemory = 1,
+            Eviction = isVolatile ? EvictionScope.Volatile : EvictionScope.AllKeys,
+        });
+        _node.Context.State.EntryKinds.Add(
+            EntryPayload.Eviction, new EntryKind(payload => EvictionPayload.Apply(payload, _node.Context)));
+        _node.ApplyPayload(EvictionPayload.Build(
+            [new Victim(_node.Keyspace, 0), new Victim(_node.Keyspace, 1), new Victim(_node.Databases[1], 0)]));
+
+        Assert.That(Follow(), Is.EqualTo("0 a evicted, 1 changes evicted"));
+        Assert.That((_node.Budget.IsEvictionDue, _node.Budget.IsFull), Is.EqualTo((false, true)));
+    }
+
+    [TestCase("XADD changes 1-1 a b; XGROUP CREATE changes g 0; SET a 1", "0 a set")]
+    [TestCase("RPUSH changes x; SET a 1; DEL changes; SET b 1", "reset stream, 0 b set")]
+    public void CommandsOfAnUpstreamRedis_AreRecorded_AndNeverFailOverTheStreamsKey(string commands, string events)
+    {
+        _node.Context.Step.BeginEntry(new EntryPosition(1, 5), _node.Now);
+        ReplicationSource after = new SourceCommands(_node.Context).Run(new ReplicationSource(1, "redis", 6379),
+            [.. commands.Split("; ").SelectMany(command => RespClient.Request(command.Split(' ')))]);
+        _node.Context.Step.EndEntry(maxExpiries: 0);
+
+        Assert.That(after.StopReason, Is.Empty);
+        Assert.That(Follow(), Is.EqualTo(events));
+    }
+
+    [Test]
+    public void TheState_IsRestored_AndInANewClusterBeginsWithAReset()
+    {
+        RdbExtras extras = [];
+        Changes.Save(extras);
+        _node.Dispose();
+        _node = new LocalExecutor { Options = DataOptionsCodec.Decode(DataOptionsCodec.Encode(_node.Options)) };
+        Changes.Restore(extras);
+        Run("SET a 1");
+
+        Assert.That(Follow(), Is.EqualTo("reset copy, 0 a set"));
+        foreach (byte[] damaged in (byte[][])[[9], [1, 0, 0]])
+        {
+            Assert.That(() => Changes.Restore(new RdbExtras { { "raft-change-stream", damaged } }),
+                Throws.TypeOf<FormatException>());
+        }
+    }
+
+    private void Configure(ChangeStreamOptions? changes, DataOptions? others = null) => _node.ApplyPayload(
+        (byte[])[EntryPayload.Options, .. DataOptionsCodec.Encode((others ?? new()) with { ChangeStream = changes })]);
+
+    private Reply Run(params string[] lines) => lines.Select(line => _node.Run(Request.Parse(line))).ToArray()[^1];
+
+    /// <summary>What a consumer gets after its last id, with "gap" wherever a number is missing.</summary>
+    private string Follow(string key = "changes")
+    {
+        List<string> events = [];
+        foreach (Reply entry in Run($"XRANGE {key} ({_last} +").Elements)
+        {
+            _ = StreamId.TryParse(entry.Elements[0].Text, 0, out StreamId id);
+            if (id.Sequence != _last.Sequence + 1)
+                events.Add("gap");
+
+            _last = id;
+            events.Add(entry.Elements[1].Elements.Select(word => Encoding.Latin1.GetString(word.Text)).ToArray() switch
+            {
+                ["db", "-1", "key", "", "event", "reset", "cause", var cause] => $"reset {cause}",
+                ["db", var database, "key", var name, "event", var what] => $"{database} {name} {what}",
+                var other => string.Join(' ', other),
+            });
+        }
+
+        return string.Join(", ", events);
+    }
+}

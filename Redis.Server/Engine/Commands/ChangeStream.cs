@@ -1,0 +1,337 @@
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Commands;
+
+/// <summary>
+/// Appends the selected key events to an ordinary stream in database 0, in the log entry that causes them. Its rules
+/// decide what logged entries do, so a change to them needs a group version. docs/changes.md lists them.
+/// </summary>
+/// <remarks>
+/// <para>
+/// The second part of an event's id counts the events, and is kept here, so that it outlives the stream. Whatever is
+/// lost therefore leaves a gap in these numbers, and whatever cannot be recorded is replaced by an event "reset".
+/// </para>
+/// <para>
+/// An event arises in the middle of a command, which may hold indexes of keys, or be working on the stream itself. So
+/// events are collected, and appended at the end of the request, or between two commands if there are many.
+/// </para>
+/// </remarks>
+internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, ISnapshotPart
+{
+    private const string Field = "raft-change-stream";
+    private const byte Format = 1;
+
+    // The events may take this part of maxmemory, and the key of one event this part of that.
+    private const int ShareDivisor = 8;
+    private const int MinBytes = 8 * 1024;
+    private const int MaxBytes = 1 << 30;
+
+    // More pending events than this are appended before the next command.
+    private const int BatchBytes = 64 * 1024;
+
+    // The stream may pass its length by this part, so that a long one is trimmed only by whole nodes, which is cheap.
+    private const int LengthSlackDivisor = 100;
+
+    // Nodes nearly fill the arrays that they reuse, whatever stream-node-max-entries says.
+    private static readonly DataOptions NodeLimits = new() { StreamNodeMaxBytes = 4000, StreamNodeMaxEntries = 0 };
+
+    private readonly PendingChanges _pending = new();
+    private ChangeStreamOptions? _options;
+    private byte[] _key = [];
+    private byte[][] _patterns = [];
+    private StreamId _last;
+    private bool _hasExpiry;
+
+    // Whether something else may have changed the stream's key since events were last appended.
+    private bool _isTouched;
+
+    // False between entries: a command that bypasses the log runs on one node only, and must not be recorded.
+    private bool _isInEntry;
+
+    /// <summary>Whether the key holds a value to which nothing can be appended. Thread-safe.</summary>
+    public bool IsStalled { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
+
+    /// <summary>Whether the key holds the stream, and events are appended to it. Thread-safe.</summary>
+    public bool IsRecording => _options is not null && !IsStalled;
+
+    private long ByteLimit => Math.Clamp(context.Budget.MaxMemory / ShareDivisor, MinBytes, MaxBytes);
+
+    /// <summary>Whether a key is the stream, which is never evicted.</summary>
+    public bool IsPinned(Keyspace keyspace, ReadOnlySpan<byte> key) => IsRecording && IsStream(keyspace.Number, key);
+
+    /// <summary>How many of the keys in a policy's scope are pinned. Thread-safe.</summary>
+    public int CountPinned(EvictionScope scope) =>
+        IsRecording && (scope == EvictionScope.AllKeys || _hasExpiry) ? 1 : 0;
+
+    /// <summary>Called by an entry that sets the group's options.</summary>
+    public void Configure(ChangeStreamOptions? options)
+    {
+        ChangeStreamOptions? former = _options;
+        if (options is null && former is null)
+            return;
+
+        bool keepsKey = options?.Key == former?.Key;
+        if (!keepsKey)
+        {
+            Reset("stop"u8);
+            AppendPending();
+            IsStalled = _hasExpiry = false;
+        }
+
+        Adopt(options);
+        _isTouched = options is not null; // the length or maxmemory may be lower
+        if (!keepsKey)
+            Reset("start"u8);
+        else if (options! with { MaxLength = former!.MaxLength } != former)
+            Reset("selection"u8);
+    }
+
+    /// <summary>Records that keys may have changed without an event. The stream may have been replaced too.</summary>
+    public void Reset(ReadOnlySpan<byte> cause)
+    {
+        if (!_isInEntry || _options is null)
+            return;
+
+        _pending.AddReset(cause);
+        _isTouched = true;
+    }
+
+    public void BeginEntry(long index)
+    {
+        _isInEntry = true;
+
+        // A stream before the first entry was imported or recovered, and its consumers may have seen later events.
+        if (index == 1)
+            Reset("copy"u8);
+    }
+
+    /// <summary>Events are left only if the entry was abandoned, and then the state is about to be replaced.</summary>
+    public void EndEntry()
+    {
+        _isInEntry = false;
+        if (_options is not null)
+            _pending.Clear();
+    }
+
+    /// <summary>Bounds the events that wait in a long script, transaction or eviction. Only between commands.</summary>
+    public void AppendIfMany()
+    {
+        if (_options is null || _pending.Length <= BatchBytes)
+            return;
+
+        context.Budget.Announce(_pending.Length);
+        AppendPending();
+    }
+
+    /// <summary>Appends the collected events, and returns whether the stream has changed.</summary>
+    public bool AppendPending()
+    {
+        if (_options is null || (_pending.Length == 0 && !_isTouched && !IsStalled))
+            return false;
+
+        Keyspace keyspace = context.Databases[0];
+        StreamValue? stream = (_isTouched || IsStalled ? null : keyspace.FindForWrite(_key).Object as StreamValue)
+            ?? Reopen(keyspace);
+        bool hasChanged = stream is not null && (Append(stream) | Trim(stream, _options.MaxLength));
+        if (hasChanged)
+        {
+            keyspace.SignalModified(_key, EventClass.Stream, _pending.Length > 0 ? "xadd"u8 : "xtrim"u8);
+            context.Databases.Blocked.SignalKeyAsReady(0, _key);
+        }
+
+        _pending.Clear();
+        _isTouched = false;
+        return hasChanged;
+    }
+
+    /// <summary>
+    /// Called before a command of an upstream Redis, which must not fail because that server has another value under
+    /// the stream's name. Returns false for a stream command on that key, which is left out: the ids of two writers
+    /// would collide. A command that creates another value there finds the key free.
+    /// </summary>
+    public bool AdmitUpstream(Command command, CommandArgs args)
+    {
+        if (_options is null || context.Keyspace.Number != 0 || FlagsOfStreamIn(command, args) is not { } flags)
+            return true;
+
+        if ((command.Categories & AclCategories.Stream) != 0)
+            return false;
+
+        bool takesAnyType = (command.Categories & AclCategories.Keyspace) != 0 && (flags & KeyFlags.Overwrite) == 0;
+        if (!takesAnyType && context.Keyspace.Peek(_key).Type == RedisType.Stream)
+        {
+            context.Keyspace.Remove(_key);
+            context.Keyspace.SignalModified(_key, EventClass.Generic, "del"u8);
+        }
+
+        _pending.Clear(); // AppendIfMany would create the stream again
+        Reset("stream"u8);
+        return true;
+    }
+
+    public void OnEvent(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
+    {
+        if (!_isInEntry || kind == EventClass.KeyMiss)
+            return;
+
+        if (IsStream(database, key))
+        {
+            _isTouched = true;
+        }
+        else if ((kind & _options!.Events) != 0 && IsSelected(key))
+        {
+            // Events that would be trimmed at once must not fill the heap first.
+            if (_pending.Length > BatchBytes && _pending.Length > BatchBytes + ByteLimit)
+            {
+                _pending.Clear();
+                Reset("size"u8);
+            }
+
+            if (key.Length > MinBytes / ShareDivisor && key.Length > ByteLimit / ShareDivisor)
+                Reset("size"u8);
+            else
+                _pending.Add(database, name, key);
+        }
+    }
+
+    public void OnModified(ReadOnlySpan<byte> key)
+    {
+    }
+
+    /// <summary>Commands call <see cref="Reset"/> instead, because loading a snapshot flushes too.</summary>
+    public void OnFlushed()
+    {
+    }
+
+    public void Save(RdbExtras extras)
+    {
+        if (_last != StreamId.Min || IsStalled)
+        {
+            extras.Add(Field, new ByteBuilder().Put(Format).Put(_last.Milliseconds).Put(_last.Sequence)
+                .PutFlag(IsStalled).PutFlag(_hasExpiry).ToArray());
+        }
+    }
+
+    /// <summary>The options must have been restored before.</summary>
+    public void Restore(RdbExtras extras)
+    {
+        Adopt(context.Options.ChangeStream);
+        (_last, IsStalled, _hasExpiry, _isTouched) = (StreamId.Min, false, false, false);
+        if (extras.Find(Field) is not { } bytes)
+            return;
+
+        ByteReader reader = new(new ReadOnlySpan<byte>(bytes), 0);
+        if (reader.Byte() != Format)
+            throw new FormatException($"{Field} has an unknown format");
+
+        _last = unchecked(new StreamId((ulong)reader.Long(), (ulong)reader.Long()));
+        (IsStalled, _hasExpiry) = (reader.Byte() != 0, reader.Byte() != 0);
+    }
+
+    /// <summary>Observes the keys only while the stream is on, so that it costs nothing otherwise.</summary>
+    private void Adopt(ChangeStreamOptions? options)
+    {
+        if (_options is null && options is not null)
+            context.Databases.AddObserver(this);
+        else if (_options is not null && options is null)
+            context.Databases.RemoveObserver(this);
+
+        // As in KEYS, a single star matches the empty name too.
+        string[] patterns = (options?.Patterns ?? "").Split(' ', StringSplitOptions.RemoveEmptyEntries);
+        _patterns = patterns.Contains("*") ? [] : Array.ConvertAll(patterns, ByteText.Encode);
+        (_options, _key) = (options, ByteText.Encode(options?.Key ?? ""));
+    }
+
+    private bool IsStream(int database, ReadOnlySpan<byte> key) => database == 0 && key.SequenceEqual(_key);
+
+    private bool IsSelected(ReadOnlySpan<byte> key)
+    {
+        foreach (byte[] pattern in _patterns)
+        {
+            if (Glob.Matches(pattern, key))
+                return true;
+        }
+
+        return _patterns.Length == 0;
+    }
+
+    /// <summary>How a command uses the stream's key; null if it does not name it.</summary>
+    private KeyFlags? FlagsOfStreamIn(Command command, CommandArgs args)
+    {
+        if (args.Frame.IndexOf(_key) < 0)
+            return null;
+
+        List<KeyPosition> keys = [];
+        KeyFinder.TryFind(command, args, keys, context.Version);
+        foreach (KeyPosition key in keys)
+        {
+            if (IsStream(0, args[key.Position]))
+                return key.Flags;
+        }
+
+        return null;
+    }
+
+    /// <summary>
+    /// Finds or creates the stream after its key may have changed, and adds a reset unless it is as it was left.
+    /// Returns null if the key holds another type, or a stream whose ids are used up.
+    /// </summary>
+    private StreamValue? Reopen(Keyspace keyspace)
+    {
+        RedisValue value = keyspace.Peek(_key);
+        StreamValue? stream = value.Object as StreamValue;
+        bool isIntact = !IsStalled && stream?.LastId == _last;
+        IsStalled = !isIntact && !value.IsNone && (stream is null || stream.LastId.Milliseconds == ulong.MaxValue);
+        if (IsStalled)
+            return null;
+
+        if (stream is null)
+            keyspace.Set(_key, new RedisValue(stream = new StreamValue()));
+        else
+            _ = keyspace.FindForWrite(_key);
+
+        if (!isIntact && !_pending.HasReset)
+            _pending.AddReset("stream"u8);
+
+        _hasExpiry = keyspace.ExpiryOf(_key) >= 0;
+        return stream;
+    }
+
+    private bool Append(StreamValue stream)
+    {
+        // The number may be lower than that of an entry which a client has added, so the time has to be higher.
+        ulong time = Math.Max((ulong)context.Now, _last.Milliseconds);
+        if (stream.LastId != _last)
+            time = Math.Max(time, stream.LastId.Milliseconds + 1);
+
+        stream.ReuseNodes();
+        Span<ArgRange> words = stackalloc ArgRange[PendingChanges.MaxWords];
+        while (_pending.ReadNext(words) is > 0 and int count)
+        {
+            CommandArgs fields = new(_pending.Frame, words[..count]);
+            _last = new StreamId(time, _last.Sequence + 1);
+            stream.Append(_last, fields, NodeLimits);
+            context.Step.Effects?.OnChangeAppended(_key, _last, fields);
+        }
+
+        return _pending.Length > 0;
+    }
+
+    private bool Trim(StreamValue stream, long maxLength)
+    {
+        int before = stream.Count;
+        if (before > maxLength)
+        {
+            bool byNodes = before - maxLength <= maxLength / LengthSlackDivisor;
+            stream.Trim(StreamTrim.ByLength(maxLength, isApproximate: byNodes));
+        }
+
+        stream.TrimToBytes(ByteLimit);
+        if (stream.Count < before)
+            context.Step.Effects?.OnChangesTrimmed(_key, stream.Count);
+
+        return stream.Count < before;
+    }
+}

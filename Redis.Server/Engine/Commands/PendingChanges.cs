@@ -1,0 +1,92 @@
+using System.Buffers.Binary;
+
+namespace Redis.Server.Engine.Commands;
+
+/// <summary>
+/// The events that the <see cref="ChangeStream"/> has collected and not yet appended. They lie in one array after the
+/// names of their fields, so that each can be read as the arguments of an XADD without a copy.
+/// </summary>
+/// <remarks>
+/// An event is the lengths of its database number (1 byte), name (1) and key (4), and then these three as text. A
+/// reset has an empty name, and its cause in place of the key.
+/// </remarks>
+internal sealed class PendingChanges
+{
+    /// <summary>The most fields and values of an event.</summary>
+    public const int MaxWords = 8;
+
+    private const int HeaderBytes = 2 + sizeof(int);
+    private const int InitialCapacity = 1024;
+    private const int MaxKeptCapacity = 256 * 1024;
+
+    private static readonly ArgRange DatabaseField = new(0, 2), KeyField = new(2, 3), EventField = new(5, 5);
+    private static readonly ArgRange CauseField = new(10, 5), ResetName = new(15, 5);
+
+    private byte[] _bytes = CreateArray();
+    private int _readAt = Names.Length;
+    private int _end = Names.Length;
+
+    /// <summary>The bytes of the events.</summary>
+    public int Length => _end - Names.Length;
+
+    public bool HasReset { get; private set; }
+
+    /// <summary>The bytes that the results of <see cref="ReadNext"/> refer to.</summary>
+    public ReadOnlySpan<byte> Frame => _bytes;
+
+    private static ReadOnlySpan<byte> Names => "dbkeyeventcausereset"u8;
+
+    public void Add(int database, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
+    {
+        int needed = checked(_end + HeaderBytes + Numbers.MaxIntegerLength + name.Length + key.Length);
+        if (needed > _bytes.Length)
+            Array.Resize(ref _bytes, Math.Max(needed, int.CreateSaturating(_bytes.Length * 3L / 2)));
+
+        Span<byte> free = _bytes.AsSpan(_end);
+        int digits = Numbers.FormatInteger(database, free[HeaderBytes..]);
+        (free[0], free[1]) = ((byte)digits, (byte)name.Length);
+        BinaryPrimitives.WriteInt32LittleEndian(free[2..], key.Length);
+        name.CopyTo(free[(HeaderBytes + digits)..]);
+        key.CopyTo(free[(HeaderBytes + digits + name.Length)..]);
+        _end += HeaderBytes + digits + name.Length + key.Length;
+    }
+
+    public void AddReset(ReadOnlySpan<byte> cause)
+    {
+        Add(database: -1, name: [], cause);
+        HasReset = true;
+    }
+
+    /// <summary>Finds the fields and values of the next event, and returns their number; 0 after the last.</summary>
+    public int ReadNext(Span<ArgRange> words)
+    {
+        if (_readAt == _end)
+            return 0;
+
+        ArgRange database = new(_readAt + HeaderBytes, _bytes[_readAt]);
+        ArgRange name = new(database.Offset + database.Length, _bytes[_readAt + 1]);
+        ArgRange key = new(name.Offset + name.Length, BinaryPrimitives.ReadInt32LittleEndian(Frame[(_readAt + 2)..]));
+        _readAt = key.Offset + key.Length;
+        (words[0], words[1], words[2], words[3]) = (DatabaseField, database, KeyField, key);
+        (words[4], words[5]) = (EventField, name);
+        if (name.Length > 0)
+            return 6;
+
+        (words[3], words[5], words[6], words[7]) = (default, ResetName, CauseField, key);
+        return MaxWords;
+    }
+
+    public void Clear()
+    {
+        (_readAt, _end, HasReset) = (Names.Length, Names.Length, false);
+        if (_bytes.Length > MaxKeptCapacity)
+            _bytes = CreateArray();
+    }
+
+    private static byte[] CreateArray()
+    {
+        byte[] bytes = new byte[InitialCapacity];
+        Names.CopyTo(bytes);
+        return bytes;
+    }
+}

@@ -1,0 +1,56 @@
+namespace Redis.Server.Frontend.Configuration;
+
+/// <summary>The options of the <see cref="ChangeStream"/>.</summary>
+internal sealed class ChangeStreamSection(OptionTable table)
+{
+    public const string KeyOption = "change-stream";
+
+    public const string NeedsOneGroup = $"{KeyOption} is for a single group, and cannot be used with sharding";
+
+    private const OptionFlags Flags = OptionFlags.Group | OptionFlags.NotInRedis;
+    private const int MaxTextLength = 4096;
+
+    private readonly KeyspaceEventsOption _events = table.Add(new KeyspaceEventsOption(
+        "change-stream-events", Flags, "Classes of the events that change-stream records.", EventClass.All));
+
+    private readonly WordsOption _patterns = table.Add(new WordsOption(
+        "change-stream-keys", [], ' ', "glob patterns", Flags,
+        "The keys whose events change-stream records; empty: all.", words => CheckText(string.Join(' ', words))));
+
+    private readonly IntegerOption _maxLength = table.Add(new IntegerOption(
+        "change-stream-maxlen", ChangeStreamOptions.DefaultMaxLength, 1, 1_000_000_000, "events", Flags,
+        "How many events change-stream keeps, if they fit into an eighth of maxmemory."));
+
+    // The leader adopts a follower's CONFIG SET in the order of the table. So this comes last, and a stream that is
+    // turned on together with a selection never records anything else.
+    private readonly TextOption _key = table.Add(new TextOption(
+        KeyOption, "", Flags, "The stream in database 0 to which changes of keys are appended; empty: none.",
+        CheckText, "key name"));
+
+    /// <summary>Null while the stream is turned off.</summary>
+    public ChangeStreamOptions? Value => _key.Value is { Length: > 0 } key
+        ? new(key, _events.Value & ChangeStreamOptions.Changes, _patterns.Text, _maxLength.Value) : null;
+
+    /// <summary>
+    /// The error for a client that names a stream which the group cannot record now; otherwise null. The group's own
+    /// value is not checked, because a node must adopt that in any state.
+    /// </summary>
+    public string? RefusalOf(string name, string key, CommandContext context)
+    {
+        if (table.Find(name) != _key || key.Length == 0 || key == _key.Value)
+            return null;
+
+        string? reason = context.State.Slots is not null ? NeedsOneGroup
+            : table.IsMember && context.Version < GroupVersion.ChangeStream
+                ? "all nodes must first be upgraded to release 0.8.0 or later"
+            : context.Databases[0].Peek(ByteText.Encode(key)).Type is not (RedisType.None or RedisType.Stream)
+                ? "that key of database 0 holds a value that is not a stream"
+            : null;
+        return reason is null ? null : OptionTable.Failed(name, reason);
+    }
+
+    // The group stores its options as UTF-8.
+    private static string? CheckText(string text) =>
+        text.Length > MaxTextLength || ByteText.HasEscapedBytes(text) || text.Any(char.IsControl)
+            ? $"must be UTF-8 text of at most {MaxTextLength} characters, without control characters" : null;
+}
