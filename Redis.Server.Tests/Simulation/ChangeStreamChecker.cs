@@ -30,6 +30,8 @@ internal sealed class ChangeStreamChecker : IKeyspaceObserver
     /// <summary>Whether every key whose value changes must have an event. That takes long with much data.</summary>
     public bool ComparesValues { get; init; }
 
+    private string Entry => Encoding.Latin1.GetString(_log[(int)_engine.Last.Index - 1].Payload.Span);
+
     public static string OptionsOf(int seed)
     {
         Random random = Swarm.RandomOf(seed, purpose: 111);
@@ -156,8 +158,6 @@ internal sealed class ChangeStreamChecker : IKeyspaceObserver
                 throw Failure($"the key {key} has changed without an event");
         }
     }
-
-    private string Entry => Encoding.Latin1.GetString(_log[(int)_engine.Last.Index - 1].Payload.Span);
 
     private bool EntryMentions(string command) => Entry.Contains(command, StringComparison.OrdinalIgnoreCase);
 

@@ -283,3 +283,13 @@ groups:
           summary: "{{ $labels.instance }} cannot connect to other nodes, because a password or a certificate is refused"
           action: "redis-raft-server status HOST:PORT says which."
           runbook: "docs/troubleshooting.md#nodes-refuse-each-other"
+
+      - alert: RedisRaftChangeStreamStalled
+        expr: max by (job) (raft_change_stream_stalled) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.job }} records no changes, because the key of change-stream holds another value"
+          action: "Rename or delete that key, or give change-stream another name."
+          runbook: "docs/troubleshooting.md#changes-are-not-recorded"

@@ -137,6 +137,8 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
     {
         "NoLeader" => new("leader none", () => Each([2, 3], node => node.Crash()), StartAll),
         "MemberSilent" => new("Node 3 of the cluster has not answered", () => Cluster[3].Crash(), StartAll),
+        "ChangeStreamStalled" => new("records no changes", () => Cluster[1].Call("SET changes mine"),
+            () => Cluster[1].Call("RENAME changes mine"), "--change-stream changes"),
         "NodeDown" => new("no answer", () => Cluster[3].Crash(), StartAll),
         "SeveralLeaders" or "ForeignClusters" => new("another cluster",
             () => Replace(Cluster[3], $"--raft.bootstrap {Cluster[3].Address}"),

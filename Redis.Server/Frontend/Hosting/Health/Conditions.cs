@@ -234,6 +234,13 @@ internal static class Conditions
         Gauge: new("raft.link.refusals", "Passwords and certificates that keep this node from connecting to others"),
         Measure: node => [Count([.. RefusalsOf(node)])]));
 
+    public static HealthCondition ChangeStreamStalled { get; } = Add(new(Critical, "1m", "#changes-are-not-recorded",
+        "{{ $labels.job }} records no changes, because the key of change-stream holds another value",
+        "Rename or delete that key, or give change-stream another name.",
+        Field: "raft_change_stream_warning", IsOfGroup: true,
+        Gauge: new("raft.change.stream.stalled", "1 while the key of change-stream holds another value"),
+        Measure: node => [new(node.Engine.State.Changes.IsStalled ? 1 : 0)]));
+
     /// <summary>The members whose clocks are off, given the seconds by which each is ahead of the caller's.</summary>
     public static IEnumerable<(string Node, Reading Offset)> WrongClocks((string Node, double Ahead)[] clocks) =>
         from clock in clocks
