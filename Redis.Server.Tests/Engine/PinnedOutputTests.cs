@@ -56,7 +56,7 @@ internal sealed class PinnedOutputTests
     public void Patterns_KeepTheirMatchesAndErrors()
     {
         const string Script = "return {{pcall(string.find, ARGV[1], ARGV[2])}, {pcall(string.gsub, ARGV[1], ARGV[2], '<%1>')}}";
-        using LocalExecutor executor = new(OracleRelease.Redis88);
+        using LocalExecutor executor = new();
         AssertPinned("c8564429525771da", 15_000, random =>
         {
             int repeats = random.Next(50) == 0 ? random.Next(195, 205) : 1;
@@ -70,7 +70,7 @@ internal sealed class PinnedOutputTests
     public void Patterns_KeepTheirCost()
     {
         const string Script = "while true do string.find(string.rep('a', redis.call('incr', 'n') % 40), ARGV[1]) end";
-        using LocalExecutor executor = new(OracleRelease.Redis88) { ScriptInstructions = 200_000 };
+        using LocalExecutor executor = new() { ScriptInstructions = 200_000 };
         executor.Version = GroupVersion.ScriptShortcuts - 1;
         AssertPinned("9dadcc560ea2efba", 40, random =>
         {
@@ -86,7 +86,7 @@ internal sealed class PinnedOutputTests
             cjson.decode_invalid_numbers(#ARGV[1] % 2 == 0) cjson.decode_max_depth(2)
             return cmsgpack.pack(pcall(cjson.decode, ARGV[1]))
             """;
-        using LocalExecutor executor = new(OracleRelease.Redis88);
+        using LocalExecutor executor = new();
         Assert.That(executor.Run("EVAL", Script, "0", "[1 2]").AsString, Does.Contain("found T_NUMBER"));
         AssertPinned("30391eb3a65da07b", 15_000, random => executor.Run("EVAL", Script, "0", Join(random, JsonParts, 5)).Raw);
     }
@@ -95,8 +95,8 @@ internal sealed class PinnedOutputTests
     public void Lists_KeepTheirNodes()
     {
         // Later versions give back spare capacity. Their scripts get MEMORY USAGE from the leader, so it may change.
-        using LocalExecutor old = new(OracleRelease.Redis88) { Version = GroupVersion.MemoryBudget - 1 };
-        using LocalExecutor executor = new(OracleRelease.Redis88);
+        using LocalExecutor old = new() { Version = GroupVersion.MemoryBudget - 1 };
+        using LocalExecutor executor = new();
         old.Options = executor.Options = executor.Options with { QuickListPackedThreshold = 5000 };
         AssertPinned("d299d2722962d57b", 1500, random =>
         {
@@ -132,7 +132,7 @@ internal sealed class PinnedOutputTests
     [TestCase(5, "00f01e077e69c25f", Description = "The texts of 0.4.0. A change to them needs a new group version.")]
     public void HelpInScripts_KeepsItsTextWithinAGroupVersion(int version, string expected)
     {
-        using LocalExecutor executor = new(OracleRelease.Redis88) { Version = version };
+        using LocalExecutor executor = new() { Version = version };
         AssertPinned(expected, 1, _ =>
         [
             .. "FUNCTION OBJECT SCRIPT XGROUP XINFO".Split(' ')

@@ -8,14 +8,14 @@ using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Oracle;
 
-/// <summary>Our command metadata matches that of a real redis-server 7.0, except for later changes.</summary>
+/// <summary>Our command metadata matches that of a real redis-server.</summary>
 [TestFixture]
 internal sealed class CommandTableTests
 {
     private static readonly CommandTable Table =
         new([.. ReplicatedCommands.Rows, .. CommandCommands.Rows, .. HotKeysCommands.Rows]);
 
-    /// <summary>Commands newer than 7.0, and those that Redis also has in cluster mode.</summary>
+    /// <summary>The commands that Redis has too.</summary>
     private static IEnumerable<Command> Known(OracleConnection oracle) => Table.Commands
         .Where(command => !oracle.Run([new Request("COMMAND", "INFO", command.Name)])[0].Elements[0].IsNull);
 
@@ -26,7 +26,7 @@ internal sealed class CommandTableTests
     {
         using OracleConnection oracle = OracleServer.Connect(version);
         int compared = 0;
-        foreach (Command command in Known(oracle).Where(command => !NewerReplies.Rows.ContainsKey(command.Name)))
+        foreach (Command command in Known(oracle))
         {
             Reply theirs = oracle.Run([new Request("COMMAND", "INFO", command.Name)])[0].Elements[0];
             Reply ours = Ours(version, CommandIntrospection.Info, "COMMAND", "INFO", command.Name).Elements[0];
@@ -48,7 +48,7 @@ internal sealed class CommandTableTests
         {
             Reply theirs = oracle.Run([new Request("COMMAND", "DOCS", command.Name)])[0];
             Reply ours = Ours(version, CommandIntrospection.Docs, "COMMAND", "DOCS", command.Name);
-            Assert.That(Lasting(ours), Is.EqualTo(Lasting(theirs)), command.Name); // the texts are those of 7.2 and 7.4
+            Assert.That(Lasting(ours), Is.EqualTo(Lasting(theirs)), command.Name);
         }
     }
 
@@ -56,7 +56,7 @@ internal sealed class CommandTableTests
     [Category("Long")]
     public void Commands_missing_from_70_are_described_as_in_88()
     {
-        using OracleConnection oracle = OracleServer.Connect(3, OracleRelease.Redis88);
+        using OracleConnection oracle = OracleServer.Connect(3);
         Assert.Multiple(() =>
         {
             foreach (Command command in Table.Commands.Where(command =>
@@ -117,7 +117,7 @@ internal sealed class CommandTableTests
             string[] ours =
                 [.. Ours(2, CommandIntrospection.List, ["COMMAND", "LIST", "FILTERBY", .. filter])
                     .Elements.Select(element => element.AsString)];
-            // Redis may have commands that we lack, and we may have commands newer than 7.0.
+            // Redis may have commands that we lack, and we have some of our own.
             Assert.That(ours.Where(name => Exists(oracle, name)), Is.SubsetOf(theirs), string.Join(' ', filter));
             Assert.That(theirs.Where(name => Table.Find(Encoding.ASCII.GetBytes(name)) != null), Is.SubsetOf(ours),
                 string.Join(' ', filter));

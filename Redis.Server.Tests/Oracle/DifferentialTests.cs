@@ -10,10 +10,9 @@ namespace Redis.Server.Tests.Oracle;
 /// Every family alone and all of them mixed: generated sequences give the same replies and leave the same dataset as a
 /// real redis-server, in RESP2 and RESP3. A failure prints the shrunk sequence as redis-cli lines and FsCheck's seed.
 /// </summary>
-[TestFixture(OracleRelease.Redis88, 5, false)]
-[TestFixture(OracleRelease.Redis88, 40, true, Category = "Long")]
-[TestFixture(OracleRelease.Redis70, 10, true, Category = "Long")]
-internal sealed class DifferentialTests(OracleRelease release, int runs, bool isLong)
+[TestFixture(5, false)]
+[TestFixture(40, true, Category = "Long")]
+internal sealed class DifferentialTests(int runs, bool isLong)
 {
     private const int MaxLength = 100;
     private const int LeastCommandsPerRun = 250;
@@ -39,24 +38,30 @@ internal sealed class DifferentialTests(OracleRelease release, int runs, bool is
     {
         int sum = _compared.Values.Sum();
         TestContext.Progress.WriteLine(
-            string.Create(CultureInfo.InvariantCulture, $"{sum:N0} generated commands compared with {release}."));
+            string.Create(CultureInfo.InvariantCulture, $"{sum:N0} generated commands compared."));
         if (_compared.Count == Families.Count + 1)
             Assert.That(sum, Is.GreaterThanOrEqualTo(LeastCommandsPerRun * Runs));
     }
 
     [TestCaseSource(nameof(Families))]
     public void A_family_answers_as_Redis(CommandFamily family) =>
-        Check(family.Name, [family], family.RequestsFor(release));
+        Check(family.Name, [family], family.Requests);
 
     [Category("Long")]
     [Test]
     public void All_families_together_answer_as_Redis() =>
-        Check("all", Families, Gen.OneOf(Families.Select(family => family.RequestsFor(release)).ToArray()));
+        Check("all", Families, Gen.OneOf(Families.Select(family => family.Requests).ToArray()));
+
+    [Category("Long")]
+    [Test]
+    public void Payloads_are_those_of_Redis70() =>
+        Compare(DumpFamily.Exact.Name, new Comparison([DumpFamily.Exact], ReferenceRedis.Live(OracleRelease.Redis70)),
+            DumpFamily.Exact.Requests);
 
     private void Check(string name, IReadOnlyList<CommandFamily> families, Gen<Request> requests)
     {
         if (isLong || families.Count > 1 || Environment.GetEnvironmentVariable("REDIS_ORACLE_SEED") != null)
-            Compare(name, new Comparison(families, ReferenceRedis.Live(release)), requests);
+            Compare(name, new Comparison(families, ReferenceRedis.Live(OracleRelease.Redis88)), requests);
         else
             ReferenceRedis.Check(redis => Compare(name, new Comparison(families, redis), requests));
     }

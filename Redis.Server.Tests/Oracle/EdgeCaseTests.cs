@@ -7,39 +7,27 @@ namespace Redis.Server.Tests.Oracle;
 /// <summary>
 /// Cases that generators seldom find, listed by command in Cases/*.txt: error texts, the order of checks, limits. Each
 /// block of redis-cli lines runs from an empty dataset, in RESP2 and RESP3, and the expected replies come from a real
-/// redis-server. Cases/Newer is compared only with 8.8.
+/// redis-server.
 /// </summary>
 [TestFixture]
 internal sealed class EdgeCaseTests
 {
-    private const string Newer = "Newer";
-
     private static string Cases => SourceTree.PathOf("Redis.Server.Tests", "Oracle", "Cases");
 
-    private static IEnumerable<string> Files => Directory.GetFiles(Cases, "*.txt", SearchOption.AllDirectories)
+    private static IEnumerable<string> Files => Directory.GetFiles(Cases, "*.txt")
         .Select(path => Path.GetRelativePath(Cases, path)).Order(StringComparer.Ordinal);
-
-    private static IEnumerable<string> OlderFiles =>
-        Files.Where(file => !file.StartsWith(Newer, StringComparison.Ordinal));
 
     [Test]
     public void EveryCase_IsAnsweredAsByRedis([ValueSource(nameof(Files))] string file, [Values(2, 3)] int version) =>
         ReferenceRedis.Check(redis => Compare(redis, file, version));
 
-    [Test]
-    [Category("Long")]
-    public void TheModeOfOldLogs_AnswersAsRedis70(
-        [ValueSource(nameof(OlderFiles))] string file, [Values(2, 3)] int version) =>
-        Compare(ReferenceRedis.Live(OracleRelease.Redis70), file, version);
-
     private static void Compare(ReferenceRedis redis, string file, int version)
     {
-        ReplyTable rules = new(AllFamilies.List, redis.Release);
+        ReplyTable rules = new(AllFamilies.List);
         StringBuilder differences = new();
-        foreach (Request[] block in Blocks(
-            File.ReadAllLines(Path.Combine(Cases, file))))
+        foreach (Request[] block in Blocks(File.ReadAllLines(Path.Combine(Cases, file))))
         {
-            using LocalExecutor local = new(redis.Release) { Writer = { Version = version } };
+            using LocalExecutor local = new() { Writer = { Version = version } };
             local.Now = redis.TimeOf(block, version);
             Reply[] theirs = redis.Run(block, version);
             for (int i = 0; i < block.Length; i++)
@@ -47,7 +35,7 @@ internal sealed class EdgeCaseTests
                 Reply ours = local.Run(block[i]);
 
                 // The rules for order, chance and time would accept any error. XREAD has one text of Redis 7.4.
-                bool isExact = ours.Kind == '-' && redis.Release == OracleRelease.Redis88 && block[i].Name != "xread";
+                bool isExact = ours.Kind == '-' && block[i].Name != "xread";
                 if (isExact ? !ours.Raw.SequenceEqual(theirs[i].Raw) : !rules.AreAlike(block[i], ours, theirs[i]))
                     differences.Append($"{block[i]}\n   ours: {ours}\n  redis: {theirs[i]}\n");
             }

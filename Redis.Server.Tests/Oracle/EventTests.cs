@@ -24,7 +24,7 @@ internal sealed class EventTests(int runs, bool isLong)
 
     private static void Compare(ReferenceRedis redis, CommandFamily family, int count)
     {
-        IEnumerable<Request[]> sequences = Gen.ArrayOf(family.RequestsFor(redis.Release), Length)
+        IEnumerable<Request[]> sequences = Gen.ArrayOf(family.Requests, Length)
             .Sample(count, new Rnd(20_260_101UL), size: 60);
         int events = 0;
         foreach (Request[] sequence in sequences)

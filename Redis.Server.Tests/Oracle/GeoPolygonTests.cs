@@ -39,7 +39,7 @@ internal sealed class GeoPolygonTests
         Request[] requests = [.. lines.Concat(Refused.Select(rest => $"GEOSEARCH g {rest}")).Select(Request.Parse)];
         using RealRedis valkey = await RealRedis.StartAsync(RealRedis.Valkey, ClientProfile.Plain);
         using TestClient client = await valkey.ConnectAsync();
-        using LocalExecutor local = new(OracleRelease.Redis88);
+        using LocalExecutor local = new();
         Reply[] theirs = await client.PipelineAsync(requests);
         Assert.That(theirs.Count(reply => reply.Elements.Length > 0), Is.GreaterThan(100));
         foreach ((Request request, Reply reply) in requests.Zip(theirs))
@@ -49,7 +49,7 @@ internal sealed class GeoPolygonTests
     [Test]
     public void OlderGroups_RefuseIt()
     {
-        using LocalExecutor local = new(OracleRelease.Redis88) { Version = GroupVersion.Redis88Details - 1 };
+        using LocalExecutor local = new() { Version = GroupVersion.Redis88Details - 1 };
         Assert.That(local.Run(Request.Parse("GEOSEARCHSTORE d g BYPOLYGON 3 0 0 0 5 5 5")).AsString,
             Is.EqualTo("ERR syntax error"));
     }

@@ -19,7 +19,7 @@ internal sealed class WatchDifferentialTests(int runs, bool isLong)
     public void The_same_commands_make_a_watch_dirty(CommandFamily family)
     {
         Gen<Request[]> sequences = Gen.Choose(1, 40)
-            .SelectMany(length => Gen.ArrayOf(family.RequestsFor(OracleRelease.Redis88), length));
+            .SelectMany(length => Gen.ArrayOf(family.Requests, length));
         ReferenceRedis.CheckGenerated(runs, isLong, (redis, count) =>
             Prop.ForAll(Arb.From(sequences), sequence => Compare(sequence, redis)).Check(
                 Config.QuickThrowOnFailure.WithMaxTest(count).WithStartSize(100).WithEndSize(100)

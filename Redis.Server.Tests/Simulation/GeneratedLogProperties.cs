@@ -77,8 +77,8 @@ public sealed class GeneratedLogProperties
     private static void Check(string subject, int cases)
     {
         Gen<Request> own = AllFamilies.List.FirstOrDefault(family => family.Name == subject)
-            ?.RequestsFor(OracleRelease.Redis88) ?? Queues;
-        Gen<Request> any = Gen.OneOf(AllFamilies.List.Select(family => family.RequestsFor(OracleRelease.Redis88)));
+            ?.Requests ?? Queues;
+        Gen<Request> any = Gen.OneOf(AllFamilies.List.Select(family => family.Requests));
         Gen<Step> step =
             from kind in Gen.Frequency((4, Gen.Constant(Kind.Plain)), (2, Gen.Elements(Enum.GetValues<Kind>())),
                 (2, Gen.Elements(Kind.Token, Kind.Script, Kind.Transaction)))

@@ -161,7 +161,7 @@ internal sealed class Workload
         Array.ConvertAll(lines, line => new Request(line.Split(' ')));
 
     public static Request[] Sample(CommandFamily family, int pool) =>
-        [.. Gen.ArrayOf(family.RequestsFor(OracleRelease.Redis88), PoolSize).Sample(1, new Rnd((ulong)pool + 1), 100)[0]
+        [.. Gen.ArrayOf(family.Requests, PoolSize).Sample(1, new Rnd((ulong)pool + 1), 100)[0]
             .Where(IsCheap)];
 
     /// <summary>Huge values and replies cost processor time, and are the subject of other tests.</summary>

@@ -128,7 +128,7 @@ internal sealed class Redis88DetailsTests
 
     private static LocalExecutor Begin(int version, params string[] lines)
     {
-        LocalExecutor local = new(OracleRelease.Redis88) { Version = version };
+        LocalExecutor local = new() { Version = version };
         foreach (string line in lines)
             Assert.That(local.Run(Request.Parse(line)).Kind, Is.Not.EqualTo('-'), line);
         return local;

@@ -59,7 +59,7 @@ internal sealed class VersionGatedCommandTests
 
     private static LocalExecutor Begin(int version)
     {
-        LocalExecutor local = new(OracleRelease.Redis88) { Version = version };
+        LocalExecutor local = new() { Version = version };
         foreach (string line in Before)
             Assert.That(local.Run(Request.Parse(line)).Kind, Is.Not.EqualTo('-'), line);
         return local;

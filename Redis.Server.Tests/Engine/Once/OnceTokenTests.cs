@@ -18,7 +18,7 @@ internal sealed class OnceTokenTests
     private LocalExecutor _node = null!;
 
     [SetUp]
-    public void Start() => _node = new LocalExecutor(OracleRelease.Redis88);
+    public void Start() => _node = new LocalExecutor();
 
     [TearDown]
     public void Stop() => _node.Dispose();

@@ -69,7 +69,7 @@ internal sealed class FunctionTests
     {
         using LocalExecutor local = new();
         local.Writer.Version = version;
-        ReplyTable rules = new([], redis.Release);
+        ReplyTable rules = new([]);
         Request[] requests = [new Request("FUNCTION", "FLUSH"), new Request("SCRIPT", "FLUSH"),
             .. Libraries.Select(code => new Request("FUNCTION", "LOAD", code)),
             .. Calls.Select(line => new Request(line.Split(' ')))];
@@ -89,7 +89,7 @@ internal sealed class FunctionTests
     [Category("Long")]
     public void A_dump_goes_to_redis_server_and_comes_back()
     {
-        using OracleConnection oracle = OracleServer.Connect(2);
+        using OracleConnection oracle = OracleServer.Connect(2, OracleRelease.Redis70);
         using LocalExecutor local = new();
         oracle.Run([new Request("FUNCTION", "FLUSH")]);
         Assert.That(local.Run("FUNCTION", "LOAD", Libraries[0]).AsString, Is.EqualTo("l1"));

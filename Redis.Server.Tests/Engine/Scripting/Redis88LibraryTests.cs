@@ -34,7 +34,7 @@ internal sealed class Redis88LibraryTests
     [TestCase("local t = {1, 2} table.insert(t, 0, 7) table.insert(t, 9, 8) return {t[0], t[2], t[3], t[9]}")]
     public void AScript_AnswersAsInRedis(string script) => ReferenceRedis.Check(redis =>
     {
-        using LocalExecutor local = new(OracleRelease.Redis88);
+        using LocalExecutor local = new();
 
         // In Redis the setting outlives a script.
         Reply theirs = redis.Run(
@@ -46,7 +46,7 @@ internal sealed class Redis88LibraryTests
     [TestCase(GroupVersion.Redis88Details, "[$function, $[]]")]
     public void MarkedArrays_WaitForAllMembers(int version, string reply)
     {
-        using LocalExecutor local = new(OracleRelease.Redis88) { Version = version };
+        using LocalExecutor local = new() { Version = version };
         Assert.That(ReplyText.Of(local.Run("EVAL",
             "return {type(cjson.decode_array_with_array_mt), cjson.encode(setmetatable({}, {__is_cjson_array = true}))}",
             "0")), Is.EqualTo(reply));
@@ -57,7 +57,7 @@ internal sealed class Redis88LibraryTests
     [TestCase(GroupVersion.Redis88Details, ":2000")]
     public void TakingArgumentsFromTheFront_StaysWithinTheLimit(int version, string reply)
     {
-        using LocalExecutor local = new(OracleRelease.Redis88) { Version = version };
+        using LocalExecutor local = new() { Version = version };
         local.ScriptInstructions = ScriptLimits.Default.In(version).Instructions / 25;
         Assert.That(ReplyText.Of(local.Run(["EVAL", Drain, "0", .. Enumerable.Repeat("1", 2000)])),
             Does.StartWith(reply));
@@ -67,7 +67,7 @@ internal sealed class Redis88LibraryTests
     [TestCase(Long + "while true do table.insert(t, 1, table.remove(t, 1)) end")]
     public void EndlessShifting_IsStopped(string script)
     {
-        using LocalExecutor local = new(OracleRelease.Redis88) { ScriptInstructions = 2_000_000 };
+        using LocalExecutor local = new() { ScriptInstructions = 2_000_000 };
         Assert.That(local.Run("EVAL", script, "0").AsString, Does.StartWith("ERR Script stopped"));
     }
 }

@@ -45,7 +45,7 @@ internal sealed class ScriptLineTests
         using LocalExecutor local = new(redis.Release) { Writer = { Version = version } };
         if (redis.Release == OracleRelease.Redis70)
             local.Version = GroupVersion.ScriptNumbers - 1; // later Redis writes others
-        ReplyTable rules = new([], redis.Release);
+        ReplyTable rules = new([]);
         Request[] requests = [.. Lines.Select(line => new Request("EVAL", line, "0"))];
         Reply[] theirs = redis.Run(requests, version);
         StringBuilder differences = new();

@@ -48,7 +48,7 @@ internal sealed class HashExpiryBacklogTests
 
     private static LocalExecutor Filled(int version)
     {
-        LocalExecutor node = new(OracleRelease.Redis88) { Version = version, Now = Start };
+        LocalExecutor node = new() { Version = version, Now = Start };
         node.Run(["HSETEX", "h", "PX", "1000", "FIELDS", $"{Fields}",
             .. Enumerable.Range(0, Fields).SelectMany(field => (string[])[$"f{field}", "1"])]);
         Ask(node, "HSETEX h PX 2000 FIELDS 1 last 1");

@@ -10,7 +10,7 @@ namespace Redis.Server.Tests.Harness;
 /// </summary>
 internal sealed class Comparison(IEnumerable<CommandFamily> families, ReferenceRedis redis)
 {
-    private readonly ReplyTable _rules = new(families, redis.Release);
+    private readonly ReplyTable _rules = new(families);
 
     /// <summary>Number of commands compared so far.</summary>
     public int Commands { get; private set; }

@@ -1,3 +1,4 @@
+using System.Globalization;
 using NUnit.Framework;
 using Redis.Server.Tests.Oracle.Families;
 
@@ -11,6 +12,8 @@ internal static class Datasets
 
     private static readonly ReplyTable Rules = new ReplyTable([])
         .With("get", HyperLogLogFamily.GetInAPipeline)
+        .With("zrange", ReplyRule.When("Redis 7.0 writes scores with 17 digits",
+            (ours, theirs) => Scored(ours).SequenceEqual(Scored(theirs))))
         .With("pexpiretime", ReplyRule.Near(static () => 0, "times are absolute"))
         .With("xinfo", ReplyRule.When("Redis tells its replicas neither how far groups have read nor of consumers who got nothing", (ours, theirs) =>
             ours.Elements.Zip(theirs.Elements).All(pair => Known(pair.First).SequenceEqual(Known(pair.Second)))));
@@ -22,15 +25,13 @@ internal static class Datasets
         List<Request> reads = [.. Dataset.Read(request => one.Run([request])[0]).SelectMany(Readable)];
         IReadOnlyList<Reply> first = one.Run(reads), second = two.Run(reads);
         for (int i = 0; i < reads.Count; i++)
-        {
-            // Either server may be ours, whose replies are those of a newer Redis.
-            Assert.That(
-                Rules.AreAlike(reads[i], first[i], second[i]) || Rules.AreAlike(reads[i], second[i], first[i]),
-                $"{reads[i]}\n{first[i]}\n{second[i]}");
-        }
+            Assert.That(Rules.AreAlike(reads[i], first[i], second[i]), $"{reads[i]}\n{first[i]}\n{second[i]}");
 
         Assert.That(reads, Has.Count.GreaterThan(3));
     }
+
+    private static IEnumerable<(string, double)> Scored(Reply members) => members.Elements.Chunk(2).Select(pair =>
+        (pair[0].AsString, double.Parse(pair[1].AsString.Replace("inf", "Infinity"), CultureInfo.InvariantCulture)));
 
     private static string[] Known(Reply group)
     {

@@ -13,9 +13,7 @@ internal static class GeneratedCommands
         ulong.Parse(Environment.GetEnvironmentVariable("REDIS_ORACLE_SEED") ?? "20260101",
             CultureInfo.InvariantCulture);
 
-    private static readonly Gen<Request> Requests =
-        Gen.OneOf(AllFamilies.List.SelectMany(family => new[] { family.Requests, family.Newer ?? family.Requests })
-            .ToArray());
+    private static readonly Gen<Request> Requests = Gen.OneOf(AllFamilies.List.Select(family => family.Requests));
 
     /// <summary>One sequence, from an empty dataset.</summary>
     public static IReadOnlyList<Request> Sequence(int length, ulong round) =>

@@ -8,7 +8,7 @@ namespace Redis.Server.Tests.Harness;
 /// <summary>Which real server replies are compared with.</summary>
 internal enum OracleRelease
 {
-    /// <summary>The server on the PATH. <see cref="NewerReplies"/> lists what has changed since.</summary>
+    /// <summary>The server on the PATH, whose files we write, and whose replies old logs get.</summary>
     Redis70,
 
     /// <summary>
@@ -47,11 +47,11 @@ internal sealed class OracleServer
         _process = Process.Start(start)!;
     }
 
-    /// <summary>Its loopback port.</summary>
-    public static int Port => PortOf(OracleRelease.Redis70);
+    /// <summary>The loopback port of Redis 8.8.</summary>
+    public static int Port => PortOf(OracleRelease.Redis88);
 
     /// <summary>A new connection that speaks RESP <paramref name="version"/>.</summary>
-    public static OracleConnection Connect(int version, OracleRelease release = OracleRelease.Redis70) =>
+    public static OracleConnection Connect(int version, OracleRelease release = OracleRelease.Redis88) =>
         new(PortOf(release), version);
 
     /// <summary>Stops all servers that were started.</summary>

@@ -12,11 +12,8 @@ internal sealed class ReplyTable
 
     private readonly Dictionary<string, ReplyRule> _rules;
 
-    private readonly OracleRelease _release;
-
-    public ReplyTable(IEnumerable<CommandFamily> families, OracleRelease release = OracleRelease.Redis70)
+    public ReplyTable(IEnumerable<CommandFamily> families)
     {
-        _release = release;
         _rules = new Dictionary<string, ReplyRule>
         {
             ["keys"] = ReplyRule.AnyOrder("the order of keys is that of a hash table"),
@@ -27,19 +24,13 @@ internal sealed class ReplyTable
             ["expiretime"] = ReplyRule.Near(() => 2 + (Delay / 1000), Clocks),
             ["pexpiretime"] = ReplyRule.Near(() => 2000 + Delay, Clocks),
         };
-        foreach ((string name, ReplyRule rule) in families.SelectMany(family =>
-            release == OracleRelease.Redis70 ? family.Rules : family.Rules.Concat(family.NewerRules)))
-        {
+        foreach ((string name, ReplyRule rule) in families.SelectMany(family => family.Rules))
             _rules[name] = rule;
-        }
 
-        if (release == OracleRelease.Redis88)
-        {
-            ReplyRule? usual = _rules.GetValueOrDefault("object");
-            _rules["object"] = ReplyRule.When("a string is embstr as long as it fits with its key",
-                (ours, theirs) => usual?.Accepts(ours, theirs) == true
-                    || (ours.AsString == "embstr" && theirs.AsString == "raw"));
-        }
+        ReplyRule? usual = _rules.GetValueOrDefault("object");
+        _rules["object"] = ReplyRule.When("a string is embstr as long as it fits with its key",
+            (ours, theirs) => usual?.Accepts(ours, theirs) == true
+                || (ours.AsString == "embstr" && theirs.AsString == "raw"));
     }
 
     /// <summary>The number of milliseconds between the two servers' replies, if it is significant.</summary>
@@ -60,6 +51,5 @@ internal sealed class ReplyTable
     public bool AreAlike(Request request, Reply ours, Reply theirs) =>
         ours.Raw.AsSpan().SequenceEqual(theirs.Raw)
             || (IsHelp(request, ours) && IsHelp(request, theirs))
-            || (_rules.TryGetValue(request.Name, out ReplyRule? rule) && rule.Accepts(ours, theirs))
-            || (_release == OracleRelease.Redis70 && NewerReplies.Explain(request, ours, theirs));
+            || (_rules.TryGetValue(request.Name, out ReplyRule? rule) && rule.Accepts(ours, theirs));
 }

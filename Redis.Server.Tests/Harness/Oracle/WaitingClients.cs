@@ -69,14 +69,10 @@ internal sealed class WaitingClients : IDisposable
         return (Heard, Waiting);
     }
 
-    /// <summary>
-    /// Collects the replies to <paramref name="line"/> when the expected result is known, and returns as soon as that
-    /// much has arrived.
-    /// </summary>
-    public (string Heard, int Waiting) CollectExpected(string line, (string Heard, int Waiting) expected)
+    /// <summary>Collects the replies to the last line, and returns as soon as the expected amount has arrived.</summary>
+    public (string Heard, int Waiting) CollectExpected((string Heard, int Waiting) expected)
     {
-        Until(() => (Heard.Length >= expected.Heard.Length || NewerReplies.Explain(line, Heard, expected.Heard))
-            && Waiting == expected.Waiting);
+        Until(() => Heard.Length >= expected.Heard.Length && Waiting == expected.Waiting);
         return (Heard, Waiting);
     }
 
@@ -112,7 +108,7 @@ internal sealed class WaitingClients : IDisposable
         {
             foreach (Reply reply in client.Poll())
             {
-                _heard[name] = _heard.GetValueOrDefault(name) + NewerReplies.NormalizeDoubles(reply);
+                _heard[name] = _heard.GetValueOrDefault(name) + reply;
                 _unanswered[name]--;
             }
         }

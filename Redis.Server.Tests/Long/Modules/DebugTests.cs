@@ -92,7 +92,7 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
         {
             Request request = new(["DEBUG", .. line.Split(' ')]);
             Reply ours = (await client.PipelineAsync([request]))[0];
-            NewerReplies.AssertAlike(line, ReplyText.Of(ours), ReplyText.Of(oracle.Run([request])[0]));
+            Assert.That(ReplyText.Of(ours), Is.EqualTo(ReplyText.Of(oracle.Run([request])[0])), line);
         }
 
         Assert.That(await client.AskAsync("GET", "dbg:q:2"),
@@ -207,7 +207,7 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
             "sync", "psync", "replconf", "replicaof", "slaveof", "failover", "time", "readonly", "readwrite", "asking",
             "command", "object",
         ];
-        foreach (string name in names.Except(NewerReplies.Rows.Keys))
+        foreach (string name in names)
         {
             Request request = new("COMMAND", "INFO", name);
             Assert.That(Rows((await client.PipelineAsync([request]))[0].Elements[0]),

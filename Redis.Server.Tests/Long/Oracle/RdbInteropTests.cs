@@ -18,7 +18,7 @@ internal sealed class RdbInteropTests
     [TestCase("no")]
     public void A_file_of_redis_server_is_loaded(string compression)
     {
-        using OracleConnection oracle = OracleServer.Connect(2);
+        using OracleConnection oracle = OracleServer.Connect(2, OracleRelease.Redis70);
         using IDisposable setting = oracle.Set("rdbcompression", compression);
         string path = Fill(oracle);
         Run(oracle, "SAVE");
@@ -36,7 +36,7 @@ internal sealed class RdbInteropTests
     [TestCase(false)]
     public void Our_file_is_loaded_by_redis_server(bool compress)
     {
-        using OracleConnection oracle = OracleServer.Connect(2);
+        using OracleConnection oracle = OracleServer.Connect(2, OracleRelease.Redis70);
         string path = Fill(oracle);
         using LocalExecutor local = new(OracleRelease.Redis70);
         foreach (Request request in Dataset())
@@ -77,7 +77,7 @@ internal sealed class RdbInteropTests
     [Test]
     public void Databases_survive_load_and_save()
     {
-        using OracleConnection oracle = OracleServer.Connect(2);
+        using OracleConnection oracle = OracleServer.Connect(2, OracleRelease.Redis70);
         string path = Fill(oracle);
         foreach (string database in (string[])["3", "15"])
         {
@@ -128,7 +128,7 @@ internal sealed class RdbInteropTests
     [Test]
     public void Payloads_of_redis_server_are_restored_and_ours_by_it()
     {
-        using OracleConnection oracle = OracleServer.Connect(2);
+        using OracleConnection oracle = OracleServer.Connect(2, OracleRelease.Redis70);
         Fill(oracle);
         using LocalExecutor local = new(OracleRelease.Redis70);
         byte[][] keys = [.. Run(oracle, "KEYS", "*").Elements.Select(element => element.Text)];
@@ -152,7 +152,7 @@ internal sealed class RdbInteropTests
     [Test]
     public void Streams_with_groups_survive_load_and_save()
     {
-        using OracleConnection oracle = OracleServer.Connect(2);
+        using OracleConnection oracle = OracleServer.Connect(2, OracleRelease.Redis70);
         string path = Fill(oracle);
         StreamPayloadTests.FillWithGroups(oracle, "groups");
         Run(oracle, "XADD", "emptied", "5-5", "f", "v");

@@ -21,7 +21,7 @@ internal sealed class StreamPayloadTests
     [TestCase(200, 0)]
     public void The_same_history_makes_the_same_bytes(int maxEntries, int maxBytes)
     {
-        using OracleConnection oracle = OracleServer.Connect(2);
+        using OracleConnection oracle = OracleServer.Connect(2, OracleRelease.Redis70);
         DataOptions options = new() { StreamNodeMaxEntries = maxEntries, StreamNodeMaxBytes = maxBytes };
         Ask(oracle, "CONFIG", "SET", "stream-node-max-entries", $"{maxEntries}",
             "stream-node-max-bytes", $"{maxBytes}");
@@ -39,7 +39,7 @@ internal sealed class StreamPayloadTests
     [Test]
     public void Groups_and_pending_entries_are_restored_in_both_directions()
     {
-        using OracleConnection oracle = OracleServer.Connect(2);
+        using OracleConnection oracle = OracleServer.Connect(2, OracleRelease.Redis70);
         FillWithGroups(oracle, "groups");
         byte[] theirs = oracle.Run([new Request("DUMP", "groups")])[0].Text;
         StreamValue stream = Load(theirs);
@@ -63,7 +63,7 @@ internal sealed class StreamPayloadTests
     public void Entries_take_no_more_memory_than_in_Redis()
     {
         const int entries = 30_000;
-        using OracleConnection oracle = OracleServer.Connect(2);
+        using OracleConnection oracle = OracleServer.Connect(2, OracleRelease.Redis70);
         Ask(oracle, "FLUSHALL", "SYNC");
         long before = UsedMemory(oracle);
         Ask(oracle, "EVAL", $"for i = 1, {entries} do redis.call('XADD', 's', 1700000000000 + i .. '-0', 'field', string.rep('v', 100)) end return 1", "0");
@@ -79,7 +79,7 @@ internal sealed class StreamPayloadTests
     [Test]
     public void The_forms_of_older_and_later_versions_are_read()
     {
-        using OracleConnection oracle = OracleServer.Connect(2);
+        using OracleConnection oracle = OracleServer.Connect(2, OracleRelease.Redis70);
         Ask(oracle, "DEL", "old");
         for (int i = 1; i <= 3; i++)
             Ask(oracle, "XADD", "old", $"{i}", "f", $"{i}");

@@ -35,7 +35,10 @@ internal static class BitmapFamily
         (3, Words.All(Words.OneOf("OVERFLOW", "overflow"),
             Words.OneOf("WRAP", "SAT", "FAIL", "sat", "FAIL", "none")))));
 
-    public static CommandFamily Instance { get; } = new("bitmaps", Gen.OneOf(
+    private static readonly Gen<Request> Differences = Words.Command("BITOP",
+        Words.OneOf("DIFF", "DIFF1", "ANDOR", "ONE", "diff", "one", "DIFF2"), Words.Key, Words.Some(1, 4, Words.Key));
+
+    private static readonly Gen<Request> Common = Gen.OneOf(
         Words.Command("SET", Words.Key, Words.Value),
         Words.Command("SETRANGE", Words.Key, Words.Number(0, 100), Words.Value),
         Words.Command("DEL", Words.Key),
@@ -57,12 +60,10 @@ internal static class BitmapFamily
         Words.Command("BITFIELD_RO", Words.Key, Words.AnyOf(FieldReads, FieldReads, FieldSteps)),
         Words.Command("RPUSH", Words.OneOf("list"), Words.Member),
         Words.Command("SETBIT", Words.OneOf("list"), Bit, Words.Number(0, 1)),
-        Words.Command("BITCOUNT", Words.OneOf("list"), Words.Maybe(Words.Integer, Words.Integer))),
-        new Dictionary<string, ReplyRule>())
-    {
-        Newer = Words.Command("BITOP", Words.OneOf("DIFF", "DIFF1", "ANDOR", "ONE", "diff", "one", "DIFF2"), Words.Key,
-            Words.Some(1, 4, Words.Key)),
-    };
+        Words.Command("BITCOUNT", Words.OneOf("list"), Words.Maybe(Words.Integer, Words.Integer)));
+
+    public static CommandFamily Instance { get; } = new("bitmaps", Gen.Frequency((3, Common), (1, Differences)),
+        new Dictionary<string, ReplyRule>());
 
     /// <summary>
     /// Whether a BITFIELD overflowed. If it still created or grew its string, we report a change and Redis does not.

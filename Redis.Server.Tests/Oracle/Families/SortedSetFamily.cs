@@ -118,18 +118,17 @@ internal static class SortedSetFamily
         Words.Command("ZSCAN", Words.Key, Words.Text("0"), Words.OneOf("COUNT", "TYPE"),
             Words.OneOf("0", "hash", "1000000", "-5")));
 
+    private static readonly Gen<Request> Counts = Gen.OneOf(
+        Words.Command("ZUNIONSTORE", Words.Key, Counting),
+        Words.Command("ZINTERSTORE", Words.Key, Counting),
+        Words.Command("ZUNION", Counting, Words.Maybe(Words.Text("WITHSCORES"))),
+        Words.Command("ZINTER", Counting, Words.Text("WITHSCORES")));
+
     public static CommandFamily Instance { get; } = new("sorted sets",
-        Gen.Frequency((4, Changes), (4, Reads), (2, ByMember)),
+        Gen.Frequency((3, Gen.Frequency((4, Changes), (4, Reads), (2, ByMember))), (1, Counts)),
         new Dictionary<string, ReplyRule>
         {
             ["zscan"] = ReplyRule.Scan(TableOrder),
             ["zrandmember"] = ReplyRule.SameShape("random"),
-        })
-    {
-        Newer = Gen.OneOf(
-            Words.Command("ZUNIONSTORE", Words.Key, Counting),
-            Words.Command("ZINTERSTORE", Words.Key, Counting),
-            Words.Command("ZUNION", Counting, Words.Maybe(Words.Text("WITHSCORES"))),
-            Words.Command("ZINTER", Counting, Words.Text("WITHSCORES"))),
-    };
+        });
 }

@@ -60,7 +60,7 @@ internal static class StreamFamily
 
     private static readonly Gen<byte[][]> Ids = Words.All(Words.OneOf("IDS", "ids"), Words.Counted(1, 4, Id));
 
-    private static readonly Gen<Request> Newer = Gen.Frequency(
+    private static readonly Gen<Request> WithReferences = Gen.Frequency(
         (3, Words.Command("XDELEX", Words.Key, Words.Maybe(References), Ids, Words.Maybe(References))),
         (4, Words.Command("XACKDEL", Words.Key, Group, Words.Maybe(References), Ids)),
         (2, Words.Command("XADD", Words.Key, Words.Maybe(References), Words.Maybe(Trim), Words.Maybe(References), NewId,
@@ -73,7 +73,7 @@ internal static class StreamFamily
         (4, Words.Command("XREADGROUP", Words.Text("GROUP"), Group, Consumer, Words.Text("CLAIM"), Idle,
             Words.Maybe(Words.Text("NOACK")), Words.Text("STREAMS"), Words.Key, Words.OneOf(">", ">", ">", "0"))));
 
-    public static CommandFamily Instance { get; } = new("streams", Gen.Frequency(
+    private static readonly Gen<Request> Common = Gen.Frequency(
         (14, Words.Command("XADD", Words.Key, NewId, Pairs)),
         (3, Words.Command("XADD", Words.Key, Words.Maybe(Words.OneOf("NOMKSTREAM", "nomkstream")), Words.Maybe(Trim),
             NewId, Pairs)),
@@ -113,26 +113,19 @@ internal static class StreamFamily
             Words.All(Words.Text("GROUPS"), Words.Key),
             Words.All(Words.Text("CONSUMERS"), Words.Key, Group)))),
         (1, Words.Command("SET", Words.OneOf("h"), Words.Member)),
-        (1, Words.Command("DEL", Words.Key))),
+        (1, Words.Command("DEL", Words.Key)));
+
+    public static CommandFamily Instance { get; } = new("streams", Gen.Frequency((3, Common), (1, WithReferences)),
         new Dictionary<string, ReplyRule>
         {
             ["xread"] = ReplyRule.When("names the signs for ids that 7.4 has", AreBothUnbalanced),
-            ["xreadgroup"] = ReplyRule.When("names the signs for ids that 7.4 has", AreBothUnbalanced),
             ["xpending"] = ReplyRule.When("the clocks differ by the time a batch takes",
                 (ours, theirs) => Timeless(ours) == Timeless(theirs)),
-            ["xinfo"] = ReplyRule.When("says what 7.4 says of consumers and progress; the index is another one",
-                (ours, theirs) => Comparable(ours) == Comparable(theirs)),
-        })
-    {
-        Newer = Newer,
-        NewerRules = new Dictionary<string, ReplyRule>
-        {
             ["xreadgroup"] = ReplyRule.When("the clocks differ, and so does what is claimed first",
                 (ours, theirs) => Claimed(ours) == Claimed(theirs)),
             ["xinfo"] = ReplyRule.When("the clocks differ; the index is another one",
                 (ours, theirs) => Informed(ours) == Informed(theirs)),
-        },
-    };
+        });
 
     private static byte[][] Part(string word) => [System.Text.Encoding.ASCII.GetBytes(word)];
 
@@ -144,29 +137,6 @@ internal static class StreamFamily
     private static string Timeless(Reply reply) => string.Concat(reply.Elements.Select(entry =>
         entry.Elements.Length == 4 && entry.Elements[2].Kind == ':'
             ? string.Join(' ', entry.Elements[0], entry.Elements[1], entry.Elements[3]) : entry.ToString()));
-
-    /// <summary>
-    /// The fields that mean the same in 7.0. Only consumers with pending entries are included, because 7.0 does not
-    /// create a consumer that receives nothing.
-    /// </summary>
-    private static string Comparable(Reply reply)
-    {
-        if (reply.Elements.Length == 0)
-        {
-            return reply.Kind == ':' && reply.AsString.Length > 12 ? "time" : reply.AsString == "0" && reply.Kind == '*'
-                ? "[]" : reply.ToString();
-        }
-
-        if (reply.Elements[0].AsString is not ("name" or "length"))
-            return $"[{string.Join(' ', reply.Elements.Select(Comparable).Where(text => text.Length > 0))}]";
-        Dictionary<string, Reply> fields = reply.Elements.Chunk(2)
-            .ToDictionary(pair => pair[0].AsString, pair => pair[1]);
-        bool isConsumer = fields.ContainsKey("idle") || fields.ContainsKey("seen-time");
-        if (isConsumer && fields.GetValueOrDefault("pel-count", fields["pending"]).AsString == "0")
-            return "";
-        string[] left = ["radix-tree-nodes", "entries-read", "lag", "idle", "inactive", "seen-time", "active-time"];
-        return $"{{{string.Join(' ', fields.Where(field => !left.Contains(field.Key) && (field.Key != "consumers" || field.Value.Kind != ':')).Select(field => $"{field.Key}: {Comparable(field.Value)}"))}}}";
-    }
 
     /// <summary>
     /// The reply without the third of each entry's four fields, its idle time, and with the entries sorted by id.

@@ -47,7 +47,7 @@ internal static class StringFamily
         Words.All(Words.OneOf("LBOUND", "UBOUND"), Bound), Words.OneOf("SATURATE", "PERSIST", "ENX", "junk", "EX"),
         Words.Text("SATURATE"), Expiry));
 
-    private static readonly Gen<Request> Newer = Gen.OneOf(
+    private static readonly Gen<Request> Conditional = Gen.OneOf(
         Words.Command("SET", Words.Key, Words.Value, Condition, Options),
         Words.Command("SET", Words.Key, Words.Value, Options, Condition),
         Words.Command("SET", Words.Key, Words.Value, Words.OneOf("IFDEQ", "IFDNE"), Words.OneOf("", "1", "0x0123456789abcde")),
@@ -58,7 +58,7 @@ internal static class StringFamily
         Words.Command("INCREX", Words.Key, Words.Maybe(Increment), IncrementOptions),
         Words.Command("INCREX", Words.Key, Increment, IncrementOptions));
 
-    public static CommandFamily Instance { get; } = new("strings", Gen.OneOf(
+    private static readonly Gen<Request> Plain = Gen.OneOf(
         Words.Command("SET", Words.Key, Words.Value),
         Words.Command("SET", Words.Key, Words.Value, Options),
         Words.Command("GET", Words.Key),
@@ -85,9 +85,10 @@ internal static class StringFamily
                 Words.AnyOf(Words.OneOf("IDX", "LEN", "WITHMATCHLEN", "junk"),
                     Words.All(Words.Text("MINMATCHLEN"), Words.Integer)))),
         Words.Command("SETRANGE", Words.Key, Words.Often((5, Words.Count), (1, Words.OneOf("600000000", "-1", "x"))),
-            Words.Value)),
-        new Dictionary<string, ReplyRule>())
-    { Newer = Newer };
+            Words.Value));
+
+    public static CommandFamily Instance { get; } = new("strings", Gen.Frequency((3, Plain), (1, Conditional)),
+        new Dictionary<string, ReplyRule>());
 
     /// <summary>
     /// A relative time so short that it may pass while the batch runs would make the two clocks disagree.

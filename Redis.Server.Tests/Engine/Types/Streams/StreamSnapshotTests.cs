@@ -42,12 +42,12 @@ internal sealed class StreamSnapshotTests
     [Test]
     public void Generated_streams_are_loaded_as_they_were_saved()
     {
-        Gen<Request> requests = Gen.OneOf(StreamFamily.Instance.Requests, StreamFamily.Instance.Newer!,
-            Words.Command("XADD", Words.Key, Words.Text("IDMP"), Words.Member, Words.Member, Words.Text("*"),
-                Words.Member, Words.Member));
+        Gen<Request> requests = Gen.Frequency((2, StreamFamily.Instance.Requests),
+            (1, Words.Command("XADD", Words.Key, Words.Text("IDMP"), Words.Member, Words.Member, Words.Text("*"),
+                Words.Member, Words.Member)));
         for (ulong round = 0; round < 200; round++)
         {
-            using LocalExecutor local = new(OracleRelease.Redis88);
+            using LocalExecutor local = new();
             Request[] sequence = Gen.ArrayOf(requests, 60).Sample(1, new Rnd(round), 100)[0];
             foreach (Request request in sequence)
                 local.RunRaw(request);

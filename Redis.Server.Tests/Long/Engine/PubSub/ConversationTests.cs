@@ -3,7 +3,7 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Engine.PubSub;
 
 /// <summary>
-/// Whole conversations of several clients, word for word as with a real redis-server 7.0. With three nodes, each client
+/// Whole conversations of several clients, word for word as with a real redis-server 8.8. With three nodes, each client
 /// connects to the next one.
 /// </summary>
 [TestFixture(1)]
@@ -220,7 +220,7 @@ internal sealed class ConversationTests(int nodes)
         """, TestName = "What a pause of writes lets pass")]
     public async Task AConversation_MatchesRedis(string script)
     {
-        NewerReplies.AssertAlike(await HeardFromAsync([.. Cluster.Nodes.Select(node => node.Port)], script),
+        Conversation.AssertEqual(await HeardFromAsync([.. Cluster.Nodes.Select(node => node.Port)], script),
             await HeardFromAsync([OracleServer.Port], script));
     }
 

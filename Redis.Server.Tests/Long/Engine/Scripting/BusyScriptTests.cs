@@ -107,9 +107,9 @@ internal sealed class BusyScriptTests
             await other.AskAsync("CONFIG", "SET", "busy-reply-threshold", threshold);
             await other.AskAsync("FUNCTION", "FLUSH");
             if (transcripts.Length == 0)
-                transcripts = [.. transcript.Select(NewerReplies.NormalizeText)];
+                transcripts = [.. transcript];
             else
-                Assert.That(transcript.Select(NewerReplies.NormalizeText), Is.EqualTo(transcripts));
+                Assert.That(transcript, Is.EqualTo(transcripts));
         }
     }
 

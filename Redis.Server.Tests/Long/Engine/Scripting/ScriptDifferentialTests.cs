@@ -27,7 +27,7 @@ internal sealed partial class ScriptDifferentialTests(OracleRelease release, int
     private static readonly ulong Seed = ulong.Parse(
         Environment.GetEnvironmentVariable("REDIS_ORACLE_SEED") ?? "20260102", CultureInfo.InvariantCulture);
 
-    private readonly ReplyTable _rules = new(AllFamilies.List, release);
+    private readonly ReplyTable _rules = new(AllFamilies.List);
 
     private int Count => Environment.GetEnvironmentVariable("REDIS_ORACLE_SCRIPTS") is { } count
         ? int.Parse(count, CultureInfo.InvariantCulture) : TestScale.Of(usualCount);

@@ -3,7 +3,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Engine.Scripting;
 
-/// <summary>What redis.log writes, at which loglevel, as in the file of a real redis-server 7.0.</summary>
+/// <summary>What redis.log writes, at which loglevel, as in the file of a real redis-server 8.8.</summary>
 [TestFixture]
 [Category("Long")]
 internal sealed partial class ScriptLogTests : SingleNode

@@ -5,7 +5,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Frontend.Info;
 
-/// <summary>INFO has redis-server 7.0's sections and fields, and its numbers are correct.</summary>
+/// <summary>INFO has redis-server 8.8's sections and fields, and its numbers are correct.</summary>
 [TestFixture]
 [Category("Long")]
 internal sealed class InfoTests : SingleNode

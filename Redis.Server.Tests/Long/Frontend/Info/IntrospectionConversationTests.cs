@@ -5,7 +5,7 @@ namespace Redis.Server.Tests.Frontend.Info;
 
 /// <summary>
 /// Introspection and configuration commands, and data whose options change meanwhile. Conversations/*.txt holds blocks
-/// of lines with the clients that send them. The expected replies come from redis-server 7.0, and each block restores
+/// of lines with the clients that send them. The expected replies come from redis-server 8.8, and each block restores
 /// the options that it changes.
 /// </summary>
 [TestFixture]
@@ -21,11 +21,14 @@ internal sealed partial class IntrospectionConversationTests() : SingleNode("--e
     {
         string text = await File.ReadAllTextAsync(
             SourceTree.PathOf("Redis.Server.Tests", "Long", "Frontend", "Info", "Conversations", file));
+        List<string> ours = [], theirs = [];
         foreach (string block in text.Split("\n\n"))
         {
-            NewerReplies.AssertAlike(await HeardFromAsync(Node.Port, block),
-                await HeardFromAsync(OracleServer.Port, block));
+            ours.AddRange(await HeardFromAsync(Node.Port, block));
+            theirs.AddRange(await HeardFromAsync(OracleServer.Port, block));
         }
+
+        Conversation.AssertEqual(ours, theirs);
     }
 
     private static async Task<string[]> HeardFromAsync(int port, string block)
@@ -34,31 +37,20 @@ internal sealed partial class IntrospectionConversationTests() : SingleNode("--e
         await clean.AskAsync("FLUSHALL");
         using Conversation conversation = new(port);
         await conversation.HoldAsync(block);
-        return
-        [
-            .. conversation.Heard
-                .Select(line => port == OracleServer.Port ? NewerReplies.WithShortestDoubles(line) : line)
-                .Select(line => Comparable(NewerReplies.NormalizeText(line))),
-        ];
+        return [.. conversation.Heard.Select(line => Comparable(Descriptions.Remove(line)))];
     }
 
     /// <summary>
-    /// Removes what differs between any two servers: client ids, ports, times and buffer sizes. Ours also has 7.2's
-    /// lib-name and lib-ver.
+    /// Removes what differs between any two servers: client ids, ports, times and buffer sizes.
     /// </summary>
     private static string Comparable(string line) =>
-        Sizes().Replace(
-            Ids().Replace(Library().Replace(Addresses().Replace(Seconds().Replace(line, "$seconds"), "address"), ""),
-                "$1=n"), "$1=n");
+        Sizes().Replace(Ids().Replace(Addresses().Replace(Seconds().Replace(line, "$seconds"), "address"), "$1=n"), "$1=n");
 
     [GeneratedRegex(@"127\.0\.0\.1:\d+")]
     private static partial Regex Addresses();
 
     [GeneratedRegex(@"(?<=\$age-seconds, )\$[0-9.]+|\$[0-9]+\.[0-9]+")]
     private static partial Regex Seconds();
-
-    [GeneratedRegex(@" lib-name=\S* lib-ver=[^\s\],]*")]
-    private static partial Regex Library();
 
     [GeneratedRegex(@"\b(id|redir|\$id|\$redirect)(?:=|, :)[0-9]+")]
     private static partial Regex Ids();

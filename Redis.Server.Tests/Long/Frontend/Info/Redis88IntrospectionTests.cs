@@ -106,7 +106,7 @@ internal sealed class Redis88IntrospectionTests : SingleNode
 
     private async Task<(Reply Ours, Reply Theirs)> AskBothAsync(params string[] words)
     {
-        using OracleConnection oracle = OracleServer.Connect(2, OracleRelease.Redis88);
+        using OracleConnection oracle = OracleServer.Connect(2);
         using TestClient client = await ConnectAsync();
         return (await client.CallAsync(words), oracle.Run([new Request(words)])[0]);
     }

@@ -26,11 +26,11 @@ internal sealed class ClusterDifferentialTests() : FreshCluster(0)
         ulong.Parse(Environment.GetEnvironmentVariable("REDIS_ORACLE_SEED") ?? "20260101",
             CultureInfo.InvariantCulture);
 
-    private static readonly ReplyTable Rules = new ReplyTable(AllFamilies.List, OracleRelease.Redis88).With("get",
+    private static readonly ReplyTable Rules = new ReplyTable(AllFamilies.List).With("get",
         HyperLogLogFamily.GetInAPipeline);
 
     private static readonly Gen<Request> Requests =
-        Gen.OneOf(AllFamilies.List.Select(family => family.RequestsFor(OracleRelease.Redis88)).ToArray());
+        Gen.OneOf(AllFamilies.List.Select(family => family.Requests).ToArray());
 
     [Test]
     public async Task ThreeNodes_AnswerAsRedis_AndStayEqual_DespiteFollowerFaults()
@@ -70,7 +70,7 @@ internal sealed class ClusterDifferentialTests() : FreshCluster(0)
     {
         long started = Stopwatch.GetTimestamp();
         int version = (int)(round % 2) + 2;
-        using OracleConnection oracle = OracleServer.Connect(version, OracleRelease.Redis88),
+        using OracleConnection oracle = OracleServer.Connect(version),
             ours = new(leader.Port, version);
         List<Request> requests = [new Request("FLUSHALL"),
             .. Gen.ArrayOf(Requests, Length).Sample(1, new Rnd(Seed + round), 100)[0]];

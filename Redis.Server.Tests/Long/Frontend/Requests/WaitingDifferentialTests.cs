@@ -105,12 +105,9 @@ internal sealed class WaitingDifferentialTests()
             if (i + 1 < lines.Length && lines[i + 1].EndsWith(" hears", StringComparison.Ordinal))
                 continue; // a short wait, which may be over or not
             (string Heard, int Waiting) expected = theirs.CollectNow();
-            heard = ours.CollectExpected(line, expected);
-            if (heard.Waiting != expected.Waiting
-                || (heard.Heard != expected.Heard && !NewerReplies.Explain(line, heard.Heard, expected.Heard)))
-            {
+            heard = ours.CollectExpected(expected);
+            if (heard != expected)
                 return $"{said}\n ours: {heard}\nredis: {expected}\n\n";
-            }
         }
 
         // No further replies may arrive.

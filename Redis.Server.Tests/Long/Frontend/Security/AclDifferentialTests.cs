@@ -43,7 +43,7 @@ internal sealed class AclDifferentialTests : SingleNode
             IReadOnlyList<Reply> theirs = oracle.Run(requests);
             for (int i = 0; i < requests.Count; i++)
             {
-                Assert.That(Comparable(mine[i]), Is.EqualTo(Comparable(theirs[i])), () =>
+                Assert.That(ReplyText.Of(mine[i]), Is.EqualTo(ReplyText.Of(theirs[i])), () =>
                     $"seed {seed}, RESP{version}, at {requests[i]}\n{string.Join('\n', requests.Take(i + 1).Where(r => r.Args[1].AsSpan().SequenceEqual("SETUSER"u8)))}");
                 accepted += requests[i].Args[1].AsSpan().SequenceEqual("SETUSER"u8) && mine[i].Kind == '+' ? 1 : 0;
             }
@@ -141,11 +141,6 @@ internal sealed class AclDifferentialTests : SingleNode
         foreach (string name in known.Order(StringComparer.Ordinal))
         {
             Reply info = oracle.Run([new Request("COMMAND", "INFO", name)])[0].Elements[0];
-            // PFMERGE with one key: Redis 7.0 finds no source keys, then drops the destination too and does not check
-            // it.
-            if (name == "pfmerge")
-                continue;
-
             // A numkeys argument would change what is compared. Subcommands are covered by the fixed list.
             bool isPlain = info.Elements[2].Elements.All(flag => flag.AsString is not ("movablekeys" or "pubsub"))
                 && info.Elements[9].Elements.Length == 0;
@@ -159,7 +154,4 @@ internal sealed class AclDifferentialTests : SingleNode
 
         return [.. calls];
     }
-
-    /// <summary>Rules of commands are not compared as text, but by what they allow, command by command.</summary>
-    private static string Comparable(Reply reply) => NewerReplies.NormalizeText(ReplyText.Of(reply));
 }

@@ -125,8 +125,8 @@ internal sealed class SlowLogTests() : SingleNode("--enable-debug-command", "yes
     {
         using OracleConnection oracle = OracleServer.Connect(2);
         using TestClient client = await ConnectAsync();
-        NewerReplies.AssertAlike($"{container} HELP", await client.AskAsync(container, "HELP"),
-            ReplyText.Of(oracle.Run([new Request(container, "HELP")])[0]));
+        Assert.That(Descriptions.Remove(await client.AskAsync(container, "HELP")),
+            Is.EqualTo(Descriptions.Remove(ReplyText.Of(oracle.Run([new Request(container, "HELP")])[0]))));
         Assert.That(await client.AskAsync(container, "NONSENSE"),
             Is.EqualTo(ReplyText.Of(oracle.Run([new Request(container, "NONSENSE")])[0])));
     }

@@ -1,4 +1,5 @@
 using System.Globalization;
+using NUnit.Framework;
 using System.Text;
 
 namespace Redis.Server.Tests.Harness;
@@ -96,6 +97,15 @@ internal sealed class Conversation(params int[] ports) : IDisposable
             if (_clients.ContainsKey(other))
                 await HearAsync(other, client);
         }
+    }
+
+    /// <summary>Compares what was heard from two servers, and reports every exchange that differs.</summary>
+    public static void AssertEqual(IEnumerable<string> ours, IEnumerable<string> theirs)
+    {
+        Assert.That(string.Concat(Exchanges(ours).Zip(Exchanges(theirs)).Where(pair => pair.First != pair.Second)
+            .Select(pair => $"\n ours: {pair.First}\nRedis: {pair.Second}")), Is.Empty);
+
+        static string[] Exchanges(IEnumerable<string> heard) => string.Join('\n', heard).Split("\n> ");
     }
 
     private async Task HearAsync(string name, TestClient client)
