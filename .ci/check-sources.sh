@@ -14,6 +14,9 @@ forbid() { # what findings
 forbid "Only the host may name Consensus or RaftServer" \
     "$(search -n '^[^/"]*(\bRaftServer\b|[^.[:alnum:]_]Consensus\b)' Redis.Server/{Frontend,Modules,Tools})"
 
+forbid "Tests start programs through ExternalProcess" \
+    "$(search -n '\bProcess\.Start\(' Raft.Core.Tests Redis.Server.Tests)"
+
 for project in Raft.Core Raft.Storage Redis.Server; do
     forbid "Unfinished work" \
         "$(search -n '\b(TODO|FIXME|HACK|XXX)\b|NotImplementedException|#pragma warning disable' "$project")"

@@ -78,17 +78,12 @@ public sealed class ConfigurationProcesses : IDisposable
         _limit.Dispose();
     }
 
-    private void Start(int node) => _nodes[node] = Process.Start(_starts[node]);
+    private void Start(int node) => _nodes[node] = ExternalProcess.Start(_starts[node]);
 
     private void Kill(int node)
     {
-        if (_nodes[node] is { } process)
-        {
-            process.Kill();
-            process.WaitForExit();
-            process.Dispose();
-            _nodes[node] = null;
-        }
+        _nodes[node]?.Dispose();
+        _nodes[node] = null;
     }
 
     private async Task ReadyAsync(int node)

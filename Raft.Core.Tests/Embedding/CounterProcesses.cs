@@ -48,7 +48,7 @@ public sealed class CounterProcesses(string program, string[] arguments, string[
         Kill(node);
         string[] first = instead.Length > 0 ? instead : arguments;
         string[] others = [.. addresses.Where((_, other) => other != node)];
-        _nodes[node] = Process.Start(new ProcessStartInfo(program, [.. first, addresses[node], .. others])
+        _nodes[node] = ExternalProcess.Start(new ProcessStartInfo(program, [.. first, addresses[node], .. others])
         {
             WorkingDirectory = directory,
             RedirectStandardInput = true,
@@ -93,13 +93,8 @@ public sealed class CounterProcesses(string program, string[] arguments, string[
     /// <summary>Kills a node if it runs.</summary>
     public void Kill(int node)
     {
-        if (_nodes[node] is { } process)
-        {
-            process.Kill();
-            process.WaitForExit();
-            process.Dispose();
-            _nodes[node] = null;
-        }
+        _nodes[node]?.Dispose();
+        _nodes[node] = null;
     }
 
     /// <summary>Closes the input of the nodes, which makes them exit.</summary>

@@ -15,13 +15,8 @@ internal sealed class ExampleProcess : IDisposable
 
     public ExampleProcess(string program, string[] arguments, string directory)
     {
-        _process = Process.Start(new ProcessStartInfo("dotnet", [program, .. arguments])
-        {
-            WorkingDirectory = directory,
-            RedirectStandardInput = true,
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        })!;
+        _process = ExternalProcess.StartPiped(
+            new("dotnet", [program, .. arguments]) { WorkingDirectory = directory });
         _process.OutputDataReceived += (_, line) => Add(line.Data, _unread);
         _process.ErrorDataReceived += (_, line) => Add(line.Data, unread: null);
         _process.BeginOutputReadLine();
@@ -63,23 +58,14 @@ internal sealed class ExampleProcess : IDisposable
     public void Terminate()
     {
         if (OperatingSystem.IsWindows())
-        {
             _process.Kill();
-        }
         else if (!_process.HasExited)
-        {
-            using Process kill = Process.Start("sh", ["-c", $"kill {_process.Id}"]);
-        }
+            ExternalProcess.Run("sh", "-c", $"kill {_process.Id}");
 
         WaitForExit();
     }
 
-    public void Dispose()
-    {
-        _process.Kill(entireProcessTree: true);
-        _process.WaitForExit(Limit);
-        _process.Dispose();
-    }
+    public void Dispose() => _process.Dispose();
 
     private void Add(string? line, BlockingCollection<string>? unread)
     {

@@ -59,16 +59,12 @@ public sealed class HostedProcesses : IDisposable
     public void Dispose()
     {
         foreach (Process node in _nodes)
-        {
-            node.Kill();
-            node.WaitForExit();
             node.Dispose();
-        }
     }
 
     private Process Start(int node, ProcessStartInfo start)
     {
-        Process process = Process.Start(start)!;
+        Process process = ExternalProcess.Start(start);
         process.OutputDataReceived += (_, line) => _output.Enqueue((node, line.Data ?? ""));
         process.BeginOutputReadLine();
         return process;

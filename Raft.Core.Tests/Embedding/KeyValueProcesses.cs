@@ -31,13 +31,7 @@ internal sealed class KeyValueProcesses(string program, string directory) : IDis
 
     public void Dispose()
     {
-        foreach (Process process in _started)
-        {
-            process.Kill(entireProcessTree: true);
-            process.WaitForExit(Limit);
-            process.Dispose();
-        }
-
+        _started.ForEach(process => process.Dispose());
         TestContext.Out.WriteLine(string.Join('\n', _log));
     }
 
@@ -105,13 +99,8 @@ internal sealed class KeyValueProcesses(string program, string directory) : IDis
 
     private Process Start(params string[] arguments)
     {
-        Process process = Process.Start(new ProcessStartInfo("dotnet", [program, .. arguments])
-        {
-            WorkingDirectory = directory,
-            RedirectStandardInput = true,
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        })!;
+        Process process = ExternalProcess.StartPiped(
+            new("dotnet", [program, .. arguments]) { WorkingDirectory = directory });
         _started.Add(process);
         process.ErrorDataReceived += (_, line) => _log.Enqueue(line.Data ?? "");
         process.BeginErrorReadLine();

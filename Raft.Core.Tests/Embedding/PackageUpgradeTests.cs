@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Security.Cryptography;
 using System.Text;
 using Embedding;
@@ -204,21 +203,6 @@ public sealed class PackageUpgradeTests(string release, string kind, string refu
         return program;
     }
 
-    private static async Task<(int ExitCode, string Output)> RunAsync(string directory, params string[] command)
-    {
-        using Process process = Process.Start(new ProcessStartInfo(command[0], command[1..])
-        {
-            WorkingDirectory = directory,
-            RedirectStandardInput = true,
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        })!;
-        process.StandardInput.Close();
-        using CancellationTokenSource limit = new(TimeSpan.FromMinutes(5));
-        using CancellationTokenRegistration killing = limit.Token.Register(process.Kill);
-        string[] output = await Task.WhenAll(
-            process.StandardOutput.ReadToEndAsync(limit.Token), process.StandardError.ReadToEndAsync(limit.Token));
-        await process.WaitForExitAsync(limit.Token);
-        return (process.ExitCode, string.Concat(output));
-    }
+    private static Task<(int ExitCode, string Output)> RunAsync(string directory, params string[] command) =>
+        ExternalProcess.RunAsync(new(command[0], command[1..]) { WorkingDirectory = directory }, TimeSpan.FromMinutes(5));
 }

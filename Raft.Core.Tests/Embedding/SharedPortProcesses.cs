@@ -63,14 +63,12 @@ public sealed class SharedPortProcesses : IDisposable
         _limit.Dispose();
     }
 
-    private void Start(int node) => _nodes[node] = Process.Start(_starts[node]);
+    private void Start(int node) => _nodes[node] = ExternalProcess.Start(_starts[node]);
 
     private void Kill(int node)
     {
-        using Process? process = _nodes[node];
+        _nodes[node]?.Dispose();
         _nodes[node] = null;
-        process?.Kill();
-        process?.WaitForExit();
     }
 
     private async Task AddAsync(int node, int first, int count)

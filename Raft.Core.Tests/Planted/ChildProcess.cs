@@ -21,7 +21,7 @@ internal static class ChildProcess
     public static (int Code, string Output) Run(
         string program, IEnumerable<string> arguments, string folder, TimeSpan? maxWait = null)
     {
-        using Process process = Process.Start(
+        using Process process = ExternalProcess.Start(
             new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true, WorkingDirectory = folder })!;
         Task<string> output = process.StandardOutput.ReadToEndAsync();
         Stopwatch watch = Stopwatch.StartNew();

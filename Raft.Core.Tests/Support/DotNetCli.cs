@@ -22,17 +22,12 @@ internal sealed class DotNetCli : IDisposable
 
     /// <summary>Runs a command with the machine's NuGet cache, and fails the test unless it exits with 0.</summary>
     public static Task<string> RunInSourcesAsync(string directory, params string[] command) =>
-        WaitAsync(Process.Start(StartInfo(directory, command))!, command);
+        RunAsync(StartInfo(directory, command));
 
     /// <summary>Runs a command in a subdirectory, and fails the test unless it exits with 0.</summary>
-    public Task<string> RunAsync(string folder, params string[] command) => WaitAsync(Start(folder, command), command);
+    public Task<string> RunAsync(string folder, params string[] command) => RunAsync(WithOwnCache(folder, command));
 
-    public Process Start(string folder, params string[] command)
-    {
-        ProcessStartInfo start = StartInfo(this[folder], command);
-        start.Environment["NUGET_PACKAGES"] = this["restored"];
-        return Process.Start(start)!;
-    }
+    public Process Start(string folder, params string[] command) => ExternalProcess.Start(WithOwnCache(folder, command));
 
     public void Dispose()
     {
@@ -61,15 +56,17 @@ internal sealed class DotNetCli : IDisposable
         },
     };
 
-    private static async Task<string> WaitAsync(Process started, string[] command)
+    private ProcessStartInfo WithOwnCache(string folder, string[] command)
     {
-        using Process process = started;
-        using CancellationTokenSource limit = new(Limit);
-        using CancellationTokenRegistration killing = limit.Token.Register(() => process.Kill(entireProcessTree: true));
-        string output = string.Concat(await Task.WhenAll(
-            process.StandardOutput.ReadToEndAsync(limit.Token), process.StandardError.ReadToEndAsync(limit.Token)));
-        await process.WaitForExitAsync(limit.Token);
-        Assert.That(process.ExitCode, Is.Zero, $"{string.Join(' ', command)}:\n{output}");
+        ProcessStartInfo start = StartInfo(this[folder], command);
+        start.Environment["NUGET_PACKAGES"] = this["restored"];
+        return start;
+    }
+
+    private static async Task<string> RunAsync(ProcessStartInfo start)
+    {
+        (int code, string output) = await ExternalProcess.RunAsync(start, Limit);
+        Assert.That(code, Is.Zero, $"{start.FileName} {string.Join(' ', start.ArgumentList)}:\n{output}");
         return output;
     }
 }

@@ -88,6 +88,6 @@ internal sealed class HelmChartTests
             Assert.Ignore("Helm is not installed.");
         ProcessStartInfo start = new(helm!, arguments);
         start.Environment["KUBECONFIG"] = Path.Combine(Chart, "none"); // keeps the user's clusters out of it
-        return InstalledProgram.RunAsync(start);
+        return ExternalProcess.RunAsync(start);
     }
 }

@@ -14,7 +14,7 @@ internal sealed class PublishedProgramTests
     [Test]
     public async Task Version_IsThatOfTheBuild()
     {
-        (int code, string output) = await InstalledProgram.RunAsync(Bare("--version"));
+        (int code, string output) = await ExternalProcess.RunAsync(Bare("--version"));
         Assert.That(code, Is.Zero, output);
         Assert.That(output, Does.StartWith($"Redis on Raft server v={ServerVersion.Text} "));
     }
@@ -23,7 +23,7 @@ internal sealed class PublishedProgramTests
     [TestCase("status")]
     public async Task EachCommand_PrintsItsUsage(string command)
     {
-        (int code, string output) = await InstalledProgram.RunAsync(Bare(command, "--help"));
+        (int code, string output) = await ExternalProcess.RunAsync(Bare(command, "--help"));
         Assert.That(code, Is.Zero);
         Assert.That(output, Does.Contain($"redis-raft-server {command} "));
     }
@@ -31,7 +31,7 @@ internal sealed class PublishedProgramTests
     [Test]
     public async Task Help_HasEveryOption_ByGroup_WithItsDefault()
     {
-        (int code, string output) = await InstalledProgram.RunAsync(Bare("--help"));
+        (int code, string output) = await ExternalProcess.RunAsync(Bare("--help"));
         Assert.That(code, Is.Zero, output);
         Assert.Multiple(() =>
         {
@@ -59,9 +59,9 @@ internal sealed class PublishedProgramTests
             string text = await File.ReadAllTextAsync(SourceTree.PathOf("docs", "deploy", "redis-raft.conf"));
             await File.WriteAllTextAsync(sample,
                 text.Replace("dir /var/lib/redis-raft", $"dir {directory}", StringComparison.Ordinal));
-            (int code, string output) = await InstalledProgram.RunAsync(Bare("--check-config", sample));
+            (int code, string output) = await ExternalProcess.RunAsync(Bare("--check-config", sample));
             Assert.That((code, output.Trim()), Is.EqualTo((0, "The configuration is valid.")));
-            (code, output) = await InstalledProgram.RunAsync(Bare("--check-config", "--raft.bootstrap", "a:1,a:1"));
+            (code, output) = await ExternalProcess.RunAsync(Bare("--check-config", "--raft.bootstrap", "a:1,a:1"));
             Assert.That(code, Is.EqualTo(ExitCode.BadOptions));
             Assert.That(output, Does.Contain("raft.bootstrap").And.Contain("stands there twice"));
         }

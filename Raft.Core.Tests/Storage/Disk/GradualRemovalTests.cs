@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using NUnit.Framework;
 using Raft.Storage;
 using Raft.Storage.Disk;
@@ -90,8 +89,7 @@ internal sealed class GradualRemovalTests
     [Test]
     public void AFileWithAnotherHardLinkStaysIntact()
     {
-        using (Process link = Process.Start("/bin/ln", [Snapshot, Snapshot + ".kept"]))
-            link.WaitForExit();
+        ExternalProcess.Run("/bin/ln", Snapshot, Snapshot + ".kept");
 
         Assert.That(Remove(), Is.False);
         Assert.That(new FileInfo(Snapshot + ".kept").Length, Is.EqualTo(Length));

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Runtime.Versioning;
 using NUnit.Framework;
 using Redis.Server.Frontend.Configuration;
@@ -102,11 +101,8 @@ internal sealed class FileReplacementTests
     private static async Task<string> RunAsync(string program, params string[] arguments)
     {
         // Without an environment, env finds the system's utilities whatever the PATH is.
-        using Process process = Process.Start(
-            new ProcessStartInfo("/usr/bin/env", ["-i", program, .. arguments]) { RedirectStandardOutput = true })!;
-        string output = await process.StandardOutput.ReadToEndAsync();
-        await process.WaitForExitAsync();
-        Assert.That(process.ExitCode, Is.Zero);
+        (int code, string output) = await ExternalProcess.RunAsync("/usr/bin/env", ["-i", program, .. arguments]);
+        Assert.That(code, Is.Zero, output);
         return output.Trim();
     }
 }

@@ -44,7 +44,7 @@ internal sealed class OracleServer
             },
             RedirectStandardOutput = true,
         };
-        _process = Process.Start(start)!;
+        _process = ExternalProcess.Start(start);
     }
 
     /// <summary>The loopback port of Redis 8.8.</summary>
@@ -90,8 +90,6 @@ internal sealed class OracleServer
 
     private void Stop()
     {
-        _process.Kill();
-        _process.WaitForExit();
         _process.Dispose();
         Directory.Delete(_directory, recursive: true);
     }

@@ -31,7 +31,7 @@ internal sealed class RealRedis : IDisposable
         {
             RedirectStandardOutput = true,
         };
-        _process = Process.Start(start)!;
+        _process = ExternalProcess.Start(start);
     }
 
     public int Port { get; }
@@ -52,7 +52,7 @@ internal sealed class RealRedis : IDisposable
         if (executable is null)
             Assert.Ignore("redis-server is not installed");
 
-        (_, string version) = await InstalledProgram.RunAsync(executable!, "--version");
+        (_, string version) = await ExternalProcess.RunAsync(executable!, "--version");
         if (!version.StartsWith("Redis server v=7.0.", StringComparison.Ordinal))
             Assert.Ignore($"The test needs Redis 7.0, but the redis-server on the PATH is: {version.Trim()}");
 
@@ -136,8 +136,6 @@ internal sealed class RealRedis : IDisposable
 
     public void Dispose()
     {
-        _process.Kill();
-        _process.WaitForExit();
         _process.Dispose();
         System.IO.Directory.Delete(_directory, recursive: true);
     }

@@ -92,12 +92,7 @@ internal sealed class ServerProcess : IDisposable
         string file = program ?? Executable;
         ProcessStartInfo start = new(
             openFiles == 0 ? file : "/bin/sh",
-            openFiles == 0 ? arguments : ["-c", $"ulimit -n {openFiles}; exec \"$0\" \"$@\"", file, .. arguments])
-        {
-            RedirectStandardInput = true, // held open: its end tells the server that its parent is gone
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        };
+            openFiles == 0 ? arguments : ["-c", $"ulimit -n {openFiles}; exec \"$0\" \"$@\"", file, .. arguments]);
         start.Environment[LocalNode.StopWithParentVariable] = "1";
         foreach (string name in Unneeded)
             start.Environment[name] = "0";
@@ -105,7 +100,9 @@ internal sealed class ServerProcess : IDisposable
             start.Environment.Remove("DOTNET_ROOT"); // it has to bring its own runtime
         foreach ((string name, string value) in environment)
             start.Environment[name] = value;
-        return new ServerProcess(Process.Start(start)!);
+
+        // Its input is held open: the end of it tells the server that its parent is gone.
+        return new ServerProcess(ExternalProcess.StartPiped(start));
     }
 
     /// <summary>Waits for a line that has these parts, in this order.</summary>

@@ -18,14 +18,9 @@ internal static class ApplicationScript
         if (Interpreter(interpreter) is not { } program)
             throw new MissingDependencyException($"{interpreter} is not installed.");
         string path = Path.Combine(TestContext.CurrentContext.TestDirectory, "Applications", script);
-        Process process = Process.Start(new ProcessStartInfo(program, [path, .. arguments])
-        {
-            RedirectStandardInput = true,
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        })!;
+        Process process = ExternalProcess.StartPiped(new(program, [path, .. arguments]));
         Application application = new(name);
-        application.Owns(new Ending(process));
+        application.Owns(process);
         Task<string> errors = process.StandardError.ReadToEndAsync();
         string first = await process.StandardOutput.ReadLineAsync() ?? $"nothing: {await errors}";
         if (first != "ready")
@@ -73,14 +68,5 @@ internal static class ApplicationScript
             application.Done(id);
         else
             application.Fail(id, string.Concat(reason));
-    }
-
-    private sealed class Ending(Process process) : IDisposable
-    {
-        public void Dispose()
-        {
-            process.Kill(entireProcessTree: true);
-            process.Dispose();
-        }
     }
 }

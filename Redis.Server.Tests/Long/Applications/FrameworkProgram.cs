@@ -24,13 +24,8 @@ internal static class FrameworkProgram
         [
             "build", SourceTree.PathOf("Redis.Server.Tests", "Long", "Applications", "Frameworks"), "-c", "Release",
             "--artifacts-path", artifacts, "--disable-build-servers",
-        ])
-        {
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        };
-        using Process build = Process.Start(start)!;
-        (int code, string output) = await InstalledProgram.EndAsync(build, BuildTimeout);
+        ]);
+        (int code, string output) = await ExternalProcess.RunAsync(start, BuildTimeout);
         return code == 0 ? Path.Combine(artifacts, "bin", "Frameworks", "release", "Frameworks.dll")
             : throw new InvalidOperationException($"The build of Frameworks failed:\n{output}");
     }

@@ -15,7 +15,7 @@ internal sealed class ClientLibraryTests(bool isSecure) : ClientCluster(isSecure
     public async Task RedisPy()
     {
         string python = File.Exists("/usr/bin/python3") ? "/usr/bin/python3" : Require("python3");
-        if ((await InstalledProgram.RunAsync(python, "-c", "from redis.cluster import RedisCluster")).Code != 0)
+        if ((await ExternalProcess.RunAsync(python, "-c", "from redis.cluster import RedisCluster")).Code != 0)
             Assert.Ignore("redis-py 4 or newer is not installed.");
 
         await RunScriptAsync(python, "smoke.py");
@@ -25,7 +25,7 @@ internal sealed class ClientLibraryTests(bool isSecure) : ClientCluster(isSecure
     public async Task IoRedis()
     {
         string node = Require("node");
-        if ((await InstalledProgram.RunAsync(node, "-e", "require('ioredis')")).Code != 0)
+        if ((await ExternalProcess.RunAsync(node, "-e", "require('ioredis')")).Code != 0)
             Assert.Ignore("ioredis is not installed (NODE_PATH).");
 
         await RunScriptAsync(node, "smoke.js");
@@ -35,7 +35,7 @@ internal sealed class ClientLibraryTests(bool isSecure) : ClientCluster(isSecure
     public async Task NodeRedis()
     {
         string node = Require("node");
-        if ((await InstalledProgram.RunAsync(node, "-e", "require('redis')")).Code != 0)
+        if ((await ExternalProcess.RunAsync(node, "-e", "require('redis')")).Code != 0)
             Assert.Ignore("node-redis is not installed (NODE_PATH).");
 
         await RunScriptAsync(node, "smoke-node-redis.js");
@@ -48,10 +48,10 @@ internal sealed class ClientLibraryTests(bool isSecure) : ClientCluster(isSecure
     {
         string cli = Require("redis-cli");
         TestNode node = options is ["-c"] ? await Cluster.FollowerAsync() : await Cluster.LeaderAsync();
-        (int code, string output) = await InstalledProgram.RunAsync(cli,
+        (int code, string output) = await ExternalProcess.RunAsync(cli,
             [.. options, .. Entrance.CliArguments, "-p", $"{node.Port}", "SET", "cli:s", "v"]);
         Assert.That((code, output.Trim()), Is.EqualTo((0, "OK")));
-        (code, output) = await InstalledProgram.RunAsync(cli,
+        (code, output) = await ExternalProcess.RunAsync(cli,
             [.. options, .. Entrance.CliArguments, "-p", $"{node.Port}", "GET", "cli:s"]);
         Assert.That((code, output.Trim()), Is.EqualTo((0, "v")));
     }
@@ -70,7 +70,7 @@ internal sealed class ClientLibraryTests(bool isSecure) : ClientCluster(isSecure
         string path = Path.Combine(TestContext.CurrentContext.TestDirectory, "ClientLibraries", script);
         TestNode leader = await Cluster.LeaderAsync();
         TestNode follower = await Cluster.FollowerAsync();
-        (int code, string output) = await InstalledProgram.RunAsync(interpreter,
+        (int code, string output) = await ExternalProcess.RunAsync(interpreter,
             [path, $"{leader.Port}", $"{follower.Port}", .. Entrance.ScriptArguments]);
         Assert.That((code, output.Trim()), Is.EqualTo((0, "ok")));
     }

@@ -55,9 +55,7 @@ internal sealed class ClusterModeWriters
 
     private static async Task<int> RunAsync(string library, string program, string[] arguments)
     {
-        ProcessStartInfo start = new(program, arguments) { RedirectStandardOutput = true, RedirectStandardError = true };
-        using Process process = Process.Start(start)!;
-        (int code, string output) = await InstalledProgram.EndAsync(process, Limit);
+        (int code, string output) = await ExternalProcess.RunAsync(new(program, arguments), Limit);
         Assert.That(code, Is.Zero, $"{library}: {output}");
         return int.Parse(output.Split('\n')[0], CultureInfo.InvariantCulture); // redis-py prints noise when it exits
     }
@@ -113,7 +111,7 @@ internal sealed class ClusterModeWriters
     private async Task StartAsync(string library, string program, string[] check, string[] arguments)
     {
         if (InstalledProgram.Find(Path.GetFileName(program)) is null
-            || (await InstalledProgram.RunAsync(program, check)).Code != 0)
+            || (await ExternalProcess.RunAsync(program, check)).Code != 0)
         {
             Missing.Add(library);
             return;

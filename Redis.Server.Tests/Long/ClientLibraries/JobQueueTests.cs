@@ -49,7 +49,7 @@ internal sealed class JobQueueTests() : SharedCluster(3, TestCluster.ProductTimi
     private static async Task RequireAsync(string interpreter, string option, string code, string absence)
     {
         if (InstalledProgram.Find(Path.GetFileName(interpreter)) is null
-            || (await InstalledProgram.RunAsync(interpreter, option, code)).Code != 0)
+            || (await ExternalProcess.RunAsync(interpreter, option, code)).Code != 0)
         {
             Assert.Ignore(absence);
         }
@@ -66,7 +66,7 @@ internal sealed class JobQueueTests() : SharedCluster(3, TestCluster.ProductTimi
     {
         TestNode leader = await Cluster.LeaderAsync();
         string path = Path.Combine(TestContext.CurrentContext.TestDirectory, "ClientLibraries", script);
-        Task<(int Code, string Output)> program = InstalledProgram.RunAsync(
+        Task<(int Code, string Output)> program = ExternalProcess.RunAsync(
             interpreter, [path, $"{Jobs}", .. Cluster.Nodes.Select(node => $"{node.Port}")]);
         await Eventually.TrueAsync("a third of the jobs to be done", async () => program.IsCompleted
             || (await leader.AskAsync(count) is [':', .. string done]

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Text;
 using NUnit.Framework;
 using Redis.Server.Engine.Rdb;
@@ -92,7 +91,7 @@ internal sealed class RedisCliTests(bool isSecure)
     public async Task Stat_prints_one_line_per_interval()
     {
         // Redirected output is buffered, so the interval must be short enough to fill a buffer.
-        using Process process = Start("--stat", "-i", "0.001");
+        using ExternalProcess process = Start("--stat", "-i", "0.001");
         string? line = null;
         using CancellationTokenSource limit = new(Limit);
         for (int i = 0; i < 6; i++)
@@ -104,7 +103,7 @@ internal sealed class RedisCliTests(bool isSecure)
     [Test]
     public async Task Pipe_loads_in_bulk()
     {
-        using Process process = Start("--pipe");
+        using ExternalProcess process = Start("--pipe");
         byte[] requests = TestClient.Encode(
             Enumerable.Range(0, 1000).Select(i => new Request("SET", $"pipe:{i}", "v")));
         await process.StandardInput.BaseStream.WriteAsync(requests);
@@ -148,7 +147,7 @@ internal sealed class RedisCliTests(bool isSecure)
     {
         string folder = Directory.CreateTempSubdirectory("backup-").FullName;
         (int code, string output) =
-            await EndAsync(Process.Start(Setup("--cluster", "backup", _cluster.Nodes[0].Address, folder))!);
+            await EndAsync(StartAnywhere("--cluster", "backup", _cluster.Nodes[0].Address, folder));
         Assert.That(code, Is.Zero, output);
         Assert.That(Directory.GetFiles(folder, $"redis-node-127.0.0.1-{_leader.Port}-*.rdb"), Has.Length.EqualTo(1));
         Assert.That(Directory.GetFiles(folder), Has.Length.EqualTo(2), "and nodes.json");
@@ -166,7 +165,7 @@ internal sealed class RedisCliTests(bool isSecure)
     [TestCase("--latency-dist", "from 1 to 9     milliseconds")]
     public async Task Latency_history_and_distribution_are_shown(string option, string sign)
     {
-        using Process process = Start(option, "--no-raw", "-i", "0.1");
+        using ExternalProcess process = Start(option, "--no-raw", "-i", "0.1");
         using CancellationTokenSource limit = new(Limit);
         string line = "";
         while (!line.Contains(sign, StringComparison.Ordinal))
@@ -202,7 +201,7 @@ internal sealed class RedisCliTests(bool isSecure)
     [Test]
     public async Task The_last_argument_comes_from_standard_input()
     {
-        using Process process = Start("-x", "SET", "from-stdin");
+        using ExternalProcess process = Start("-x", "SET", "from-stdin");
         await process.StandardInput.WriteAsync("several\nlines");
         process.StandardInput.Close();
         Assert.That(await EndAsync(process), Is.EqualTo((0, "OK\n")));
@@ -213,8 +212,8 @@ internal sealed class RedisCliTests(bool isSecure)
     [Test]
     public async Task Subscribe_and_monitor_print_incoming_messages()
     {
-        using Process subscriber = Start("--csv", "SUBSCRIBE", "cli:news");
-        using Process monitor = Start("MONITOR");
+        using ExternalProcess subscriber = Start("--csv", "SUBSCRIBE", "cli:news");
+        using ExternalProcess monitor = Start("MONITOR");
         using CancellationTokenSource limit = new(Limit);
         Assert.That(await monitor.StandardOutput.ReadLineAsync(limit.Token), Is.EqualTo("OK"));
         await Eventually.TrueAsync("the subscriber",
@@ -226,14 +225,12 @@ internal sealed class RedisCliTests(bool isSecure)
         string seen = "";
         while (!seen.EndsWith("\"PUBLISH\" \"cli:news\" \"hello\"", StringComparison.Ordinal))
             seen = await monitor.StandardOutput.ReadLineAsync(limit.Token) ?? throw new EndOfStreamException(seen);
-        subscriber.Kill();
-        monitor.Kill();
     }
 
     [Test]
     public async Task Cluster_call_asks_every_node()
     {
-        (int code, string output) = await EndAsync(Process.Start(Setup("--cluster", "call", _leader.Address, "PING"))!);
+        (int code, string output) = await EndAsync(StartAnywhere("--cluster", "call", _leader.Address, "PING"));
         Assert.That(code, Is.Zero, output);
         foreach (TestNode node in _cluster.Nodes)
             Assert.That(output, Does.Contain($"{node.Address}: PONG"));
@@ -243,25 +240,21 @@ internal sealed class RedisCliTests(bool isSecure)
     [TestCase("info", "[OK] ")]
     public async Task Cluster_subcommands_see_one_shard(string subcommand, string expected)
     {
-        (int code, string output) = await EndAsync(Process.Start(Setup("--cluster", subcommand, _leader.Address))!);
+        (int code, string output) = await EndAsync(StartAnywhere("--cluster", subcommand, _leader.Address));
         Assert.That(output, Does.Contain(expected).And.Contain("16384 slots | 2 slaves"));
         Assert.That(code, Is.Zero, output);
     }
 
-    private ProcessStartInfo Setup(params string[] arguments) => new(_cli, [.. _entrance.CliArguments, .. arguments])
-    {
-        RedirectStandardInput = true,
-        RedirectStandardOutput = true,
-        RedirectStandardError = true,
-    };
+    private ExternalProcess StartAnywhere(params string[] arguments) =>
+        ExternalProcess.StartPiped(new(_cli, [.. _entrance.CliArguments, .. arguments]));
 
-    private Process Start(params string[] arguments) => Process.Start(Setup(["-p", $"{_leader.Port}", .. arguments]))!;
+    private ExternalProcess Start(params string[] arguments) => StartAnywhere(["-p", $"{_leader.Port}", .. arguments]);
 
     private Task<(int Code, string Output)> RunAsync(params string[] arguments) => EndAsync(Start(arguments));
 
-    private static async Task<(int Code, string Output)> EndAsync(Process process)
+    private static async Task<(int Code, string Output)> EndAsync(ExternalProcess process)
     {
         using (process)
-            return await InstalledProgram.EndAsync(process, Limit);
+            return await process.EndAsync(Limit);
     }
 }

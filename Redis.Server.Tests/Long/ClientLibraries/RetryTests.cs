@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Globalization;
 using Clients;
 using NUnit.Framework;
@@ -57,7 +56,7 @@ internal sealed class RetryTests() : SharedCluster(3, TestCluster.ProductTiming)
     {
         string python = File.Exists("/usr/bin/python3") ? "/usr/bin/python3" : "python3";
         if (InstalledProgram.Find("python3") is null
-            || (await InstalledProgram.RunAsync(python, "-c", "from redis.retry import Retry")).Code != 0)
+            || (await ExternalProcess.RunAsync(python, "-c", "from redis.retry import Retry")).Code != 0)
         {
             Assert.Ignore("redis-py 4 or newer is not installed.");
         }
@@ -72,7 +71,7 @@ internal sealed class RetryTests() : SharedCluster(3, TestCluster.ProductTiming)
     public async Task JavaScript(string library, string client)
     {
         if (InstalledProgram.Find("node") is null
-            || (await InstalledProgram.RunAsync("node", "-e", $"require('{library}')")).Code != 0)
+            || (await ExternalProcess.RunAsync("node", "-e", $"require('{library}')")).Code != 0)
         {
             Assert.Ignore($"{library} is not installed (NODE_PATH).");
         }
@@ -153,12 +152,8 @@ internal sealed class RetryTests() : SharedCluster(3, TestCluster.ProductTiming)
             await node.AskAsync("CLIENT", "KILL", "TYPE", "normal");
     }
 
-    private static async Task<(int Code, string Output)> RunAsync(string program, string[] arguments)
-    {
-        ProcessStartInfo start = new(program, arguments) { RedirectStandardOutput = true, RedirectStandardError = true };
-        using Process process = Process.Start(start)!;
-        return await InstalledProgram.EndAsync(process, Limit);
-    }
+    private static Task<(int Code, string Output)> RunAsync(string program, string[] arguments) =>
+        ExternalProcess.RunAsync(new(program, arguments), Limit);
 
     private static string Snippet(string name) =>
         Path.Combine(TestContext.CurrentContext.TestDirectory, "Examples", name);

@@ -62,7 +62,7 @@ internal sealed class ContainerTests
     {
         Fake("redis-raft-server", "echo \"$@\"");
         ProcessStartInfo start = Shell(EntryPoint, arguments, ("RAFT_ADDR", address), ("PORT", port));
-        (int code, string output) = await InstalledProgram.RunAsync(start);
+        (int code, string output) = await ExternalProcess.RunAsync(start);
         Assert.That((code, output.Trim()), Is.EqualTo((0, started)));
     }
 
@@ -72,7 +72,7 @@ internal sealed class ContainerTests
         Fake("redis-raft-server", "echo \"$@\"");
         foreach (Subcommand subcommand in Redis.Server.Program.Tools(TextReader.Null, TextWriter.Null).Subcommands)
         {
-            Assert.That(await InstalledProgram.RunAsync(Shell(EntryPoint, $"{program}{subcommand.Name} --help")),
+            Assert.That(await ExternalProcess.RunAsync(Shell(EntryPoint, $"{program}{subcommand.Name} --help")),
                 Is.EqualTo((0, $"{subcommand.Name} --help\n")));
         }
     }
@@ -109,29 +109,21 @@ internal sealed class ContainerTests
         ProcessStartInfo start = Shell(EntryPoint, Of(arguments).Replace("node.conf", file, StringComparison.Ordinal),
             ("DATA_DIR", _root), (LocalNode.StopWithParentVariable, "1"));
         start.RedirectStandardInput = start.RedirectStandardOutput = true;
-        using Process node = Process.Start(start)!;
-        try
+        using Process node = ExternalProcess.Start(start);
+        string said = await Eventually.GetAsync("the node's address", async () =>
         {
-            string said = await Eventually.GetAsync("the node's address", async () =>
-            {
-                (int code, string reply) = await InstalledProgram.RunAsync(
-                    "redis-cli", "-p", $"{port}", "CONFIG", "GET", "raft.addr");
-                return code == 0 ? reply : null;
-            });
-            Assert.That(said.Split('\n')[1], Is.EqualTo(Of(address)));
-        }
-        finally
-        {
-            node.Kill();
-            await node.WaitForExitAsync();
-        }
+            (int code, string reply) = await ExternalProcess.RunAsync(
+                "redis-cli", "-p", $"{port}", "CONFIG", "GET", "raft.addr");
+            return code == 0 ? reply : null;
+        });
+        Assert.That(said.Split('\n')[1], Is.EqualTo(Of(address)));
     }
 
     [Test]
     public async Task ARemovedNode_JoinsAgain_WhenItsSetHasGrownAgain()
     {
         Fake("redis-raft-server", "exit 0");
-        Task<(int, string)> StartAsync(string pod) => InstalledProgram.RunAsync(
+        Task<(int, string)> StartAsync(string pod) => ExternalProcess.RunAsync(
             Shell(EntryPoint, "", ("DATA_DIR", _root), ("POD_UID", pod)));
         await StartAsync("one");
         string removed = Path.Combine(_root, "removed-node-4");
@@ -150,7 +142,7 @@ internal sealed class ContainerTests
         Fake("redis-raft-server", "echo \"$@\"; cat");
         string file = Path.Combine(_root, "password");
         await File.WriteAllTextAsync(file, content);
-        (_, string output) = await InstalledProgram.RunAsync(
+        (_, string output) = await ExternalProcess.RunAsync(
             Shell(EntryPoint, "", ("REQUIREPASS_FILE", file), ("RAFT_CLUSTER_PASSWORD_FILE", file)));
         using StringReader lines = new(output);
         Assert.That(await lines.ReadLineAsync(), Is.EqualTo("--dir /data --protected-mode no -"));
@@ -165,7 +157,7 @@ internal sealed class ContainerTests
     public async Task AFileWithoutAPassword_StartsNoOpenServer(string file)
     {
         Fake("redis-raft-server", "exit 0");
-        (int code, string output) = await InstalledProgram.RunAsync(Shell(EntryPoint, "", ("REQUIREPASS_FILE", file)));
+        (int code, string output) = await ExternalProcess.RunAsync(Shell(EntryPoint, "", ("REQUIREPASS_FILE", file)));
         Assert.That(code, Is.EqualTo(1));
         Assert.That(output, Does.Contain($"no password for requirepass in {file}"));
     }
@@ -217,7 +209,7 @@ internal sealed class ContainerTests
     public async Task TheEntryPoint_RunsOtherCommandsUnchanged()
     {
         Fake("redis-raft-server", "exit 9");
-        (int code, string output) = await InstalledProgram.RunAsync(Shell(EntryPoint, "echo redis-cli -h node1"));
+        (int code, string output) = await ExternalProcess.RunAsync(Shell(EntryPoint, "echo redis-cli -h node1"));
         Assert.That((code, output.Trim()), Is.EqualTo((0, "redis-cli -h node1")));
     }
 
@@ -263,7 +255,7 @@ internal sealed class ContainerTests
         string file = SourceTree.PathOf("docs", "deploy", "kubernetes.yml");
         string text = await File.ReadAllTextAsync(file);
         string script = Regex.Match(text, "# +sed '(.*)' docs/deploy/kubernetes.yml").Groups[1].Value;
-        (int code, string other) = await InstalledProgram.RunAsync("sed", script, file);
+        (int code, string other) = await ExternalProcess.RunAsync("sed", script, file);
         Assert.That(code, Is.Zero);
         Assert.That(Regex.Match(text, @"--raft\.slot-config\n +- (.*)").Groups[1].Value, Is.EqualTo("\"0:16383\""));
         Assert.That(Regex.Match(other, @"--raft\.slot-config\n +- (.*)").Groups[1].Value, Is.EqualTo("\"\""));
@@ -294,48 +286,39 @@ internal sealed class ContainerTests
                     EntryPoint, options, ("PORT", $"{port}"), ("RAFT_ADDR", $"localhost:{port}"), ("DATA_DIR", data),
                     (LocalNode.StopWithParentVariable, "1"));
                 start.RedirectStandardInput = true;
-                nodes.Add(Process.Start(start)!);
+                nodes.Add(ExternalProcess.Start(start));
             }
 
             foreach (int port in ports)
             {
                 await Eventually.TrueAsync($"node {port} to be healthy", async () =>
-                    (await InstalledProgram.RunAsync(Shell(HealthCheck, "", ("PORT", $"{port}")))).Code == 0);
+                    (await ExternalProcess.RunAsync(Shell(HealthCheck, "", ("PORT", $"{port}")))).Code == 0);
             }
 
             await Eventually.TrueAsync("a cluster of three", async () =>
             {
-                (_, string info) = await InstalledProgram.RunAsync("redis-cli", "-p", $"{ports[0]}", "INFO", "raft");
+                (_, string info) = await ExternalProcess.RunAsync("redis-cli", "-p", $"{ports[0]}", "INFO", "raft");
                 return info.Contains("raft_num_voting_nodes:3", StringComparison.Ordinal);
             });
             foreach (int port in ports)
             {
                 await Eventually.TrueAsync($"a write at {port}", async () =>
                 {
-                    (_, string reply) = await InstalledProgram.RunAsync("redis-cli", "-p", $"{port}", "SET", "a", "1");
+                    (_, string reply) = await ExternalProcess.RunAsync("redis-cli", "-p", $"{port}", "SET", "a", "1");
                     Assert.That(reply, Does.Not.Contain("MOVED"));
                     return reply.Contains("OK", StringComparison.Ordinal);
                 });
             }
 
-            Assert.That((await InstalledProgram.RunAsync("/bin/sh", "-c", $"kill -TERM {nodes[0].Id}")).Code, Is.Zero);
+            Assert.That((await ExternalProcess.RunAsync("/bin/sh", "-c", $"kill -TERM {nodes[0].Id}")).Code, Is.Zero);
             await nodes[0].WaitForExitAsync(new CancellationTokenSource(Eventually.Limit).Token);
             Assert.That(nodes[0].ExitCode, Is.Zero, "the entry point has become the server: it gets the signal");
-            Assert.That((await InstalledProgram.RunAsync(Shell(HealthCheck, $"{ports[0]}"))).Code, Is.EqualTo(1),
+            Assert.That((await ExternalProcess.RunAsync(Shell(HealthCheck, $"{ports[0]}"))).Code, Is.EqualTo(1),
                 "nobody answers");
         }
         finally
         {
-            foreach (Process node in nodes)
-            {
-                if (!node.HasExited)
-                {
-                    node.Kill();
-                    await node.WaitForExitAsync();
-                }
-
-                node.Dispose();
-            }
+            nodes.ForEach(node => node.Dispose());
         }
     }
 
@@ -530,13 +513,13 @@ internal sealed class ContainerTests
     }
 
     private async Task<int> HealthAsync(string question, TestNode node) =>
-        (await InstalledProgram.RunAsync(Shell(HealthCheck, $"{question} {node.Port}"))).Code;
+        (await ExternalProcess.RunAsync(Shell(HealthCheck, $"{question} {node.Port}"))).Code;
 
     private async Task<string[]> StandaloneAsync(string arguments, params (string Name, string Value)[] environment)
     {
         ProcessStartInfo start = Shell(EntryPoint, arguments, environment);
         start.WorkingDirectory = _root;
-        return (await InstalledProgram.RunAsync(start)).Output.Trim().Split('\n');
+        return (await ExternalProcess.RunAsync(start)).Output.Trim().Split('\n');
     }
 
     private void Fake(string name, string body)

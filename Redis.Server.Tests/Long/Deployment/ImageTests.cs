@@ -21,7 +21,7 @@ internal sealed class ImageTests
     private string _root = "";
     private string _volume = "";
     private int _port;
-    private Process? _running;
+    private ExternalProcess? _running;
     private Task<(int Code, string Output)>? _ended;
 
     /// <summary>The options that keep the server on a port of its own.</summary>
@@ -167,9 +167,6 @@ internal sealed class ImageTests
         {
             Environment = { ["RAFT_STANDALONE"] = "yes" },
             WorkingDirectory = _volume,
-            RedirectStandardInput = true,
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
         };
         start.Environment["PATH"] = $"{_root}/usr/local/bin:{start.Environment["PATH"]}:{_root}/usr/bin";
         await StartAsync(start);
@@ -245,7 +242,7 @@ internal sealed class ImageTests
     [Test]
     public async Task WithSkipFixPerms_NoOwnerChanges()
     {
-        (int code, string output) = await InstalledProgram.RunAsync(
+        (int code, string output) = await ExternalProcess.RunAsync(
             Run("--env SKIP_FIX_PERMS=1", $"docker-entrypoint.sh redis-server {Listen}"));
         Assert.That(code, Is.Not.Zero, output);
         Assert.That(await OutputAsync(new ProcessStartInfo("stat", ["-c", "%u", _volume])), Is.EqualTo("0"));
@@ -267,14 +264,11 @@ internal sealed class ImageTests
         ["--root", $"{Images}/root", "--runroot", $"{Images}/run", "--storage-driver", "vfs", .. arguments])
     {
         Environment = { ["BUILDAH_ISOLATION"] = "chroot" },
-        RedirectStandardInput = true,
-        RedirectStandardOutput = true,
-        RedirectStandardError = true,
     };
 
     private static async Task<string> OutputAsync(ProcessStartInfo start)
     {
-        (int code, string output) = await InstalledProgram.RunAsync(start);
+        (int code, string output) = await ExternalProcess.RunAsync(start);
         Assert.That(code, Is.Zero, output);
         return output.Trim();
     }
@@ -290,8 +284,8 @@ internal sealed class ImageTests
 
     private async Task StartAsync(ProcessStartInfo start)
     {
-        _running = Process.Start(start)!;
-        _ended = InstalledProgram.EndAsync(_running, 2 * Eventually.Limit);
+        _running = ExternalProcess.StartPiped(start);
+        _ended = _running.EndAsync(2 * Eventually.Limit);
         await Eventually.TrueAsync("the health check to pass", async () => _ended.IsCompleted
             ? throw new InvalidOperationException($"The container has ended: {(await _ended).Output}")
             : Regex.IsMatch(await AskAsync("PING"), "^(PONG|NOAUTH)"));
@@ -312,5 +306,5 @@ internal sealed class ImageTests
         CultureInfo.InvariantCulture);
 
     private async Task<string> AskAsync(params string[] words) =>
-        (await InstalledProgram.RunAsync("redis-cli", ["-p", $"{_port}", .. words])).Output.Trim();
+        (await ExternalProcess.RunAsync("redis-cli", ["-p", $"{_port}", .. words])).Output.Trim();
 }

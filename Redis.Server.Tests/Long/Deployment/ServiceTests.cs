@@ -176,15 +176,15 @@ internal sealed class ServiceTests
         string text = await File.ReadAllTextAsync(SourceTree.PathOf("docs", "deploy", "redis-raft.service"));
         await File.WriteAllTextAsync(unit,
             text.Replace("/usr/local/bin/redis-raft-server", ServerProcess.Program, StringComparison.Ordinal));
-        (int exit, string output) = await InstalledProgram.RunAsync(analyze, "verify", "--man=no", unit);
+        (int exit, string output) = await ExternalProcess.RunAsync(analyze, "verify", "--man=no", unit);
         Assert.That(output.Split('\n').Where(line => line.Contains("redis-raft.service", StringComparison.Ordinal)),
             Is.Empty);
         Assert.That(exit, Is.Zero, output);
 
-        (int _, string help) = await InstalledProgram.RunAsync(analyze, "--help");
+        (int _, string help) = await ExternalProcess.RunAsync(analyze, "--help");
         if (help.Contains("--threshold", StringComparison.Ordinal))
         {
-            (exit, output) = await InstalledProgram.RunAsync(analyze, "security", "--offline=yes", "--threshold=20",
+            (exit, output) = await ExternalProcess.RunAsync(analyze, "security", "--offline=yes", "--threshold=20",
                 "--no-pager", unit);
             Assert.That(exit, Is.Zero, $"the document says 1.7 of 10, systemd-analyze:\n{output}");
         }

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Text;
 using NUnit.Framework;
 using Redis.Server.Engine.Rdb;
@@ -278,14 +277,7 @@ internal sealed class RdbInteropTests
         return [.. isOrdered ? parts : parts.Order(StringComparer.Ordinal)];
     }
 
-    private static string Check(string path)
-    {
-        using Process process = Process.Start(
-            new ProcessStartInfo("redis-check-rdb", [path]) { RedirectStandardOutput = true })!;
-        string output = process.StandardOutput.ReadToEnd();
-        process.WaitForExit();
-        return output;
-    }
+    private static string Check(string path) => ExternalProcess.Run("redis-check-rdb", path).Output;
 
     private static Reply Run(OracleConnection oracle, params string[] words) => oracle.Run([new Request(words)])[0];
 

@@ -82,19 +82,8 @@ internal sealed partial class LocalClusterTests
         Assert.That(hints.Select(RunLine), Is.EqualTo(new[] { "OK", "hello" }));
         Assert.That(cluster.Stop(), Is.EqualTo(ExitCode.Success));
 
-        static string RunLine(string line)
-        {
-            string[] words = line.Split(' ');
-            using Process process = Process.Start(
-                new ProcessStartInfo(words[0], words[1..])
-                {
-                    RedirectStandardOutput = true,
-                    RedirectStandardError = true
-                })!;
-            string output = process.StandardOutput.ReadToEnd();
-            process.WaitForExit();
-            return output.Trim();
-        }
+        static string RunLine(string line) =>
+            ExternalProcess.Run(line.Split(' ')[0], line.Split(' ')[1..]).Output.Trim();
     }
 
     [Test]
@@ -128,14 +117,8 @@ internal sealed partial class LocalClusterTests
         return reply.Text;
     }
 
-    private static Process Start(string directory, int port, params string[] options) => Process.Start(
-        new ProcessStartInfo(Program,
-            ["local-cluster", "--dir", directory, "--port", port.ToString(CultureInfo.InvariantCulture), .. options])
-        {
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-            RedirectStandardInput = true,
-        })!;
+    private static ExternalProcess Start(string directory, int port, params string[] options) =>
+        ExternalProcess.StartPiped(new(Program, ["local-cluster", "--dir", directory, "--port", $"{port}", .. options]));
 
     /// <summary>
     /// A local-cluster process that has printed its table. Disposing stops it, by force if necessary.
@@ -209,11 +192,7 @@ internal sealed partial class LocalClusterTests
 
         private static int Number(Group group) => int.Parse(group.Value, CultureInfo.InvariantCulture);
 
-        private void Signal(string signal)
-        {
-            using Process kill = Process.Start("kill", [signal, _process.Id.ToString(CultureInfo.InvariantCulture)]);
-            kill.WaitForExit();
-        }
+        private void Signal(string signal) => ExternalProcess.Run("kill", signal, $"{_process.Id}");
 
         private void Add(string? line)
         {

@@ -44,9 +44,7 @@ internal sealed class StartTests
     public async Task ANodeStoppedDuringStartup_ExitsCleanly()
     {
         string file = Path.Combine(_directory, "redis.conf");
-        using (Process pipe = Process.Start("mkfifo", [file]))
-            await pipe.WaitForExitAsync();
-
+        await ExternalProcess.RunAsync("mkfifo", file);
         using ServerProcess node = ServerProcess.Start(file);
         // a FIFO opens once both sides open it; the node then waits for its configuration
         await using FileStream configuration = await Task.Run(

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using NUnit.Framework;
 using Redis.Server.Frontend.Connections;
 
@@ -19,7 +18,7 @@ internal sealed class OpenFilesTests
 
         long most = OpenFiles.RaiseLimit();
         string[] arguments = ["--pid", $"{Environment.ProcessId}", $"--nofile={most - 1}:"];
-        Process.Start(program, arguments).WaitForExit();
+        ExternalProcess.Run(program, arguments);
         Assert.That(Limits(), Does.Match($"Max open files +{most - 1} +{most} "));
         Assert.That(OpenFiles.RaiseLimit(), Is.EqualTo(most));
         Assert.That(Limits(), Does.Match($"Max open files +{most} +{most} "));

@@ -27,17 +27,12 @@ internal sealed class Machines : IDisposable
         // Unless already root, run as root of a user namespace.
         string[] user = Environment.UserName == "root" ? [] : ["--user", "--map-root-user"];
         ProcessStartInfo start = new("unshare",
-            [.. user, "--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc", "bash"])
-        {
-            RedirectStandardInput = true,
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        };
+            [.. user, "--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc", "bash"]);
         start.Environment["ROOT"] = _root;
         start.Environment["PATH"] = $"{_root}/bin:{Environment.GetEnvironmentVariable("PATH")}:/usr/sbin:/sbin";
         if (ServerProcess.Published is not null)
             start.Environment.Remove("DOTNET_ROOT");
-        _shell = Process.Start(start)!;
+        _shell = ExternalProcess.StartPiped(start);
         _shell.ErrorDataReceived += (_, _) => { };
         _shell.BeginErrorReadLine();
     }
@@ -155,8 +150,7 @@ internal sealed class Machines : IDisposable
     {
         // The shell is the init process of its pid namespace, so all other processes in it have ended when it exits.
         _shell.StandardInput.Close();
-        if (!_shell.WaitForExit(Eventually.Limit))
-            _shell.Kill();
+        _shell.WaitForExit(Eventually.Limit);
         _shell.Dispose();
         for (int machine = 1; Directory.Exists(Path.Combine(_root, $"{machine}")); machine++)
             Note(machine, $"printed:\n{OutputOf(machine)}");

@@ -27,7 +27,7 @@ internal sealed partial class ClusterReplyTests() : SharedCluster(1)
     {
         string program = await RealRedis.RequireOnPathAsync();
         _port = LoopbackPorts.Next();
-        _redis = Process.Start(new ProcessStartInfo(program, [
+        _redis = ExternalProcess.Start(new ProcessStartInfo(program, [
             "--port", $"{_port}", "--bind", "127.0.0.1", "--dir", _directory, "--save", "", "--logfile", "redis.log",
             "--cluster-enabled", "yes", "--cluster-port", $"{LoopbackPorts.Next()}",
             "--cluster-announce-ip", "127.0.0.1"]));
@@ -50,8 +50,6 @@ internal sealed partial class ClusterReplyTests() : SharedCluster(1)
     [OneTimeTearDown]
     public void StopRedis()
     {
-        _redis?.Kill();
-        _redis?.WaitForExit();
         _redis?.Dispose();
         Directory.Delete(_directory, recursive: true);
     }

@@ -67,16 +67,8 @@ internal sealed class PasswordBytesTests
         string script = Path.Combine(_directory, "start.sh");
         await File.WriteAllBytesAsync(script,
             Encoding.Latin1.GetBytes($"exec '{ServerProcess.Program}' '{_file}' --port {_port} --requirepass 'x{NoUtf8}' --masterauth ''\n"));
-        using System.Diagnostics.Process server = System.Diagnostics.Process.Start("/bin/sh", [script]);
-        try
-        {
-            using TestClient admin = await LoginAsync("x" + NoUtf8);
-        }
-        finally
-        {
-            server.Kill();
-            await server.WaitForExitAsync();
-        }
+        using ExternalProcess server = ExternalProcess.Start(new("/bin/sh", [script]));
+        using TestClient admin = await LoginAsync("x" + NoUtf8);
     }
 
     private static string Bytes(string text) => Encoding.Latin1.GetString(Encoding.UTF8.GetBytes(text));

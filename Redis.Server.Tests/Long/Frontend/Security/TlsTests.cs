@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Net.Security;
 using System.Security.Authentication;
 using NUnit.Framework;
@@ -204,13 +203,8 @@ internal sealed class TlsTests
         }
 
         (string cert, string key) = _authority.IssueFiles("cli");
-        ProcessStartInfo start = new(cli,
-            ["--tls", "--cert", cert, "--key", key, "--cacert", _authority.CaFile, "-p", $"{_tlsPort}",
-                "PING"])
-        { RedirectStandardOutput = true };
-        using Process process = Process.Start(start)!;
-        Assert.That(await process.StandardOutput.ReadToEndAsync(), Is.EqualTo("PONG\n"));
-        await process.WaitForExitAsync();
+        Assert.That(await ExternalProcess.RunAsync(cli, "--tls", "--cert", cert, "--key", key,
+            "--cacert", _authority.CaFile, "-p", $"{_tlsPort}", "PING"), Is.EqualTo((0, "PONG\n")));
     }
 
     private async Task ServedAsync(ClientProfile profile)

@@ -22,7 +22,7 @@ internal sealed class HaProxy(Process process, int port) : IDisposable
         text = Replace(text, "balance leastconn", $"balance {balance}");
         string file = Path.Combine(cluster.Root, $"{Name}.cfg");
         await File.WriteAllTextAsync(file, Replace(text, "bind :6379", $"bind 127.0.0.1:{port}"));
-        HaProxy balancer = new(Process.Start(Name, ["-db", "-q", "-f", file]), port);
+        HaProxy balancer = new(ExternalProcess.Start(new(Name, ["-db", "-q", "-f", file])), port);
         try
         {
             await Eventually.TrueAsync($"{Name} to answer", balancer.AnswersAsync);
@@ -35,12 +35,7 @@ internal sealed class HaProxy(Process process, int port) : IDisposable
         }
     }
 
-    public void Dispose()
-    {
-        process.Kill();
-        process.WaitForExit();
-        process.Dispose();
-    }
+    public void Dispose() => process.Dispose();
 
     private static string Replace(string text, string part, string replacement)
     {

@@ -1,5 +1,4 @@
 using System.ComponentModel;
-using System.Diagnostics;
 using NUnit.Framework;
 
 namespace Redis.Server.Tests.Harness;
@@ -101,15 +100,8 @@ internal sealed class SmallDisk : IDisposable
     {
         try
         {
-            using Process process = Process.Start(
-                new ProcessStartInfo(program, arguments)
-                {
-                    RedirectStandardError = true,
-                    RedirectStandardOutput = true
-                })!;
-            string said = process.StandardError.ReadToEnd();
-            process.WaitForExit();
-            return process.ExitCode == 0 ? null : said.Trim();
+            (int code, string said) = ExternalProcess.Run(program, arguments);
+            return code == 0 ? null : said.Trim();
         }
         catch (Win32Exception exception)
         {

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Runtime.Versioning;
 using NUnit.Framework;
 
@@ -57,9 +56,8 @@ internal sealed class WinePrefix : IAsyncDisposable
     private async Task RunAsync(string commands)
     {
         string log = Path.Combine(_directory, "log");
-        using Process process = Process.Start(Script("run", $"exec >'{log}' 2>&1\n{commands}"));
-        await process.WaitForExitAsync().WaitAsync(BootLimit);
-        Assert.That(process.ExitCode, Is.Zero, await File.ReadAllTextAsync(log));
+        (int code, _) = await ExternalProcess.RunAsync(new(Script("run", $"exec >'{log}' 2>&1\n{commands}")), BootLimit);
+        Assert.That(code, Is.Zero, await File.ReadAllTextAsync(log));
     }
 
     private string Script(string name, string commands)

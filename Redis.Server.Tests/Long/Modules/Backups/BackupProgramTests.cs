@@ -113,7 +113,7 @@ internal sealed class BackupProgramTests() : SharedCluster(1)
             + $"TMPDIR={_directory} exec {SourceTree.PathOf("docs", "deploy", "backup-s3.sh")} \"$@\"");
         for (int run = 0; run < 2; run++)
         {
-            (int code, string output) = await InstalledProgram.RunAsync(program, "get", "file");
+            (int code, string output) = await ExternalProcess.RunAsync(program, "get", "file");
             Assert.That(code, Is.Zero, output);
             Assert.That(output.Trim(),
                 Does.Match($"^{_directory}{(isMoved ? @"/redis-raft-aws-\d+" : "")} {home}/.aws/config$"));

@@ -67,9 +67,9 @@ internal sealed class FeedingReplicasTests()
         await Cluster.SettledAsync();
         string file = Path.Combine(Cluster.Root, "copy.rdb");
         (int code, string output) =
-            await InstalledProgram.RunAsync(program!, "-p", $"{(await Cluster.FollowerAsync()).Port}", "--rdb", file);
+            await ExternalProcess.RunAsync(program!, "-p", $"{(await Cluster.FollowerAsync()).Port}", "--rdb", file);
         Assert.That(code, Is.Zero, output);
-        (code, output) = await InstalledProgram.RunAsync(InstalledProgram.Find("redis-check-rdb")!, file);
+        (code, output) = await ExternalProcess.RunAsync(InstalledProgram.Find("redis-check-rdb")!, file);
         Assert.That(output, Does.Contain("RDB looks OK").And.Contain("1 keys read"), output);
     }
 

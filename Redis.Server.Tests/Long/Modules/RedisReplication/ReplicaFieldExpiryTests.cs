@@ -63,9 +63,9 @@ internal sealed class ReplicaFieldExpiryTests() : FreshCluster(0)
         TestNode node = await StartAsync();
         string directory = Directory.CreateDirectory(Path.Combine(Cluster.Root, "new")).FullName;
         string file = Path.Combine(directory, "dump.rdb");
-        await InstalledProgram.RunAsync(program!, "-p", $"{node.Port}", "--rdb", file);
+        await ExternalProcess.RunAsync(program!, "-p", $"{node.Port}", "--rdb", file);
         string checker = InstalledProgram.Find("redis-check-rdb")!;
-        Assert.That((await InstalledProgram.RunAsync(checker, file)).Output, Does.Contain("Invalid object type: 24"));
+        Assert.That((await ExternalProcess.RunAsync(checker, file)).Output, Does.Contain("Invalid object type: 24"));
         TestNode copy = Cluster.Open("new", LoopbackPorts.Next());
         await copy.ReadyAsync();
         Assert.That(await copy.AskAsync("RAFT.CLUSTER", "INIT"), Does.StartWith("+OK"));
@@ -74,8 +74,8 @@ internal sealed class ReplicaFieldExpiryTests() : FreshCluster(0)
         Assert.That(await TimesAsync(() => copy.ConnectAsync()), Is.EqualTo(times));
 
         await node.AskAsync("CONFIG", "SET", "rdb-field-times", "no");
-        await InstalledProgram.RunAsync(program!, "-p", $"{node.Port}", "--rdb", file);
-        Assert.That((await InstalledProgram.RunAsync(checker, file)).Output, Does.Contain("RDB looks OK"));
+        await ExternalProcess.RunAsync(program!, "-p", $"{node.Port}", "--rdb", file);
+        Assert.That((await ExternalProcess.RunAsync(checker, file)).Output, Does.Contain("RDB looks OK"));
     }
 
     [Test]

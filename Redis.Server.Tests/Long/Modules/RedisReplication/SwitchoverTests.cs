@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using NUnit.Framework;
 using Redis.Server.Tests.Applications;
 
@@ -77,16 +76,8 @@ internal sealed class SwitchoverTests() : FreshCluster(3)
         }
     }
 
-    private static Ending Load(int port)
-    {
-        Process process = Process.Start(new ProcessStartInfo(InstalledProgram.Find("redis-benchmark")!,
-            ["-p", $"{port}", "-c", "2", "-n", "1000000000", "-r", "10000", "-t", "set", "-q"])
-        {
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        })!;
-        return new Ending(process);
-    }
+    private static ExternalProcess Load(int port) => ExternalProcess.StartPiped(new("redis-benchmark",
+        ["-p", $"{port}", "-c", "2", "-n", "1000000000", "-r", "10000", "-t", "set", "-q"]));
 
     /// <summary>
     /// Waits until both applications write. Returns the longest stall of either since the previous call.
@@ -98,14 +89,4 @@ internal sealed class SwitchoverTests() : FreshCluster(3)
     private static void Report(string way, (TimeSpan Writer, TimeSpan Queue) gaps) => TestContext.Out.WriteLine(
         $"Moved {way}: no write answered for {gaps.Writer.TotalSeconds:0.00} s, "
         + $"no job done for {gaps.Queue.TotalSeconds:0.00} s");
-
-    private sealed class Ending(Process process) : IDisposable
-    {
-        public void Dispose()
-        {
-            process.Kill();
-            process.WaitForExit();
-            process.Dispose();
-        }
-    }
 }

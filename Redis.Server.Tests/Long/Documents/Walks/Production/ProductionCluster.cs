@@ -51,7 +51,7 @@ internal sealed partial class ProductionCluster : IDisposable
         }
 
         if (!File.Exists(Ledger.Python)
-            || (await InstalledProgram.RunAsync(Ledger.Python, "-c", "import redis")).Code != 0)
+            || (await ExternalProcess.RunAsync(Ledger.Python, "-c", "import redis")).Code != 0)
         {
             Assert.Ignore("redis-py is not installed (python3-redis).");
         }

@@ -110,7 +110,7 @@ internal sealed class ProductionWalkTests
     public async Task TheJavaScriptSamples_Connect()
     {
         if (InstalledProgram.Find("node") is null
-            || (await InstalledProgram.RunAsync("node", "-e", "require('ioredis'); require('redis')")).Code != 0)
+            || (await ExternalProcess.RunAsync("node", "-e", "require('ioredis'); require('redis')")).Code != 0)
         {
             Assert.Ignore("Node.js with ioredis and node-redis is not installed.");
         }

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
@@ -147,17 +146,7 @@ internal sealed class ClusterPageTests() : SharedCluster(3, "--metrics-port", Te
                 "--disable-background-networking", "--disable-component-update", "--disable-sync",
                 $"--user-data-dir={profile}", "--virtual-time-budget=5000", "--dump-dom",
                 .. Environment.IsPrivilegedProcess && !OperatingSystem.IsWindows() ? (string[])["--no-sandbox"] : []];
-            using Process process = Process.Start(new ProcessStartInfo(browser, [.. options, address])
-            {
-                RedirectStandardOutput = true,
-                RedirectStandardError = true,
-            })!;
-            using CancellationTokenSource limit = new(TimeSpan.FromSeconds(60));
-            await using CancellationTokenRegistration ending = limit.Token.Register(() => process.Kill(true));
-            Task<string> errors = process.StandardError.ReadToEndAsync(CancellationToken.None);
-            string dom = await process.StandardOutput.ReadToEndAsync(CancellationToken.None);
-            Assert.That(dom, Is.Not.Empty, await errors);
-            return dom;
+            return (await ExternalProcess.RunAsync(browser, [.. options, address])).Output;
         }
         finally
         {
