@@ -71,7 +71,11 @@ internal static class Program
             case [var name, .. string[] rest] when !name.StartsWith('-')
                 && Subcommands.Exists(subcommand => subcommand.Name == name):
                 ContainerHeap.Enlarge(); // recover and restore load what a node has held
-                ToolContext tools = Tools(Console.In, Console.Out) with { IsTerminal = !Console.IsOutputRedirected };
+                ToolContext tools = Tools(Console.In, Console.Out) with
+                {
+                    Error = Console.Error,
+                    IsTerminal = !Console.IsOutputRedirected,
+                };
                 return tools.Run(name, rest);
             default:
                 return await RunNodeAsync(args, StandardInput).ConfigureAwait(false);

@@ -2,6 +2,7 @@ using System.Formats.Tar;
 using System.IO.Compression;
 using NUnit.Framework;
 using Redis.Server.Frontend.Configuration;
+using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Tests.Modules.Backups;
 
@@ -129,14 +130,19 @@ internal sealed class ReleasedArchiveTests
     [TestCase("*.tar", "*.log")]
     [TestCase("*.rdb", "*.tar")]
     [Platform(Exclude = "Win")]
-    public async Task AFileThatCannotBeFetched_IsNoReasonToRestoreLess(string failing, string deleted)
+    public void AFileThatCannotBeFetched_IsNoReasonToRestoreLess(string failing, string deleted)
     {
         string program = StorageProgram($"case $2 in {failing}) echo 'no route' >&2; exit 1;; esac");
         Array.ForEach(Directory.GetFiles(Store, deleted), File.Delete);
+        using StringWriter output = new(), error = new();
+        ToolContext tools =
+            Redis.Server.Program.Tools(TextReader.Null, output) with { Error = TextWriter.Synchronized(error) };
 
-        Assert.That(await Tool.RunAsync(
-            ExitCode.CommandFailed, "restore", "--from", program, "--until", "latest", "--dry-run", "--retries", "1"),
-            Does.Contain("no route. The store lists it").And.Not.Contain("--until"));
+        int code = tools.Run("restore", ["--from", program, "--until", "latest", "--dry-run", "--retries", "1"]);
+
+        Assert.That(code, Is.EqualTo(ExitCode.CommandFailed));
+        Assert.That($"{output}", Does.Contain("no route. The store lists it").And.Not.Contain("--until"));
+        Assert.That($"{error}", Does.Contain("no route. Trying again"));
     }
 
     private string StorageProgram(string beforeGet)

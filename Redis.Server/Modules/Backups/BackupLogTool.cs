@@ -68,7 +68,7 @@ internal sealed class BackupLogTool(SubcommandSyntax syntax)
             throw syntax.Invalid("give only one of --newest-first and --oldest-first");
 
         _filter.Value.HiddenCommand = _all.Value ? null : "raft.backup";
-        using StoreHistory store = new(_downloads.Value.Open(_from.Value!, stop), stop);
+        using StoreHistory store = new(_downloads.Value.Open(_from.Value!, context.Error, stop), stop);
         History history =
             new([store]) { MaxDownloads = DownloadOptions.ConcurrentFor(NodeHeap.OfProcess.DefaultBytes) };
         List<string> problems = [];
@@ -83,7 +83,7 @@ internal sealed class BackupLogTool(SubcommandSyntax syntax)
         IEnumerable<(string Group, string Text)> lines = Select(readsBackward
             ? NewestFirst(groups, id => history.ReadBackward(id, first, last, problems))
             : groups.SelectMany(id => history.ReadForward(id, first, last, problems), (id, entry) => (id, entry)),
-            files, readsBackward, stop);
+            files, readsBackward, context.Error, stop);
         if (readsBackward && !isNewestFirst)
             lines = lines.Reverse().OrderBy(line => groups.IndexOf(line.Group));
 
@@ -96,7 +96,7 @@ internal sealed class BackupLogTool(SubcommandSyntax syntax)
 
     /// <summary>The lines of the matching entries, up to the limit.</summary>
     private IEnumerable<(string Group, string Text)> Select(IEnumerable<(string Group, LogEntry Entry)> entries,
-        IEnumerable<LogRange> files, bool isBackward, CancellationToken stop)
+        IEnumerable<LogRange> files, bool isBackward, TextWriter error, CancellationToken stop)
     {
         long reportedAt = Platform.Timestamp;
         foreach ((string group, LogEntry entry) in entries)
@@ -113,7 +113,7 @@ internal sealed class BackupLogTool(SubcommandSyntax syntax)
                 // On standard error, so that a pipe gets only entries.
                 IEnumerable<LogRange> own = files.Where(file => file.Group == group);
                 int done = own.Count(file => isBackward ? file.Last >= entry.Index : file.First <= entry.Index);
-                Console.Error.WriteLine($"searched {(isBackward ? "back" : "up")} to {LogPoint.Format(entry.Time)}, "
+                error.WriteLine($"searched {(isBackward ? "back" : "up")} to {LogPoint.Format(entry.Time)}, "
                     + $"{done} of {own.Count()} files of group {group}");
                 reportedAt = Platform.Timestamp;
             }

@@ -38,7 +38,7 @@ internal static class BackupTool
         Lazy<DownloadOptions> downloads = syntax.Downloads();
         syntax.HandleStoreCommand("backup", (context, stop) =>
         {
-            BackupCatalog catalog = new(downloads.Value.Open(from.Value!, stop));
+            BackupCatalog catalog = new(downloads.Value.Open(from.Value!, context.Error, stop));
             foreach (string line in catalog.IsEmpty ? [$"there is no backup in {from.Value}"] : catalog.Lines())
                 context.Report(line);
 

@@ -125,7 +125,7 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
     {
         (string from, string cluster) = (_from.Value[^1], _cluster.Value ?? "");
         (IBackupStore store, string? file) = BackupStores.Find(from, _downloads.Value.Timeout, stop);
-        store = _downloads.Value.Wrap(store, stop);
+        store = _downloads.Value.Wrap(store, context.Error, stop);
 
         // In order of precedence: the file that --from names, the backup that --name names, or the newest backup.
         return (store, file ?? (_name.Value is { Length: > 0 } given ? given : null)

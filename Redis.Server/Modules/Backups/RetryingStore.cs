@@ -19,14 +19,15 @@ internal sealed record DownloadOptions(TimeSpan Timeout, int Retries)
     /// </summary>
     public static int ConcurrentFor(long memory) => (int)Math.Clamp(memory / (144L << 20), 1, MaxConcurrent);
 
-    /// <inheritdoc cref="BackupStores.Open"/>
-    public IBackupStore Open(string path, CancellationToken stop) => Wrap(BackupStores.Open(path, Timeout, stop), stop);
+    /// <summary>Opens a store, and adds the retries.</summary>
+    public IBackupStore Open(string path, TextWriter error, CancellationToken stop) =>
+        Wrap(BackupStores.Open(path, Timeout, stop), error, stop);
 
     /// <summary>Adds the retries. They are reported on standard error, so that a pipe gets only results.</summary>
-    public IBackupStore Wrap(IBackupStore store, CancellationToken stop) => new RetryingStore(store, Retries,
-        (message, pause) =>
+    public IBackupStore Wrap(IBackupStore store, TextWriter error, CancellationToken stop) =>
+        new RetryingStore(store, Retries, (message, pause) =>
         {
-            Console.Error.WriteLine($"{message}. Trying again");
+            error.WriteLine($"{message}. Trying again");
             Platform.Sleep(pause, stop);
         }, stop);
 }

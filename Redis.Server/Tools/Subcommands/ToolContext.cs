@@ -17,6 +17,9 @@ internal sealed record ToolContext(IReadOnlyList<ServerModule> Modules, List<Sub
     /// <summary>Stops a subcommand that runs in <see cref="RunUntilSignal"/>, as a signal does.</summary>
     public CancellationToken Stop { get; init; }
 
+    /// <summary>Standard error, for progress and retries. Any thread may write to it.</summary>
+    public TextWriter Error { get; init; } = TextWriter.Null;
+
     /// <summary>Whether a person reads <see cref="Output"/>, rather than a program.</summary>
     public bool IsTerminal { get; init; }
 

@@ -156,10 +156,10 @@ internal sealed class GroupReplay(
     }
 
     /// <summary>Runs on another thread, so it leaves the tool's output alone.</summary>
-    private static void ReportDownload(string name, string path)
+    private void ReportDownload(string name, string path)
     {
         if (new FileInfo(path) is { Exists: true } file)
-            Console.Error.WriteLine($"  fetched {InfoText.HumanBytes(file.Length)} of {name}");
+            context.Error.WriteLine($"  fetched {InfoText.HumanBytes(file.Length)} of {name}");
     }
 
     /// <summary>

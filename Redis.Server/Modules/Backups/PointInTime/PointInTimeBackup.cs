@@ -17,7 +17,7 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
         ? new DirectoryHistory(path, NewDirectory($"source{_sources.Count}"), stop)
         : BackupStores.Find(path, downloads.Timeout, stop).Name is not null
         ? throw new FormatException("with --until or --before, --from names the directory, not one backup in it")
-        : new StoreHistory(downloads.Open(path, stop), stop) { Output = context.Report });
+        : new StoreHistory(downloads.Open(path, context.Error, stop), stop) { Output = context.Report });
 
     /// <param name="target">The moment to restore.</param>
     /// <param name="cluster">
