@@ -11,9 +11,8 @@ from xml.etree import ElementTree
 
 HERE = Path(__file__).resolve().parent
 LIBRARIES, SERVER, LONG = "Raft.Core.Tests", "Redis.Server.Tests", "Redis.Server.Tests.Long"
-# The projects that have tests in each run.
-PROJECTS = {"newcomer": [LIBRARIES, SERVER], "default": [LIBRARIES, SERVER], "schedules": [LIBRARIES, SERVER],
-            "smoke": [LIBRARIES, LONG], "rest": [LIBRARIES, SERVER, LONG]}
+# The projects that have tests in a run, if they are not the first two.
+PROJECTS = {"smoke": [LIBRARIES, LONG], "rest": [LIBRARIES, SERVER, LONG]}
 
 
 def read(directory, query):
@@ -35,7 +34,7 @@ def repeated(cases):
 
 
 def remaining(default):
-    wanted = " or ".join(["cat == Long", *sorted(repeated(read(default, ".//test-case")))])
+    wanted = " or ".join(["(cat == Long and cat != Gate)", *sorted(repeated(read(default, ".//test-case")))])
     print(f"cat != Nightly and cat != Schedules and ({wanted})")  # the gate has run the schedules
 
 
@@ -48,15 +47,21 @@ def merge(first, second):
             + [case for case in second if case.get("fullname") not in failed])
 
 
+def work_of(suite):
+    """A fixture's own duration includes the time for which its NonParallelizable methods wait for all other tests."""
+    return sum(float(case.get("duration", 0)) for case in suite.iter("test-case"))
+
+
 def report(*directories):
     problems, seconds = [], Counter()
     for directory in directories:
         assemblies = read(directory, ".//test-suite[@type='Assembly']")
         passed = {suite.get("name") for suite in assemblies if suite.get("passed") != "0"}
         problems += [f"No test of {project} passed in {directory}."
-                     for project in PROJECTS.get(Path(directory).name, [LIBRARIES]) if f"{project}.dll" not in passed]
+                     for project in PROJECTS.get(Path(directory).name, [LIBRARIES, SERVER])
+                     if f"{project}.dll" not in passed]
         for suite in read(directory, ".//test-suite[@type='TestFixture']"):
-            seconds[suite.get("fullname")] += float(suite.get("duration", 0))
+            seconds[suite.get("fullname")] += work_of(suite)
             if suite.get("result") == "Failed" and suite.get("site") == "TearDown":
                 problems.append(f"Failed in its teardown: {suite.get('fullname')}")
 

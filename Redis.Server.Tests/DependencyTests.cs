@@ -17,6 +17,7 @@ internal sealed class DependencyTests
     [TestCase("Raft.Storage", "Raft.Storage")]
     [TestCase("Redis.Server/Frontend", "the frontend")]
     [TestCase("Redis.Server/Engine", "the engine")]
+    [LongInGate(DefaultCases = 1)]
     public void AFolder_UsesNoLaterOne_OfTheDocumentedOrder(string project, string row)
     {
         string order = File.ReadLines(SourceTree.PathOf("docs", "architecture.md"))

@@ -22,7 +22,8 @@ internal sealed class PlantedBugRunner
 
     private static readonly Func<string?>[] StorageChecks = [SimulateNodes, TestDriver, TestStorage];
 
-    private static readonly Func<string?>[] ServerChecks = [SimulateServer, TestServerInProcess, TestServer];
+    private static readonly Func<string?>[] ServerChecks =
+        [SimulateServer, TestServerInProcess, TestServer, TestSlowCasesOfServer];
 
     private readonly Dictionary<(string Project, string Destination), LibraryCompiler> _compilers = [];
 
@@ -172,6 +173,8 @@ internal sealed class PlantedBugRunner
         "(FullyQualifiedName~Frontend.Requests&TestCategory!=Long)|FullyQualifiedName~Simulated", ServerTests);
 
     private static string? TestServer() => HuntByTests("TestCategory!=Long", ServerTests);
+
+    private static string? TestSlowCasesOfServer() => HuntByTests("TestCategory=Gate", ServerTests);
 
     private static string? SimulateCore()
     {

@@ -15,6 +15,7 @@ public sealed class WitnessTests
     [TestCase(1, Description = "the leader")]
     [TestCase(2, Description = "the other one that has the data")]
     [TestCase(3, Description = "the witness")]
+    [LongInGate(DefaultCases = 1)]
     public void ClusterSurvivesTheLossOfAnyOneNode(int lost)
     {
         for (int seed = 0; seed < Seeds; seed++)

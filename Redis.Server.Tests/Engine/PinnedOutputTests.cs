@@ -67,6 +67,7 @@ internal sealed class PinnedOutputTests
     }
 
     [Test]
+    [LongInGate]
     public void Patterns_KeepTheirCost()
     {
         const string Script = "while true do string.find(string.rep('a', redis.call('incr', 'n') % 40), ARGV[1]) end";

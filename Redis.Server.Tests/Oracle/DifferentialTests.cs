@@ -44,6 +44,7 @@ internal sealed class DifferentialTests(int runs, bool isLong)
     }
 
     [TestCaseSource(nameof(Families))]
+    [LongInGate(DefaultCases = 5)]
     public void A_family_answers_as_Redis(CommandFamily family) =>
         Check(family.Name, [family], family.Requests);
 

@@ -20,6 +20,7 @@ internal sealed class ValueStorageTests
     [TestCase(3, 12, "57A992443E1E5E31")]
     [TestCase(3, 90, "69D990806C52D05A")]
     [TestCase(4, 3000, "602AD5D934E645E4")]
+    [LongInGate(DefaultCases = 1)]
     public void SeededCommands_GiveTheResultsOfRelease030(int version, int names, string expected) =>
         Assert.That(HashOfResults(version, names, steps: 6000), Is.EqualTo(expected));
 

@@ -67,6 +67,7 @@ public sealed class GeneratedLogProperties
     private static IEnumerable<string> Subjects => AllFamilies.List.Select(family => family.Name).Append("queues");
 
     [Test]
+    [LongInGate(DefaultCases = 2)]
     public void ASnapshotAndAReplica_HaveTheEnginesState([ValueSource(nameof(Subjects))] string subject) =>
         Check(subject, cases: subject is "queues" ? 3 : 1);
 

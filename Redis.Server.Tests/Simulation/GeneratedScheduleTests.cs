@@ -86,6 +86,7 @@ public sealed class GeneratedScheduleTests
         schedule => GeneratedRun.Run(schedule)).Check(TestScale.Of(4), part);
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void WritesJustBeforeExec_DecideItExactly([Range(0, 3)] int seed)
     {
         List<ServerStep> steps = [];
@@ -100,13 +101,15 @@ public sealed class GeneratedScheduleTests
         Assert.That(GeneratedRun.Run(schedule).Failure, Is.Null);
     }
 
-    [Test]
+    [TestCase(1)]
+    [TestCase(4, Category = LongInGateAttribute.Categories)]
     [Category(ScheduleProperty.Category)]
-    public void ADeposedLeader_AnswersNoReadFromItsOwnState() =>
-        ServerProperties.Of(races => races.ReadsAtDeposedLeader(), times: 8).Check(4);
+    public void ADeposedLeader_AnswersNoReadFromItsOwnState(int runs) =>
+        ServerProperties.Of(races => races.ReadsAtDeposedLeader(), times: 8).Check(runs);
 
     [Test]
     [Category(ScheduleProperty.Category)]
+    [LongInGate]
     public void NothingLeavesTheGroup_BeforeItIsCommitted() => ServerProperties
         .Of(races => races.UncommittedEntries(), times: 1, "archive on 0", "backups 1", "replica leader anew").Check(2);
 
@@ -128,6 +131,7 @@ public sealed class GeneratedScheduleTests
     }
 
     [Test]
+    [LongInGate]
     public void AScheduleReplaysFromItsText()
     {
         // Large values would only make the trace expensive.

@@ -24,6 +24,7 @@ internal sealed class PeerSessionTests
     }
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public async Task FramesOfAnyLength_ArriveWhole([Values(5, 70_000, 20 * Megabyte)] int length)
     {
         FrameCounter frames = new();

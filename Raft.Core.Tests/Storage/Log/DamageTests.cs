@@ -35,6 +35,7 @@ internal sealed class DamageTests
     }
 
     [Test]
+    [LongInGate]
     public void A_corrupt_record_in_the_middle_prevents_startup()
     {
         FaultyDisk disk = Run(OneByOne);

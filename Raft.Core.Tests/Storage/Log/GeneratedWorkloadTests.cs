@@ -49,6 +49,7 @@ internal sealed class GeneratedWorkloadTests
     /// <summary>The log's background work runs late, in any order, and may fail. So does a snapshot's commit.</summary>
     [FsCheck.NUnit.Property(MaxTest = 100)]
     [Category(ScheduleProperty.Category)]
+    [LongInGate]
     public Property BackgroundWork_AtAnyMoment_LosesNothing() => Prop.ForAll(
         Arb.From(Interleaved.ArrayOf(40).Select(steps => steps.SelectMany(step => step).ToArray()),
             ScheduleProperty.Shorten),

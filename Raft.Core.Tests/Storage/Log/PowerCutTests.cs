@@ -73,6 +73,7 @@ internal sealed class PowerCutTests
     ];
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void Torn_writes_lose_nothing_acknowledged(
         [Values(nameof(Appends), nameof(SnapshotsTaken), nameof(Votes))] string workload) =>
         A_power_cut_loses_nothing_acknowledged_and_leaves_no_partial_write(workload, CrashKind.Torn);

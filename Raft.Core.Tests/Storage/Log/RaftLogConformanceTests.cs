@@ -7,10 +7,12 @@ namespace Raft.Core.Tests.Storage.Log;
 public sealed class RaftLogConformanceTests
 {
     [Test]
+    [LongInGate(DefaultCases = 2)]
     public void MemoryLogConforms([Range(1, 5)] int seed) =>
         RaftLogConformance.Verify(new MemoryLog(), new Random(seed));
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void LogOnDiskConforms([Range(1, 3)] int seed)
     {
         RaftLogOptions options = StorageNode.Options with { SegmentBytes = 64 * 1024, MaxCacheBytes = 20_000 };

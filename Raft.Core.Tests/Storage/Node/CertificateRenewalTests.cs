@@ -6,7 +6,6 @@ using Raft.Storage.Node;
 namespace Raft.Core.Tests.Storage.Node;
 
 /// <summary>A hosted node follows its certificate's files, which come from an intermediate authority.</summary>
-[Category("Long")]
 [FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
 public sealed class CertificateRenewalTests : IDisposable
 {
@@ -28,6 +27,7 @@ public sealed class CertificateRenewalTests : IDisposable
     }
 
     [Test]
+    [Category("Long")]
     public async Task Running_nodes_load_a_renewal_and_admit_a_restarted_one()
     {
         await using TestCluster cluster = new(2);
@@ -79,6 +79,7 @@ public sealed class CertificateRenewalTests : IDisposable
 
     /// <summary>.NET resumes a session only with a host name, and not with an IP address.</summary>
     [Test]
+    [Category("Long")]
     public async Task Nodes_with_host_names_connect_again_and_again()
     {
         string address = TestCluster.FreeAddresses(1)[0];

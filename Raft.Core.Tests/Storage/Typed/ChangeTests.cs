@@ -123,6 +123,7 @@ public sealed class ChangeTests
     public void AChange(Action check) => check();
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void AnySequence_ReadsIntoAnyOther([Values(0, 1, 2, 60)] int count)
     {
         foreach ((Type from, object value) in SequencesOf([.. Enumerable.Range(0, count)]))
@@ -130,6 +131,7 @@ public sealed class ChangeTests
     }
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void AnyDictionary_ReadsIntoAnyOther([Values(1, 2, 6)] int count)
     {
         Dictionary<int, int> map = Enumerable.Range(0, count).ToDictionary(key => key);

@@ -25,12 +25,13 @@ public sealed class FlatReaderTests
         }
     }
 
-    [Test]
-    public void AnyImage_IsReadAsWithoutIt_AlsoIfDamaged()
+    [TestCase(300)]
+    [TestCase(1500, Category = LongInGateAttribute.Categories)]
+    public void AnyImage_IsReadAsWithoutIt_AlsoIfDamaged(int images)
     {
         ImageFormat format = Images.Of(typeof(Command), ImagePurpose.Value);
         Random random = new(1);
-        for (int i = 0; i < 1500; i++)
+        for (int i = 0; i < images; i++)
         {
             List<byte> image = [.. format.ToBytes(random.Next(3) == 0 ? Generate(random) : new Put(
                 Texts[random.Next(Texts.Length)], random.GetItems<byte>([0, 251, 255], random.Next(5))))];

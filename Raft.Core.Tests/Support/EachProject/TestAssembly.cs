@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 
+[assembly: CategorizeCases]
 [assembly: SeededProperties]
 
 namespace Raft.Core.Tests.Harness;

@@ -3,7 +3,7 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Applications;
 
 /// <summary>A client that closes its sending side gets the replies that Redis gives, and no others.</summary>
-[TestFixture(BurstTarget.Leader)]
+[TestFixture(BurstTarget.Leader, Category = LongInGateAttribute.Categories)]
 [TestFixture(BurstTarget.Followers)]
 [TestFixture(BurstTarget.Redis, Category = "Long")]
 internal sealed class HalfCloseTests(BurstTarget target) : BurstFixture(target)

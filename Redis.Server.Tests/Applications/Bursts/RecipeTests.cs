@@ -4,10 +4,10 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Applications;
 
 /// <summary>The usual recipes keep their promises in a burst, from 50 connections or from one that pipelines.</summary>
-[TestFixture(BurstTarget.Leader, 50)]
-[TestFixture(BurstTarget.Leader, 1)]
+[TestFixture(BurstTarget.Leader, 50, Category = LongInGateAttribute.Categories)]
+[TestFixture(BurstTarget.Leader, 1, Category = LongInGateAttribute.Categories)]
 [TestFixture(BurstTarget.Followers, 50)]
-[TestFixture(BurstTarget.Followers, 1)]
+[TestFixture(BurstTarget.Followers, 1, Category = LongInGateAttribute.Categories)]
 [TestFixture(BurstTarget.Redis, 50, Category = "Long")]
 [TestFixture(BurstTarget.Redis, 1, Category = "Long")]
 internal sealed class RecipeTests(BurstTarget target, int connections) : BurstFixture(target)
@@ -194,6 +194,7 @@ internal sealed class RecipeTests(BurstTarget target, int connections) : BurstFi
     }
 
     [Test]
+    [LongInGate]
     public void AStreamGroup_DeliversEachEntryOnce_AndOnlyOneConsumerClaimsIt()
     {
         Call("XGROUP", "CREATE", "k", "g", "0", "MKSTREAM");

@@ -113,6 +113,7 @@ public sealed class InitialStateTests
     }
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void ValuesKeepTheirEncoding_InASnapshot_AcrossChangesOfOptions(
         [Values("restart", "install", "reload")] string path)
     {

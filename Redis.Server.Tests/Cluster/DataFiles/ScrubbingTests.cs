@@ -11,6 +11,7 @@ public sealed class ScrubbingTests
     private const string NoScrubbing = "--raft.scrub-interval 0 --raft.log-max-cache-size 0";
 
     [Test]
+    [LongInGate(DefaultCases = 2)]
     public void DamageIsRepaired_SoThatAllNodesSurviveAPowerFailure(
         [Values] DamagedFile file, [Values(1, 3)] int disks)
     {
@@ -62,6 +63,7 @@ public sealed class ScrubbingTests
     }
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void APowerFailureAtAnyStepOfARepairLosesNothing(
         [Values(DamagedFile.Log, DamagedFile.Metadata)] DamagedFile file)
     {
@@ -128,6 +130,7 @@ public sealed class ScrubbingTests
 
     /// <summary>Status reports read the follower's last entry, and compaction reads the leader's.</summary>
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void ALeaderCompactsDamagedEntriesThatAFollowerNeeds([Values(0, 1, 5, 10)] int entry)
     {
         using SimulatedCluster cluster = StartWithData(NoScrubbing);

@@ -26,8 +26,9 @@ public sealed class DivergenceProperties
             .Zip(Gen.Choose(1, voters + learners), (verb, id) => $"{verb} {id}").ArrayOf(5)
         select new Case(seed, voters, values, leader, down, steps);
 
-    [Test]
-    public void OnlyAMajorityOfVoters_OverrulesAState() => Check(12);
+    [TestCase(4)]
+    [TestCase(12, Category = LongInGateAttribute.Categories)]
+    public void OnlyAMajorityOfVoters_OverrulesAState(int runs) => Check(runs);
 
     [Test]
     [Category("Long")]

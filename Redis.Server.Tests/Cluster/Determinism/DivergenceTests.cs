@@ -83,6 +83,7 @@ public sealed class DivergenceTests
 
     [TestCase(false, "no snapshot was taken: raft.snapshot-fail is set")]
     [TestCase(true, "no snapshot was taken in time")]
+    [LongInGate(DefaultCases = 1)]
     public void CopiesReplaceInterruptedOnes_AndAFailedExportDoesNotPreventTheRepair(bool stalls, string warning)
     {
         using SimulatedCluster cluster = StartWithBalance(OnDemand);
@@ -225,6 +226,7 @@ public sealed class DivergenceTests
 
     /// <summary>The data needs several slices, and a random node crashes at a random moment of the repair.</summary>
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void UnderWritesAndCrashes_NothingAcknowledgedIsLost([Range(1, 12)] int seed)
     {
         Random random = new(seed);

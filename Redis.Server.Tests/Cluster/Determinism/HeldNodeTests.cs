@@ -308,6 +308,7 @@ internal sealed class HeldNodeTests
     }
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void AMemberThatIsDown_NeedsForce_AndReloadsIfItHadAppliedTheEntry([Values] bool hasSnapshot)
     {
         Start(survivor: 3);
@@ -351,6 +352,7 @@ internal sealed class HeldNodeTests
     }
 
     [Test]
+    [LongInGate]
     public void AScriptThatHasWritten_IsUndoneOnAllNodes_AndItsClientGetsAnError()
     {
         Start("--busy-reply-threshold 100");
@@ -369,6 +371,7 @@ internal sealed class HeldNodeTests
     }
 
     [Test]
+    [LongInGate(DefaultCases = 2)]
     public void AScriptThatEndsWhileItsSkipIsDecided_IsEitherAppliedOrSkippedOnAllNodes([Range(0, 7)] int seed)
     {
         _cluster = SimulatedCluster.Start(new ClusterSettings { Seed = seed, Options = "--busy-reply-threshold 1" });

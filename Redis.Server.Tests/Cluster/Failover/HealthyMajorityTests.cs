@@ -10,6 +10,7 @@ public sealed class HealthyMajorityTests
     private const string EndOfRefusal = "config 2 raft.log-disable-apply no\nheal";
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void AMinority_CostsTheOthersNoRequest([Values(1, 3)] int node, [Values("shrink # 400000", "pause #",
         "stall-apply #", "isolate #", "slow-disk # 5000", "skew # 8000",
         "misconfigure # --raft.cluster-user nobody --raft.cluster-password wrong")] string fault) =>

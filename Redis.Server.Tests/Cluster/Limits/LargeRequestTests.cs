@@ -19,6 +19,7 @@ public sealed class LargeRequestTests
 
     /// <summary>The sizes lie below and above those from which appends and proposals use a second connection.</summary>
     [Test]
+    [LongInGate(DefaultCases = 2)]
     public void OnSlowLinks_AWriteCausesNoElection([Values(100_000, 1_200_000)] int bytes, [Values(1, 2)] int node) =>
         Check(new Load(node, bytes, Count: 1, LinkRate: bytes / 2));
 

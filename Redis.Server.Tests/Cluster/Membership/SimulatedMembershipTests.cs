@@ -68,6 +68,7 @@ public sealed class SimulatedMembershipTests
 
     [TestCase(0, 4)]
     [TestCase(20_000, 3)]
+    [LongInGate(DefaultCases = 1)]
     public void AReplacedMemberIsRemovedOnlyAfterTheConfiguredTime(int removeAfter, int votersInTheEnd)
     {
         using SimulatedCluster cluster =
@@ -87,6 +88,7 @@ public sealed class SimulatedMembershipTests
     [TestCase("--requirepass a --raft.cluster-password m", "--requirepass a --raft.cluster-password n")]
     [TestCase("--requirepass a --raft.cluster-password n", "--requirepass b --raft.cluster-password n")]
     [TestCase("--raft.cluster-password n", "--requirepass a --raft.cluster-password n")]
+    [LongInGate(DefaultCases = 1)]
     public void ARollingRestart_AddsOrChangesOnePassword(string before, string after)
     {
         using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Options = before });

@@ -187,6 +187,7 @@ internal sealed class MemoryBudgetTests
     }
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void BelowMaxmemory_NothingOrdinaryIsRefused([Values(50, 90, 99)] int percent)
     {
         using Replica node = new();
@@ -232,6 +233,7 @@ internal sealed class MemoryBudgetTests
     [TestCase("XADD # * field value", 20_000, true)]
     [TestCase("XADD # * field value", 50_000, false)]
     [TestCase("RPUSH # 1", 100_000, true)]
+    [LongInGate(DefaultCases = 2)]
     public void ATransactionOfManySmallValues_RunsWholeOrNotAtAll(string line, int commands, bool runs)
     {
         using Replica node = new();
@@ -252,6 +254,7 @@ internal sealed class MemoryBudgetTests
 
     [TestCase("COPY text #", 20.25)]
     [TestCase("PFMERGE # dense", 36.8)]
+    [LongInGate(DefaultCases = 1)]
     public void AnAdmittedTransaction_EndsAtTheHardLimitWithLargeResults_AndOtherwiseAtTheHeap(
         string line, double limit)
     {
@@ -309,6 +312,7 @@ internal sealed class MemoryBudgetTests
     }
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void AboveTheHardLimit_NoCommandAddsData([Range(0, 1)] int round)
     {
         using Replica node = new();
@@ -327,6 +331,7 @@ internal sealed class MemoryBudgetTests
     }
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void NodesWithDifferentHistories_CountAndRefuseAlike([Range(0, 1)] int seed) => CompareHistories(seed, 250);
 
     [Test]
@@ -340,6 +345,7 @@ internal sealed class MemoryBudgetTests
 
     [TestCase("'SET', 'doc', text:sub(1, 3000 + i * 997 % 3000)")]
     [TestCase("'SET', 'doc' .. i % 2, text:sub(1, i * 997 % 1000)")]
+    [LongInGate(DefaultCases = 1)]
     public void OverwrittenValues_AreReusedDuringAScript(string arguments)
     {
         using Replica node = new();

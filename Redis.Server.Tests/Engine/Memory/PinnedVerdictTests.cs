@@ -15,6 +15,7 @@ internal sealed class PinnedVerdictTests
     [TestCase(6, 64, "1590 119 3bd4ee89754fb6f7", Category = "Long")]
     [TestCase(7, 64, "1590 91 fd9d8d4c34d13b65", Category = "Long")]
     [TestCase(8, 64, "1762 86 635c15f0abbfbb59", Category = "Long")]
+    [LongInGate(DefaultCases = 1)]
     public void ANearlyFullWorkload_KeepsItsVerdicts(int version, long heapMegabytes, string expected) =>
         Assert.That(NearlyFullWorkload.Run(version, heapMegabytes << 20), Is.EqualTo(expected));
 

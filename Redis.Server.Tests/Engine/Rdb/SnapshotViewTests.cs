@@ -51,8 +51,9 @@ internal sealed class SnapshotViewTests
     private static readonly Gen<Request> MoreWrites = Gen.Frequency((60, Writes), (1, Words.Command("FLUSHALL")),
         (1, Words.Command("FLUSHDB")));
 
-    [Test]
-    public void A_snapshot_holds_what_was_there_when_it_began()
+    [TestCase(12)]
+    [TestCase(150, Category = LongInGateAttribute.Categories)]
+    public void A_snapshot_holds_what_was_there_when_it_began(int runs)
     {
         Gen<(Request[], Request[], int, bool, bool)> plans =
             from before in Gen.ArrayOf(Writes, 150)
@@ -62,7 +63,7 @@ internal sealed class SnapshotViewTests
             from isForOldVersions in Gen.Elements(true, false)
             select (before, during, budget, large, isForOldVersions);
         Prop.ForAll(Arb.From(plans), plan => IsExact(plan.Item1, plan.Item2, plan.Item3, plan.Item4, plan.Item5))
-            .Check(Config.QuickThrowOnFailure.WithMaxTest(150).WithReplay(20_260_104, 1));
+            .Check(Config.QuickThrowOnFailure.WithMaxTest(runs).WithReplay(20_260_104, 1));
     }
 
     /// <summary>

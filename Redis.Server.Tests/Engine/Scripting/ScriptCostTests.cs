@@ -90,6 +90,7 @@ internal sealed class ScriptCostTests
     [TestCase("redis.call('setbit', 'k', 8e6, 1)", "redis.call('bitop', 'not', 'to', 'k')")]
     [TestCase("", "redis.call('setbit', 'k', 8e6, 1) redis.call('del', 'k')")]
     [TestCase("redis.call('set', 'k', s:sub(1, 300))", "redis.call('lcs', 'k', 'k', 'len')")]
+    [LongInGate(DefaultCases = 7)]
     public void AnExpensiveStep_IsCharged(string setup, string body)
     {
         Assert.That(CostPerRound(setup, body), Is.GreaterThan(600));
@@ -141,6 +142,7 @@ internal sealed class ScriptCostTests
     [TestCase("redis.call('set', 'k', s)", "redis.pcall('restore', 'k', 0, s:sub(1, 9000))")]
     [TestCase("redis.call('set', 'k', s:sub(1, 300))", "redis.pcall('lcs', 'k', 'k', 'wrong')")]
     [TestCase("local page = '<' .. s .. s", "pcall(cjson.decode, page)")]
+    [LongInGate(DefaultCases = 4)]
     public void AStepThatEndsEarly_PaysItsWorstCaseOnlyInOldEntries(string setup, string body)
     {
         Assert.That(CostPerRound(setup, body), Is.LessThan(CostPerRound(setup, body, GroupVersion.ActualWork - 1) / 8));
@@ -148,6 +150,7 @@ internal sealed class ScriptCostTests
 
     /// <summary>Costs decide where a script stops, so they are part of the log's format.</summary>
     [Test]
+    [LongInGate]
     public void EveryLuaFunction_HasItsRecordedCost()
     {
         using LocalExecutor node = new() { Now = 0 };
@@ -220,6 +223,7 @@ internal sealed class ScriptCostTests
     [TestCase("assert(loadstring('return ' .. ('('):rep(1e5)))", "too many syntax levels")]
     [TestCase("assert(loadstring(('do '):rep(1e5)))", "too many syntax levels")]
     [TestCase("assert(loadstring('return 1' .. ('%1'):rep(1e4)))", "overflow")]
+    [LongInGate(DefaultCases = 2)]
     public async Task ARecursion_EndsWithAnError(string script, string error)
     {
         const int serverStackBytes = 8 << 20; // as in Redis.Server.csproj; the test runner's threads may have less
@@ -242,6 +246,7 @@ internal sealed class ScriptCostTests
     [TestCase("for i = 1, 200 do redis.call('echo', kept) end")]
     [TestCase("for i = 1, 300000 do local garbage = {i} end")]
     [TestCase("for i = 1, 300000 do local garbage = 'short' .. i end")]
+    [LongInGate(DefaultCases = 1)]
     public void Garbage_IsCollectedWhileAScriptRuns(string script)
     {
         using LocalExecutor node = new() { ScriptMemory = 4 << 20 };

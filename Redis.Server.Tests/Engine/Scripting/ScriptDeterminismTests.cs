@@ -57,6 +57,7 @@ internal sealed class ScriptDeterminismTests
     }
 
     [Test]
+    [LongInGate]
     public void A_generated_workload_leaves_the_same_data()
     {
         using LocalExecutor fresh = new() { Now = 1, ScriptInstructions = ScriptWorkload.Instructions },

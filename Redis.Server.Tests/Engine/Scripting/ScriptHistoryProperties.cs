@@ -19,8 +19,9 @@ internal sealed class ScriptHistoryProperties
 {
     private const int Entries = 30;
 
-    [Test]
-    public void Scripts_DependOnlyOnTheLog() => Check(firstRun: 0, runs: 2);
+    [TestCase(1)]
+    [TestCase(2, Category = LongInGateAttribute.Categories)]
+    public void Scripts_DependOnlyOnTheLog(int runs) => Check(firstRun: 0, runs);
 
     [Test]
     [Category("Long")]

@@ -72,6 +72,7 @@ internal sealed class ScriptIsolationTests
         TestName = "Libraries")]
     [TestCase("cjson.encode_number_precision(2) redis.setresp(3) math.randomseed(1)",
         "local seen = cjson.encode{1 / 3, redis.call('get', 'none'), math.random()}", TestName = "Settings")]
+    [LongInGate(DefaultCases = 5)]
     public void AScript_DoesNotSee(string leave, string look)
     {
         using LocalExecutor fresh = Create(), used = Create();

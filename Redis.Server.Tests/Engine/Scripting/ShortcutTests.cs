@@ -23,6 +23,7 @@ internal sealed class ShortcutTests
         """;
 
     [Test]
+    [LongInGate(DefaultCases = 4)]
     public void AShortcut_AnswersAsThePrelude(
         [Values("tostring", "tonumber", "math.floor", "math.ceil", "math.abs", "math.min", "math.max", "string.sub",
             "string.format", "table.concat", "table.insert", "function(a, b) return a + b, a - b, a * b, a / b end",
@@ -158,6 +159,7 @@ internal sealed class ShortcutTests
     }
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void AFunctionLibrary_ThatNeedsTheShortcuts_IsRestoredBeforeTheVersion([Values(5, 6)] int version)
     {
         // Until version 5, plain searches are charged by length, so they use most of the instructions in little time.
@@ -184,6 +186,7 @@ internal sealed class ShortcutTests
 
     [TestCase("local s = ('x'):rep(4000) .. '%d' for i = 1, 5000 do s:format(i) end return 'done'", "done")]
     [TestCase("return tostring(setmetatable({}, {__tostring = tostring}))", "script-max-instructions")]
+    [LongInGate(DefaultCases = 1)]
     public void AScript_MeetsTheInstructionLimit_AsWithoutShortcuts(string script, string expected)
     {
         using LocalExecutor node = new() { ScriptInstructions = 10_000_000 };
@@ -237,6 +240,7 @@ internal sealed class ShortcutTests
 
     [TestCase("pcall(redis.call) local a, b = pcall(r) return b", "script-max-instructions")]
     [TestCase("local function f() end f = table.foreach return f({1}, r)", "user_script:2: stack overflow")]
+    [LongInGate(DefaultCases = 1)]
     public void AnEndlessRecursion_Ends(string body, string expected)
     {
         using LocalExecutor node = new() { ScriptInstructions = 20_000_000 };

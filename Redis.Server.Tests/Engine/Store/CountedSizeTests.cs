@@ -36,6 +36,7 @@ internal sealed class CountedSizeTests
     public void ValuesThatOnceExhaustedTheHeap(string type, int count, int length) => Check(type, count, length, 2);
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void AValue_Grown_Overwritten_Shrunk_OrLoaded([ValueSource(nameof(TypeNames))] string type)
     {
         Gen<(int Count, int Length, int Percent)> shapes =

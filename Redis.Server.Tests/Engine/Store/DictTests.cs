@@ -72,6 +72,7 @@ internal sealed class DictTests
     /// SCAN's guarantee: an entry that is present for the whole scan is returned, whatever else is added or removed.
     /// </summary>
     [FsCheck.NUnit.Property(MaxTest = 300)]
+    [LongInGate]
     public bool Scan_returns_every_entry_present_throughout(byte stable, int[] changes)
     {
         Dict<int> dict = new();

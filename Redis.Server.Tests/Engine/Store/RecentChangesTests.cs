@@ -9,6 +9,7 @@ internal sealed class RecentChangesTests
 {
     /// <summary>One replica is restored after each entry, and sees the entry's changes in the opposite order.</summary>
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void Replicas_ProveTheSame_NothingFalse_AndAllThatFits([Values(0, 3, 6, 10)] int bits)
     {
         Random random = new(bits);

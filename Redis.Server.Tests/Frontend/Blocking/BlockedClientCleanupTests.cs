@@ -137,6 +137,7 @@ internal sealed class BlockedClientCleanupTests
     }
 
     [Test]
+    [LongInGate(DefaultCases = 6)]
     public void A_client_whose_waiter_the_leader_has_removed_waits_for_two_timeouts(
         [ValueSource(nameof(Jobs))] Job job, [Values] bool losesLeader, [Values] bool heals)
     {

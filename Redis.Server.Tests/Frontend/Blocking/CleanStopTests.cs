@@ -16,6 +16,7 @@ internal sealed class CleanStopTests
     public void Stop() => _cluster.Dispose();
 
     [Test]
+    [LongInGate(DefaultCases = 5)]
     public void ANodeThatGoesAway_LosesNoJob(
         [Values(Blocking, Polling)] string pop, [Values(1, 2)] int node,
         [Values("signal", "SHUTDOWN", "removal")] string cause)
@@ -54,6 +55,7 @@ internal sealed class CleanStopTests
     }
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void EitherEndOfARelay_LosesNoJob([Values(Blocking, Polling)] string pop, [Values(1, 5)] int node)
     {
         SimulatedShards shards = new(new ClusterSettings(), "0:16000", "16001:16383");

@@ -36,6 +36,7 @@ internal sealed class ReservationTests
     public void Stop() => _cluster.Dispose();
 
     [Test]
+    [LongInGate(DefaultCases = 5)]
     public void WorkersThatAreGone_TakeNothing([ValueSource(nameof(Jobs))] Job job, [Values] bool isNodeSilent)
     {
         Start();
@@ -182,6 +183,7 @@ internal sealed class ReservationTests
     [TestCase("SWAPDB 0 1, SELECT 1, FLUSHDB", "")]
     [TestCase("DEL jobs", "")]
     [TestCase("MULTI, UNLINK jobs, RPUSH jobs b, EXEC", "0 jobs [b] -1")]
+    [LongInGate(DefaultCases = 7)]
     public void AReservedElement_FollowsItsKey_AlsoThroughASnapshot(string meanwhile, string expected)
     {
         Start();

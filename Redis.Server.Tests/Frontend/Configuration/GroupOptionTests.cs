@@ -50,6 +50,7 @@ internal sealed class GroupOptionTests
     }
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void AValue_SurvivesRestarts_AndReachesANewMember([Values] bool isCompacted)
     {
         using SimulatedCluster cluster = SimulatedCluster.Start();
@@ -106,6 +107,7 @@ internal sealed class GroupOptionTests
     }
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void AStaleMemberThatLeads_ChangesNoOption_AndIsReported([Values(0, 60)] int timeout, [Values] bool atOnce)
     {
         using SimulatedCluster cluster =
@@ -177,6 +179,7 @@ internal sealed class GroupOptionTests
     [TestCase("--timeout 60 --databases 32", "--timeout 60 --databases 32", 3, 32)]
     [TestCase("--databases 32", "--databases 16", 3, 32)]
     [TestCase("", "--databases 32", 3, 32)]
+    [LongInGate(DefaultCases = 1)]
     public void AnUpgrade_NeverLowersTheNumberOfDatabases(string others, string third, int leader, int expected)
     {
         using SimulatedCluster cluster = new(new ClusterSettings()) { VersionLimit = GroupVersion.StableOptions - 1 };

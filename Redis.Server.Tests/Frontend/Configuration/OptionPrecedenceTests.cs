@@ -24,6 +24,7 @@ internal sealed class OptionPrecedenceTests
     public void DeleteDirectory() => Directory.Delete(_directory, recursive: true);
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void TheLastChangeWins([Range(1, 2)] int seed) => Run(seed);
 
     [Test]

@@ -21,6 +21,7 @@ internal sealed class EvictionTests
     private static readonly string[] Hot = [.. Enumerable.Range(0, 20).Select(number => $"hot:{number}")];
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void EveryPolicy_KeepsAcceptingWrites_AndAllNodesHoldTheSameKeys(
         [Values("allkeys-lru", "allkeys-lfu", "allkeys-lrm", "allkeys-random", "volatile-lru", "volatile-lfu",
             "volatile-lrm", "volatile-random", "volatile-ttl")] string policy)
@@ -49,6 +50,7 @@ internal sealed class EvictionTests
     }
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void KeysThatAreReadAtOneNode_Stay_AlsoUnderANewLeader(
         [Values("allkeys-lru", "volatile-lfu")] string policy, [Values(1, 2)] int reader)
     {
@@ -91,6 +93,7 @@ internal sealed class EvictionTests
 
     /// <summary>The writes in flight take most of the space between maxmemory and the hard limit.</summary>
     [Test]
+    [LongInGate]
     public void AtTheLimitOfAContainer_ALongBacklogGetsNoOom()
     {
         using SimulatedCluster cluster = SimulatedCluster.Start(
@@ -121,6 +124,7 @@ internal sealed class EvictionTests
     [TestCase("allkeys-lfu", "EVAL \"redis.call('set', KEYS[1], ARGV[1])\" 1 {0} {1}")]
     [TestCase("allkeys-lru", "SETRANGE {0} 90000 x")]
     [TestCase("volatile-ttl", "EVAL \"redis.call('setex', KEYS[1], 9000, string.rep('x', 20000))\" 1 {0}")]
+    [LongInGate(DefaultCases = 1)]
     public void ValuesThatGrow_GetNoOom(string policy, string requests)
     {
         using SimulatedCluster cluster = StartFull(policy);
@@ -315,6 +319,7 @@ internal sealed class EvictionTests
 
     /// <summary>The queues may take as much as the hard limit, which is 1.125 MiB.</summary>
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void OpenTransactions_MayTakeTheHeapBesideAFullCache([Values(1, 2)] int node)
     {
         using SimulatedCluster cluster = StartFull("allkeys-lru");
@@ -469,6 +474,7 @@ internal sealed class EvictionTests
 
     /// <summary>The target has its own limit, or gets the limit and the policy with the backup.</summary>
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void AfterARestore_KeysAreEvicted_AndReadsCount([Values] bool hasOwnLimit)
     {
         byte[] file;

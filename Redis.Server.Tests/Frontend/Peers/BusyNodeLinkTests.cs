@@ -131,6 +131,7 @@ internal sealed class BusyNodeLinkTests
     }
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void ALargeWrite_IsReplicatedWhileNoNodeApplies([Values(1, 2)] int node)
     {
         using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Options = Password });

@@ -15,6 +15,7 @@ internal sealed class ArrivalOrderTests
     public void Stop() => _cluster.Dispose();
 
     [Test]
+    [LongInGate(DefaultCases = 5)]
     public void AWrite_FollowsAnEarlierChangeOfWhatAClientObserves(
         [ValueSource(nameof(Circumstances))] string circumstance, [Values(1, 2)] int node, [Values] bool hasUser)
     {

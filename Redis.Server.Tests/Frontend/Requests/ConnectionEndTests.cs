@@ -130,6 +130,7 @@ internal sealed class ConnectionEndTests
 
     [TestCase("GET")]
     [TestCase("GETEX")]
+    [LongInGate(DefaultCases = 1)]
     public void AClientThatSendsEverythingBeforeItReads_GetsAllReplies(string command)
     {
         using SimulatedCluster cluster = Single();

@@ -204,6 +204,7 @@ public sealed class FollowerCommitTests
     [TestCase("SCRIPT LOAD 'return 1'", "SCRIPT EXISTS e0e1f9fabfc9d4800c877a703b823ac0578ff8db", "[1]")]
     [TestCase("FUNCTION LOAD \"#!lua name=l\\nredis.register_function('f', function() return 1 end)\"",
         "FCALL f 0", "1")]
+    [LongInGate(DefaultCases = 5)]
     public void TheLeader_KnowsWhatAFollowerHasAcknowledged(string write, string query, string expected)
     {
         using SimulatedCluster cluster = StartApart();
@@ -228,6 +229,7 @@ public sealed class FollowerCommitTests
     }
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void TheWrite_SurvivesAPowerCutAndTheLossOfAnyNode([Range(1, 3)] int lost)
     {
         using SimulatedCluster cluster = StartApart();

@@ -38,6 +38,7 @@ internal sealed class NewConnectionTests(int lagging, int skewMilliseconds)
     [TestCase("ACL SETUSER default nopass")]
     [TestCase("SUBSCRIBE channel")]
     [TestCase("MULTI", "SET k after", "EXEC")]
+    [LongInGate(DefaultCases = 7)]
     public void ALaterConnection_HasToLogIn(params string[] requests)
     {
         SetPassword();

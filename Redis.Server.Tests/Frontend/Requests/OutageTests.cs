@@ -112,6 +112,7 @@ internal sealed class OutageTests
     }
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void WhatMustGetNoError_WaitsForTwiceTheTimeout_AndIsThenClosedAndNeverSent(
         [Values(0, 3000, 8500)] int arrival, [Values(1, 2)] int node, [Values] bool isLong)
     {
@@ -156,6 +157,7 @@ internal sealed class OutageTests
     }
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void AScriptThatRunsBeyondTheTimeout_IsNoOutage_AndTheWritesBehindItAreServed([Values(1, 2)] int node)
     {
         Start("--script-max-memory 1mb --busy-reply-threshold 60000");
@@ -288,6 +290,7 @@ internal sealed class OutageTests
     }
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void ARelayedWrite_GoesToNoNewLeader_OnceItsClientIsClosed([Values("frozen", "link breaks")] string fault)
     {
         StartShards(fault == "frozen" ? ShortTimeout : LongTimeout);
@@ -312,6 +315,7 @@ internal sealed class OutageTests
     }
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void TheRelay_LeavesAFrozenLeader_ForItsSuccessor([Values("GET n", "LPOP jobs")] string first)
     {
         StartShards();
@@ -347,6 +351,7 @@ internal sealed class OutageTests
     [TestCase("LPOP jobs", 7000, false)]
     [TestCase("BLPOP jobs 0", 2000, true)]
     [TestCase("BLPOP jobs 0", 7000, false)]
+    [LongInGate(DefaultCases = 1)]
     public void ARelayedPop_IsRetriedOnlyForAClientThatStays(string pop, int outage, bool leaves)
     {
         StartShards(LongTimeout);
@@ -445,6 +450,7 @@ internal sealed class OutageTests
     }
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void WhatMustGetNoError_IsClosedAndNeverRuns_AtANodeThatIs(
         [Values("busy", "loading", "restarted")] string state, [Values(1200, 2800)] int arrival)
     {

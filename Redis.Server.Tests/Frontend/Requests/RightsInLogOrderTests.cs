@@ -38,6 +38,7 @@ internal sealed class RightsInLogOrderTests(int lagging)
     [TestCase("-set", "EVAL \"return redis.call('SET', 'k', 'after')\" 0", "-ERR ACL failure in script")]
     [TestCase("-acl", "ACL SETUSER ann +@all", "-NOPERM User ann has no permissions to run the 'acl|setuser' command")]
     [TestCase("-config", "CONFIG SET maxclients 7", "-NOPERM User ann has no permissions to run the 'config|set' command")]
+    [LongInGate(DefaultCases = 4)]
     public void ARevokedPermission_IsRefused(string rule, string request, string refusal)
     {
         Assert.That(AfterChange($"ACL SETUSER ann {rule}", _ann, request)[0], Does.StartWith(refusal));
@@ -98,6 +99,7 @@ internal sealed class RightsInLogOrderTests(int lagging)
 
     /// <summary>The waiter's own node cannot object in time, so the other nodes must know the user.</summary>
     [Test]
+    [LongInGate(DefaultCases = 2)]
     public void AWaiter_IsNotServedAfterARevocation([Values("", "RAFT.ONCE t ")] string token, [Values] bool restarts)
     {
         _ann.Send($"{token}BLPOP list 0");

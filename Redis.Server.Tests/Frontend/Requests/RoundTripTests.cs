@@ -31,6 +31,7 @@ internal sealed class RoundTripTests
     [TestCase(3, 1)]
     [TestCase(5, 40)]
     [TestCase(5, 1)]
+    [LongInGate(DefaultCases = 1)]
     public void EachRequest_TakesItsOwnRoundTrips(int nodes, int milliseconds)
     {
         TimeSpan roundTrip = TimeSpan.FromMilliseconds(milliseconds);

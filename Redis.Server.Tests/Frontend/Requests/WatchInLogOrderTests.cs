@@ -90,6 +90,7 @@ internal sealed class WatchInLogOrderTests
     [TestCase("other", 40_000, "[1]", 1)]
     [TestCase("other", 70_000, "[1]", 2)]
     [TestCase("k", 70_000, "nil", 1)]
+    [LongInGate(DefaultCases = 1)]
     public void MoreChangesThanAreKept_CostOnlyASecondEntry(string first, int changes, string reply, long entries)
     {
         string many = "MSET" + string.Concat(Enumerable.Repeat(" a 1", changes));
@@ -99,6 +100,7 @@ internal sealed class WatchInLogOrderTests
     }
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void ANodeThatLoadsASnapshotBeforeTheEntry_DecidesAlike(
         [Values("k", "other")] string written, [Values] bool isFromLeader)
     {
@@ -144,6 +146,7 @@ internal sealed class WatchInLogOrderTests
     }
 
     [Test]
+    [LongInGate]
     public void ASnapshotWithExpiredFieldsAndANearlyFullRecord_LeadsToTheSameChanges()
     {
         _cluster.Dispose();

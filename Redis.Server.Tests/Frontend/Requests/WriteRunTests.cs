@@ -32,6 +32,7 @@ internal sealed class WriteRunTests
     [TestCase("INCR n|INCR n|SELECT 1|INCR n|INCR n", "1|2|OK|1|2", 2)]
     [TestCase("DEL a|DEL b|FLUSHALL|DEL c", "0|0|OK|0", 3)]
     [TestCase("LPOP q|LPOP q|BLPOP q x", "nil|nil|-ERR timeout is not a float or out of range", 2)]
+    [LongInGate(DefaultCases = 4)]
     public void ConsecutiveWrites_ShareAnEntry_AtLeaderAndFollower(string commands, string replies, int entries)
     {
         for (int node = 1; node <= 2; node++)
@@ -120,6 +121,7 @@ internal sealed class WriteRunTests
     }
 
     [Test]
+    [LongInGate(DefaultCases = 2)]
     public void ARun_IsAppliedOnce_AcrossAChangeOfLeader([Values(1, 2)] int node, [Values] bool isReplicated)
     {
         SimulatedClient client = _cluster[node].Connect();

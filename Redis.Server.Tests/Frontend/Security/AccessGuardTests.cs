@@ -18,6 +18,7 @@ internal sealed class AccessGuardTests() : FreshSimulation("--raft.cluster-user 
     [TestCase("resetchannels &a*", "PSUBSCRIBE a*", "PSUBSCRIBE ab*")]
     [TestCase("resetchannels &a*", "SUBSCRIBE a1 a2", "SUBSCRIBE a1 b")]
     [TestCase("nocommands +get", "GET k", "DEL k")]
+    [LongInGate(DefaultCases = 2)]
     public void ARule_AllowsOneCall_AndNotItsNeighbour(string rules, string allowed, string denied)
     {
         string[] replies = Cluster[2].Connect()
@@ -45,6 +46,7 @@ internal sealed class AccessGuardTests() : FreshSimulation("--raft.cluster-user 
     [TestCase("on >pw", ExpectedResult = "nil")]
     [TestCase("off >pw", ExpectedResult = "-NOPERM User nodes has no permissions to run the 'get' command")]
     [TestCase("on >other", ExpectedResult = "-NOPERM User nodes has no permissions to run the 'get' command")]
+    [LongInGate(DefaultCases = 1)]
     public string TheNodesPassword_GivesTheRightsOfTheirUser_OnlyIfThatUserAcceptsIt(string rules) =>
         Cluster[2].Connect().Pipeline($"ACL SETUSER nodes {rules} ~* +@all", "AUTH nodes pw", "GET k")[2];
 

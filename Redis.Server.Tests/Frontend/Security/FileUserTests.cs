@@ -74,6 +74,7 @@ internal sealed class FileUserTests : FreshSimulation
     [TestCase("SETUSER bob on bad", "-ERR Error in ACL SETUSER modifier 'bad': Syntax error", "[ann, default]")]
     [TestCase("DELUSER nobody ann", "1", "[default]")]
     [TestCase("DELUSER ann default", $"-{AclRules.CannotRemoveDefault}", "[ann, default]")]
+    [LongInGate(DefaultCases = 2)]
     public void AChange_StaysAtItsNode_AndIsSaved(string change, string reply, string users)
     {
         Start();

@@ -26,6 +26,7 @@ internal sealed class GateTests() : FreshSimulation("--raft.ignored-commands str
     [TestCase("PING", "EVAL \"#!lua flags=no-writes\\nreturn 1\" 0", "1", false)]
     [TestCase("PING", "SET k", "-ERR wrong number of arguments for 'set' command", false)]
     [TestCase("PING", "NOPE", "-ERR unknown command 'NOPE'", false)]
+    [LongInGate(DefaultCases = 2)]
     public void APauseOfWrites_HoldsOnlyWhatMayWrite(string before, string request, string reply, bool isHeld)
     {
         SimulatedClient client = Cluster[1].Connect();
@@ -115,6 +116,7 @@ internal sealed class GateTests() : FreshSimulation("--raft.ignored-commands str
     [TestCase(true, false, "optional", "^-ERR a node has to show a certificate$")]
     [TestCase(true, false, "no", "^[^-]")]
     [TestCase(true, true, "optional", "^[^-]")]
+    [LongInGate(DefaultCases = 2)]
     public void WithTlsBetweenNodes_ALinkNeedsTlsAndACertificate(
         bool isEncrypted, bool hasCertificate, string authClients, string reply)
     {

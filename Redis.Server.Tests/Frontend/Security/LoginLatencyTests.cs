@@ -36,6 +36,7 @@ internal sealed class LoginLatencyTests
     [TestCase($"HELLO 3 AUTH app secret;AUTH app secret;{Library};CONFIG GET timeout;CLUSTER NODES;ECHO a", true, 2)]
     [TestCase($"HELLO 3;CLIENT SETNAME a;{Library};SELECT 1", false, 1)]
     [TestCase($"HELLO 3;CLIENT SETNAME a;{Library};SELECT 1", true, 1)]
+    [LongInGate(DefaultCases = 1)]
     public void ANewConnection_HasItsFirstValueAfterFewRoundTrips(string greeting, bool isPipelined, int roundTrips)
     {
         string[] requests = [.. greeting.Split(';'), "GET k"];

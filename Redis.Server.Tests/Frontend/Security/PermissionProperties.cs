@@ -48,6 +48,7 @@ public sealed class PermissionProperties
     }
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void EveryRequest_MeetsTheCurrentPermissions([Values("ann", "default")] string user) => Check(user, 2);
 
     [Test]

@@ -30,6 +30,7 @@ internal sealed class PermissionTableTests() : FreshSimulation("--enable-debug-c
     private int _tokens;
 
     [TestCaseSource(nameof(Forms))]
+    [LongInGate(DefaultCases = 1)]
     public void ARowOfEachKind_IsRefused(string form) => Check(form, [.. Rows.DistinctBy(row => (row is LocalCommand,
         row.EntersLog, row.NeedsCallerRights, row.IsForAllGroups, row.Has(CommandFlags.Blocking),
         row.Has(CommandFlags.PubSub)))], false, true);

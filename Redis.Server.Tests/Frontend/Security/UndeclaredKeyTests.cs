@@ -44,6 +44,7 @@ internal sealed class UndeclaredKeyTests
     [TestCase("~* &* +@all")]
     [TestCase("~* &* +@all -debug")]
     [TestCase("~list ~secret* %R~* +@all")]
+    [LongInGate(DefaultCases = 1)]
     public void TheRightsInTheLog_Decide(string? earlier)
     {
         using SimulatedCluster cluster = SimulatedCluster.Start();

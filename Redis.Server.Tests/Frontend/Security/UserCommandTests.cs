@@ -169,6 +169,7 @@ internal sealed class UserCommandTests() : FreshSimulation("--user own on >pw %R
 
     [TestCase("ann", "-NOPERM User ann has been deleted", "1")]
     [TestCase("own", "2", "2")]
+    [LongInGate(DefaultCases = 1)]
     public void ARequestFromALaggingGroup_IsRefused_OnlyIfItsUserWasDeleted(string user, string reply, string value)
     {
         using SimulatedShards shards = SimulatedShards.Start(

@@ -29,6 +29,7 @@ internal sealed class BackupArchiveTests
 
     /// <summary>Cut off anywhere before the padding of the last file, it is no backup.</summary>
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void One_that_ends_too_early_is_refused([Values] bool isPadded)
     {
         byte[] archive = Write([FileOf(700), FileOf(900)]);

@@ -70,6 +70,7 @@ internal sealed class DownloadTests
 
     /// <summary>Files overlap, as after elections, and transfers fail or are cut short with the exit code 0.</summary>
     [Test]
+    [LongInGate(DefaultCases = 7)]
     public void PassingFailures_ChangeNoResult([Range(1, 20)] int seed)
     {
         Random random = new(seed);

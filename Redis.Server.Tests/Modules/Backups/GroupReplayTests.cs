@@ -34,6 +34,7 @@ internal sealed class GroupReplayTests
     [TestCase("s14 o49", 4000, "234 at 4000")]
     [TestCase("n19", 4500, "24 at 4500")]
     [TestCase("s19 m3", 9000, "245678 at 9000")]
+    [LongInGate(DefaultCases = 1)]
     public void AReachableTarget_GetsExactlyItsWrites(string sources, int target, string state) =>
         Assert.That(Replay(sources, target), Is.EqualTo(state));
 

@@ -130,6 +130,7 @@ internal sealed class ReleasedArchiveTests
     [TestCase("*.tar", "*.log")]
     [TestCase("*.rdb", "*.tar")]
     [Platform(Exclude = "Win")]
+    [LongInGate(DefaultCases = 1)]
     public void AFileThatCannotBeFetched_IsNoReasonToRestoreLess(string failing, string deleted)
     {
         string program = StorageProgram($"case $2 in {failing}) echo 'no route' >&2; exit 1;; esac");

@@ -178,6 +178,7 @@ internal sealed class RestoreToolTests
     [TestCase("nx", "1,2", All, "10.0.0.2:6379 does not answer")]
     [TestCase("ns", "1,2", All, "10.0.0.2:6379 answers: NOAUTH")]
     [TestCase("tn", "1,2", All, "is damaged")]
+    [LongInGate(DefaultCases = 1)]
     public void UnsuitableNodes_AreRefused_AndFormNoGroup(string nodes, string groups, string slots, string reason)
     {
         Start(nodes);

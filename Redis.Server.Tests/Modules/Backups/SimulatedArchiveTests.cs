@@ -153,6 +153,7 @@ internal sealed class SimulatedArchiveTests
     }
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void ADeletedFile_IsNoticed_AndLaterWritesAreRestorableAgain([Values(0, 1)] int file)
     {
         Write(3);
@@ -322,6 +323,7 @@ internal sealed class SimulatedArchiveTests
     }
 
     [Test]
+    [LongInGate]
     public void ABacklogThatFillsASegment_ContinuesInTheNext()
     {
         const int segmentBytes = 16 << 20;

@@ -123,6 +123,7 @@ internal sealed class LiveCopyTests
     /// <summary>Otherwise the key would have the rest alone, and its group would delete the whole.</summary>
     [TestCase(1, TestName = "What goes on after a FLUSHALL at the other group is refused")]
     [TestCase(1000, TestName = "A value that was whole before a FLUSHALL at the other group stays where it is")]
+    [LongInGate(DefaultCases = 1)]
     public void What_was_removed_there_is_not_taken_for_arrived(int piecesBefore)
     {
         int slot = KeySlot.Of("slot"u8);

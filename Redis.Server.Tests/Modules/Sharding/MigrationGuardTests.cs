@@ -153,6 +153,7 @@ internal sealed class MigrationGuardTests
 
     /// <summary>If the target's reply is lost, it has a copy, which must not outlive the key's deletion.</summary>
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void TheSource_KeepsAKey_UntilTheTargetHasConfirmedIt([Values] bool isLarge, [Values] bool losesReply)
     {
         using SimulatedShards shards = SimulatedShards.Start(new() { Nodes = 1, LargeValueBytes = isLarge ? 1 : null });

@@ -11,9 +11,10 @@ internal sealed class ShardedScheduleTests
 {
     private const int Seeds = 9;
 
-    [Test]
+    [TestCase(1)]
+    [TestCase(2, Category = LongInGateAttribute.Categories)]
     [Category(ScheduleProperty.Category)]
-    public void ShortSchedulesBreakNoRule() => PropertyOf(ShardedSchedule.Short).Check(2, part: 1);
+    public void ShortSchedulesBreakNoRule(int runs) => PropertyOf(ShardedSchedule.Short).Check(runs, part: 1);
 
     [Test]
     [Category("Long")]

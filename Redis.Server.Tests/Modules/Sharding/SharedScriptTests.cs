@@ -15,6 +15,7 @@ internal sealed class SharedScriptTests
     public void Stop() => _shards.Dispose();
 
     [Test]
+    [LongInGate(DefaultCases = 2)]
     public void AScriptThatIsLoadedAgainReachesTheGroupsThatFlushedIt(
         [Values(new[] { 0 }, new[] { 1 }, new[] { 0, 1, 2 })] int[] flushing, [Values(0, 1)] int loading)
     {

@@ -15,6 +15,7 @@ internal sealed class StreamSnapshotTests
 {
     [TestCase(50)]
     [TestCase(20_000, TestName = "Also of a stream that is written in parts")]
+    [LongInGate(DefaultCases = 1)]
     public void A_stream_that_changes_meanwhile_is_saved_as_it_was(int entries)
     {
         Databases databases = new();

@@ -12,7 +12,6 @@ using Redis.Server.Frontend.Security;
 namespace Redis.Server.Tests.Frontend.Security;
 
 /// <summary>Certificates from an intermediate authority, and the renewal of their files.</summary>
-[Category("Long")]
 [FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
 internal sealed class CertificateRenewalTests : IDisposable, ILogger
 {
@@ -50,6 +49,7 @@ internal sealed class CertificateRenewalTests : IDisposable, ILogger
 
     /// <summary>"node" stands for links to peers and to a followed Redis, and for scheduled backups.</summary>
     [Test]
+    [Category("Long")]
     public async Task AChain_IsAcceptedOnEveryConnection([Values("node", "subcommand", "resuming client")] string who,
         [Values(SslProtocols.Tls12, SslProtocols.Tls13)] SslProtocols version, [Values] bool isInCaFile)
     {
@@ -119,6 +119,7 @@ internal sealed class CertificateRenewalTests : IDisposable, ILogger
     }
 
     [Test]
+    [Platform(Exclude = "Win", Reason = "Symbolic links need a privilege there.")]
     public async Task ARenewal_LoadsOnceTheFilesAreQuiet([Values("in place", "links", "Windows text")] string how)
     {
         PemPair next = _authority.Issue("new");
@@ -229,6 +230,7 @@ internal sealed class CertificateRenewalTests : IDisposable, ILogger
     }
 
     [Test]
+    [Category("Long")]
     public async Task ARunningCluster_RenewsByItself_AndBacksUpWithThePairThatIsLoaded()
     {
         using TestAuthority authority = new("ours");
