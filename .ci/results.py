@@ -49,7 +49,8 @@ def merge(first, second):
 
 def work_of(suite):
     """A fixture's own duration includes the time for which its NonParallelizable methods wait for all other tests."""
-    return sum(float(case.get("duration", 0)) for case in suite.iter("test-case"))
+    waits = suite.find(".//test-case/properties/property[@name='ParallelScope']") is not None
+    return sum(float(part.get("duration", 0)) for part in (suite.iter("test-case") if waits else [suite]))
 
 
 def report(*directories):

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Reflection;
 using NUnit.Framework;
+using Raft.Core.Tests.Harness;
 
 namespace Raft.Core.Tests.Packages;
 

@@ -47,9 +47,9 @@ public sealed class GeneratedScheduleTests
     public void SchedulesThatOnceFailed_BreakNoRule(string file) =>
         Assert.That(GeneratedRun.Run(ServerSchedule.Parse(StoredSchedules.Read(file))).Failure, Is.Null);
 
-    [Test]
+    [TestCaseSource(nameof(Seeds), new object[] { 20 })]
     [Category("Long")]
-    public void DepartingWorkersLoseNoJob([Range(0, 19)] int seed)
+    public void DepartingWorkersLoseNoJob(int seed)
     {
         List<ServerStep> steps = [];
         Races races = new(new Random(seed), GeneratedRun.SettingsOf(seed), line => steps.Add(ServerStep.Parse(line)));
@@ -59,9 +59,9 @@ public sealed class GeneratedScheduleTests
         Assert.That(GeneratedRun.Run(new ServerSchedule(seed, steps)).Failure, Is.Null);
     }
 
-    [Test]
+    [TestCaseSource(nameof(Seeds), new object[] { 10 })]
     [Category("Long")]
-    public void OutagesAndSlowLinks_LoseNoJobOrMessage([Range(0, 9)] int seed)
+    public void OutagesAndSlowLinks_LoseNoJobOrMessage(int seed)
     {
         List<ServerStep> steps = [];
         Races races = new(new Random(seed), GeneratedRun.SettingsOf(seed), line => steps.Add(ServerStep.Parse(line)));
@@ -157,4 +157,7 @@ public sealed class GeneratedScheduleTests
 
         Assert.That(shrunk.Steps, Is.EqualTo(needed));
     }
+
+    private static IEnumerable<TestCaseData> Seeds(int count) => Enumerable.Range(0, count)
+        .Select(seed => seed < 4 ? new TestCaseData(seed) : new TestCaseData(seed).SetCategory("Nightly"));
 }

@@ -4,6 +4,7 @@ namespace Redis.Server.Tests.Applications;
 
 /// <summary>Builds the program beside other fixtures, so that those which run alone do not wait for it.</summary>
 [Category("Long")]
+[Category("Nightly")]
 internal sealed class FrameworkProgramTests
 {
     [Test]

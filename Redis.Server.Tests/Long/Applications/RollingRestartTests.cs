@@ -5,6 +5,7 @@ namespace Redis.Server.Tests.Applications;
 /// <summary>Applications whose connections a load balancer spreads over three nodes, which restart in turn.</summary>
 [TestFixture]
 [Category("Long")]
+[Category("Nightly")]
 internal sealed class RollingRestartTests() : Failovers(kills: 3)
 {
     private int _keptByHangfire;

@@ -22,8 +22,9 @@ internal sealed class ChaosTests
     private static readonly int StepsPerRound = Duration > TimeSpan.Zero ? 20 : 3;
     private static readonly int Seed = int.Parse(Environment.GetEnvironmentVariable("CHAOS_SEED") ?? "2026",
         CultureInfo.InvariantCulture);
-    private static readonly int[] Groups = [.. (Environment.GetEnvironmentVariable("CHAOS_GROUPS") ?? "1,2").Split(',')
-        .Select(count => int.Parse(count, CultureInfo.InvariantCulture))];
+    private static readonly TestCaseData[] Groups = Environment.GetEnvironmentVariable("CHAOS_GROUPS") is { } counts
+        ? [.. counts.Split(',').Select(count => new TestCaseData(int.Parse(count, CultureInfo.InvariantCulture)))]
+        : [new(1), new TestCaseData(2).SetCategory("Nightly")];
 
     private ChaosGroups? _groups;
 

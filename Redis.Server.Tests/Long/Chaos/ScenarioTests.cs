@@ -67,6 +67,7 @@ internal sealed class ScenarioTests
     });
 
     [Test]
+    [Category("Nightly")]
     public Task StaleReads_AfterAPause() => PlayAsync(async site =>
     {
         ChaosNode old = await WriteAtLeaderAsync("before");
@@ -221,6 +222,7 @@ internal sealed class ScenarioTests
     });
 
     [Test]
+    [Category("Nightly")]
     public Task OneWayLinks() => PlayAsync(async site =>
     {
         ChaosNode mute = await Cluster.LeaderAsync();
@@ -236,6 +238,7 @@ internal sealed class ScenarioTests
     });
 
     [Test]
+    [Category("Nightly")]
     public Task ClockJumps() => PlayAsync(
         async site =>
         {
@@ -275,6 +278,7 @@ internal sealed class ScenarioTests
     }
 
     [Test]
+    [Category("Nightly")]
     public Task ARollingRestart() => PlayAsync(Fault.All.Single(fault => fault.Name == "rolling restart").RunAsync);
 
     /// <summary>Runs clients during a scenario and checks what they saw.</summary>

@@ -10,6 +10,7 @@ namespace Redis.Server.Tests.Deployment;
 public sealed class ToolPackageTests
 {
     [Test]
+    [Category("Nightly")]
     public async Task The_package_of_this_build_installs_and_serves()
     {
         using DotNetCli cli = new();

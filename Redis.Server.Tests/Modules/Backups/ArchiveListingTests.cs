@@ -51,6 +51,7 @@ internal sealed class ArchiveListingTests
     [Test]
     [Category("Long")]
     [NonParallelizable]
+    [Category("Nightly")]
     public void AnArchiveOfTenMonths_IsInspectedListedPrunedAndRead_InLittleMemory()
     {
         const int files = 864_000, read = 20_000;

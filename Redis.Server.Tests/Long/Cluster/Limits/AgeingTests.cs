@@ -14,6 +14,7 @@ namespace Redis.Server.Tests.Cluster.Limits;
 internal sealed class AgeingTests
 {
     [Test]
+    [Category("Nightly")]
     public void AfterWarmingUp_HeapResidentMemoryHandlesAndThreadsStayLevel()
     {
         const int warmUpRounds = 4, rounds = 10;

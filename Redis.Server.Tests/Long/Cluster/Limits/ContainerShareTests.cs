@@ -226,9 +226,12 @@ internal sealed class ContainerShareTests() : FreshCluster(0)
 
     /// <summary>No pace between entries can help here, because one entry copies all that the snapshot keeps.</summary>
     [TestCase(1000, "for i = 1, redis.call('llen', 'queue') do redis.call('rpoplpush', 'queue', 'queue') end")]
-    [TestCase(300_000, "for i = 1, redis.call('llen', 'queue') do redis.call('rpoplpush', 'queue', 'queue') end")]
-    [TestCase(1000, "for i = 0, redis.call('llen', 'queue') - 1, 15 do redis.call('lset', 'queue', i, '') end")]
-    [TestCase(1000, "redis.call('lrem', 'queue', 0, 'done')")]
+    [TestCase(300_000, "for i = 1, redis.call('llen', 'queue') do redis.call('rpoplpush', 'queue', 'queue') end",
+        Category = "Nightly")]
+    [TestCase(1000, "for i = 0, redis.call('llen', 'queue') - 1, 15 do redis.call('lset', 'queue', i, '') end",
+        Category = "Nightly")]
+    [TestCase(1000, "redis.call('lrem', 'queue', 0, 'done')",
+        Category = "Nightly")]
     [TestCase(1000, "redis.call('flushall') for i = 1, 1.2e5 do redis.call('set', i, ('x'):rep(1000)) end")]
     public async Task AFullQueue_IsRewrittenByOneScript_AndItsSnapshotFinishesUnchanged(int jobLength, string script)
     {

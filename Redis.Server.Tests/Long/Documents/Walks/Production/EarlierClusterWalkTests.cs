@@ -62,6 +62,7 @@ internal sealed class EarlierClusterWalkTests
     }
 
     [Test]
+    [Category("Nightly")]
     public async Task APlainCluster_TurnsOnTls()
     {
         const string section = "Turn on TLS in a running cluster";

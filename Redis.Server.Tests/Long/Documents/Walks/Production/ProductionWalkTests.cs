@@ -133,6 +133,7 @@ internal sealed class ProductionWalkTests
     }
 
     [Test]
+    [Category("Nightly")]
     public async Task AnOutageOf15Seconds_EndsNoConnection_AndLosesNoJob()
     {
         await Ledger.StartAsync(Cluster.Sample);
