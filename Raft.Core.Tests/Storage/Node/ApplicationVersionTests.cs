@@ -9,7 +9,7 @@ using Raft.Storage.Testing;
 namespace Raft.Core.Tests.Storage.Node;
 
 /// <summary>Deploys that change what a command does. Each command records the version in force.</summary>
-[Category("Long")]
+[Category("Threads")]
 public sealed class ApplicationVersionTests
 {
     private const string Refusal = "version 2 is active .* ApplicationVersion is 1";
@@ -72,6 +72,7 @@ public sealed class ApplicationVersionTests
     }
 
     [Test]
+    [LongInGate]
     public async Task AMemberThatIsDown_HoldsTheVersionBack_UntilItIsRemoved()
     {
         await using RaftTestCluster<int> cluster = await StartAsync(3, offer: 1);
@@ -88,6 +89,7 @@ public sealed class ApplicationVersionTests
     }
 
     [Test]
+    [LongInGate]
     public async Task ALearnerCounts_AndAWitnessDoesNot()
     {
         string[] addresses = [TwoSites.Primary, TwoSites.Standby, TwoSites.Witness, TwoSites.Reports];
@@ -111,6 +113,7 @@ public sealed class ApplicationVersionTests
     }
 
     [Test]
+    [LongInGate]
     public async Task TheVersion_WaitsForTheProtocol([Values] bool allowsDowngrade)
     {
         await using RaftTestCluster<int> cluster = await StartAsync(3, offer: 2, options => options.Address != "node2:1"
@@ -148,6 +151,7 @@ public sealed class ApplicationVersionTests
 
     /// <summary>The node's files lack the version, as if it had been rolled back just before the entry.</summary>
     [Test]
+    [LongInGate]
     public async Task ABuildThatMissedTheVersion_StopsWhereItMeetsIt([Values] bool byLeadersSnapshot)
     {
         await using RaftTestCluster<int> cluster = await StartAsync(3, offer: 1);
@@ -178,6 +182,7 @@ public sealed class ApplicationVersionTests
     }
 
     [Test]
+    [LongInGate]
     public async Task ABuildBelowTheVersion_DoesNotJoin_AndOneThatOffersItGetsItWithTheSnapshot()
     {
         await using RaftTestCluster<int> cluster = await StartAsync(3, offer: 2);
@@ -230,6 +235,7 @@ public sealed class ApplicationVersionTests
     }
 
     [Test]
+    [LongInGate]
     public async Task ADatabase_KeepsItsVersion_AlsoWithoutALeader_AndIsRebuiltAlike()
     {
         Database[] databases = [new(), new(), new()];
@@ -276,6 +282,7 @@ public sealed class ApplicationVersionTests
     }
 
     [Test]
+    [LongInGate]
     public async Task AForgottenBranch_DegradesTheHealthCheck_AndFailsTheTest()
     {
         RaftTestCluster<int> cluster = await StartAsync(3, offer: 1);
@@ -316,6 +323,7 @@ public sealed class ApplicationVersionTests
     }
 
     [Test]
+    [LongInGate]
     public async Task ABuildWithAnotherTypeOfState_DoesNotSeemToDiffer()
     {
         await using RaftTestCluster<int> cluster = await StartAsync(3, offer: 1);
@@ -327,6 +335,7 @@ public sealed class ApplicationVersionTests
     }
 
     [Test]
+    [LongInGate]
     public async Task ADigestThatIsGivenUp_IsLoggedOnce()
     {
         await using RaftTestCluster<int> cluster = await StartAsync(1, offer: 0);

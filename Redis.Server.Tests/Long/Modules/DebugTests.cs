@@ -70,6 +70,7 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
     {
         using TestClient client = await ConnectAsync();
         await client.CallAsync("HELLO", $"{version}");
+        using IDisposable all = Assert.EnterMultipleScope();
         foreach (string type in Types)
         {
             using OracleConnection oracle = OracleServer.Connect(version);
@@ -88,6 +89,7 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
             new("HSET", "h", "a", "b")];
         oracle.Run([new Request("FLUSHALL"), .. data]);
         await client.PipelineAsync(data);
+        using IDisposable all = Assert.EnterMultipleScope();
         foreach (string line in Lines)
         {
             Request request = new(["DEBUG", .. line.Split(' ')]);
@@ -207,6 +209,7 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
             "sync", "psync", "replconf", "replicaof", "slaveof", "failover", "time", "readonly", "readwrite", "asking",
             "command", "object",
         ];
+        using IDisposable all = Assert.EnterMultipleScope();
         foreach (string name in names)
         {
             Request request = new("COMMAND", "INFO", name);
@@ -234,6 +237,7 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
         using TestClient client = await ConnectAsync();
         Dictionary<string, string> theirs = Pairs(oracle.Run([new Request("CONFIG", "GET", "*")])[0]);
         Dictionary<string, string> ours = Pairs(await client.CallAsync("CONFIG", "GET", "*"));
+        using IDisposable all = Assert.EnterMultipleScope();
         Assert.That(theirs.Keys, Is.SubsetOf(ours.Keys));
         (theirs["appendonly"], theirs["appendfsync"]) = ("yes", "always"); // they describe the Raft log
         string[] own = ["port", "bind", "dir", "databases", "save", "logfile", "enable-debug-command", "raft.addr"];

@@ -3,10 +3,7 @@ using FsCheck.Fluent;
 
 namespace Redis.Server.Tests.Oracle.Families;
 
-/// <summary>
-/// Streams and consumer groups, except for clock-generated ids. Behaviour in which we follow versions after 7.0 is
-/// omitted here and covered by StreamReplyTests.
-/// </summary>
+/// <summary>Streams and consumer groups, except for clock-generated ids, which StreamReplyTests covers.</summary>
 internal static class StreamFamily
 {
     /// <summary>Valid entry ids, and occasionally an invalid one.</summary>

@@ -114,7 +114,7 @@ internal sealed class SampleManifestWalkTests
               </ItemGroup>
             </Project>
             """);
-        (int code, string output) = await InstalledProgram.RunAsync(
+        (int code, string output) = await ExternalProcess.RunAsync(
             "dotnet", "build", folder, "--output", Path.Combine(folder, "built"), "--disable-build-servers");
         Assert.That(code, Is.Zero, output);
         return Path.Combine(folder, "built", "settings.dll");

@@ -17,7 +17,10 @@ internal sealed class InfoTests : SingleNode
         using TestClient client = await ConnectAsync();
         Dictionary<string, List<string>> theirs = Sections(oracle.Run([new Request("INFO", "everything")])[0].AsString);
         Dictionary<string, List<string>> ours = Sections((await client.CallAsync("INFO", "everything")).AsString);
-        Assert.That(ours.Keys.Except(["Threads", "Hotkeys"]), Is.EqualTo(theirs.Keys.Append("Raft")));
+        theirs.Remove("Keysizes"); // Redis88IntrospectionTests says why these are absent
+        theirs["Stats"].Remove("eventloop_cycles_with_clients_processing");
+        using IDisposable all = Assert.EnterMultipleScope();
+        Assert.That(ours.Keys, Is.EqualTo(theirs.Keys.Append("Raft")));
         foreach ((string section, List<string> fields) in theirs)
         {
             if (section is not ("Commandstats" or "Errorstats" or "Latencystats" or "Keyspace"))
