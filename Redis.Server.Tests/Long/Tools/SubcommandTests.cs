@@ -1,5 +1,6 @@
 using NUnit.Framework;
 using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Peers;
 using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Tools;
