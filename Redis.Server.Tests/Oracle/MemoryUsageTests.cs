@@ -3,10 +3,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Oracle;
 
-/// <summary>
-/// MEMORY USAGE reports a key's size in this server, which is close to its size in Redis for every type and size. Only
-/// small sets are much smaller, because Redis 7.0 uses a hash table for each.
-/// </summary>
+/// <summary>MEMORY USAGE reports a key's size in this server, which is close to its size in Redis.</summary>
 [TestFixture]
 internal sealed class MemoryUsageTests
 {
@@ -18,13 +15,12 @@ internal sealed class MemoryUsageTests
     [TestCase("hashes", "HSET", 1000, 20)]
     [TestCase("small lists", "RPUSH", 5, 10)]
     [TestCase("lists", "RPUSH", 5000, 20)]
-    [TestCase("small sets", "SADD", 5, 10, 0.2, 0.4)]
+    [TestCase("small sets", "SADD", 5, 10)]
     [TestCase("sets", "SADD", 1000, 20)]
     [TestCase("small sorted sets", "ZADD", 5, 10)]
     [TestCase("sorted sets", "ZADD", 1000, 20)]
     [Category("Long")]
-    public void A_key_takes_about_as_much_as_in_Redis(string what, string command, int count, int length,
-        double least = 0.5, double most = 2)
+    public void A_key_takes_about_as_much_as_in_Redis(string what, string command, int count, int length)
     {
         using OracleConnection oracle = OracleServer.Connect(2);
         using LocalExecutor local = new();
@@ -46,7 +42,7 @@ internal sealed class MemoryUsageTests
             CultureInfo.InvariantCulture);
         double ours = local.Keyspace.MemoryOf("key"u8);
         TestContext.Out.WriteLine($"{what}: {ours} bytes, in Redis {theirs}");
-        Assert.That(ours / theirs, Is.InRange(least, most), $"{ours} bytes, in Redis {theirs}");
+        Assert.That(ours / theirs, Is.InRange(0.5, 2), $"{ours} bytes, in Redis {theirs}");
     }
 
     [Test]

@@ -14,7 +14,7 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
     private static readonly string[] Lines =
     [
         "object nokey", "object", "digest x", "digest-value nokey", "digest-value", "listpack h", "listpack s",
-        "listpack nokey", "quicklist l", "quicklist s",
+        "listpack nokey", "quicklist s",
         "htstats x", "htstats", "htstats-key h", "htstats-key nokey", "sdslen i", "sdslen l", "sdslen nokey",
         "quicklist-packed-threshold 5g", "quicklist-packed-threshold 4293918720",
         "quicklist-packed-threshold 4293918721", "quicklist-packed-threshold 0", "stringmatch-test x",

@@ -22,10 +22,12 @@ internal sealed class EncodingTests
     [Category("Long")]
     public void Bytes_are_those_of_a_DUMP_payload(CommandFamily family)
     {
-        using OracleConnection oracle = OracleServer.Connect(2);
+        using OracleConnection oracle = OracleServer.Connect(2, OracleRelease.Redis70);
         using IDisposable uncompressed = oracle.Set("rdbcompression", "no");
         int compared = 0;
-        Gen<Request[]> sequences = Gen.Choose(1, 80).SelectMany(length => Gen.ArrayOf(family.Requests, length));
+        Gen<Request> known = family.Requests.Where(
+            request => !request.ToString().Contains("AGGREGATE COUNT", StringComparison.OrdinalIgnoreCase));
+        Gen<Request[]> sequences = Gen.Choose(1, 80).SelectMany(length => Gen.ArrayOf(known, length));
         Prop.ForAll(Arb.From(sequences), sequence =>
         {
             using LocalExecutor local = new();

@@ -92,9 +92,10 @@ internal static class DebugProtocol
             return;
         }
 
+        // Despite its text, the reply comes first, as in Redis 8.8.
+        reply.BulkString("Some real reply following the push reply"u8);
         reply.PushHeader(2);
         reply.BulkString("server-cpu-usage"u8);
         reply.Integer(42);
-        reply.BulkString("Some real reply following the push reply"u8);
     }
 }

@@ -220,8 +220,9 @@ internal sealed class ConversationTests(int nodes)
         """, TestName = "What a pause of writes lets pass")]
     public async Task AConversation_MatchesRedis(string script)
     {
-        Conversation.AssertEqual(await HeardFromAsync([.. Cluster.Nodes.Select(node => node.Port)], script),
-            await HeardFromAsync([OracleServer.Port], script));
+        IReadOnlyList<string> ours = await HeardFromAsync([.. Cluster.Nodes.Select(node => node.Port)], script);
+        Assert.That(Conversation.ExchangesOf(ours),
+            Is.EqualTo(Conversation.ExchangesOf(await HeardFromAsync([OracleServer.Port], script))));
     }
 
     private async Task<IReadOnlyList<string>> HeardFromAsync(int[] ports, string script)

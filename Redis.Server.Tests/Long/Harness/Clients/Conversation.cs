@@ -1,5 +1,4 @@
 using System.Globalization;
-using NUnit.Framework;
 using System.Text;
 
 namespace Redis.Server.Tests.Harness;
@@ -99,14 +98,9 @@ internal sealed class Conversation(params int[] ports) : IDisposable
         }
     }
 
-    /// <summary>Compares what was heard from two servers, and reports every exchange that differs.</summary>
-    public static void AssertEqual(IEnumerable<string> ours, IEnumerable<string> theirs)
-    {
-        Assert.That(string.Concat(Exchanges(ours).Zip(Exchanges(theirs)).Where(pair => pair.First != pair.Second)
-            .Select(pair => $"\n ours: {pair.First}\nRedis: {pair.Second}")), Is.Empty);
-
-        static string[] Exchanges(IEnumerable<string> heard) => string.Join('\n', heard).Split("\n> ");
-    }
+    /// <summary>Splits what was heard into exchanges, each of which is a line that was said and what followed it.</summary>
+    public static string[] ExchangesOf(IEnumerable<string> heard) =>
+        string.Concat(heard.Select(line => $"\n{Descriptions.Remove(line)}")).Split("\n> ");
 
     private async Task HearAsync(string name, TestClient client)
     {
