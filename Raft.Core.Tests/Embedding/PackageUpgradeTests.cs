@@ -204,5 +204,6 @@ public sealed class PackageUpgradeTests(string release, string kind, string refu
     }
 
     private static Task<(int ExitCode, string Output)> RunAsync(string directory, params string[] command) =>
-        ExternalProcess.RunAsync(new(command[0], command[1..]) { WorkingDirectory = directory }, TimeSpan.FromMinutes(5));
+        ExternalProcess.RunAsync(
+            new(command[0], command[1..]) { WorkingDirectory = directory }, TimeSpan.FromMinutes(5));
 }

@@ -28,7 +28,8 @@ internal sealed class DotNetCli : IDisposable
     /// <summary>Runs a command in a subdirectory, and fails the test unless it exits with 0.</summary>
     public Task<string> RunAsync(string folder, params string[] command) => RunAsync(WithOwnCache(folder, command));
 
-    public Process Start(string folder, params string[] command) => ExternalProcess.Start(WithOwnCache(folder, command));
+    public Process Start(string folder, params string[] command) =>
+        ExternalProcess.Start(WithOwnCache(folder, command));
 
     public void Dispose()
     {

@@ -45,8 +45,8 @@ internal sealed class ExternalProcess : Process
     public static (int Code, string Output) Run(string program, params string[] arguments) =>
         RunAsync(program, arguments).GetAwaiter().GetResult();
 
-    /// <summary>Waits for a piped program to exit. Returns its exit code, and its output followed by its errors.</summary>
-    /// <exception cref="TimeoutException">The limit, by default a minute, has passed. The program is killed.</exception>
+    /// <summary>Waits for a piped program to exit. Returns its exit code, and its output and then its errors.</summary>
+    /// <exception cref="TimeoutException">The limit (a minute by default) has passed and killed it.</exception>
     public async Task<(int Code, string Output)> EndAsync(TimeSpan? limit = null)
     {
         Task<string[]> printed = Task.WhenAll(StandardOutput.ReadToEndAsync(), StandardError.ReadToEndAsync());
@@ -57,7 +57,8 @@ internal sealed class ExternalProcess : Process
         catch (TimeoutException)
         {
             Kill(entireProcessTree: true);
-            throw new TimeoutException($"{StartInfo.FileName} {string.Join(' ', StartInfo.ArgumentList)} has not ended.");
+            throw new TimeoutException(
+                $"{StartInfo.FileName} {string.Join(' ', StartInfo.ArgumentList)} has not ended.");
         }
 
         string output = string.Concat(await printed.ConfigureAwait(false));

@@ -17,7 +17,7 @@ internal sealed class LongInGateAttribute : Attribute
     public int DefaultCases { get; set; }
 }
 
-/// <summary>Carries out <see cref="LongInGateAttribute"/>. Only an assembly's attributes see the finished cases.</summary>
+/// <summary>Carries out <see cref="LongInGateAttribute"/>. Only an assembly's attributes see the cases.</summary>
 [AttributeUsage(AttributeTargets.Assembly)]
 internal sealed class CategorizeCasesAttribute : Attribute, IApplyToTest
 {

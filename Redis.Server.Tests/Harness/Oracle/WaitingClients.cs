@@ -69,7 +69,7 @@ internal sealed class WaitingClients : IDisposable
         return (Heard, Waiting);
     }
 
-    /// <summary>Collects the replies to the last line, and returns as soon as the expected amount has arrived.</summary>
+    /// <summary>Collects the replies to the last line, and returns once the expected amount has arrived.</summary>
     public (string Heard, int Waiting) CollectExpected((string Heard, int Waiting) expected)
     {
         Until(() => Heard.Length >= expected.Heard.Length && Waiting == expected.Waiting);

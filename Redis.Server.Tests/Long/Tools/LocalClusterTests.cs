@@ -118,7 +118,8 @@ internal sealed partial class LocalClusterTests
     }
 
     private static ExternalProcess Start(string directory, int port, params string[] options) =>
-        ExternalProcess.StartPiped(new(Program, ["local-cluster", "--dir", directory, "--port", $"{port}", .. options]));
+        ExternalProcess.StartPiped(
+            new(Program, ["local-cluster", "--dir", directory, "--port", $"{port}", .. options]));
 
     /// <summary>
     /// A local-cluster process that has printed its table. Disposing stops it, by force if necessary.

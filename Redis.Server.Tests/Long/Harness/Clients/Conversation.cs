@@ -98,7 +98,7 @@ internal sealed class Conversation(params int[] ports) : IDisposable
         }
     }
 
-    /// <summary>Splits what was heard into exchanges, each of which is a line that was said and what followed it.</summary>
+    /// <summary>Splits what was heard into exchanges, each a line that was said and what followed it.</summary>
     public static string[] ExchangesOf(IEnumerable<string> heard) =>
         string.Concat(heard.Select(line => $"\n{Descriptions.Remove(line)}")).Split("\n> ");
 

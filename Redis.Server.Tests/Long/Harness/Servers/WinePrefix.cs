@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Runtime.Versioning;
 using NUnit.Framework;
 
@@ -56,7 +57,8 @@ internal sealed class WinePrefix : IAsyncDisposable
     private async Task RunAsync(string commands)
     {
         string log = Path.Combine(_directory, "log");
-        (int code, _) = await ExternalProcess.RunAsync(new(Script("run", $"exec >'{log}' 2>&1\n{commands}")), BootLimit);
+        string script = Script("run", $"exec >'{log}' 2>&1\n{commands}");
+        (int code, _) = await ExternalProcess.RunAsync(new ProcessStartInfo(script), BootLimit);
         Assert.That(code, Is.Zero, await File.ReadAllTextAsync(log));
     }
 
