@@ -86,7 +86,7 @@ internal sealed class ChangeStreamRecipeTests()
     {
         string python = File.Exists("/usr/bin/python3") ? "/usr/bin/python3" : "python3";
         if (InstalledProgram.Find("python3") is null
-            || (await InstalledProgram.RunAsync(python, "-c", "from redis.retry import Retry")).Code != 0)
+            || (await ExternalProcess.RunAsync(python, "-c", "from redis.retry import Retry")).Code != 0)
         {
             Assert.Ignore("redis-py 4 or newer is not installed.");
         }
@@ -99,8 +99,8 @@ internal sealed class ChangeStreamRecipeTests()
             RedirectStandardOutput = true,
             RedirectStandardError = true,
         };
-        using Process process = Process.Start(start)!;
-        Task<(int Code, string Output)> consumer = InstalledProgram.EndAsync(process, TimeSpan.FromMinutes(5));
+        using ExternalProcess process = ExternalProcess.Start(start);
+        Task<(int Code, string Output)> consumer = process.EndAsync(TimeSpan.FromMinutes(5));
         await Eventually.TrueAsync("the consumer to follow",
             async () => consumer.IsCompleted || await leader.AskAsync("EXISTS", "following") == ":1");
         leader.Process.Kill();
