@@ -40,6 +40,10 @@ internal enum PeerFrame : byte
     /// <summary>A member whose state differs from the majority's asks the leader for a snapshot.</summary>
     ReloadWanted = 24,
 
+    /// <summary>Measures how quickly a member answers, and carries the sender's findings.</summary>
+    Echo = 25,
+    EchoReply = 26,
+
     /// <summary>The leader asks whether a member is held, or for its promise not to apply an entry.</summary>
     HoldPoll = 28,
     HoldReport = 29,

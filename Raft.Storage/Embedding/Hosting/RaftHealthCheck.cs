@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Raft.Core;
+using Raft.Storage.Limping;
 
 namespace Raft.Storage;
 
@@ -69,6 +70,9 @@ public sealed class RaftHealthCheck<TResult>(IRaftNode<TResult> node) : IHealthC
 
         if (replica.Scrubber.DamagedFiles > 0)
             yield return "A damaged file has not been replaced yet, so a restart may fail.";
+
+        foreach (LimpingMember member in replica.Limping.Members)
+            yield return $"It was found that {member.Describe(replica.NodeId)}.";
     }
 
     /// <summary>A read succeeds only if the node is a member, reaches a leader, and has caught up.</summary>

@@ -34,6 +34,9 @@ public sealed class RaftHostOptions
     /// <inheritdoc cref="RaftNodeOptions.PreferredLeader"/>
     public string? PreferredLeader { get; set; }
 
+    /// <inheritdoc cref="RaftNodeOptions.ReplaceSlowLeader"/>
+    public bool ReplaceSlowLeader { get; set; } = true;
+
     /// <inheritdoc cref="RaftNodeOptions.RemoveDeadAfter"/>
     public TimeSpan RemoveDeadAfter { get; set; }
 
@@ -114,6 +117,7 @@ public sealed class RaftHostOptions
             ClusterName = ClusterName ?? "",
             Role = Role,
             PreferredLeader = string.IsNullOrEmpty(PreferredLeader) ? null : PreferredLeader,
+            ReplaceSlowLeader = ReplaceSlowLeader,
             RemoveDeadAfter = RemoveDeadAfter,
             AllowDowngrade = AllowDowngrade,
             ApplicationVersion = ApplicationVersion,

@@ -121,6 +121,9 @@ internal static class NodeCodec
     /// <summary>Release 0.8.0: <see cref="PeerFrame.VersionReport"/>.</summary>
     public const int ReportsVersion = 8;
 
+    /// <summary>Release 0.8.0: <see cref="PeerFrame.Echo"/>, with which members find a slow one.</summary>
+    public const int EchoesVersion = 8;
+
     // The magic number "RFNODE01", which tells this protocol from others.
     private const long Magic = 0x3130_4544_4F4E_4652;
 

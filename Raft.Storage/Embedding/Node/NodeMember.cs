@@ -72,6 +72,7 @@ internal sealed class NodeMember
                 FirstSegmentBytes = FirstSegmentBytes,
             },
             SharesClock = true,
+            AllowsEchoes = () => Protocol.Required >= NodeCodec.EchoesVersion,
             DigestSource = digests,
             TimeProvider = options.TimeProvider,
             Random = options.Random,

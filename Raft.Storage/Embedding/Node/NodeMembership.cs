@@ -181,6 +181,7 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
             Role = options.Role,
             RemoveDeadAfter = options.RemoveDeadAfter,
             PreferredLeader = options.PreferredLeader ?? "",
+            ReplacesSlowLeader = options.ReplaceSlowLeader,
             JoinTimeout = joinTimeout > WarningDelay ? joinTimeout : WarningDelay,
             WarnAfter = WarningDelay,
             SettingNames = new SettingNames(Seeds: nameof(RaftNodeOptions.Members)),

@@ -61,6 +61,12 @@ public sealed record RaftNodeOptions
     public string? PreferredLeader { get; init; }
 
     /// <summary>
+    /// Whether a leader is replaced when a majority has found it clearly slower than the other voters for several
+    /// seconds. Use the same value on all nodes. Default: true.
+    /// </summary>
+    public bool ReplaceSlowLeader { get; init; } = true;
+
+    /// <summary>
     /// How long a member may be unreachable before the leader removes it. It is removed only once a node of the same
     /// role has joined in its place, so the cluster never shrinks. Default: zero, which means never.
     /// </summary>

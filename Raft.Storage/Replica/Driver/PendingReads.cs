@@ -17,6 +17,12 @@ internal sealed class PendingReads<TWaiter>(IReplicaHost<TWaiter> host, TimeProv
 
     public bool IsEmpty => _waiting.Count == 0;
 
+    /// <summary>The id of the last read that was requested.</summary>
+    public long Newest => _readId;
+
+    /// <summary>The id up to which all reads were confirmed or have failed.</summary>
+    public long Completed => IsEmpty ? _readId : _waiting.Peek().ReadId - 1;
+
     /// <summary>Requests a read index from the current or next leader.</summary>
     public void Request(RaftServer server, in TWaiter reader)
     {
@@ -87,7 +93,7 @@ internal sealed class PendingReads<TWaiter>(IReplicaHost<TWaiter> host, TimeProv
     /// </summary>
     public bool Expire(TimeSpan timeout, bool isPaused)
     {
-        long completed = IsEmpty ? _readId : _waiting.Peek().ReadId - 1;
+        long completed = Completed;
         long expired = _stall.Sample(completed, _readId, timeout, isPaused);
         while (!IsEmpty && _waiting.Peek().ReadId <= expired)
             host.OnLost(_waiting.Dequeue().Reader, ProposalFate.Unknown);

@@ -76,6 +76,15 @@ internal sealed class ProposalForwarder<TWaiter>(
     /// <summary>The size of the unresolved proposals.</summary>
     public long Bytes => _proposals.Bytes;
 
+    /// <summary>The size of the oldest unresolved proposal; 0 if there is none.</summary>
+    public int OldestLength => _proposals.OldestLength;
+
+    /// <summary>How many proposals have entered the queue.</summary>
+    public long Newest => _proposals.Completed + _proposals.Count;
+
+    /// <summary>How many have left it.</summary>
+    public long Completed => _proposals.Completed;
+
     /// <summary>Whether this node led, or had a connection to a leader, at the last tick. Thread-safe.</summary>
     public bool ReachesLeader => _reachesLeader;
 

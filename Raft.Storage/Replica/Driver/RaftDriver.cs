@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using Raft.Core;
+using Raft.Storage.Limping;
 using Raft.Storage.Links;
 
 namespace Raft.Storage.Driver;
@@ -26,7 +27,7 @@ internal sealed record DriverParts(
 /// a waiter leaves its queue, the host gets exactly one callback. Methods and properties must be used within a step,
 /// that is, under the lock of <see cref="Steps"/>, unless they are documented as thread-safe.
 /// </remarks>
-internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepHost, IDeferredWork
+internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepHost, IDeferredWork, IRequestQueues
 {
     private readonly IReplicaHost<TWaiter> _host;
     private readonly IDriverOwner _owner;
@@ -105,6 +106,9 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     /// <summary>Null if the host does not hold or skip entries. Set before <see cref="Start"/>.</summary>
     public EntryHolds? Holds { get; set; }
 
+    /// <summary>Finds slow members. Set before <see cref="Start"/>.</summary>
+    public LimpDetector? Limping { get; set; }
+
     /// <summary>The number of waiters for entries that this member has appended. Thread-safe.</summary>
     public int PendingCount => _pending.Count;
 
@@ -141,6 +145,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         using (Steps.Lock())
         {
             Steps.Stop();
+            Limping?.Stop();
             _readQuorum.Reset();
             _commitNotifier.Reset();
             Reads.FailAll();
@@ -244,6 +249,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
             Forwarding.OnTick(server);
             Reads.OnTick(Forwarding.ExpectsLeader);
             EnforceDeadlines(server);
+            Limping?.OnTick(server);
         });
     }
 
@@ -463,6 +469,12 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _owner.OnSnapshotReceived(snapshot);
     }
 
+    int IRequestQueues.OldestProposalBytes => Forwarding.OldestLength;
+
+    QueuePositions IRequestQueues.Newest(long index) => new(Reads.Newest, Forwarding.Newest, index);
+
+    QueuePositions IRequestQueues.Completed(long index) => new(Reads.Completed, Forwarding.Completed, index);
+
     long IStepHost.Time => _host.EntryTime;
 
     long IStepHost.Applied => _owner.AppliedIndex;
@@ -473,6 +485,9 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         ByteReader reader = PeerCodec.Open(frame);
         PeerFrame kind = PeerCodec.Kind(frame.Span);
         _tracing.Write(RaftTrace.RaftLibrary, $"from node {from}: {kind}, {frame.Length} bytes");
+        if (Limping?.Admit(from, kind, frame.Length) == false)
+            return;
+
         // The first field of these requests is the sender's term.
         if (server.Role == RaftRole.Leader && kind is PeerFrame.AppendRequest or PeerFrame.SnapshotRequest
             && TermOf(reader) > server.Term)
@@ -550,6 +565,9 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
                 break;
             case >= PeerFrame.HoldPoll and <= PeerFrame.SkipAnswer when Holds is not null:
                 Holds.Receive(server, from, kind, ref reader);
+                break;
+            case PeerFrame.Echo or PeerFrame.EchoReply:
+                Limping?.Receive(server, from, kind, ref reader);
                 break;
             case PeerFrame.HeldRequest: // a follower asks how far each member has synced its log
                 _durability.Answer(server, Steps.Log!, from);

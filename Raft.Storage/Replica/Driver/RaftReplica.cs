@@ -2,6 +2,7 @@ using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 using Raft.Storage.Driver;
+using Raft.Storage.Limping;
 using Raft.Storage.Links;
 
 namespace Raft.Storage.LowLevel;
@@ -130,6 +131,9 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
 
     /// <summary>Lets the members take their snapshots one after the other.</summary>
     internal SnapshotRotation Rotation { get; }
+
+    /// <summary>Finds members that run but are slow.</summary>
+    internal abstract LimpDetector Limping { get; }
 
     internal abstract RaftSteps Steps { get; }
 
@@ -271,8 +275,16 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     public void Receiving(int from, ReadOnlyMemory<byte> start)
     {
         using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline();
-        if (PeerCodec.TermOfLongFrame(start) is { } term)
-            Steps.Receiving(from, term);
+        if (PeerCodec.TermOfLongFrame(start) is not { } term)
+            return;
+
+        Steps.Step(
+            static (server, part) =>
+            {
+                if (part.Limping.AdmitPart(part.from, part.Length))
+                    server.Receiving(part.from, part.term);
+            },
+            (Limping, from, term, start.Length));
     }
 
     /// <summary>

@@ -3,6 +3,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Runtime.InteropServices;
 using Raft.Core;
 using Raft.Storage.Driver;
+using Raft.Storage.Limping;
 using Raft.Storage.Links;
 
 namespace Raft.Storage.LowLevel;
@@ -73,6 +74,7 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
             options.TimeProvider, options.Tracing, options.Logger));
         _steps = Driver.Steps;
         Driver.Digests = Digests = new StateDigests(this, links, options);
+        Driver.Limping = Limping = new LimpDetector(this, links, Driver, options);
         Driver.Holds = Holds = options.HoldHost is { } holder ? new EntryHolds(this, holder, links, options) : null;
     }
 
@@ -124,6 +126,8 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     internal RaftDriver<TWaiter> Driver { get; }
 
     internal override long Timeouts => Driver.Timeouts;
+
+    internal override LimpDetector Limping { get; }
 
     internal override RaftSteps Steps => _steps;
 

@@ -99,6 +99,9 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     /// <summary>Runs an input; nothing happens when there is no server.</summary>
     public void Step(Action<RaftServer> input) => Run(static (server, input) => input(server), input);
 
+    /// <summary>Runs an input that needs no closure.</summary>
+    public void Step<TState>(Action<RaftServer, TState> input, TState state) => Run(input, state);
+
     /// <summary>
     /// Reports a completed sync. The durable position is read under the lock, because the log may have been truncated
     /// since the sync began.
@@ -138,10 +141,6 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
 
         host.Deliver();
     }
-
-    /// <inheritdoc cref="RaftServer.Receiving"/>
-    public void Receiving(int from, long term) =>
-        Run(static (server, sender) => server.Receiving(sender.from, sender.term), (from, term));
 
     /// <summary>Reads from the server; returns <paramref name="otherwise"/> if there is none.</summary>
     public T Read<T>(Func<RaftServer, RaftLog, T> read, T otherwise)

@@ -59,6 +59,9 @@ public sealed record ReplicaOptions
     /// </summary>
     internal bool SurvivesOptionalSnapshots { get; init; }
 
+    /// <summary>Whether all members know the frames with which slow ones are found. Called within a step.</summary>
+    internal Func<bool> AllowsEchoes { get; init; } = static () => false;
+
     /// <summary>For a simulator: gives each pooled payload its own block, so that a late use throws.</summary>
     internal bool IsolatesPayloads { get; init; }
 

@@ -30,6 +30,7 @@ public sealed class ClusterMembership : IDisposable
     private readonly AddressMonitor _addresses;
     private readonly DeadMemberRemover _deadMembers;
     private readonly PreferredLeader _preferredLeader;
+    private readonly SlowLeader _slowLeader;
     private readonly ClockSkewMonitor _clock;
     private readonly HealthLog _health;
     private readonly ReadinessMonitor _readiness;
@@ -66,6 +67,7 @@ public sealed class ClusterMembership : IDisposable
         _addresses = new AddressMonitor(_context, verifier);
         _deadMembers = new DeadMemberRemover(_context);
         _preferredLeader = new PreferredLeader(_context, _transfer);
+        _slowLeader = new SlowLeader(_context, _transfer, _stopping);
         _clock = new ClockSkewMonitor(_context);
         _health = new HealthLog(_context);
         _readiness = new ReadinessMonitor(_context, _formation);
@@ -222,13 +224,18 @@ public sealed class ClusterMembership : IDisposable
     internal Task WaitForSeedsAsync() => _formation.WaitForSeedsAsync(_stopping);
 
     /// <summary>Makes planned changes of the leader wait for the end of its work.</summary>
-    internal void PauseBeforeSteppingDown(LeaderWork work) => _context.LeaderWork = work;
+    internal void PauseBeforeSteppingDown(LeaderWork work)
+    {
+        _context.LeaderWork = work;
+        _context.Replica.Limping.WorkLimit = () => work.IsRunning ? work.Limit : TimeSpan.Zero;
+    }
 
     /// <summary>Creates a sender that repeats a request until it succeeds or is refused for good.</summary>
     internal MembershipClient NewClient(MembershipRequest request) => new(_context, request);
 
     private void OnTick()
     {
+        _slowLeader.Check();
         long now = _context.Replica.Time.Milliseconds();
         if (now < _nextTick || _context.Status is not { } status)
             return;

@@ -14,7 +14,9 @@ internal sealed class LeadershipTransfer(MembershipContext context)
     /// Transfers leadership to <paramref name="target"/>, or to the most up-to-date voter if it is 0. Returns null once
     /// the successor leads; otherwise the reason for the failure.
     /// </summary>
-    public Task<string?> TransferAsync(int target)
+    /// <param name="target">The successor.</param>
+    /// <param name="patience">How long it may take to catch up, if longer than Raft's transfer timeout.</param>
+    public Task<string?> TransferAsync(int target, TimeSpan patience = default)
     {
         string? refusal = context.Read(
             server => server.Role != RaftRole.Leader ? "not leader"
@@ -24,8 +26,8 @@ internal sealed class LeadershipTransfer(MembershipContext context)
                 : null,
             "not leader");
         return refusal is not null ? Task.FromResult<string?>(refusal)
-            : context.LeaderWork is { } work ? PauseAndRunAsync(work, target)
-            : RunAsync(target);
+            : context.LeaderWork is { } work ? PauseAndRunAsync(work, target, patience)
+            : RunAsync(target, patience);
     }
 
     /// <summary>Before a shutdown, transfers leadership if this node leads and another voter is reachable.</summary>
@@ -45,7 +47,7 @@ internal sealed class LeadershipTransfer(MembershipContext context)
         }
     }
 
-    private async Task<string?> PauseAndRunAsync(LeaderWork work, int target)
+    private async Task<string?> PauseAndRunAsync(LeaderWork work, int target, TimeSpan patience)
     {
         // Do not interrupt the work for a transfer that cannot begin.
         if (work.IsRunning && BestSuccessor(target) == 0)
@@ -54,7 +56,7 @@ internal sealed class LeadershipTransfer(MembershipContext context)
         try
         {
             await work.PauseAsync().ConfigureAwait(false);
-            return await RunAsync(target).ConfigureAwait(false);
+            return await RunAsync(target, patience).ConfigureAwait(false);
         }
         finally
         {
@@ -62,7 +64,7 @@ internal sealed class LeadershipTransfer(MembershipContext context)
         }
     }
 
-    private async Task<string?> RunAsync(int target)
+    private async Task<string?> RunAsync(int target, TimeSpan patience = default)
     {
         Completion<int> elected = new();
         context.Replica.StateChanged += OnStateChanged;
@@ -72,8 +74,13 @@ internal sealed class LeadershipTransfer(MembershipContext context)
             context.Step(server =>
             {
                 leads = server.Role == RaftRole.Leader;
+                RaftOptions options = server.Options;
+                if (patience > options.TransferTimeout)
+                    server.Options = options with { TransferTimeout = patience }; // read only as a transfer begins
+
                 hasStarted = server.TransferLeadership(target);
-                timeout = server.Options.ElectionTimeout * 2;
+                server.Options = options;
+                timeout = patience + (options.ElectionTimeout * 2);
             });
             if (!hasStarted)
                 return leads ? NoSuccessor : "not leader";

@@ -68,6 +68,9 @@ public sealed record MembershipOptions
     /// <summary>The program's names for settings and operations, which messages refer to.</summary>
     public SettingNames SettingNames { get; init; } = new();
 
+    /// <summary>Whether this node takes part in replacing a leader that a majority finds slow.</summary>
+    internal bool ReplacesSlowLeader { get; init; } = true;
+
     /// <summary>After this time, the reason why no cluster forms is logged as a warning. Null: never.</summary>
     internal TimeSpan? WarnAfter { get; init; }
 }

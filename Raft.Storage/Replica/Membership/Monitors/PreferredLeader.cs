@@ -79,7 +79,9 @@ internal sealed class PreferredLeader(MembershipContext context, LeadershipTrans
         && peer.Silence < context.SilenceLimit
         && peer.Match >= _committedAtLastCheck
         && context.Mesh.IsConnected(peer.Id)
-        && context.Replica.Clocks.OffsetOf(peer.Id) == 0; // a leader with a skewed clock would resign again
+        && context.Replica.Clocks.OffsetOf(peer.Id) == 0 // a leader with a skewed clock would resign again
+        && (!context.Options.ReplacesSlowLeader
+            || context.Read(_ => context.Replica.Limping.HasRecovered(peer.Id), false));
 
     private void Transfer(Member preferred, long now)
     {

@@ -9,7 +9,7 @@ namespace Raft.Storage.LowLevel;
 /// <param name="Role">The node's role; null outside a cluster.</param>
 /// <param name="NotReadyReason">
 /// Null if the node is ready; otherwise one word: uninitialized, removed, joining, loading, held, electing,
-/// disconnected, stalled or behind.
+/// disconnected, stalled, behind or slow.
 /// </param>
 /// <param name="WasRecentlyReady">
 /// Whether the node was ready within about the last request timeout. A load balancer uses this to keep a node through a
@@ -22,7 +22,8 @@ public readonly record struct NodeReadiness(RaftRole? Role, string? NotReadyReas
 /// <summary>
 /// Decides a node's <see cref="NodeReadiness"/>. A node is ready if it is not waiting to be promoted to voter, has
 /// loaded its data, reaches the leader, and has caught up since the last setback. A "setback" is a change of role, term
-/// or leader, a request that timed out, or a stall of the apply loop.
+/// or leader, a request that timed out, or a stall of the apply loop. A follower is also not ready while its requests
+/// wait much longer than those of the others.
 /// </summary>
 internal sealed class ReadinessMonitor
 {
@@ -78,6 +79,7 @@ internal sealed class ReadinessMonitor
         if (phase != MembershipPhase.Loading)
             _hasLoaded = true;
 
+        bool isTooSlow = _context.Replica.Limping.IsTooSlow;
         string? obstacle = phase switch
         {
             MembershipPhase.None => _formation.WasRemoved ? "removed" : "uninitialized",
@@ -92,10 +94,15 @@ internal sealed class ReadinessMonitor
             _ when !_formation.IsComplete => "joining",
             _ when !_context.Replica.ReachesLeader => "disconnected",
             _ when _isStalled => "stalled",
-            _ => Volatile.Read(ref _setbacksWhenCaughtUp) == Setbacks ? null : "behind",
+            _ when Volatile.Read(ref _setbacksWhenCaughtUp) != Setbacks => "behind",
+            _ => isTooSlow ? "slow" : null,
         };
+
+        // The grace for an election is not for a node that has been slow for seconds, while the others serve.
         if (obstacle is null)
             Volatile.Write(ref _readyAt, Platform.TickCount);
+        else if (isTooSlow && phase == MembershipPhase.Member && obstacle is "behind" or "slow")
+            Volatile.Write(ref _readyAt, long.MinValue);
 
         bool isInCluster = phase is MembershipPhase.Loading or MembershipPhase.Member;
         return new NodeReadiness(isInCluster ? state.Role : null, obstacle, WasRecentlyReady);
