@@ -49,6 +49,8 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
 
     public long? DiskFreeBytes => Replica.Files?.FreeBytes is < long.MaxValue and long free ? free : null;
 
+    public Raft.Storage.Limping.LimpDetector Limping => Replica.Limping;
+
     public IReadOnlyList<PeerLink> Links => consensus.Mesh.Links;
 
     public bool IsFollower => nodeStatus.State != NodeState.Uninitialized && State.Role != RaftRole.Leader;

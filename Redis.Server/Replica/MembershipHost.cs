@@ -39,6 +39,7 @@ internal sealed class MembershipHost(RaftHost host, ServerOptions options, Voter
         HasFixedAddress = raft.Address.Length > 0,
         RemoveDeadAfter = raft.RemoveDeadAfter,
         PreferredLeader = raft.PreferredLeader,
+        ReplacesSlowLeader = raft.ReplaceSlowLeader,
         MaxLogBytes = raft.LogMaxFileSize,
         ConnectTimeout = raft.ConnectionTimeout,
         RequestTimeout = raft.ProxyResponseTimeout,

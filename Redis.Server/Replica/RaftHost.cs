@@ -69,6 +69,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
             HoldHost = holdHost,
             ProposalHeader = ProposalIdPayload.Header,
             PoolsPayloads = true,
+            AllowsEchoes = () => context.Version >= Engine.Formats.GroupVersion.Echoes,
             DigestSource = digests,
             ConfigureLog = log => log with
             {

@@ -293,3 +293,33 @@ groups:
           summary: "{{ $labels.job }} records no changes, because the key of change-stream holds another value"
           action: "Rename or delete that key, or give change-stream another name."
           runbook: "docs/troubleshooting.md#changes-are-not-recorded"
+
+      - alert: RedisRaftNodeLimps
+        expr: max by (job, peer, cause) (raft_peer_limping) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Node {{ $labels.peer }} of {{ $labels.job }} answers later than the others: its {{ $labels.cause }} is slow"
+          action: "Check the processor limit and the network of that node. Its clients wait, and it is replaced if it leads."
+          runbook: "docs/troubleshooting.md#a-node-limps"
+
+      - alert: RedisRaftLinkBroken
+        expr: raft_peer_unreachable > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Node {{ $labels.peer }} runs, but does not answer {{ $labels.instance }}"
+          action: "Check the firewall and the route between the two nodes, in both directions."
+          runbook: "docs/troubleshooting.md#a-node-limps"
+
+      - alert: RedisRaftRequestsWait
+        expr: raft_requests_waiting_long > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} is not ready: its requests wait much longer than those of the other nodes"
+          action: "Look at its other warnings, its slow commands and its number of clients."
+          runbook: "docs/troubleshooting.md#a-node-limps"

@@ -205,6 +205,9 @@ internal static class GroupVersion
     /// <summary>Members exchange digests of their state (<see cref="Store.DigestView"/>).</summary>
     public const int Digests = 4;
 
+    /// <summary>Members exchange echoes, to find one that is slow.</summary>
+    public const int Echoes = 9;
+
     /// <summary>A connection's consecutive writes share an entry (<see cref="Entries.PipelinePayload"/>).</summary>
     public const int Pipelines = 5;
 

@@ -52,6 +52,9 @@ internal interface IGroupView
     /// <summary>The free space for the data directory; null if the file system does not report it.</summary>
     long? DiskFreeBytes { get; }
 
+    /// <summary>Knows which members run but are slow. Use only its thread-safe properties.</summary>
+    Raft.Storage.Limping.LimpDetector Limping { get; }
+
     /// <summary>The connections to the other members.</summary>
     IReadOnlyList<PeerLink> Links { get; }
 

@@ -105,6 +105,12 @@ internal sealed class RaftSection(OptionTable table)
 
     public string PreferredLeader => _preferredLeader.Value;
 
+    private readonly YesNoOption _replaceSlowLeader = table.Add(new YesNoOption(
+        "raft.replace-slow-leader", true, OptionFlags.NotInRedis,
+        "Replace a leader that answers clearly more slowly than the other voters; the same on all nodes."));
+
+    public bool ReplaceSlowLeader => _replaceSlowLeader.Value;
+
     private readonly IntegerOption _responseTimeout = table.Add(Milliseconds(
         "raft.response-timeout", 1000, "How long another node may take to answer before the connection is replaced."));
 

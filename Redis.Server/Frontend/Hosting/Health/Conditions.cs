@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using Raft.Storage;
+using Raft.Storage.Limping;
 using Redis.Server.Frontend.Peers;
 using static Redis.Server.Frontend.Hosting.Reading;
 
@@ -241,6 +242,27 @@ internal static class Conditions
         Gauge: new("raft.change.stream.stalled", "1 while the key of change-stream holds another value"),
         Measure: node => [new(node.Engine.State.Changes.IsStalled ? 1 : 0)]));
 
+    public static HealthCondition NodeLimps { get; } = Add(new(Warning, "1m", "#a-node-limps",
+        "Node {{ $labels.peer }} of {{ $labels.job }} answers later than the others: its {{ $labels.cause }} is slow",
+        "Check the processor limit and the network of that node. Its clients wait, and it is replaced if it leads.",
+        Field: "raft_limping_warning", IsOfGroup: true, Query: "max by (job, peer, cause) (raft_peer_limping)",
+        Gauge: new("raft.peer.limping", "1 for a member that a majority finds slower than the others"),
+        Measure: node => LimpsOf(node, LimpCause.Network, LimpCause.Processor)));
+
+    public static HealthCondition LinkBroken { get; } = Add(new(Warning, "1m", "#a-node-limps",
+        "Node {{ $labels.peer }} runs, but does not answer {{ $labels.instance }}",
+        "Check the firewall and the route between the two nodes, in both directions.",
+        Field: "raft_broken_link_warning",
+        Gauge: new("raft.peer.unreachable", "1 for a member that runs, but does not answer this node"),
+        Measure: node => LimpsOf(node, LimpCause.Link)));
+
+    public static HealthCondition RequestsWait { get; } = Add(new(Warning, "1m", "#a-node-limps",
+        "{{ $labels.instance }} is not ready: its requests wait much longer than those of the other nodes",
+        "Look at its other warnings, its slow commands and its number of clients.",
+        Field: "raft_waiting_warning",
+        Gauge: new("raft.requests.waiting.long", "1 while this node's requests wait much longer than the others'"),
+        Measure: node => [new(node.Group.Limping.IsTooSlow ? 1 : 0)]));
+
     /// <summary>The members whose clocks are off, given the seconds by which each is ahead of the caller's.</summary>
     public static IEnumerable<(string Node, Reading Offset)> WrongClocks((string Node, double Ahead)[] clocks) =>
         from clock in clocks
@@ -256,6 +278,14 @@ internal static class Conditions
             ? (Platform.UtcNow.UtcDateTime - file.LastWriteTimeUtc).TotalSeconds
             : (Platform.UnixMilliseconds - node.Status.StartedAt) / 1000.0;
     }
+
+    private static IEnumerable<Reading> LimpsOf(ModuleContext node, params LimpCause[] causes) =>
+        node.Group.Limping.Members.Where(member => causes.Contains(member.Cause))
+            .Select(member => new Reading(1, member.Describe(node.Group.Self.NodeId))
+            {
+                Labels = [("peer", $"{member.NodeId}"), ("cause", member.Cause.ToString().ToLowerInvariant())],
+            })
+            .DefaultIfEmpty(new Reading(0));
 
     private static IEnumerable<string> RefusalsOf(ModuleContext node)
     {
