@@ -342,7 +342,8 @@ internal sealed class ServerScheduleGenerator
             Add($"allow-elections {(victim != "leader" ? 0 : kind > 0 ? 3 : syncTime < 0 ? 1 : 0)}");
         }
 
-        Traffic(Pick(4, 10, 20) * Election, 80);
+        // The longest time is enough for a slow leader to be replaced.
+        Traffic(Pick(4, 10, 45) * Election, 80);
         Add("heal");
     }
 

@@ -142,7 +142,7 @@ internal static class Swarm
         "acl-pubsub-default allchannels", "slowlog-log-slower-than -1 0", "slowlog-max-len 0 2",
         "slowlog-entry-max-argc 2", "slowlog-entry-max-string-len 1", "latency-monitor-threshold 1",
         "latency-tracking no", "latency-tracking-info-percentiles 10", "raft.client-scope group",
-        "repl-backlog-size 16kb",
+        "repl-backlog-size 16kb", "raft.replace-slow-leader yes",
     ], row => row.Split(' '));
 
     /// <summary>Each feature of <see cref="Features"/> alone.</summary>

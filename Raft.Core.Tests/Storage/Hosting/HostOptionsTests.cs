@@ -19,10 +19,11 @@ public sealed class HostOptionsTests
     {
         RaftNodeOptions node = Read([.. Needed, "Members:1=b.example:7000", "Listen=0.0.0.0:7001", "Timeout=00:00:03",
             "ElectionTimeout=00:00:00.4", "SnapshotInterval=1000", "PassedOver:0=17", "SkippedEntries:0=9",
-            "ClusterName=orders",
+            "ClusterName=orders", "ReplaceSlowLeader=false",
             "AllowDowngrade=true", "ApplicationVersion=2"]);
         Assert.That(node.ApplicationVersion, Is.EqualTo(2));
         Assert.That((node.ClusterName, node.AllowDowngrade), Is.EqualTo(("orders", true)));
+        Assert.That(node.ReplaceSlowLeader, Is.False);
         Assert.That(node.Directory, Is.EqualTo("data"));
         Assert.That(node.Address, Is.EqualTo("a.example:7000"));
         Assert.That(node.Members, Is.EqualTo(new[] { "a.example:7000", "b.example:7000" }));

@@ -110,6 +110,7 @@ public sealed class InitialStateTests
         AssertAllHaveTheData(cluster);
         cluster[1].Call("RAFT.DEBUG EXEC SET imported 2");
         Assert.That(cluster[2].Call("RAFT.COMPARE"), Does.StartWith("[outcome, minority-differs"));
+        cluster.ComparesStatesAtEnd = false; // node 1 was made to differ, and has not reloaded yet
     }
 
     [Test]

@@ -217,6 +217,12 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
         "LinkRefused" => new("set raft.cluster-password", () => Restart(Cluster[3], "--raft.cluster-password wrong"),
             () => Send(3, "CONFIG SET raft.cluster-password ours"),
             "--raft.cluster-user nodes --raft.cluster-password ours"),
+        "NodeLimps" => new("node 3 answers later than the others: its network is slow",
+            () => UnderLoad(() => Cluster.Limp(Cluster[3], "delay 100")), () => Cluster.EndLimps()),
+        "LinkBroken" => new("node 3 runs but does not answer node 2",
+            () => UnderLoad(() => Cluster.Network.Cut(3, 2)), () => Cluster.EndLimps()),
+        "RequestsWait" => new("its requests wait much longer",
+            () => UnderLoad(() => Cluster.Limp(Cluster[3], "delay 500")), () => Cluster.EndLimps()),
         _ => throw new AssertionException($"Add the cause and the cure of {name} here."),
     };
 
@@ -248,6 +254,14 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
             File.WriteAllText(_directory["ca.crt"], renewed);
             Follow(2, "CONFIG SET tls-ca-cert-file '[^']+'");
         });
+    }
+
+    /// <summary>Nodes compare each other only while the cluster is in use.</summary>
+    private void UnderLoad(Action fault)
+    {
+        SimulatedClient[] clients = [.. Cluster.Nodes.Select(node => node.Connect())];
+        _ = new OpenLoad(Cluster, perSecond: 4, (machine, _, _) => clients[machine.Id - 1].Send("GET key"));
+        fault();
     }
 
     private void Hold()
