@@ -84,6 +84,8 @@ BenchmarkTask("ClusterBenchmark", "cluster", ["rounds", "quick", "wide", "tls", 
     "Measures three nodes against one fsyncing redis-server; --rounds=N, --quick, --wide, --tls, --replicated, --open-loop, --baseline=SERVER, --etcd=PROGRAM, --redisraft=MODULE, --redisraft-server=PROGRAM, --recorded=FILE, --output=FILE; --draw=FILE draws the chart of earlier figures.");
 BenchmarkTask("RoundTrips", "round-trips", ["link", "nodes", "only", "quick", "etcd", "server"],
     "Measures latency in round trips between nodes, beside etcd if it is installed; --link=MILLISECONDS, --nodes=5, --only=NAME, --quick, --etcd=PROGRAM, --server=SERVER.");
+BenchmarkTask("Limping", "limping", ["only", "etcd", "server"],
+    "Measures the latency at two healthy nodes while the third limps, beside etcd if it is installed; --only=NAME, --etcd=PROGRAM, --server=SERVER.");
 BenchmarkTask("Workloads", "workloads", ["rounds", "only", "quick", "tls", "baseline", "server"],
     "Measures the leader's processor time for scripts and common commands against redis-server; --rounds=N, --only=NAME, --quick, --tls, --baseline=SERVER, --server=SERVER.");
 BenchmarkTask("Idle", "idle", ["quick", "server"],

@@ -6,6 +6,7 @@ using Benchmarks;
 using Benchmarks.ClusterBenchmark;
 using Benchmarks.Endurance;
 using Benchmarks.LargeData;
+using Benchmarks.Limping;
 using Benchmarks.MemoryBenchmark;
 using Benchmarks.RoundTrips;
 using Benchmarks.Workloads;
@@ -28,6 +29,8 @@ try
         return IdleBenchmark.Run(window);
     if (args is ["large-cluster", .. string[] size])
         return LargeClusterBenchmark.Run(size);
+    if (args is ["limping", .. string[] faults])
+        return LimpingBenchmark.Run(faults);
     if (args is ["memory", .. string[] kinds])
         return MemoryBenchmark.Run(kinds);
     if (args is ["round-trips", .. string[] links])

@@ -58,6 +58,9 @@ internal sealed class EtcdCluster : IDisposable
         throw new IOException("etcd has no leader");
     }
 
+    /// <summary>The process of a member, counted from 0.</summary>
+    public int ProcessIdOf(int member) => _processes[member].Id;
+
     public void Dispose()
     {
         foreach (Process process in _processes)

@@ -37,10 +37,14 @@ internal sealed record RoundTripPlan
     public TimeSpan Duration => Pause * (IsQuick ? 10 : 100);
 
     /// <exception cref="ArgumentException">An argument is unknown or lacks its value.</exception>
-    public static RoundTripPlan Parse(IReadOnlyList<string> arguments)
+    public static RoundTripPlan Parse(IReadOnlyList<string> arguments) => Parse("RoundTrips", arguments);
+
+    /// <summary>Parses the command line of a benchmark that knows only the given options, if any are given.</summary>
+    /// <exception cref="ArgumentException">An argument is unknown or lacks its value.</exception>
+    public static RoundTripPlan Parse(string benchmark, IReadOnlyList<string> arguments, params string[] known)
     {
-        (RoundTripPlan plan, IReadOnlyList<string> others) =
-            PlanArguments.Read("RoundTrips", new RoundTripPlan(), arguments, With);
+        (RoundTripPlan plan, IReadOnlyList<string> others) = PlanArguments.Read(benchmark, new RoundTripPlan(),
+            arguments, (before, name, value) => known is [] || known.Contains(name) ? With(before, name, value) : null);
         return plan with { NodeOptions = others };
     }
 
