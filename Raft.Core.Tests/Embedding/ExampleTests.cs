@@ -159,6 +159,7 @@ public sealed class ExampleTests
         jobs.Ask(0, "wash", "2 listed");
         jobs.Ask(0, "", "version 2: wash, wash");
         jobs.Ask(0, new string('a', 21), "The name is too long.");
+        jobs.Ask(0, "retire", "The oldest version in use is 2.");
         jobs.Ask(0, "clear", "0 listed");
     });
 

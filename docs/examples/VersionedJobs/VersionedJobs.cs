@@ -27,15 +27,18 @@ public sealed class VersionedJobs() : RaftStateMachine<List<string>, Command, in
             Directory = $"node-jobs-{addresses[0].Split(':')[^1]}",
             Address = addresses[0],
             Members = addresses,
+
+            // Both numbers describe Apply, so they are in the code. An argument may only hold the newest one back.
+            OldestApplicationVersion = 1,
             ApplicationVersion = holds ? 1 : 2,
         };
         try
         {
             VersionedJobs jobs = new();
             await using RaftNode<int> node = await RaftNode.StartAsync(options, jobs);
-            await Console.Error.WriteLineAsync("Type a job to add it, 'clear', or an empty line to list the jobs.");
+            await Console.Error.WriteLineAsync("Type a job to add it, 'clear', 'retire', or an empty line to list.");
             while (await Console.In.ReadLineAsync() is { } line)
-                Console.WriteLine(await jobs.AnswerAsync(line));
+                Console.WriteLine(await jobs.AnswerAsync(node, line));
 
             return 0;
         }
@@ -69,7 +72,14 @@ public sealed class VersionedJobs() : RaftStateMachine<List<string>, Command, in
     // The nodes compare their states, which reveals a change of Apply that lacks its branch.
     protected override Action<Stream>? CaptureDigest() => CaptureJsonDigest();
 
-    private async Task<string> AnswerAsync(string line)
+    /// <summary>Afterwards, the next build may drop the branches of version 1, and name 2 as its oldest.</summary>
+    private static async Task<string> RetireAsync(RaftNode<int> node)
+    {
+        await node.RetireVersionsBeforeAsync(2);
+        return $"The oldest version in use is {node.OldestVersionInUse}.";
+    }
+
+    private async Task<string> AnswerAsync(RaftNode<int> node, string line)
     {
         try
         {
@@ -78,6 +88,8 @@ public sealed class VersionedJobs() : RaftStateMachine<List<string>, Command, in
                 "" => await ReadAsync(jobs => $"version {ActiveVersion}: {string.Join(", ", jobs)}"),
                 "clear" when await ReadAsync(_ => ActiveVersion) < 2 => "Not all nodes can clear the list yet.",
                 "clear" => $"{await ProposeAsync(new Clear())} listed",
+                "retire" when await ReadAsync(_ => ActiveVersion) < 2 => "Version 1 is still active.",
+                "retire" => await RetireAsync(node),
                 _ => $"{await ProposeAsync(new Add(line))} listed",
             };
         }
