@@ -31,5 +31,9 @@ public sealed class ExampleListingTests
             Assert.That(Read(quote.Groups[1].Value), Does.Contain(quote.Groups[2].Value));
     }
 
+    [Test]
+    public void ThePackageAndTheManualBeginWithTheSameExample() => Assert.That(
+        Read("../Raft.Storage/README.md").Split("```")[1], Is.EqualTo(Read("embedding.md").Split("```")[1]));
+
     private static string Read(string path) => Regex.Replace(File.ReadAllText(Path.Combine(Docs, path)), @"\s+", " ");
 }

@@ -20,8 +20,10 @@ namespace Raft.Core.Tests.Embedding;
 [TestFixture("3c98f16b", "dictionary", "Start the newer release", Category = "Nightly")]
 [TestFixture("1fcecc38", "typed", "Start the newer release", Category = "Nightly")]
 [TestFixture("1fcecc38", "dictionary", "Start the newer release", Category = "Nightly")]
-[TestFixture("e2c6eb50", "typed", "Start the newer release")]
+[TestFixture("e2c6eb50", "typed", "Start the newer release", Category = "Nightly")]
 [TestFixture("e2c6eb50", "dictionary", "Start the newer release", Category = "Nightly")]
+[TestFixture("d11294ae", "typed", "Start the newer release")]
+[TestFixture("d11294ae", "dictionary", "Start the newer release", Category = "Nightly")]
 public sealed class PackageUpgradeTests(string release, string kind, string refusal)
 {
     // The typed state has a cache, and snapshots are frequent, so that each release reads those of the other.

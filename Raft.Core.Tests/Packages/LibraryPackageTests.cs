@@ -4,7 +4,7 @@ using NUnit.Framework;
 
 namespace Raft.Core.Tests.Packages;
 
-/// <summary>The manual's first example, built from the packages alone and without a network.</summary>
+/// <summary>The manual's first examples, built from the packages alone and without a network.</summary>
 [Category("Long")]
 public sealed class LibraryPackageTests
 {
@@ -40,6 +40,20 @@ public sealed class LibraryPackageTests
         Assert.That(
             () => CounterProcesses.Check("dotnet", [program], TestCluster.FreeAddresses(3), _cli["counter"]),
             Throws.Nothing);
+    }
+
+    [Test]
+    public async Task The_job_moves_to_another_replica_when_its_own_is_killed()
+    {
+        await _cli.RunAsync(".", "dotnet", "new", "web", "-o", "job", "--no-restore");
+        await _cli.RunAsync("job", "dotnet", "add", "package", "Raft.Storage");
+        string readme = await File.ReadAllTextAsync(Path.Combine(SourceTree.Root, "Raft.Storage", "README.md"));
+        await File.WriteAllTextAsync(_cli["job", "Program.cs"], readme.Split("```csharp")[1].Split("```")[0]);
+        await _cli.RunAsync("job", "dotnet", "build", "--output", "built");
+
+        string[] command = ["dotnet", _cli["job", "built", "job.dll"]];
+        Assert.That(
+            () => HostedProcesses.CheckElection(command, TestCluster.FreeAddresses(3), _cli["job"]), Throws.Nothing);
     }
 
     /// <summary>Copies the third-party packages that this project's build restored, to serve as a feed.</summary>

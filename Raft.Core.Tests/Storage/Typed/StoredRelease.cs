@@ -23,13 +23,16 @@ public abstract class StoredRelease(string commit)
     [OneTimeTearDown]
     public void Delete() => _directory.Dispose();
 
+    protected string PathOf(string name) => Path.Combine(_directory["library"], name);
+
     protected Task<RaftTestCluster<T>> OpenAsync<T>(
-        string name, int firstPort, Func<int, IStateMachine<T>> create, int nodes = 3)
+        string name, int firstPort, Func<int, IStateMachine<T>> create, int nodes = 3, int version = 0)
     {
         return RaftTestCluster.StartAsync(nodes, create, options => options with
         {
             ClusterName = name,
-            Directory = Path.Combine(_directory["library"], $"{name}-{PortOf(options)}"),
+            ApplicationVersion = version,
+            Directory = PathOf($"{name}-{PortOf(options)}"),
             Address = $"127.0.0.1:{PortOf(options)}",
             Members = [.. Enumerable.Range(firstPort, nodes).Select(member => $"127.0.0.1:{member}")],
             Disk = null,
