@@ -24,7 +24,8 @@ internal sealed class SampleManifestWalkTests
             machines.Root, await File.ReadAllTextAsync(Path.Combine(Sample, "kubernetes.yml")));
         SampleStatefulSet set = new(machines, objects);
         AssertAllSelectThePods(objects, set);
-        string first = await BuildAsync(machines.Root, version: 1), second = await BuildAsync(machines.Root, version: 2);
+        string first = await BuildAsync(machines.Root, version: 1);
+        string second = await BuildAsync(machines.Root, version: 2);
         List<string> keys = [];
 
         // The first pod is alive but not ready by itself, which is why OrderedReady would start no second one.

@@ -128,7 +128,8 @@ internal sealed class SampleStatefulSet(Machines machines, JsonNode[] objects)
         await machines.TypeAsync(ordinal + 1, $"ip addr flush dev eth0 && ip addr add {address}/24 dev eth0");
 
         string claim = $"{Spec["volumeClaimTemplates"]![0]!["metadata"]!["name"]}";
-        string mount = $"{Container["volumeMounts"]!.AsArray().Single(one => $"{one!["name"]}" == claim)!["mountPath"]}";
+        JsonArray mounts = Container["volumeMounts"]!.AsArray();
+        string mount = $"{mounts.Single(one => $"{one!["name"]}" == claim)!["mountPath"]}";
         string volume = Directory.CreateDirectory(ClaimOf(ordinal)).FullName;
         Dictionary<string, string> variables = new(Variables) { ["DOTNET_EnableDiagnostics"] = "0" };
         foreach (JsonNode? variable in Container["env"]!.AsArray())
