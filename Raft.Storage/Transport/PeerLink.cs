@@ -108,7 +108,7 @@ public sealed class PeerLink : IPeerLink, IDisposable
 
     LongAppends IPeerLink.Appends => _appends;
 
-    int IPeerLink.LargeProposalBytes => 1024 * 1024;
+    int IPeerLink.LargeProposalBytes { get; } = Platform.Simulation?.LargeProposalBytes ?? (1024 * 1024);
 
     private SendQueue? ActiveQueue => _outbound ?? _inbound;
 

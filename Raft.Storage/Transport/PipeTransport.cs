@@ -94,12 +94,12 @@ internal sealed class PipeTransport(IDuplexPipe pipe) : Transport
     /// <see cref="Close"/> may hold a lock. A failure is ignored, so that the remaining steps still run.
     /// </summary>
     private static ConfiguredTaskAwaitable RunStep(Func<ValueTask> step) =>
-        Task.Run(() => step().AsTask()).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        Platform.Run(() => step().AsTask()).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
     private async Task ReleaseAsync()
     {
-        await Task.Run(Input.CancelPendingRead).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        await Task.Run(Output.CancelPendingFlush).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Platform.Run(Input.CancelPendingRead).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Platform.Run(Output.CancelPendingFlush).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await _writerDone.Task.ConfigureAwait(false);
         await RunStep(() => Output.CompleteAsync());
         await _readerDone.Task.ConfigureAwait(false);

@@ -150,7 +150,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
         }, "main");
     }
 
-    protected override void CleanUp(SimulatedProcess process)
+    protected override void CleanUp(SimulatedProcess process, CrashKind kind)
     {
         Node server = Server;
         process.CleanUp(() => server.DisposeAsync().AsTask().Wait());

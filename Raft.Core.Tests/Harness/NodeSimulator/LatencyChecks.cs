@@ -17,45 +17,45 @@ internal sealed class LatencyChecks(NodeWorld world)
 
     public void Judge()
     {
-        foreach (SimulatedProcess node in world.Nodes.Concat(world.Nodes))
+        foreach (CheckedNode node in world.Nodes.Concat(world.Nodes))
         {
             Rule.Holds(AnswerTime([node], node.Clients.WriteShort) <= Prompt, $"n{node.Id} writes only with a heartbeat");
-            foreach (SimulatedProcess reader in world.Nodes)
+            foreach (CheckedNode reader in world.Nodes)
             {
                 Rule.Holds(AnswerTime([reader], reader.Clients.Read) <= Prompt,
                     $"n{reader.Id} reads what n{node.Id} has written only with a heartbeat");
             }
         }
 
-        foreach (SimulatedProcess node in world.Nodes.Where(_ => world.Settings.TimerDelay == 0))
+        foreach (CheckedNode node in world.Nodes.Where(_ => world.Settings.TimerDelay == TimeSpan.Zero))
         {
             AnswerTime([node], node.Clients.WriteShort);
             long written = node.Applied; // a timer of typed state may add an entry meanwhile
-            world.Run(Prompt);
+            world.RunFor(Prompt);
             Rule.Holds(world.Nodes.All(other => other.Applied >= written),
                 $"what n{node.Id} has written is applied by others only with a heartbeat");
         }
 
-        if (world.Nodes.Length == 1 || world.Nodes.FirstOrDefault(node => node.Leads) is not { } leader)
+        if (world.Nodes.Length == 1 || world.Nodes.FirstOrDefault(node => node.IsLeader) is not { } leader)
             return;
 
-        SimulatedProcess[] others = [.. world.Nodes.Where(node => node != leader)];
-        foreach (SimulatedProcess node in others)
+        CheckedNode[] others = [.. world.Nodes.Where(node => node != leader)];
+        foreach (CheckedNode node in others)
         {
-            long time = AnswerTime([node], () =>
+            double time = AnswerTime([node], () =>
             {
                 node.Clients.WriteShort();
-                node.Links!.Break(leader.Id);
+                world.Network.Reset(node.Id, leader.Id);
             });
             Rule.Holds(time <= AfterABreak, $"n{node.Id} answers only {time} ms after its connection to the leader broke");
-            world.Run(AfterABreak);
+            world.RunFor(AfterABreak);
         }
 
-        leader = world.Nodes.First(node => node.Leads);
+        leader = world.Nodes.First(node => node.IsLeader);
         others = [.. world.Nodes.Where(node => node != leader)];
-        long took = AnswerTime(others, () =>
+        double took = AnswerTime(others, () =>
         {
-            foreach (SimulatedProcess node in others)
+            foreach (CheckedNode node in others)
             {
                 node.Clients.WriteShort();
                 node.Clients.Read();
@@ -66,21 +66,18 @@ internal sealed class LatencyChecks(NodeWorld world)
         Rule.Holds(took <= AfterADeath, $"the others answer only {took} ms after the death of their leader n{leader.Id}");
     }
 
-    public long AnswerTime(SimulatedProcess[] nodes, Action ask)
+    /// <summary>The milliseconds until the nodes have answered all calls.</summary>
+    public double AnswerTime(CheckedNode[] nodes, Action ask)
     {
-        long began = world.Now;
+        TimeSpan began = world.Now;
         ask();
         Rule.Holds(nodes.All(node => node.Clients.Waiting > 0), $"n{nodes[0].Id} or another refuses its caller");
-        while (nodes.Any(node => node.Clients.Waiting > 0))
+        world.RunUntil(() =>
         {
-            world.Run(1);
-            foreach (SimulatedProcess node in nodes)
-            {
-                node.Clients.CollectResults();
-                Rule.Holds(node.CanFinishCalls, $"if n{node.Id} were stopping, it would give up calls that finish");
-            }
-        }
-
-        return world.Now - began;
+            Array.ForEach(nodes, node => Rule.Holds(
+                node.Node.Member.CanFinishCalls, $"if n{node.Id} were stopping, it would give up calls that finish"));
+            return nodes.All(node => node.Clients.Waiting == 0);
+        });
+        return (world.Now - began).TotalMilliseconds;
     }
 }

@@ -1,6 +1,5 @@
 using System.Buffers.Binary;
 using Raft.Storage;
-using Raft.Storage.Node;
 
 namespace Raft.Core.Tests.Harness;
 
@@ -12,8 +11,8 @@ internal interface IListMachine : IStateMachine<long>
     /// <summary>Grows when a snapshot is restored.</summary>
     int Restores { get; }
 
-    /// <summary>The entry that appends a value, padded to about this length.</summary>
-    byte[] EntryFor(long value, int length, NodeMember member);
+    /// <summary>Proposes the entry that appends a value, padded to about this length.</summary>
+    Task<long> AppendAsync(RaftNode<long> own, long value, int length, Guid? token, CancellationToken cancellation);
 }
 
 /// <summary>An <see cref="IListMachine"/> whose entries are bytes. On every other node it keeps a payload.</summary>
@@ -54,7 +53,15 @@ internal class ListMachine(int node, EntryLedger ledger) : IListMachine, IResult
             throw new ArgumentException($"{value}");
     }
 
-    public byte[] EntryFor(long value, int length, NodeMember member) => Entry(value, length);
+    public Task<long> AppendAsync(
+        RaftNode<long> own, long value, int length, Guid? token, CancellationToken cancellation)
+    {
+        byte[] entry = Entry(value, length);
+        Task<long> result =
+            token is { } given ? own.ProposeAsync(entry, given, cancellation) : own.ProposeAsync(entry, cancellation);
+        entry.AsSpan().Fill(0xDD); // a caller may reuse its buffer at once
+        return result;
+    }
 
     public long Apply(in LogEntry entry)
     {

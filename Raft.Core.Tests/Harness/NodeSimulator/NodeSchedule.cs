@@ -15,10 +15,13 @@ internal enum NodeFaultKind
     CutLink,
     Isolate,
     Transfer,
+    Stop,
+    SlowDisk,
+    NarrowLink,
 }
 
 /// <summary>A fault of a <see cref="NodeWorld"/>.</summary>
-/// <param name="At">Milliseconds since the start.</param>
+/// <param name="At">Milliseconds after the first calls.</param>
 /// <param name="Kind">What happens.</param>
 /// <param name="Node">The node that it happens to.</param>
 /// <param name="Other">The other end of a link.</param>
@@ -55,7 +58,7 @@ internal sealed record NodeSchedule(int Seed, IReadOnlyList<NodeFault> Faults)
         new(Arbitrary(kind), schedule => schedule.Run(), "replay-nodes")
         {
             ShrinkRuns = 200,
-            RuleOf = failure => (failure as SafetyViolationException)?.Check,
+            RuleOf = failure => (failure as SafetyViolationException)?.Check ?? (failure as SimulationException)?.Rule,
         };
 
     public static NodeSchedule Parse(string text) =>
@@ -71,7 +74,7 @@ internal sealed record NodeSchedule(int Seed, IReadOnlyList<NodeFault> Faults)
     public override string ToString() => string.Join('\n', [$"seed {Seed}", .. Faults.Select(fault => $"{fault}")]);
 
     private static Gen<NodeFault> FaultsAmong(int nodes) =>
-        from at in Gen.Choose(NodeWorld.FirstFault, NodeWorld.FaultyMilliseconds)
+        from at in Gen.Choose(0, NodeWorld.FaultyMilliseconds)
         from kind in Gen.Elements<NodeFaultKind>(NodeFault.Kinds)
         from node in Gen.Choose(1, nodes)
         from other in Gen.Choose(1, nodes)

@@ -3,64 +3,46 @@ using Raft.Storage.Node;
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// Simulates complete Raft.Storage nodes, with logs, files and state machines, on one thread. One seed determines the
-/// behaviour of disks, connections and time.
+/// Runs whole nodes of Raft.Storage with generated calls and faults, and checks every guarantee. One seed determines
+/// the behaviour of disks, connections, threads and time.
 /// </summary>
-internal sealed class NodeWorld : IDisposable
+internal sealed class NodeWorld : SimulatedWorld
 {
-    /// <summary>The milliseconds since the start at which faults begin.</summary>
-    public const int FirstFault = 500;
-
-    /// <summary>The milliseconds since the start at which faults end.</summary>
+    /// <summary>The milliseconds after the first calls at which faults end.</summary>
     public const int FaultyMilliseconds = 8000;
 
-    private readonly PriorityQueue<Action, (long When, long Sequence)> _events = new();
-    private long _sequence;
+    private NodeWorldSettings? _healed;
 
-    /// <param name="settings">The parameters of the run.</param>
-    /// <param name="trace">Receives the trace of events.</param>
-    public NodeWorld(NodeWorldSettings settings, TextWriter? trace = null)
+    /// <summary>Starts the nodes. Unless it is to happen under faults, time passes until they are a cluster.</summary>
+    public NodeWorld(NodeWorldSettings settings)
+        : base(settings)
     {
-        Settings = settings;
-        Trace = trace;
-        Random = new Random(settings.Seed);
-        Network = new NodeNetworkModel(this);
-        Nodes = [.. Enumerable.Range(1, settings.Nodes).Select(id => new SimulatedProcess(this, id))];
-        foreach (SimulatedProcess node in Nodes)
-        {
-            node.Start();
-            After(100, () => Call(node));
-        }
-
+        Nodes = [.. Enumerable.Range(1, settings.Nodes).Select(id => new CheckedNode(this, id))];
+        Array.ForEach(Nodes, node => node.Start());
+        RunUntil(() => settings.FormsUnderFaults || Array.TrueForAll(Nodes, node => node.SeesAllMembers));
+        Array.ForEach(Nodes, node => After(0, () => Call(node)));
         if (settings.FaultInterval > 0)
-            After(FirstFault, Fail);
+            After(Random.Next(settings.FaultInterval), InjectAtRandom);
 
         foreach (NodeFault fault in settings.Faults)
             After(fault.At, () => Inject(fault.Kind, this[fault.Node], fault.Other));
 
         if (settings.HasLongOutage)
-            After(1000, () => Isolate(Nodes[Random.Next(Nodes.Length)], until: Now + settings.Timeout + 2000));
+            After(1000, () => Isolate(Nodes[Random.Next(Nodes.Length)], until: Now + (1.5 * settings.Timeout)));
     }
 
-    public NodeWorldSettings Settings { get; }
-
-    public TextWriter? Trace { get; }
-
-    public Random Random { get; }
-
-    public NodeNetworkModel Network { get; }
+    public override NodeWorldSettings Settings => _healed ?? (NodeWorldSettings)base.Settings;
 
     public EntryLedger Ledger { get; } = new();
 
-    public SimulatedProcess[] Nodes { get; }
+    public CheckedNode[] Nodes { get; }
 
-    /// <summary>Milliseconds since the start.</summary>
-    public long Now { get; private set; }
+    public override IEnumerable<SimulatedMachine> Machines => Nodes;
 
     /// <summary>Whether fault injection has ended.</summary>
-    public bool IsHealed { get; private set; }
+    public bool IsHealed => _healed is not null;
 
-    public SimulatedProcess this[int id] => Nodes[id - 1];
+    public CheckedNode this[int id] => Nodes[id - 1];
 
     /// <summary>Runs a simulation, ends its faults, and checks the result.</summary>
     /// <returns>The failure, or null.</returns>
@@ -69,10 +51,10 @@ internal sealed class NodeWorld : IDisposable
         Exception? first = null;
         try
         {
-            using NodeWorld world = new(settings, trace);
+            using NodeWorld world = new(settings with { Trace = trace is null ? null : trace.WriteLine });
             try
             {
-                world.Run(FaultyMilliseconds);
+                world.RunFor(FaultyMilliseconds);
                 world.Finish();
             }
             catch (Exception exception)
@@ -88,67 +70,73 @@ internal sealed class NodeWorld : IDisposable
         return first;
     }
 
-    public void After(long delay, Action happens) => _events.Enqueue(happens, (Now + delay, _sequence++));
-
-    public void Run(long milliseconds)
-    {
-        long end = Now + milliseconds;
-        while (_events.TryPeek(out _, out (long When, long) next) && next.When <= end)
-        {
-            Now = next.When;
-            _events.Dequeue()();
-        }
-
-        Now = end;
-    }
-
-    /// <summary>Draws a network delay in milliseconds.</summary>
-    public int NextLatency() => IsHealed ? Random.Next(2) : Settings.Distance + Random.Next(Settings.MaxLatency + 1);
+    public void After(int milliseconds, Action happens) =>
+        Scheduler.After(TimeSpan.FromMilliseconds(milliseconds), null, happens);
 
     public bool Chance(int permille) => Random.Next(1000) < permille;
 
-    public void Dispose()
+    /// <summary>Ends all faults, waits, and checks every guarantee.</summary>
+    public void Finish()
     {
-        foreach (SimulatedProcess node in Nodes)
-            node.Dispose();
+        WorldSettings quick = new();
+        _healed = Settings with
+        {
+            NetworkLatency = quick.NetworkLatency,
+            ThreadLatency = quick.ThreadLatency,
+            LinkDelay = TimeSpan.Zero,
+        };
+        Network.Heal();
+        Array.ForEach(Nodes, node => node.Heal());
+        RunFor(Settings.Timeout + TimeSpan.FromSeconds(5));
+        Array.ForEach(Nodes, node => Rule.Holds(node.Answers && node.SeesAllMembers, $"n{node.Id} does not recover"));
+        new LatencyChecks(this).Judge();
+        foreach (CheckedNode node in Nodes.Where(node => node.Answers))
+            node.Clients.Write();
+
+        RunFor(3000);
+        foreach (CheckedNode node in Nodes)
+        {
+            Rule.Holds(node.IsUp, $"n{node.Id} is down at the end");
+            Rule.Holds(node.Clients.Waiting == 0, $"n{node.Id} still owes {node.Clients.Waiting} answers");
+            Ledger.CheckState($"n{node.Id} at the end", long.MaxValue, node.Machine.Values);
+            (node.Machine as TypedListMachine)?.Verify((TypedListMachine)Nodes[0].Machine);
+        }
     }
 
-    private void Call(SimulatedProcess node)
+    private void Call(CheckedNode node)
     {
-        if (node.Answers)
-        {
-            node.Clients.CollectResults();
-            node.Clients.FireTimers();
+        if (IsHealed)
+            return;
 
-            // The callers pause for half of the time, so that faults also hit a quiescent cluster.
-            bool isPausing = Settings.IdleHeartbeats > 0 && Now % 4000 >= 2000;
-            if (!IsHealed && !isPausing && node.Clients.Waiting < 40)
-            {
-                if (Chance(700))
-                    node.Clients.Write();
-                else if (Chance(20))
-                    node.Clients.BackUp();
-                else
-                    node.Clients.Read();
-            }
+        // The callers pause for half of the time, so that faults also hit a quiescent cluster.
+        bool isPausing = Settings.IdleHeartbeats > 0 && Now.TotalMilliseconds % 4000 >= 2000;
+        if (node.Answers && !isPausing && node.Clients.Waiting < 40)
+        {
+            if (Chance(700))
+                node.Clients.Write();
+            else if (Chance(20))
+                node.Clients.BackUp();
+            else
+                node.Clients.Read();
         }
 
         After(Random.Next(1, (2 * Settings.CallInterval) + 1), () => Call(node));
     }
 
-    private void Fail()
+    private void InjectAtRandom()
     {
         if (IsHealed)
             return;
 
-        SimulatedProcess node = Nodes[Random.Next(Nodes.Length)];
+        CheckedNode node = Nodes[Random.Next(Nodes.Length)];
         int other = Random.Next(1, Nodes.Length + 1);
         Inject(NodeFault.Kinds[Random.Next(NodeFault.Kinds.Count)], node, other);
-        After(Random.Next(1, 2 * Settings.FaultInterval), Fail);
+        After(Random.Next(1, 2 * Settings.FaultInterval), InjectAtRandom);
     }
 
-    private void Inject(NodeFaultKind kind, SimulatedProcess node, int other)
+    private void Inject(NodeFaultKind kind, CheckedNode node, int other)
     {
+        Trace($"fault: {kind} n{node.Id} n{other}");
         switch (kind)
         {
             case NodeFaultKind.Kill:
@@ -158,22 +146,32 @@ internal sealed class NodeWorld : IDisposable
                 node.Crash(CrashKind.Torn);
                 break;
             case NodeFaultKind.CutPower:
-                node.CutPowerAt(Random.Next(1, 30));
+                node.Disk.CutAt = node.Disk.Steps + Random.Next(1, 30);
                 break;
             case NodeFaultKind.FailDisk:
-                node.FailDiskAt(Random.Next(1, 30));
+                node.Disk.FailAt = node.Disk.Steps + Random.Next(1, 30);
                 break;
-            case NodeFaultKind.Pause:
-                node.Pause(Random.Next(20, 1500));
+            case NodeFaultKind.SlowDisk:
+                node.SyncTime = TimeSpan.FromMilliseconds(Random.Next(20, 1000));
+                After(Random.Next(50, 2000), () => node.SyncTime = TimeSpan.Zero);
+                break;
+            case NodeFaultKind.NarrowLink when other != node.Id:
+                Network.Throttle(node.Id, other, bytesPerSecond: 100_000); // frames arrive in pieces
+                break;
+            case NodeFaultKind.Pause when node.Answers:
+                node.PauseFor(Random.Next(20, 1500));
+                break;
+            case NodeFaultKind.Stop when node.Answers:
+                node.BeginStop();
                 break;
             case NodeFaultKind.BreakLink when other != node.Id:
-                node.Links?.Break(other);
+                Network.Reset(node.Id, other);
                 break;
             case NodeFaultKind.CutLink when other != node.Id:
                 Cut(node.Id, other);
                 break;
             case NodeFaultKind.Isolate:
-                foreach (SimulatedProcess lost in Nodes.Where(lost => lost != node))
+                foreach (CheckedNode lost in Nodes.Where(lost => lost != node))
                 {
                     Cut(node.Id, lost.Id);
                     Cut(lost.Id, node.Id);
@@ -181,13 +179,13 @@ internal sealed class NodeWorld : IDisposable
 
                 break;
             default:
-                node.Do(member => member.Step(server => server.TransferLeadership(0)));
+                node.Post(() => node.Node.Member.Step(server => server.TransferLeadership(0)));
                 break;
         }
     }
 
     /// <summary>Keeps a node partitioned, although the end of another fault may reconnect it.</summary>
-    private void Isolate(SimulatedProcess node, long until)
+    private void Isolate(CheckedNode node, TimeSpan until)
     {
         if (Now >= until || IsHealed)
         {
@@ -195,47 +193,23 @@ internal sealed class NodeWorld : IDisposable
             return;
         }
 
-        foreach (SimulatedProcess other in Nodes.Where(other => other != node))
-        {
-            Network.Cut(node.Id, other.Id, breaks: true);
-            Network.Cut(other.Id, node.Id, breaks: true);
-        }
-
+        Network.Isolate(node.Id);
         After(50, () => Isolate(node, until));
     }
 
+    /// <summary>A partition may break the connections, or only delay their frames.</summary>
     private void Cut(int from, int to)
     {
-        Network.Cut(from, to, breaks: Chance(500));
+        Network.Cut(from, to);
+        if (Chance(500))
+            Network.Reset(from, to);
+
         After(Random.Next(50, 2000), () => Network.Join(from, to));
-    }
-
-    /// <summary>Ends all faults, waits, and checks every guarantee.</summary>
-    public void Finish()
-    {
-        IsHealed = true;
-        Network.Heal();
-        foreach (SimulatedProcess node in Nodes)
-            node.Heal();
-
-        Run(Settings.Timeout + 5000);
-        new LatencyChecks(this).Judge();
-        foreach (SimulatedProcess node in Nodes)
-            node.Clients.Write();
-
-        Run(3000);
-        foreach (SimulatedProcess node in Nodes)
-        {
-            Rule.Holds(node.IsUp, $"n{node.Id} is down at the end");
-            Rule.Holds(node.Clients.Waiting == 0, $"n{node.Id} still owes {node.Clients.Waiting} answers");
-            Ledger.CheckState($"n{node.Id} at the end", long.MaxValue, node.Machine.Values);
-            (node.Machine as TypedListMachine)?.Verify((TypedListMachine)Nodes[0].Machine);
-        }
     }
 }
 
 /// <summary>The parameters of one run. Probabilities are in permille.</summary>
-internal sealed record NodeWorldSettings(int Seed)
+internal sealed record NodeWorldSettings : WorldSettings
 {
     /// <summary>The remainder of the seed by this number selects the kind of state machine.</summary>
     public const int Kinds = 5;
@@ -243,25 +217,28 @@ internal sealed record NodeWorldSettings(int Seed)
     /// <summary>Beyond the blocks and windows of the log, which have 64 or 256 KB.</summary>
     public const int LargeWrite = 300_000;
 
+    public NodeWorldSettings(int seed)
+    {
+        (Seed, ElectionTimeout, NetworkLatency, SyncLatency) = (seed, Ms(300), Ms(5), Ms(2));
+        LongAppendBytes = LargeProposalBytes = 2000;
+    }
+
     public int Nodes { get; init; } = 3;
 
-    /// <summary>The callers' timeout in milliseconds.</summary>
-    public int Timeout { get; init; } = 4000;
-
-    public int ElectionTimeout { get; init; } = 300;
+    /// <summary>The callers' timeout.</summary>
+    public TimeSpan Timeout { get; init; } = Ms(4000);
 
     /// <summary>Bytes of the log after which a snapshot is due.</summary>
     public int SnapshotInterval { get; init; } = 4000;
 
-    public int MaxLatency { get; init; } = 5;
-
-    /// <summary>Milliseconds that every frame takes in addition to its random latency.</summary>
-    public int Distance { get; init; }
-
-    /// <summary>The protocol version that each node sees in its peers.</summary>
+    /// <summary>The protocol version that the last node offers.</summary>
     public int Protocol { get; init; } = NodeCodec.Version;
 
-    public int SlowSync { get; init; } = 20;
+    /// <summary>The longest delay of a few syncs, and of the thread pool.</summary>
+    public TimeSpan SlowSync { get; init; } = Ms(20);
+
+    /// <summary>Whether calls and faults begin at the first start, and not when the cluster has formed.</summary>
+    public bool FormsUnderFaults { get; init; }
 
     /// <summary>Whether the state machines have databases of their own.</summary>
     public bool IsDurable => Seed % Kinds == 4;
@@ -273,7 +250,7 @@ internal sealed record NodeWorldSettings(int Seed)
     public bool HasTokens => IsDurable || Seed / 10 % 3 != 2;
 
     /// <summary>The delay of timers. For odd seeds it is so long that timers cannot mask another delay.</summary>
-    public int TimerDelay => Seed % 2 * 100;
+    public TimeSpan TimerDelay => Ms(Seed % 2 * 100);
 
     /// <summary>The limit on uncommitted bytes, beyond which a leader defers proposals.</summary>
     public int MaxUncommitted { get; init; } = 1_000_000;
@@ -308,16 +285,21 @@ internal sealed record NodeWorldSettings(int Seed)
             IsTyped = seed % Kinds == 3,
             Nodes = random.Next(5) switch { 0 => 5, 1 => 1, _ => 3 },
             SnapshotInterval = random.Next(3) switch { 0 => 1500, 1 => 6000, _ => 1_000_000 },
-            MaxLatency = random.Next(3) switch { 0 => 1, 1 => 8, _ => 40 },
-            SlowSync = random.Next(3) switch { 0 => 2, 1 => 30, _ => 400 },
+            NetworkLatency = Ms(random.Next(3) switch { 0 => 1, 1 => 8, _ => 40 }),
+            SlowSync = Ms(random.Next(3) switch { 0 => 2, 1 => 30, _ => 400 }),
             FaultInterval = random.Next(4) switch { 0 => 150, 1 => 1000, _ => 400 },
             CallInterval = random.Next(3) switch { 0 => 3, 1 => 60, _ => 15 },
             MaxUncommitted = random.Next(3) switch { 0 => 500, 1 => 6000, _ => 1_000_000 },
             HasLongOutage = random.Next(8) == 0,
             IdleHeartbeats = random.Next(4) == 0 ? 2 : 0,
             Protocol = random.Next(4) == 0 ? NodeCodec.HeadersVersion : NodeCodec.Version,
-            Distance = random.Next(3) switch { 0 => 1, 1 => 10, _ => 0 },
+            LinkDelay = Ms(random.Next(3) switch { 0 => 1, 1 => 10, _ => 0 }),
             HasLargeWrites = random.Next(3) == 0,
+            ThreadLatency = Ms(random.Next(2) == 0 ? 0.1 : 2),
+            BatchesSockets = random.Next(2) == 0,
+            FormsUnderFaults = random.Next(4) == 0,
         };
     }
+
+    private static TimeSpan Ms(double milliseconds) => TimeSpan.FromMilliseconds(milliseconds);
 }

@@ -1,27 +1,21 @@
 using Raft.Storage;
-using Raft.Storage.Node;
 
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// The application on one node. It proposes, retries with tokens, cancels, reads and takes backups through the node's
-/// <see cref="RequestQueue"/>, and checks each outcome.
+/// The application on one node. It proposes, retries with tokens, cancels, reads and takes backups, and checks each
+/// outcome.
 /// </summary>
-internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
+internal sealed class SimulatedCallers(NodeWorld world, CheckedNode node)
 {
     private readonly List<Call> _calls = [];
-    private Task _lastTick = Task.CompletedTask;
     private long _numbers;
 
     /// <summary>The number of pending calls.</summary>
     public int Waiting => _calls.Count;
 
-    /// <summary>Gets whether a successful call was a read, and the milliseconds until it was collected.</summary>
-    public Action<bool, long>? Succeeded { get; set; }
-
-    /// <summary>The two exceptions that differ in their promise; RaftNode's also name a cause.</summary>
-    public static Exception Describe(Request request) => request.MayBeApplied
-        ? new RaftOutcomeUnknownException("unknown") : new RaftUnavailableException($"{request.Reason}");
+    /// <summary>Gets whether a successful call was a read, and how long it took.</summary>
+    public Action<bool, TimeSpan>? Succeeded { get; set; }
 
     /// <summary>Proposes a value that no other call has. The state machine may refuse it.</summary>
     public void Write()
@@ -46,37 +40,16 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
         Write(ListMachine.MayRefuse(value) ? NextValue() : value, 8, token: null, default);
     }
 
-    /// <summary>Proposes the due timers of a typed state machine, as its leader does.</summary>
-    public void FireTimers()
-    {
-        if (node is not { Leads: true, Machine: TypedListMachine typed } || !_lastTick.IsCompleted)
-            return;
-
-        node.Do(member =>
-        {
-            foreach (ReadOnlyMemory<byte> tick in typed.DueTicks(member))
-                _lastTick = node.Requests.ProposeAsync<long>(tick.Span, token: null, default);
-        });
-    }
-
     /// <summary>Reads how many values there are.</summary>
-    public void Read()
-    {
-        IListMachine machine = node.Machine;
-        Read(() => machine.Values.Count);
-    }
+    public void Read() => Read(() => node.Node.ReadAsync(() => (long)node.Machine.Values.Count));
 
     /// <summary>A backup is a linearizable read.</summary>
-    public void BackUp()
+    public void BackUp() => Read(async () =>
     {
-        StateMachineSnapshots<long> snapshots = node.Snapshots;
-        Read(() =>
-        {
-            using MemoryStream backup = new();
-            snapshots.BackUp(backup)?.Invoke();
-            return StateCopies.Check(world, $"the backup of n{node.Id}", backup);
-        });
-    }
+        using MemoryStream backup = new();
+        await node.Node.BackupAsync(backup);
+        return StateCopies.Check(world, $"the backup of n{node.Id}", backup);
+    });
 
     /// <summary>Collects the results of completed calls.</summary>
     public void CollectResults()
@@ -86,7 +59,7 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
             _calls.Remove(call);
             Exception? failure = call.Result.Exception?.InnerException;
             object? outcome = call.Result.IsCompletedSuccessfully ? call.Result.Result : failure?.Message;
-            world.Trace?.WriteLine($"{world.Now,6} n{node.Id} answers {call.Value}: {call.Result.Status} {outcome}");
+            world.Trace($"n{node.Id} answers {call.Value}: {call.Result.Status} {outcome}");
             if (call.Result.IsCompletedSuccessfully)
                 CheckResult(call, call.Result.Result);
             else
@@ -99,7 +72,6 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
     {
         CollectResults();
         _calls.Clear();
-        _lastTick = Task.CompletedTask;
     }
 
     private long NextValue() => (node.Id * 1_000_000_000L) + (node.Incarnation * 1_000_000L) + ++_numbers;
@@ -107,29 +79,22 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
     private CancellationToken CancelSoon()
     {
         CancellationTokenSource source = new();
-        world.After(1 + world.Random.Next(world.Chance(500) ? 5 : 500), () => node.Do(_ => source.Cancel()));
+        world.After(1 + world.Random.Next(world.Chance(500) ? 5 : 500), () => node.Post(source.Cancel));
         return source.Token;
     }
 
-    private void Write(long value, int length, Guid? token, CancellationToken cancellation) => node.Do(member =>
+    private void Write(long value, int length, Guid? token, CancellationToken cancellation) => node.Run(() =>
     {
-        world.Trace?.WriteLine($"{world.Now,6} n{node.Id} is asked for {value}, {length} bytes, token {token}");
-        byte[] entry = node.Machine.EntryFor(value, length, member);
+        world.Trace($"n{node.Id} is asked for {value}, {length} bytes, token {token}");
         if (token is { } given)
             world.Ledger.Propose(value, given);
 
-        long required = world.Ledger.Acknowledged;
-        Task<long> result = node.Requests.ProposeAsync<long>(entry, token, cancellation);
-        entry.AsSpan().Fill(0xDD); // a caller may reuse its buffer at once
-        _calls.Add(new Call(result, value, world.Now, required, token is not null, cancellation));
+        Task<long> result = node.Machine.AppendAsync(node.Node, value, length, token, cancellation);
+        _calls.Add(new Call(result, value, world.Now, world.Ledger.Acknowledged, token is not null, cancellation));
     });
 
-    private void Read(Func<long> read) => node.Do(_ =>
-    {
-        long required = world.Ledger.Acknowledged;
-        ValueTask<long> result = node.Requests.ReadAsync(static function => function(), read, isLocal: false, default);
-        _calls.Add(new Call(result.AsTask(), 0, world.Now, required));
-    });
+    private void Read(Func<Task<long>> read) =>
+        node.Run(() => _calls.Add(new Call(read(), 0, world.Now, world.Ledger.Acknowledged)));
 
     private void CheckResult(Call call, long result)
     {
@@ -142,7 +107,7 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
 
     private void CheckFailure(Call call, Exception? failure)
     {
-        bool hasEnded = !node.IsUp || world.Now - call.Began >= world.Settings.Timeout;
+        bool hasEnded = node.HasEnded || world.Now - call.Began >= world.Settings.Timeout;
         switch (failure)
         {
             case null:
@@ -171,6 +136,6 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
     /// <param name="Required">The highest place acknowledged on any node by then.</param>
     /// <param name="HasToken">Whether the proposal has an idempotency token.</param>
     /// <param name="Cancellation">That of the call.</param>
-    private sealed record Call(Task<long> Result, long Value, long Began, long Required, bool HasToken = false,
+    private sealed record Call(Task<long> Result, long Value, TimeSpan Began, long Required, bool HasToken = false,
         CancellationToken Cancellation = default);
 }

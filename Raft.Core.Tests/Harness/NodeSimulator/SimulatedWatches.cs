@@ -1,57 +1,52 @@
 using Raft.Storage;
-using Raft.Storage.Node;
 
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>
-/// Watches the cluster and the applied entries for one incarnation of a process. The streams are read only after they
-/// have ended, so that no continuation leaves the simulator's thread.
+/// Watches the cluster and the applied entries for one run of a node. The streams are read only after they have
+/// ended, so their reader is as slow as it can be.
 /// </summary>
 internal sealed class SimulatedWatches
 {
-    private readonly SimulatedProcess _node;
+    private readonly CheckedNode _node;
     private readonly EntryLedger _ledger;
-    private readonly ClusterEvents _events;
-    private readonly Watchers<long> _watchers;
     private readonly IAsyncEnumerator<ClusterEvent> _views;
     private readonly IAsyncEnumerator<AppliedCommand<ListCommand, long>>? _commands;
-    private IAsyncEnumerator<AppliedEntry<long>>? _entries;
+    private readonly IAsyncEnumerator<AppliedEntry<long>>? _entries;
+    private readonly int _restoresAtStart;
 
     // The places of the last values before the watch of entries began, and before a snapshot ended it.
-    private int _first;
+    private readonly int _first;
     private int _last;
+    private int _commandCount;
 
-    public SimulatedWatches(SimulatedProcess node, EntryLedger ledger, ClusterEvents events, Watchers<long> watchers)
+    public SimulatedWatches(CheckedNode node, EntryLedger ledger)
     {
-        (_node, _ledger, _events, _watchers) = (node, ledger, events, watchers);
-        _views = events.ReadAllAsync(CancellationToken.None).GetAsyncEnumerator();
+        (_node, _ledger, _first, _restoresAtStart) = (node, ledger, node.Machine.Values.Count, node.Machine.Restores);
+        _views = node.Node.WatchClusterAsync().GetAsyncEnumerator();
         Rule.Holds(MoveNext(_views), "the events do not begin with the current view");
         if (node.Machine is TypedListMachine typed)
-            _commands = watchers.Add(typed.ToAppliedCommand, CancellationToken.None).GetAsyncEnumerator();
+            _commands = typed.WatchAsync().GetAsyncEnumerator();
+        else
+            _entries = node.Node.Watch().GetAsyncEnumerator();
     }
 
-    /// <summary>Checks, between steps, that no change is waiting to be published.</summary>
-    public void CheckView(RaftServer server)
+    /// <summary>Called between the events of a running node. No change may be waiting to be published.</summary>
+    public void Follow()
     {
-        ClusterEvent view = _events.Current;
+        ClusterEvent view = _node.Node.Member.Events.Current;
+        RaftServer server = _node.Node.Member.Replica.Steps.Server!;
         Rule.Holds(
             (view.Role, view.Term, view.Leader) == (server.Role, server.Term, server.Leader)
                 && view.Members.SequenceEqual(server.Configuration.Members),
             $"n{_node.Id} has published {view}, but is {server.Role} in term {server.Term} under {server.Leader}");
+        _last = _node.HasLoadedSnapshot ? _last : _node.Machine.Values.Count;
+        _commandCount = (_node.Machine as TypedListMachine)?.AppliedCount ?? 0;
     }
 
-    /// <summary>Called between steps, from the start until a leader's snapshot arrives.</summary>
-    public void FollowEntries()
+    /// <summary>Checks what the streams hold, once they have ended.</summary>
+    public void End()
     {
-        _last = _node.Machine.Values.Count;
-        if (_entries is null && _commands is null)
-            (_first, _entries) = (_last, _watchers.Add(CancellationToken.None).GetAsyncEnumerator());
-    }
-
-    /// <summary>Ends the streams, and checks what they hold.</summary>
-    public void End(int restoresAtStart)
-    {
-        _events.Close();
         for (ClusterEvent before = _views.Current; MoveNext(_views); before = _views.Current)
         {
             ClusterEvent view = _views.Current;
@@ -63,9 +58,8 @@ internal sealed class SimulatedWatches
                 _ledger.Lead(view.Term, view.Leader);
         }
 
-        _watchers.Close("the process has ended");
         if (_commands is not null)
-            ((TypedListMachine)_node.Machine).VerifyWatch(ReadAll(_commands), restoresAtStart);
+            ((TypedListMachine)_node.Machine).VerifyWatch(ReadAll(_commands), _restoresAtStart, _commandCount);
         else if (_entries is not null)
             CheckEntries(ReadAll(_entries));
     }

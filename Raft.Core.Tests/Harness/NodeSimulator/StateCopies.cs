@@ -10,8 +10,7 @@ internal static class StateCopies
     /// <returns>The number of values in the file.</returns>
     public static int Check(NodeWorld world, string what, Stream file)
     {
-        RaftSnapshot about = NodeSnapshot.Read(file, what, "simulated", out Stream stream, out NodeSnapshotContent has);
-        Rule.Holds(about.Configuration.Members.Count == world.Nodes.Length, $"{what} lacks members");
+        RaftSnapshot about = NodeSnapshot.Read(file, what, null, out Stream stream, out NodeSnapshotContent has);
         using BinaryReader reader = new(stream);
         if (has == NodeSnapshotContent.ProposalsResultsAndState)
             reader.ReadBytes(reader.ReadInt32());
@@ -29,6 +28,11 @@ internal static class StateCopies
             world.Settings.IsTyped ? new TypedListMachine(0, world.Ledger) : new ListMachine(0, world.Ledger);
         copy.Restore(archive is null ? state : archive.GetNextEntry()!.DataStream ?? Stream.Null);
         world.Ledger.CheckState(what, about.Id.Last.Index, copy.Values, tokens);
+
+        // The founder takes no proposal before all members have joined, but a leader that replaces it may.
+        int members = copy.Values.Count == 0 ? 1
+            : world.Settings.FormsUnderFaults ? Math.Min(2, world.Nodes.Length) : world.Nodes.Length;
+        Rule.Holds(about.Configuration.Members.Count >= members, $"{what} lacks members");
         return copy.Values.Count;
     }
 }

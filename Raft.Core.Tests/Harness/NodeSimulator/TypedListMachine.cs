@@ -1,7 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using Raft.Storage;
-using Raft.Storage.Node;
 
 namespace Raft.Core.Tests.Harness;
 
@@ -50,8 +49,15 @@ internal sealed class TypedListMachine(int node, EntryLedger ledger)
     // A restore replaces the state.
     public int Restores => _restores += Interlocked.Exchange(ref _latestState, State) == State ? 0 : 1;
 
-    public byte[] EntryFor(long value, int length, NodeMember member) =>
-        Encode(new ListCommand.Append(value, new string(PaddingOf(value), Math.Max(0, length - 100))), member);
+    /// <summary>The number of commands that this instance has applied.</summary>
+    public int AppliedCount => _applied.Count;
+
+    public Task<long> AppendAsync(
+        RaftNode<long> own, long value, int length, Guid? token, CancellationToken cancellation)
+    {
+        ListCommand.Append command = new(value, new string(PaddingOf(value), Math.Max(0, length - 100)));
+        return token is { } given ? ProposeAsync(command, given, cancellation) : ProposeAsync(command, cancellation);
+    }
 
     /// <summary>Checks the final state: it equals another node's, and every timer has fired once.</summary>
     public void Verify(TypedListMachine other)
@@ -65,11 +71,13 @@ internal sealed class TypedListMachine(int node, EntryLedger ledger)
     /// <summary>Checks that a watch has seen all that was applied until a snapshot replaced the state.</summary>
     /// <param name="watched">The commands of a watch that began at the start.</param>
     /// <param name="restoresAtStart">The value of <see cref="Restores"/> at that time.</param>
-    public void VerifyWatch(IEnumerable<AppliedCommand<ListCommand, long>> watched, int restoresAtStart)
+    /// <param name="whileRunning">The value of <see cref="AppliedCount"/> when the node's end closed the watch.</param>
+    public void VerifyWatch(List<AppliedCommand<ListCommand, long>> watched, int restoresAtStart, int whileRunning)
     {
-        var expected = _applied.Where(applied => applied.Restores == restoresAtStart).Select(applied => (
-            applied.Id, applied.Command, applied.Result,
-            Timer: applied.Command is ListCommand.Remind ? $"{applied.Command.Value}" : null));
+        var expected = _applied.Take(Math.Max(whileRunning, watched.Count))
+            .Where(applied => applied.Restores == restoresAtStart).Select(applied => (
+                applied.Id, applied.Command, applied.Result,
+                Timer: applied.Command is ListCommand.Remind ? $"{applied.Command.Value}" : null));
         Rule.Holds(watched.Select(seen => (seen.Id, seen.Command, seen.Result, seen.Timer)).SequenceEqual(expected),
             $"the watch of n{node} differs from what it has applied");
     }

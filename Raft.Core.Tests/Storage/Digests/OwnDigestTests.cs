@@ -7,6 +7,7 @@ namespace Raft.Core.Tests.Storage.Digests;
 
 /// <summary>A member's own part in a comparison. The test decides when its digest is complete.</summary>
 [FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+[Category("Threads")]
 internal sealed class OwnDigestTests : IDigestSource, IDisposable
 {
     private readonly LoneMember _node = new();
@@ -20,9 +21,9 @@ internal sealed class OwnDigestTests : IDigestSource, IDisposable
     public void Lead() => _node.Lead();
 
     [TearDown]
-    public void AssertRunning() => Assert.That(_node.Member.Replica.IsStarted, Is.True);
+    public void AssertRunning() => Assert.That(_node.Replica.IsStarted, Is.True);
 
-    public void Dispose() => ((IDisposable)_node).Dispose();
+    public void Dispose() => _node.Dispose();
 
     [Test]
     public void WithoutASourceOfDigests_AMemberDeclines_AndIgnoresRequestsForALeader()
@@ -47,10 +48,10 @@ internal sealed class OwnDigestTests : IDigestSource, IDisposable
         ReceiveVerdict();
         _node.Disk.Open($"/data/{StateDigests.MarkerFileName}", DiskOpen.Create).Dispose();
         _node.Disk.Open("/data/diverged/raft.meta", DiskOpen.Create).Dispose();
-        _node.Member.Step(server => digests.Start(server, isOrigin: false));
+        _node.Replica.Step(server => digests.Start(server, isOrigin: false));
 
         _computing.Single()(LoneMember.DigestAt(0));
-        _node.Member.Step(digests.Reload);
+        _node.Replica.Step(digests.Reload);
         Deliver(digests);
         _node.Time.Advance(TimeSpan.FromHours(2));
         Assert.That((changes, digests.NeedsAttention), Is.EqualTo((1, true)));
@@ -65,7 +66,7 @@ internal sealed class OwnDigestTests : IDigestSource, IDisposable
         StateDigests digests = Request(this);
         ReceiveVerdict(found == ComparisonOutcome.NoMajority
             ? new(found, _node.Applied, [], [2, 3]) : new(found, _node.Applied, [1, 2], [3]), majority: null);
-        _node.Member.Replica.Tick();
+        _node.Replica.Tick();
         Assert.That(digests.OpenDifference?.Outcome, Is.EqualTo(found));
 
         ReceiveVerdict(new(next, _node.Applied + 1, [], []), majority: null);
@@ -75,7 +76,7 @@ internal sealed class OwnDigestTests : IDigestSource, IDisposable
     [Test]
     public void TheOnlyVoterThatIsNotDiverged_IsConfirmed_ButIsNoQuorum()
     {
-        DigestRound round = new(1, _node.Member.Replica.ConfigurationAt(_node.Applied), [1], 0);
+        DigestRound round = new(1, _node.Replica.ConfigurationAt(_node.Applied), [1], 0);
         round.Add(1, LoneMember.DigestAt(1), isConfirmed: true);
         DigestVerdict verdict = round.Decide(new HashSet<int> { 2, 3 });
         Assert.That(verdict.Comparison.Outcome, Is.EqualTo(ComparisonOutcome.Inconclusive));
@@ -92,7 +93,7 @@ internal sealed class OwnDigestTests : IDigestSource, IDisposable
         _node.Receive(3, queue => DigestCodec.WriteReply(queue, index, null, isConfirmed: true));
         _node.Receive(3, queue => DigestCodec.WriteEmpty(queue, PeerFrame.ReloadWanted));
         if (isRemoved)
-            _node.Member.Step(server => server.RemoveMember(3, out _));
+            _node.Replica.Step(server => server.RemoveMember(3, out _));
 
         _node.Receive(2, queue => DigestCodec.WriteReply(queue, index, LoneMember.DigestAt(0), isConfirmed: false));
 
@@ -108,11 +109,11 @@ internal sealed class OwnDigestTests : IDigestSource, IDisposable
     {
         AgreeWithMajority();
         SnapshotId older = StoreSnapshot(new EntryId(1, 1));
-        _node.Member.Step(server => server.SnapshotTaken(older));
-        SnapshotId newer = StoreSnapshot(_node.Member.Replica.Loop.LastApplied);
+        _node.Replica.Step(server => server.SnapshotTaken(older));
+        SnapshotId newer = StoreSnapshot(_node.Replica.Loop.LastApplied);
         Assert.That(RequestSnapshot().SnapshotSize, Is.Null);
 
-        _node.Member.Step(server => server.SnapshotTaken(newer));
+        _node.Replica.Step(server => server.SnapshotTaken(newer));
         Assert.That(RequestSnapshot().SnapshotSize, Is.EqualTo(newer.Size));
     }
 
@@ -129,8 +130,8 @@ internal sealed class OwnDigestTests : IDigestSource, IDisposable
         if (verdict == "agreed, but is now disputed")
             ReceiveVerdict(new(ComparisonOutcome.NoMajority, _node.Applied + 1, [], [1, 2, 3]), majority: null);
 
-        SnapshotId snapshot = StoreSnapshot(_node.Member.Replica.Loop.LastApplied);
-        _node.Member.Step(server => server.SnapshotTaken(snapshot));
+        SnapshotId snapshot = StoreSnapshot(_node.Replica.Loop.LastApplied);
+        _node.Replica.Step(server => server.SnapshotTaken(snapshot));
         return RequestSnapshot().SnapshotSize is not null;
     }
 
@@ -165,12 +166,12 @@ internal sealed class OwnDigestTests : IDigestSource, IDisposable
     public void ADivergedMember_KeepsItsMarker_UntilItsStateIsReplaced()
     {
         _node.Disk.ReportedFreeBytes = 0;
-        StateDigests digests = _node.Member.Replica.Digests;
-        _node.Member.Step(digests.Reload);
+        StateDigests digests = _node.Replica.Digests;
+        _node.Replica.Step(digests.Reload);
         digests.JoinCopyThread(TimeSpan.FromMinutes(1));
         _node.Disk.ReportedFreeBytes = null;
         _node.Time.Advance(TimeSpan.FromSeconds(2));
-        _node.Member.Replica.Tick();
+        _node.Replica.Tick();
         Assert.That((digests.IsDiverged, _node.Disk.Exists("/data/raft.diverged")), Is.EqualTo((true, true)));
     }
 
@@ -178,18 +179,18 @@ internal sealed class OwnDigestTests : IDigestSource, IDisposable
     [TestCase(3, ExpectedResult = false)]
     public bool ARequestForASnapshot_CausesAComparison_UnlessItsMemberWasRemoved(int member)
     {
-        _node.Member.Step(server => server.RemoveMember(3, out _));
+        _node.Replica.Step(server => server.RemoveMember(3, out _));
         _node.Commit();
         _node.RunApplyLoop();
         StateDigests digests = AgreeWithMajority();
-        DigestCoordinator coordinator = new(_node.Member.Replica, digests, this, _node);
+        DigestCoordinator coordinator = new(_node.Replica, digests, this, _node);
         coordinator.OnVerdict(new DigestVerdict(digests.Latest!, null, TimeSpan.Zero));
-        SnapshotId snapshot = StoreSnapshot(_node.Member.Replica.Loop.LastApplied);
-        _node.Member.Step(server => server.SnapshotTaken(snapshot));
+        SnapshotId snapshot = StoreSnapshot(_node.Replica.Loop.LastApplied);
+        _node.Replica.Step(server => server.SnapshotTaken(snapshot));
 
-        _node.Member.Step(server => coordinator.OnSnapshotRequested(server, member));
+        _node.Replica.Step(server => coordinator.OnSnapshotRequested(server, member));
         _node.Time.Advance(TimeSpan.FromSeconds(2));
-        _node.Member.Step(coordinator.OnTick);
+        _node.Replica.Step(coordinator.OnTick);
         return _node.Sent.Exists(frame => PeerCodec.Kind(frame) == PeerFrame.DigestRequest);
     }
 
@@ -198,8 +199,8 @@ internal sealed class OwnDigestTests : IDigestSource, IDisposable
     {
         LoneMember node = new();
         node.Lead();
-        node.Member.Replica.Stop();
-        DivergenceFiles files = new(node.Member.Replica);
+        node.Replica.Stop();
+        DivergenceFiles files = new(node.Replica);
         Assert.That(() => files.Preserve(files.Folder), Throws.TypeOf<IOException>());
         Assert.That(files.IsIncomplete, Is.True);
     }
@@ -208,9 +209,9 @@ internal sealed class OwnDigestTests : IDigestSource, IDisposable
 
     private StateDigests Request(IDigestSource? source)
     {
-        StateDigests digests = _node.Member.Replica.Driver.Digests =
-            new(_node.Member.Replica, _node, new() { ProposalHeader = new([0xFF]), DigestSource = source });
-        _node.Receive(2, queue => DigestCodec.WriteRequest(queue, _node.Member.State.Term, _node.Applied));
+        StateDigests digests = _node.Replica.Driver.Digests =
+            new(_node.Replica, _node, new() { ProposalHeader = new([0xFF]), DigestSource = source });
+        _node.Receive(2, queue => DigestCodec.WriteRequest(queue, _node.Replica.State.Term, _node.Applied));
         _node.RunApplyLoop();
         return digests;
     }
@@ -226,21 +227,21 @@ internal sealed class OwnDigestTests : IDigestSource, IDisposable
     /// <summary>Replaces the snapshot file, but does not notify Raft. The file has one byte for each entry.</summary>
     private SnapshotId StoreSnapshot(EntryId last)
     {
-        using SnapshotStream file = _node.Member.Replica.Files!.Snapshots.Create(last);
+        using SnapshotStream file = _node.Replica.Files!.Snapshots.Create(last);
         file.Write(new byte[last.Index]);
         return file.Commit(checksum: 1)!.Value;
     }
 
     private void Deliver(StateDigests digests)
     {
-        _node.Member.Step(_ => digests.OnDelivered(_node.Applied));
+        _node.Replica.Step(_ => digests.OnDelivered(_node.Applied));
         _node.RunApplyLoop();
     }
 
     private PeerStatus RequestSnapshot()
     {
         _node.Receive(2, queue => DigestCodec.WriteEmpty(queue, PeerFrame.ReloadWanted));
-        return _node.Member.Inspect(server => server.Status().Peers, []).Single(peer => peer.Id == 2);
+        return _node.Replica.Read(server => server.Status().Peers, []).Single(peer => peer.Id == 2);
     }
 
     private void ReceiveVerdict() =>

@@ -22,7 +22,7 @@ internal sealed class StrayDigestTests
         LoneMember leader = new();
         leader.Lead();
         long index = leader.Applied;
-        StateDigests digests = leader.Member.Replica.Digests;
+        StateDigests digests = leader.Replica.Digests;
         _ = digests.CompareAsync();
         if (hasOwnDigest)
             leader.RunApplyLoop();
@@ -48,11 +48,11 @@ internal sealed class StrayDigestTests
         LoneMember node = new();
         node.Lead();
         long index = node.Applied - entriesAgo;
-        node.Member.Replica.Loop.Enqueue(() => node.Member.Replica.Loop.IsInstallingSnapshot = isInstalling);
-        node.Receive(2, queue => DigestCodec.WriteRequest(queue, node.Member.State.Term - termsAgo, index));
+        node.Replica.Loop.Enqueue(() => node.Replica.Loop.IsInstallingSnapshot = isInstalling);
+        node.Receive(2, queue => DigestCodec.WriteRequest(queue, node.Replica.State.Term - termsAgo, index));
         node.Receive(2, queue => Write(queue, Stray.Verdict, index)); // before this node has a digest
         node.RunApplyLoop();
-        Assert.That(node.Member.Replica.Digests.IsDiverged, Is.False);
+        Assert.That(node.Replica.Digests.IsDiverged, Is.False);
         return string.Concat(node.Sent.Where(frame => PeerCodec.Kind(frame) == PeerFrame.DigestReply)
             .Select(frame => frame[PeerCodec.HeaderSize + sizeof(long)] == 0 ? "refusal" : "digest"));
     }

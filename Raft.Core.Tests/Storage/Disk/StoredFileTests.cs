@@ -175,7 +175,7 @@ internal sealed class StoredFileTests
 
     private static RaftReplica ReplicaOn(ReplicaFiles files)
     {
-        RaftReplica replica = new LoneMember().Member.Replica;
+        RaftReplica replica = new LoneMember().Replica;
         replica.Open(files);
         return replica;
     }

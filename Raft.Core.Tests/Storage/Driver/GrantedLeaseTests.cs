@@ -17,14 +17,14 @@ internal sealed class GrantedLeaseTests
             new LeaseFile(before).Write(TimeSpan.FromMilliseconds(earlier));
 
         node.Lead();
-        LeaseFile file = new(node.Member.Replica.Files!);
+        LeaseFile file = new(node.Replica.Files!);
         for (int passed = 0; passed <= earlier + 2000; passed += 100)
         {
             if (passed <= earlier)
                 Assert.That(file.Read().TotalMilliseconds, Is.EqualTo(Math.Max(earlier, granted)), $"at {passed} ms");
 
             node.Time.Advance(TimeSpan.FromMilliseconds(100));
-            node.Member.Replica.Tick();
+            node.Replica.Tick();
             node.Commit();
         }
 

@@ -221,7 +221,7 @@ internal sealed class MemberFilesTests
         node.Lead();
         node.Disk.Open("/data/copy/state", DiskOpen.Create).Dispose();
         node.Disk.ReportedFreeBytes = 0;
-        Assert.Throws<IOException>(() => new DivergenceFiles(node.Member.Replica).Preserve("/data/copy"));
+        Assert.Throws<IOException>(() => new DivergenceFiles(node.Replica).Preserve("/data/copy"));
         Assert.That(node.Disk.List("/data/copy"), Is.EqualTo(["state"]));
     }
 

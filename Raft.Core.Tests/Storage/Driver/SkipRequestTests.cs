@@ -22,12 +22,12 @@ internal sealed class SkipRequestTests : IHoldHost, IDisposable
 
     long IHoldHost.Environment => 0;
 
-    private ReplicaFiles Files => _node.Member.Replica.Files!;
+    private ReplicaFiles Files => _node.Replica.Files!;
 
-    private ApplyGate Gate => _node.Member.Replica.Loop.Gate;
+    private ApplyGate Gate => _node.Replica.Loop.Gate;
 
     /// <summary>The report of a member that promises not to apply the entry.</summary>
-    private HoldReport Consent => default(HoldReport) with { Term = _node.Member.State.Term, Round = FirstRound };
+    private HoldReport Consent => default(HoldReport) with { Term = _node.Replica.State.Term, Round = FirstRound };
 
     [SetUp]
     public void Hold()
@@ -35,20 +35,20 @@ internal sealed class SkipRequestTests : IHoldHost, IDisposable
         _node.Lead();
         EntryHolds.RequestSkip(Files, _index = _node.Applied + 1, isForced: false);
         StartHolds();
-        _node.Member.Step(server => server.Propose(TestCounters.Add(1, 1), out _));
+        _node.Replica.Step(server => server.Propose(TestCounters.Add(1, 1), out _));
         _node.Commit();
     }
 
     [TearDown]
-    public void AssertRunning() => Assert.That(_node.Member.Replica.IsStarted, Is.True);
+    public void AssertRunning() => Assert.That(_node.Replica.IsStarted, Is.True);
 
-    public void Dispose() => ((IDisposable)_node).Dispose();
+    public void Dispose() => _node.Dispose();
 
     [Test]
     public void TheSkip_NeedsEveryPromiseOfThisTermAndRound()
     {
         _node.Time.Advance(TimeSpan.FromMilliseconds(100));
-        _node.Member.Replica.Tick();
+        _node.Replica.Tick();
         long last = Files.Log!.Last.Index;
         Receive(2, Consent);
         Receive(3, Consent with { Term = Consent.Term - 1 });
@@ -88,7 +88,7 @@ internal sealed class SkipRequestTests : IHoldHost, IDisposable
     {
         HoldReport early = Consent with { Request = new SkipRequest(1, _index + 1, IsForced: true) };
         Receive(2, early);
-        _node.Member.Step(server => server.Propose(TestCounters.Add(1, 1), out _));
+        _node.Replica.Step(server => server.Propose(TestCounters.Add(1, 1), out _));
         _node.Commit();
         Receive(2, early);
         Assert.That(new HoldFile(Files).Promise.Index, Is.Zero);
@@ -111,14 +111,14 @@ internal sealed class SkipRequestTests : IHoldHost, IDisposable
     public bool APromise_OutlastsAPollOfAnotherTerm_OrOneThatMayFollowAnUnseenSkip(int terms, int unseen)
     {
         Poll(5, promise: _index);
-        _node.Member.Step(server => _holds.OnPoll(server, new(server.Term + terms, 6, _index + unseen, 0, 0)));
+        _node.Replica.Step(server => _holds.OnPoll(server, new(server.Term + terms, 6, _index + unseen, 0, 0)));
         return new HoldFile(Files).Promise.Index == _index;
     }
 
     [Test]
     public void APollOfATermThatTheMemberHasNotReached_GetsNoPromise()
     {
-        _node.Member.Step(server => _holds.OnPoll(server, new(server.Term + 1, 5, 0, _index, 0)));
+        _node.Replica.Step(server => _holds.OnPoll(server, new(server.Term + 1, 5, 0, _index, 0)));
         Assert.That(new HoldFile(Files).Promise.Index, Is.Zero);
     }
 
@@ -142,9 +142,9 @@ internal sealed class SkipRequestTests : IHoldHost, IDisposable
     {
         _holds.Retry();
         Poll(5, promise: _index + 1);
-        _node.Member.Step(server => server.Propose(TestCounters.Add(1, 1), out _));
+        _node.Replica.Step(server => server.Propose(TestCounters.Add(1, 1), out _));
         _node.Commit();
-        Assert.That(_node.Member.Inspect(static server => server.HeldAt, 0), Is.EqualTo(_index + 1));
+        Assert.That(_node.Replica.Read(static server => server.HeldAt, 0), Is.EqualTo(_index + 1));
 
         Poll(6, promise: 0);
         _node.RunApplyLoop();
@@ -171,7 +171,7 @@ internal sealed class SkipRequestTests : IHoldHost, IDisposable
     public void AMemberThatRequestedNothing_RecordsASkipToo()
     {
         _holds.Retry();
-        _node.Member.Step(server => server.Propose(HoldCodec.SkipEntry(7, new(_index, 0)), out _));
+        _node.Replica.Step(server => server.Propose(HoldCodec.SkipEntry(7, new(_index, 0)), out _));
         _node.Commit();
         Assert.That(new HoldFile(Files).Skips.Select(skip => skip.Part.Index), Is.EqualTo([_index]));
     }
@@ -211,7 +211,7 @@ internal sealed class SkipRequestTests : IHoldHost, IDisposable
     [TestCase(0, ExpectedResult = true)]
     public bool AHeldMember_ReloadsOnlyFromALeaderThatHasAppliedTheEntry(int distance)
     {
-        _node.Member.Step(server => _holds.OnPoll(server, new(server.Term, 5, 0, 0, _index + distance)));
+        _node.Replica.Step(server => _holds.OnPoll(server, new(server.Term, 5, 0, 0, _index + distance)));
         return _holds.Reload();
     }
 
@@ -219,7 +219,7 @@ internal sealed class SkipRequestTests : IHoldHost, IDisposable
     public void AnOfflineReplay_SkipsWhatIsRequestedOrLogged()
     {
         EntryPart logged = new(_index + 5, 0);
-        _node.Member.Step(server => server.Propose(HoldCodec.SkipEntry(7, logged), out _));
+        _node.Replica.Step(server => server.Propose(HoldCodec.SkipEntry(7, logged), out _));
         IsOffline = true;
         StartHolds();
         Assert.That((_holds.IsSkipped(new(_index, 0)), _holds.IsSkipped(logged)), Is.EqualTo((true, true)));
@@ -281,7 +281,7 @@ internal sealed class SkipRequestTests : IHoldHost, IDisposable
         _oldMember = isOld ? 2 : 0;
         EntryId last = Files.Log!.Last, next = new(last.Term + 1, last.Index + 1);
         LogEntry[] entries = [new(next, EntryType.Application, 0, TestCounters.Add(1, 1))];
-        _node.Member.Step(server => server.Receive(2, new AppendRequest(next.Term, 2, last, next.Index, 0, entries)));
+        _node.Replica.Step(server => server.Receive(2, new AppendRequest(next.Term, 2, last, next.Index, 0, entries)));
         _node.Commit();
         Receive(3, Consent with { Request = new SkipRequest(1, _index, IsForced: true) });
         Assert.That(_holds.SkipAsync(_index, isForced: false).IsCompleted, Is.EqualTo(isOld));
@@ -292,7 +292,7 @@ internal sealed class SkipRequestTests : IHoldHost, IDisposable
     public void ASkipThatIsDecidedDuringATransfer_IsProposedAfterIt()
     {
         _ = _holds.SkipAsync(_index, isForced: false);
-        _node.Member.Step(static server => server.TransferLeadership(2));
+        _node.Replica.Step(static server => server.TransferLeadership(2));
         Receive(2, Consent);
         Receive(3, Consent);
         Assert.That(Files.Log!.Last.Index, Is.EqualTo(_index));
@@ -307,7 +307,7 @@ internal sealed class SkipRequestTests : IHoldHost, IDisposable
     public bool AHeldLeader_HandsOverOnlyToAMemberThatGetsFurther(bool isHeld, int distance)
     {
         Receive(2, Consent with { IsHeld = isHeld, Current = EntryPart.PositionOf(_index + distance, 0) });
-        return _node.Member.Inspect(static server => server.Status().IsTransferring, false);
+        return _node.Replica.Read(static server => server.Status().IsTransferring, false);
     }
 
     [Test]
@@ -356,7 +356,7 @@ internal sealed class SkipRequestTests : IHoldHost, IDisposable
 
         long next = _index + 1;
         Gate.Mark = MarkAfter((next, false), (next, false));
-        _node.Member.Step(server => _holds.OnPoll(server, new(server.Term, 5, 0, isPromised ? next : 0, next)));
+        _node.Replica.Step(server => _holds.OnPoll(server, new(server.Term, 5, 0, isPromised ? next : 0, next)));
         return Gate.Mark.IsHeld;
     }
 
@@ -374,7 +374,7 @@ internal sealed class SkipRequestTests : IHoldHost, IDisposable
     public void AfterItsRunningCommandWasSkipped_AMemberAnswersNoPoll()
     {
         Gate.Mark.Begin(EntryPart.PositionOf(_index, 0));
-        _node.Member.Step(server => server.Propose(HoldCodec.SkipEntry(7, new(_index, EntryPart.Whole)), out _));
+        _node.Replica.Step(server => server.Propose(HoldCodec.SkipEntry(7, new(_index, EntryPart.Whole)), out _));
         _node.Commit();
         Run(200);
         Poll(9, promise: _index + 1);
@@ -423,26 +423,26 @@ internal sealed class SkipRequestTests : IHoldHost, IDisposable
         for (int passed = 0; passed < milliseconds; passed += 100)
         {
             _node.Time.Advance(TimeSpan.FromMilliseconds(100));
-            _node.Member.Replica.Tick();
+            _node.Replica.Tick();
             _node.Commit();
         }
     }
 
-    private void Depose() => _node.Member.Step(
+    private void Depose() => _node.Replica.Step(
         static server => server.Receive(2, new AppendReply(server.Term + 1, false, 0, default, 0, 2)));
 
     private int CountSent(PeerFrame kind) => _node.Sent.Count(frame => PeerCodec.Kind(frame) == kind);
 
     private void StartHolds()
     {
-        _node.Member.Replica.Driver.Holds = _holds =
-            new(_node.Member.Replica, this, _node, new() { ProposalHeader = new([0xFF]) });
+        _node.Replica.Driver.Holds = _holds =
+            new(_node.Replica, this, _node, new() { ProposalHeader = new([0xFF]) });
         _holds.Open();
-        _node.Member.Step(_holds.Start);
+        _node.Replica.Step(_holds.Start);
     }
 
     private void Receive(int from, HoldReport report) => _node.Receive(from, queue => HoldCodec.Write(queue, report));
 
     private void Poll(long round, long promise, long decidedThrough = 0) =>
-        _node.Member.Step(server => _holds.OnPoll(server, new(server.Term, round, decidedThrough, promise, 0)));
+        _node.Replica.Step(server => _holds.OnPoll(server, new(server.Term, round, decidedThrough, promise, 0)));
 }

@@ -26,7 +26,7 @@ internal sealed class NodeFileTests
         node.Lead();
         using DurableState<long> state = OpenDatabase(node, $":1:{node.Applied + distance}");
         return new StateMachineSnapshots<long>(new TestCounters(), state, VersionOf(node), new(null), new(),
-            new(TimeSpan.Zero, NullLogger.Instance), () => node.Member.Replica, node.Options).BlockedReason is not null;
+            new(TimeSpan.Zero, NullLogger.Instance), () => node.Replica, node.Options).BlockedReason is not null;
     }
 
     [Test]
@@ -65,7 +65,7 @@ internal sealed class NodeFileTests
         node.Lead();
         using LogLines log = new();
         using Affinity.Scope role = Affinity.Enter(ThreadRole.Apply);
-        RefusalRecord record = new(node.Member.Replica.Files!, log);
+        RefusalRecord record = new(node.Replica.Files!, log);
         for (int index = 1; index <= 3; index++)
         {
             node.Disk.FailAt = index < 3 ? node.Disk.Steps + 1 : 0;
@@ -73,7 +73,7 @@ internal sealed class NodeFileTests
         }
 
         Assert.That(log.Lines.Single(), Does.StartWith("Cannot write"));
-        record = new(node.Member.Replica.Files!, log);
+        record = new(node.Replica.Files!, log);
         Assert.Throws<InvalidOperationException>(() => record.OnAccepted(1));
     }
 
@@ -81,7 +81,7 @@ internal sealed class NodeFileTests
 
     private static DurableState<long> OpenDatabase(LoneMember node, string afterStoreId)
     {
-        ReplicaFiles files = node.Member.Replica.Files!;
+        ReplicaFiles files = node.Replica.Files!;
         DurableState<long> state = new(
             new DurableListMachine(1, new EntryLedger(), [($"{files.Identity.StoreId:x}{afterStoreId}", [])]),
             VersionOf(node), node.Options with { Disk = node.Disk });

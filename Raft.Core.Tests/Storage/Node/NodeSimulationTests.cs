@@ -1,6 +1,5 @@
 using NUnit.Framework;
 using Raft.Storage.Node;
-using SimulatedProcess = Raft.Core.Tests.Harness.SimulatedProcess;
 
 namespace Raft.Core.Tests.Storage.Node;
 
@@ -30,28 +29,23 @@ public sealed class NodeSimulationTests
     [TestCase(5, 2.25)]
     public void OnSlowLinks_NoCallWaitsForAnothersRoundTrip(int nodes, double atFollower)
     {
-        const int roundTrip = 60;
+        TimeSpan roundTrip = TimeSpan.FromMilliseconds(60);
         using NodeWorld world = new(new NodeWorldSettings(2)
         {
             Nodes = nodes,
             FaultInterval = 0,
-            Distance = roundTrip / 2,
-            MaxLatency = 0,
-            SlowSync = 2,
+            LinkDelay = roundTrip / 2,
+            NetworkLatency = TimeSpan.Zero,
+            SlowSync = TimeSpan.Zero,
             SnapshotInterval = 1_000_000,
             HasOnlyShortWrites = true,
         });
-        world.Run(2000);
+        world.RunFor(2000);
         List<(bool Leads, bool IsRead, double RoundTrips)> calls = [];
-        foreach (SimulatedProcess node in world.Nodes)
-            node.Clients.Succeeded = (isRead, time) => calls.Add((node.Leads, isRead, (double)time / roundTrip));
+        foreach (CheckedNode node in world.Nodes)
+            node.Clients.Succeeded = (isRead, time) => calls.Add((node.IsLeader, isRead, time / roundTrip));
 
-        for (int i = 0; i < 1500; i++)
-        {
-            world.Run(1);
-            Array.ForEach(world.Nodes, node => node.Clients.CollectResults());
-        }
-
+        world.RunFor(1500);
         Assert.That(Median(leads: true, isRead: false), Is.InRange(1, 1.25));
         Assert.That(Median(leads: true, isRead: true), Is.InRange(1, 1.25));
         Assert.That(Median(leads: false, isRead: false), Is.InRange(1, atFollower));
@@ -65,8 +59,9 @@ public sealed class NodeSimulationTests
         }
     }
 
-    [Test]
-    public void Proposals_KeepTheirOrderThroughALongOutage([Values(1, 4)] int seed) => Assert.That(
+    [TestCase(1)]
+    [TestCase(4, Category = "Long")]
+    public void Proposals_KeepTheirOrderThroughALongOutage(int seed) => Assert.That(
         NodeWorld.Play(new NodeWorldSettings(seed) { FaultInterval = 0, HasLongOutage = true }), Is.Null);
 
     [TestCase(NodeCodec.FollowerCommitVersion, 1)]
@@ -78,16 +73,16 @@ public sealed class NodeSimulationTests
         {
             FaultInterval = 0,
             CallInterval = 1_000_000,
-            MaxLatency = 0,
-            SlowSync = 2,
-            Distance = RoundTrip / 2,
+            NetworkLatency = TimeSpan.Zero,
+            SlowSync = TimeSpan.Zero,
+            LinkDelay = TimeSpan.FromMilliseconds(RoundTrip / 2),
             Protocol = protocol,
         });
-        world.Run(3000);
+        world.RunFor(3000);
         LatencyChecks latency = new(world);
-        SimulatedProcess follower = world.Nodes.First(node => !node.Leads);
+        CheckedNode follower = world.Nodes.First(node => !node.IsLeader);
 
-        foreach (SimulatedProcess reader in world.Nodes)
+        foreach (CheckedNode reader in world.Nodes)
         {
             Assert.That(latency.AnswerTime([follower], follower.Clients.WriteShort),
                 Is.InRange(roundTrips * RoundTrip, (roundTrips * RoundTrip) + (RoundTrip / 4)));
@@ -99,11 +94,11 @@ public sealed class NodeSimulationTests
     public void AnIdleCluster_KeepsItsLeaderWithFewTicks()
     {
         using NodeWorld world = StartIdle();
-        SimulatedProcess leader = world.Nodes.Single(node => node.Leads);
+        CheckedNode leader = world.Nodes.Single(node => node.IsLeader);
         int before = world.Nodes.Sum(node => node.TickCount);
-        world.Run(20_000);
+        world.RunFor(20_000);
 
-        Assert.That(leader.Leads);
+        Assert.That(leader.IsLeader);
         Assert.That(world.Nodes.Sum(node => node.TickCount) - before, Is.LessThan(150), "4000 without sleep");
     }
 
@@ -111,27 +106,28 @@ public sealed class NodeSimulationTests
     public void AProposal_DoesNotWaitOutTheIntervalOfAFrozenIdleLeader()
     {
         using NodeWorld world = StartIdle();
-        world.Nodes.Single(node => node.Leads).Pause(10_000);
+        world.Nodes.Single(node => node.IsLeader).Pause();
         long before = world.Ledger.Acknowledged;
-        SimulatedCallers callers = world.Nodes.First(node => !node.Leads).Clients;
-        callers.WriteShort();
-        world.Run(6 * world.Settings.ElectionTimeout);
-        callers.CollectResults();
+        world.Nodes.First(node => !node.IsLeader).Clients.WriteShort();
+        world.RunFor(6 * world.Settings.ElectionTimeout);
 
         Assert.That(world.Ledger.Acknowledged, Is.GreaterThan(before));
     }
 
     /// <summary>The offsets hit segment headers, records, snapshots and both copies of the metadata.</summary>
-    [Test]
-    public void DamageOnAllDisks_IsRepairedBeforeAPowerFailure([Range(1, 4)] int seed)
+    [TestCase(1)]
+    [TestCase(2, Category = "Long")]
+    [TestCase(3, Category = "Long")]
+    [TestCase(4, Category = "Long")]
+    public void DamageOnAllDisks_IsRepairedBeforeAPowerFailure(int seed)
     {
         using NodeWorld world = new(
             new NodeWorldSettings(seed) { FaultInterval = 0, CallInterval = 60, SnapshotInterval = 1_000_000 });
-        world.Run(2000);
+        world.RunFor(2000);
         foreach (int offset in (int[])[20, 4096 + 20])
         {
             Array.ForEach(world.Nodes, node => node.FlipBits(offset));
-            world.Run(4000);
+            world.RunFor(4000);
         }
 
         Array.ForEach(world.Nodes, node => node.Crash(CrashKind.Lost));
@@ -143,13 +139,14 @@ public sealed class NodeSimulationTests
     public void ARead_SurvivesALeaderChange()
     {
         using NodeWorld world = new(new NodeWorldSettings(1) { FaultInterval = 0 });
-        world.Run(2000);
-        SimulatedProcess leader = world.Nodes.First(node => node.Leads);
+        world.RunFor(2000);
+        CheckedNode leader = world.Nodes.First(node => node.IsLeader);
         ReadRequest<long> request = new(static () => 0);
-        world.Nodes.First(node => node != leader)
-            .Do(member => member.Step(server => member.Read(server, new Queue<Request>([request]))));
+        CheckedNode follower = world.Nodes.First(node => node != leader);
+        NodeMember member = follower.Node.Member;
+        follower.Run(() => member.Step(server => member.Read(server, new Queue<Request>([request]))));
         leader.Crash(CrashKind.Killed);
-        world.Run(3000);
+        world.RunFor(3000);
 
         Assert.That(request.Verdict, Is.EqualTo(Verdict.Done));
     }
@@ -162,32 +159,28 @@ public sealed class NodeSimulationTests
     public void ResetsOfConnections_DoNotStopTheCluster([Range(1, 5)] int seed)
     {
         using NodeWorld world = new(new NodeWorldSettings(seed) { FaultInterval = 0, CallInterval = 60 });
-        world.Run(2000);
-        long acknowledged = 0, since = world.Now, longest = 0;
-        for (long reset = world.Now; world.Now < 22_000; world.Run(1))
+        world.RunFor(2000);
+        (TimeSpan since, TimeSpan longest) = (world.Now, TimeSpan.Zero);
+        foreach (CheckedNode node in world.Nodes)
+            node.Clients.Succeeded = (_, _) => EndSilence();
+
+        for (TimeSpan end = world.Now + TimeSpan.FromSeconds(20); world.Now < end;)
         {
-            if (world.Now >= reset)
-            {
-                reset = world.Now + world.Random.Next(20, 300);
-                (int a, int b) = (world.Random.Next(1, 4), world.Random.Next(1, 4));
-                world[a].Links!.Break(b);
-                world[b].Links!.Break(a);
-            }
-
-            if (world.Ledger.Acknowledged != acknowledged)
-                (acknowledged, since) = (world.Ledger.Acknowledged, world.Now);
-
-            longest = Math.Max(longest, world.Now - since);
+            world.Network.Reset(world.Random.Next(1, 4), world.Random.Next(1, 4));
+            world.RunFor(world.Random.Next(20, 300));
         }
 
-        Assert.That(longest, Is.LessThan(1000), "milliseconds without an answer");
+        EndSilence();
+        Assert.That(longest, Is.LessThan(TimeSpan.FromSeconds(1)), "the time without an answer");
+
+        void EndSilence() => (longest, since) = (world.Now - since > longest ? world.Now - since : longest, world.Now);
     }
 
     private static NodeWorld StartIdle()
     {
         NodeWorld world = new(
             new NodeWorldSettings(2) { FaultInterval = 0, CallInterval = 100_000_000, IdleHeartbeats = 20 });
-        world.Run(3000);
+        world.RunFor(3000);
         return world;
     }
 }

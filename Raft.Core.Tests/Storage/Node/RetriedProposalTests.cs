@@ -28,52 +28,41 @@ internal sealed class RetriedProposalTests
     [Test]
     public void An_unknown_outcome_outlasts_every_refusal([Values] Retry retry, [Values] Ending ending)
     {
-        LoneMember node = new();
-        using RequestQueue queue = new(node.Member, node.Options, static _ => false, static request =>
-            request.MayBeApplied ? new RaftOutcomeUnknownException("") : new RaftUnavailableException(""));
-        Request<long> request = PlantRequest(node, queue);
-        Task<long> call = queue.ProposeAsync<long>([1], Guid.NewGuid(), default);
+        using SimulatedNodes<long> cluster = new(2, _ => new TestCounters());
+        SimulatedRaftNode<long> alone = cluster[2]; // it finds no cluster, so the test answers in place of Raft
+        alone.Start();
+        RaftNodeOptions options = alone.Begin(_ => new RaftNodeOptions { Directory = "", Address = "" });
+        Request? abandoned = null;
+        RequestQueue queue = alone.Begin(node => new RequestQueue(node.Member, options, static _ => false, request =>
+            (abandoned = request).MayBeApplied
+                ? new RaftOutcomeUnknownException("") : new RaftUnavailableException("")));
+
+        // An expired call reveals the pool. It gets an object as a call leaves it that succeeded at its second attempt.
+        Assert.That(() => alone.Call(_ => queue.ProposeAsync<long>([1], null, default)), Throws.Exception);
+        Request<long> request = new() { Pool = abandoned!.Pool, MayBeApplied = true };
+        request.Pool!.Push(request);
+        Task<long> call = alone.Begin(_ => queue.ProposeAsync<long>([1], Guid.NewGuid(), default));
         Assert.That(request.Task, Is.SameAs(call));
 
         if (retry is Retry.ByForwarder or Retry.ByBoth)
             Assert.That(request.TryRepeat());
 
         if (retry is Retry.ByQueue or Retry.ByBoth)
-            request.Lose();
+            alone.Run(request.Lose);
 
-        RunPool(node);
+        cluster.RunFor(1);
         Assert.That(call.IsCompleted, Is.False);
-        Action end = ending switch
+        alone.Run(ending switch
         {
             Ending.NoLeader => () => request.Refuse(ProposeResult.NotLeader),
             Ending.DiskIsFull => () => request.Refuse(ProposeResult.NoRoom),
             Ending.TooLarge => () => request.Refuse(ProposeResult.TooLarge),
-            Ending.Deadline => () => node.Time.Advance(node.Options.Timeout),
-            _ => queue.Dispose,
-        };
-        end();
-        RunPool(node);
+            Ending.Stop => queue.Dispose,
+            _ => static () => { },
+        });
+        cluster.RunFor(ending == Ending.Deadline ? options.Timeout : TimeSpan.FromMilliseconds(1));
 
         Assert.That(call.Exception?.InnerException, retry == Retry.None
             ? Is.TypeOf<RaftUnavailableException>() : Is.TypeOf<RaftOutcomeUnknownException>());
-    }
-
-    /// <summary>
-    /// Puts the object for the next proposal into the queue's pool, so that the test can answer it in place of Raft. It
-    /// is as a call leaves it that succeeded at its second attempt. A cancelled call reveals the pool.
-    /// </summary>
-    private static Request<long> PlantRequest(LoneMember node, RequestQueue queue)
-    {
-        _ = queue.ProposeAsync<long>([1], null, new CancellationToken(canceled: true));
-        Request<long> request = new() { Pool = node.Pool.OfType<Request>().Single().Pool, MayBeApplied = true };
-        RunPool(node);
-        request.Pool!.Push(request);
-        return request;
-    }
-
-    private static void RunPool(LoneMember node)
-    {
-        while (node.Pool.TryDequeue(out IThreadPoolWorkItem? work))
-            work.Execute();
     }
 }

@@ -21,7 +21,7 @@ public sealed class VersionCoordinatorTests
         LoneMember lone = new();
         lone.Lead();
         VersionCoordinator versions = Coordinator(lone, own, id => id == 2 ? second : third);
-        return lone.Member.Inspect(server => versions.FindNext(server, protocol), -1);
+        return lone.Replica.Read(server => versions.FindNext(server, protocol), -1);
     }
 
     [Test]
@@ -30,9 +30,9 @@ public sealed class VersionCoordinatorTests
         LoneMember lone = new();
         lone.Lead();
         VersionCoordinator versions = Coordinator(lone, 2, _ => 2);
-        lone.Member.Step(server => versions.OnProposed(server, 2));
-        Assert.That(lone.Member.Inspect(server => versions.FindNext(server, NodeCodec.Version), -1), Is.Zero);
-        Assert.That(lone.Member.Inspect(versions.RequiredToJoin, -1), Is.EqualTo(2));
+        lone.Replica.Step(server => versions.OnProposed(server, 2));
+        Assert.That(lone.Replica.Read(server => versions.FindNext(server, NodeCodec.Version), -1), Is.Zero);
+        Assert.That(lone.Replica.Read(versions.RequiredToJoin, -1), Is.EqualTo(2));
     }
 
     [Test]
@@ -42,13 +42,13 @@ public sealed class VersionCoordinatorTests
         lone.Lead();
         for (int step = 0; step < 6; step++)
         {
-            lone.Member.Step(server => server.Periodic(server.Options.ElectionTimeout / 4));
+            lone.Replica.Step(server => server.Periodic(server.Options.ElectionTimeout / 4));
             lone.Commit(); // node 2 answers
         }
 
         VersionCoordinator versions = Coordinator(lone, 2, _ => 2);
-        Assert.That(lone.Member.State.Role, Is.EqualTo(RaftRole.Leader));
-        Assert.That(lone.Member.Inspect(server => versions.FindNext(server, NodeCodec.Version), -1), Is.Zero);
+        Assert.That(lone.Replica.State.Role, Is.EqualTo(RaftRole.Leader));
+        Assert.That(lone.Replica.Read(server => versions.FindNext(server, NodeCodec.Version), -1), Is.Zero);
     }
 
     [TestCase(2, 2, 2, ExpectedResult = 2)]
@@ -60,15 +60,15 @@ public sealed class VersionCoordinatorTests
         LoneMember lone = new();
         lone.Lead();
         VersionCoordinator versions = Coordinator(lone, 2, _ => 2);
-        lone.Member.Step(_ =>
+        lone.Replica.Step(_ =>
         {
             versions.Reports.Own = new VersionReport(own, 0, 0);
             versions.Reports.Receive(2, new VersionReport(second, 0, 0));
             versions.Reports.Receive(3, new VersionReport(third, 0, 0));
         });
-        Assert.That(lone.Member.Inspect(server => versions.FindNext(server, NodeCodec.Version, isNewCluster: true), -1),
+        Assert.That(lone.Replica.Read(server => versions.FindNext(server, NodeCodec.Version, isNewCluster: true), -1),
             Is.EqualTo(2));
-        return lone.Member.Inspect(server => versions.FindNext(server, NodeCodec.Version), -1);
+        return lone.Replica.Read(server => versions.FindNext(server, NodeCodec.Version), -1);
     }
 
     [Test]
@@ -78,7 +78,7 @@ public sealed class VersionCoordinatorTests
         lone.Lead();
         VersionCoordinator versions = Coordinator(lone, 2, id => id == 2 ? 2 : third);
         versions.Reports.Own = default;
-        lone.Member.Step(server => versions.FindNext(server, NodeCodec.Version));
+        lone.Replica.Step(server => versions.FindNext(server, NodeCodec.Version));
         Assert.That(versions.HoldsCalls, Is.EqualTo(third == 2));
     }
 
@@ -87,10 +87,11 @@ public sealed class VersionCoordinatorTests
     {
         LoneMember lone = new();
         lone.Lead();
-        VersionReports reports = new(lone.Options with { ApplicationVersion = offer }, lone) { Own = new(3, 1, 2) };
+        VersionReports reports = new(lone.Options with { ApplicationVersion = offer }, lone, _ => NodeCodec.Version);
+        reports.Own = new VersionReport(3, 1, 2);
         lone.Sent.Clear();
-        lone.Member.Step(reports.Send);
-        lone.Member.Step(reports.Send);
+        lone.Replica.Step(reports.Send);
+        lone.Replica.Step(reports.Send);
 
         Assert.That(lone.Sent.Where(frame => PeerCodec.Kind(frame) == PeerFrame.VersionReport).Select(Read),
             Is.EqualTo(Enumerable.Repeat(reports.Own, offer == 0 ? 0 : 2)));
@@ -126,8 +127,8 @@ public sealed class VersionCoordinatorTests
     private static VersionCoordinator Coordinator(LoneMember lone, int own, Func<int, int?> offerOf)
     {
         RaftNodeOptions options = lone.Options with { ApplicationVersion = own };
-        VersionReports reports = new(options, lone) { Own = new VersionReport(own, 0, 0) };
-        lone.Member.Step(_ =>
+        VersionReports reports = new(options, lone, _ => NodeCodec.Version) { Own = new VersionReport(own, 0, 0) };
+        lone.Replica.Step(_ =>
         {
             for (int member = 2; member <= 3; member++)
                 reports.Receive(member, new VersionReport(offerOf(member) ?? 0, 0, 0));

@@ -16,8 +16,8 @@ internal sealed class CompetingSnapshotTests
     {
         LoneMember node = new();
         node.Lead();
-        SnapshotManager snapshots = node.Member.Replica.Snapshots;
-        ClusterConfiguration members = node.Member.Replica.ConfigurationAt(node.Applied);
+        SnapshotManager snapshots = node.Replica.Snapshots;
+        ClusterConfiguration members = node.Replica.ConfigurationAt(node.Applied);
         StateCopy copy = new(new EntryId(9, 9), 0, members,
             fault == "magic" ? (NodeSnapshotContent)9 : NodeSnapshotContent.State, state => state.Write(new byte[12]));
         using MemoryStream written = new();
@@ -27,11 +27,11 @@ internal sealed class CompetingSnapshotTests
         SnapshotId id = new(copy.Last, file.Length, fault == "id" ? 0 : checksum);
 
         Task<string?> earlier = snapshots.TakeAsync(keepsTail: true);
-        node.Member.Step(server => server.Receive(2, new SnapshotRequest(9, 2, id, 0, 0, 0, members.Encode(), file)));
+        node.Replica.Step(server => server.Receive(2, new SnapshotRequest(9, 2, id, 0, 0, 0, members.Encode(), file)));
         node.RunApplyLoop();
         Assert.That(await earlier.WaitAsync(TimeSpan.FromMinutes(1)), Does.Contain("loading"));
         Assert.That(snapshots.Latest, Is.EqualTo(fault == "none" ? id : default));
-        Assert.That((node.Applied == 9, node.Member.Replica.IsStarted), Is.EqualTo((fault == "none", true)));
+        Assert.That((node.Applied == 9, node.Replica.IsStarted), Is.EqualTo((fault == "none", true)));
     }
 
     [Test]

@@ -17,6 +17,9 @@ internal sealed class FaultyFile
 
     public long Length => _seen.Count;
 
+    /// <summary>The length after a power cut that loses all unsynced changes.</summary>
+    public long DurableLength => _durable.Count;
+
     public FaultyFile Clone() => new() { _durable = [.. _durable], _seen = [.. _seen] };
 
     public int Read(Span<byte> buffer, long offset)

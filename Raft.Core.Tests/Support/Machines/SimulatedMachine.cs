@@ -95,7 +95,7 @@ internal abstract class SimulatedMachine(SimulatedWorld world, int id)
         Disk.Crash(kind, world.Random);
         MarkFile = kind == CrashKind.Killed ? MarkFile : new byte[ApplyMark.Length];
         world.Network.OnProcessEnded(process, hasPower: kind == CrashKind.Killed);
-        CleanUp(process);
+        CleanUp(process, kind);
     });
 
     /// <summary>The machine and its disk are lost for good.</summary>
@@ -149,11 +149,19 @@ internal abstract class SimulatedMachine(SimulatedWorld world, int id)
     public void OnPowerCut()
     {
         Process!.Kill();
-        world.Scheduler.After(TimeSpan.Zero, null, () => Crash(CrashKind.Torn));
+        world.Scheduler.After(TimeSpan.Zero, null, () => Crash(DrawPowerCut()));
     }
 
     /// <summary>Whether this thread mostly waits, and never in the middle of a change to the node's state.</summary>
     public virtual bool WaitsBetweenChanges(string thread) => false;
+
+    /// <summary>How long a thread that was woken waits for the processor. The log's maintenance may starve.</summary>
+    public virtual TimeSpan WakeUpLatency(string thread) => world.RandomTime(
+        thread == SimulatedProcess.MaintenanceThread && world.Random.Next(4) == 0
+            ? world.Settings.ElectionTimeout : world.Settings.ThreadLatency);
+
+    /// <summary>Adjusts the settings of the log further.</summary>
+    public virtual RaftLogOptions Configure(RaftLogOptions options) => options;
 
     /// <summary>Does what the log's thread would do next.</summary>
     public virtual void AfterEvent()
@@ -170,9 +178,12 @@ internal abstract class SimulatedMachine(SimulatedWorld world, int id)
         }, SimulatedProcess.LogThread);
     }
 
+    /// <summary>What a power cut in the middle of an event leaves of the unsynced changes.</summary>
+    protected virtual CrashKind DrawPowerCut() => CrashKind.Torn;
+
     /// <summary>Runs the program in a new process.</summary>
     protected abstract void Launch(SimulatedProcess process);
 
     /// <summary>Releases what a killed process has left.</summary>
-    protected abstract void CleanUp(SimulatedProcess process);
+    protected abstract void CleanUp(SimulatedProcess process, CrashKind kind);
 }

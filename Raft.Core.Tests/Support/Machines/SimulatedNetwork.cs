@@ -31,6 +31,14 @@ internal sealed class SimulatedNetwork
     /// <summary>Nothing passes in this direction until <see cref="Heal"/>; as in TCP, it waits.</summary>
     public void Cut(int from, int to) => _cuts.Add((from, to));
 
+    /// <summary>Ends one cut.</summary>
+    public void Join(int from, int to)
+    {
+        _cuts.Remove((from, to));
+        foreach (SimulatedSocket socket in _sockets.Where(one => (one.NodeId, one.Peer.NodeId) == (from, to)))
+            _world.Scheduler.After(Latency(from, to), null, socket.Arrive);
+    }
+
     /// <summary>Cuts the given nodes off from all others, in both directions. Their clients still reach them.</summary>
     public void Partition(params int[] side)
     {
@@ -42,6 +50,14 @@ internal sealed class SimulatedNetwork
                 Cut(outside.Id, inside);
             }
         }
+    }
+
+    /// <summary>Cuts a node off, and resets its connections to the others.</summary>
+    public void Isolate(int node)
+    {
+        Partition(node);
+        foreach (SimulatedMachine other in _world.Machines)
+            Reset(node, other.Id);
     }
 
     /// <summary>Adds to the latency in one direction until <see cref="Heal"/>.</summary>

@@ -13,7 +13,8 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
     /// <summary>The thread that writes and syncs the log.</summary>
     public const string LogThread = "log";
 
-    private const string MaintenanceThread = "log maintenance";
+    /// <summary>The thread of the log's background work.</summary>
+    public const string MaintenanceThread = "log maintenance";
 
     // Small, so that a few requests make the log rotate and let a snapshot free it.
     private const int SegmentBytes = 16 * 1024;
@@ -55,11 +56,15 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
 
     public IDisk Disk { get; }
 
+    public TaskScheduler Pool => this;
+
     public NameCache Names { get; }
 
     public byte[]? MarkFile => IsAlive ? Machine.MarkFile : null;
 
     public int? LongAppendBytes => _world.Settings.LongAppendBytes;
+
+    public int? LargeProposalBytes => _world.Settings.LargeProposalBytes;
 
     /// <summary>Whether it is stopped as by SIGSTOP. Its events run when that ends.</summary>
     public bool IsPaused
@@ -87,7 +92,8 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
             RunNow(work, thread);
     }
 
-    private void RunNow(Action work, string thread)
+    /// <summary>Runs an event in this process, however busy its processor is.</summary>
+    public void RunNow(Action work, string thread)
     {
         if (!IsAlive)
             return;
@@ -114,14 +120,14 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
         _isCleaningUp = false;
     }
 
-    public RaftLogOptions Configure(RaftLogOptions options) => options with
+    public RaftLogOptions Configure(RaftLogOptions options) => Machine.Configure(options with
     {
         HasThread = false,
-        Schedule = RunInBackground,
+        Schedule = work => Schedule(MaintenanceThread, work),
         MaxFillRate = 0,
         SegmentBytes = SegmentBytes,
         LargeEntryBytes = LongAppendBytes ?? options.LargeEntryBytes,
-    };
+    });
 
     /// <summary>Lets the log's thread wait until a disk of limited bandwidth has taken so many bytes.</summary>
     public void WaitForDisk(long bytes)
@@ -159,7 +165,7 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
         if (thread == TermWriter.ThreadName)
             SaveTermLater(work);
         else
-            _scheduler.After(WakeUpLatency(), this, work, thread);
+            _scheduler.After(Machine.WakeUpLatency(thread), this, work, thread);
     }
 
     public bool Block(Func<bool> condition, TimeSpan timeout)
@@ -256,11 +262,6 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
     protected override IEnumerable<Task> GetScheduledTasks() => [];
 
     private TimeSpan WakeUpLatency() => _world.RandomTime(_world.Settings.ThreadLatency);
-
-    /// <summary>Simulates a thread pool that is sometimes starved.</summary>
-    private void RunInBackground(Action work) => _scheduler.After(
-        Random.Next(4) > 0 ? WakeUpLatency() : _world.RandomTime(_world.Settings.ElectionTimeout), this, work,
-        MaintenanceThread);
 
     /// <summary>The two syncs of the term and vote hold a lock, so their time passes before the work begins.</summary>
     private void SaveTermLater(Action work) =>

@@ -13,14 +13,19 @@ internal sealed class SimulatedTime(Scheduler scheduler, SimulatedProcess proces
 
     public override DateTimeOffset GetUtcNow() => Start + scheduler.Now + process.Machine.ClockSkew;
 
-    public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
+    public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period) =>
+        CreateTimer(() => callback(state), dueTime, period, lateness: TimeSpan.Zero);
+
+    /// <summary>Creates a timer that always rings late.</summary>
+    public ITimer CreateTimer(Action callback, TimeSpan dueTime, TimeSpan period, TimeSpan lateness)
     {
-        SimulatedTimer timer = new(scheduler, process, () => callback(state));
+        SimulatedTimer timer = new(scheduler, process, callback, lateness);
         timer.Change(dueTime, period);
         return timer;
     }
 
-    private sealed class SimulatedTimer(Scheduler scheduler, SimulatedProcess process, Action callback) : ITimer
+    private sealed class SimulatedTimer(
+        Scheduler scheduler, SimulatedProcess process, Action callback, TimeSpan lateness) : ITimer
     {
         private int _generation;
         private bool _isDisposed;
@@ -31,7 +36,7 @@ internal sealed class SimulatedTime(Scheduler scheduler, SimulatedProcess proces
             if (dueTime == Timeout.InfiniteTimeSpan || _isDisposed)
                 return !_isDisposed;
 
-            scheduler.After(dueTime, process, () =>
+            scheduler.After(dueTime + lateness, process, () =>
             {
                 if (generation != _generation || _isDisposed)
                     return;

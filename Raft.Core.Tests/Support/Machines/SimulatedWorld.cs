@@ -52,6 +52,20 @@ internal abstract class SimulatedWorld : IDisposable
             throw new SimulationException("timeout", $"still false after {limit ?? DefaultLimit}: {text}");
     }
 
+    /// <summary>Lets time pass until a task has ended, and throws what it threw.</summary>
+    public void Await(Task task)
+    {
+        RunUntil(() => task.IsCompleted);
+        task.GetAwaiter().GetResult();
+    }
+
+    /// <inheritdoc cref="Await(Task)"/>
+    public T Await<T>(Task<T> task)
+    {
+        Await((Task)task);
+        return task.Result;
+    }
+
     public TimeSpan RandomTime(TimeSpan most) => new(Random.NextInt64(most.Ticks + 1));
 
     public void Trace(string line) =>

@@ -30,6 +30,9 @@ internal record WorldSettings
     /// <summary>The size from which an append uses a link's second connection; null for the usual size.</summary>
     public int? LongAppendBytes { get; init; }
 
+    /// <summary>The same for a forwarded proposal.</summary>
+    public int? LargeProposalBytes { get; init; }
+
     /// <summary>Receives the nodes' logs, the faults and the clients' traffic.</summary>
     public Action<string>? Trace { get; init; }
 }

@@ -35,7 +35,7 @@ internal sealed class TimerClock : INodeClock
     }
 }
 
-/// <summary>A clock in real time, on the threads that all nodes of the process share.</summary>
+/// <summary>A clock in the time of <see cref="Platform"/>, on threads that the nodes of a process share.</summary>
 internal sealed class SharedClock : INodeClock
 {
     private readonly Func<TimeSpan> _interval;
@@ -59,5 +59,5 @@ internal sealed class SharedClock : INodeClock
         Schedule();
     }
 
-    private void Schedule() => _job.SignalAt(_interval() + BootClock.Now);
+    private void Schedule() => _job.SignalAfter(_interval());
 }

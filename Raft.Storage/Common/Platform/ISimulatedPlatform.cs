@@ -17,6 +17,9 @@ internal interface ISimulatedPlatform
 
     IDisk Disk { get; }
 
+    /// <summary>Takes the place of the thread pool.</summary>
+    TaskScheduler Pool { get; }
+
     /// <summary>The process's cache of the simulated name servers' answers.</summary>
     NameCache Names { get; }
 
@@ -25,6 +28,9 @@ internal interface ISimulatedPlatform
 
     /// <summary>The size from which an append uses a link's second connection; null for the usual size.</summary>
     int? LongAppendBytes => null;
+
+    /// <summary>The same for a forwarded proposal.</summary>
+    int? LargeProposalBytes => null;
 
     /// <summary>
     /// Adjusts the log's settings. The log starts no thread for its fsyncs, because the simulator runs them.

@@ -3,6 +3,7 @@ using System.Diagnostics;
 using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
 using System.Security.Cryptography;
+using System.Threading.Channels;
 
 namespace Raft.Storage.LowLevel;
 
@@ -19,6 +20,10 @@ namespace Raft.Storage.LowLevel;
 [Experimental(LowLevelApi.Id)]
 public static class Platform
 {
+    // With a hidden scheduler, an await within the work continues as it would on the thread pool.
+    private const TaskCreationOptions RunOptions =
+        TaskCreationOptions.DenyChildAttach | TaskCreationOptions.HideScheduler;
+
     /// <summary>Whether a simulator runs this thread.</summary>
     public static bool IsSimulated => Simulation is not null;
 
@@ -53,6 +58,9 @@ public static class Platform
     /// <summary>The simulator of the node whose code this thread runs; null in production.</summary>
     [field: ThreadStatic]
     internal static ISimulatedPlatform? Simulation { get; set; }
+
+    /// <summary><see cref="TaskScheduler.Default"/>.</summary>
+    internal static TaskScheduler Pool => Simulation?.Pool ?? TaskScheduler.Default;
 
     /// <summary>The time since a <see cref="Timestamp"/>.</summary>
     public static TimeSpan ElapsedSince(long timestamp) => Stopwatch.GetElapsedTime(timestamp, Timestamp);
@@ -97,11 +105,42 @@ public static class Platform
             ThreadPool.UnsafeQueueUserWorkItem(work, state, preferLocal: false);
     }
 
+    /// <summary>Runs a work item on the thread pool. In production, this allocates nothing.</summary>
+    internal static void Queue(IThreadPoolWorkItem work)
+    {
+        if (Simulation is { } simulation)
+            simulation.Schedule("pool", work.Execute);
+        else
+            ThreadPool.UnsafeQueueUserWorkItem(work, preferLocal: false);
+    }
+
+    /// <summary><see cref="Task.Run(Action, CancellationToken)"/>.</summary>
+    internal static Task Run(Action work, CancellationToken cancellation = default) =>
+        Task.Factory.StartNew(work, cancellation, RunOptions, Pool);
+
+    /// <summary><see cref="Task.Run(Func{Task})"/>.</summary>
+    internal static Task Run(Func<Task> work) =>
+        Task.Factory.StartNew(work, CancellationToken.None, RunOptions, Pool).Unwrap();
+
+    /// <summary>Runs work that may block for long, on a thread of its own.</summary>
+    internal static Task RunLong(Action work) =>
+        Task.Factory.StartNew(work, CancellationToken.None, RunOptions | TaskCreationOptions.LongRunning, Pool);
+
     /// <summary>
     /// Wraps a task that has several awaiters; each awaiter calls this. Without the wrapper, every awaiter except the
     /// first would continue on the thread pool, outside a simulator's control. In production, returns the task itself.
     /// </summary>
     public static Task<T> Share<T>(Task<T> task) => Simulation?.Intercept(task) ?? task;
+
+    /// <inheritdoc cref="Share{T}"/>
+    internal static Task Share(Task task) => Simulation?.Intercept(task) ?? task;
+
+    /// <summary>
+    /// <see cref="ChannelReader{T}.ReadAllAsync"/>. The channel's
+    /// <see cref="ChannelOptions.AllowSynchronousContinuations"/> must equal <see cref="IsSimulated"/>.
+    /// </summary>
+    internal static IAsyncEnumerable<T> ReadAllAsync<T>(Channel<T> channel, CancellationToken cancellation) =>
+        IsSimulated ? ReadSimulatedAsync(channel.Reader, cancellation) : channel.Reader.ReadAllAsync(cancellation);
 
     /// <summary>
     /// In a simulation, accepts simulated connections on a port until the result is disposed. In production, returns
@@ -122,6 +161,13 @@ public static class Platform
         else
             source.CancelAfter(timeout);
     }
+
+    /// <summary>
+    /// <see cref="CancellationTokenSource.CancelAsync"/>. In a simulation, the token changes only when its callbacks
+    /// run.
+    /// </summary>
+    internal static Task CancelAsync(CancellationTokenSource source) =>
+        IsSimulated ? Run(source.Cancel) : source.CancelAsync();
 
     /// <summary><see cref="Thread.Sleep(TimeSpan)"/>.</summary>
     public static void Sleep(TimeSpan time)
@@ -149,6 +195,13 @@ public static class Platform
     {
         Simulation?.Block(() => task.IsCompleted, Timeout.InfiniteTimeSpan);
         task.GetAwaiter().GetResult();
+    }
+
+    /// <inheritdoc cref="Wait(Task)"/>
+    internal static T Wait<T>(Task<T> task)
+    {
+        Wait((Task)task);
+        return task.Result;
     }
 
     /// <summary><see cref="Monitor.Wait(object, int)"/>, unless the condition holds.</summary>
@@ -179,6 +232,18 @@ public static class Platform
 
     // A method of its own, so that Queue allocates no closure in production.
     private static Action Bind<TState>(Action<TState> work, TState state) => () => work(state);
+
+    // The channel does not get the token, because a wait that can be cancelled always continues on the thread pool.
+    private static async IAsyncEnumerable<T> ReadSimulatedAsync<T>(
+        ChannelReader<T> reader, [EnumeratorCancellation] CancellationToken cancellation)
+    {
+        while (await Share(reader.WaitToReadAsync(CancellationToken.None).AsTask()).WaitAsync(cancellation)
+            .ConfigureAwait(false))
+        {
+            while (reader.TryRead(out T? item))
+                yield return item;
+        }
+    }
 
     private static void CancelUnlessDisposed(object? source)
     {

@@ -15,9 +15,11 @@ internal sealed class SharedJob : IDisposable
     private readonly Lock _running = new();
     private readonly SharedThreads _threads;
     private readonly SharedTimer _timer;
+    private readonly ITimer? _simulatedTimer;
     private readonly Action _work;
     private readonly Action _run;
     private volatile bool _isStopped;
+    private bool _isRunning;
     private int _state;
 
     public SharedJob(SharedThreads threads, Action work)
@@ -25,6 +27,8 @@ internal sealed class SharedJob : IDisposable
         (_threads, _work) = (threads, work);
         _run = Run;
         _timer = new SharedTimer(Signal);
+        _simulatedTimer =
+            Platform.Simulation?.Time.CreateTimer(_ => Signal(), null, Timeout.InfiniteTimeSpan, TimeSpan.Zero);
     }
 
     public void Signal()
@@ -36,9 +40,21 @@ internal sealed class SharedJob : IDisposable
     /// <summary>Signals at a time of <see cref="BootClock"/>, in place of the time of an earlier call.</summary>
     public void SignalAt(TimeSpan due) => _timer.Set(due);
 
+    /// <summary>Like <see cref="SignalAt"/>, after a delay.</summary>
+    public void SignalAfter(TimeSpan delay)
+    {
+        if (_simulatedTimer is null)
+            SignalAt(delay + BootClock.Now);
+        else
+            _simulatedTimer.Change(delay, TimeSpan.Zero);
+    }
+
     /// <summary>After <see cref="Dispose"/>: waits for a run that has begun. False after the timeout.</summary>
     public bool Join(TimeSpan timeout)
     {
+        if (Platform.Simulation is { } simulation)
+            return simulation.Block(() => !_isRunning, timeout);
+
         if (!_running.TryEnter(timeout))
             return false;
 
@@ -54,11 +70,13 @@ internal sealed class SharedJob : IDisposable
             if (_isStopped)
                 return false;
 
+            _isRunning = true;
             if (_context is null)
                 work();
             else
                 ExecutionContext.Run(_context, static work => ((Action)work!)(), work);
 
+            _isRunning = false;
             return true;
         }
     }

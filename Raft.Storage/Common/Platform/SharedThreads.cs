@@ -42,6 +42,8 @@ internal sealed class SharedThreads
 
     public static SharedThreads StateMachines { get; } = new("raft state machine", limit: 4);
 
+    public string Name => _name;
+
     public int ThreadCount
     {
         get
@@ -53,6 +55,12 @@ internal sealed class SharedThreads
 
     public void Post(Action job)
     {
+        if (Platform.Simulation is { } simulation)
+        {
+            simulation.Schedule(_name, job);
+            return;
+        }
+
         Worker worker;
         lock (_lock)
         {

@@ -79,7 +79,7 @@ public sealed class RaftHealthCheck<TResult>(IRaftNode<TResult> node) : IHealthC
     private async Task<bool> CanReadAsync(CancellationToken cancellation)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        limit.CancelAfter(ReadTimeout);
+        Platform.CancelAfter(limit, ReadTimeout);
         try
         {
             return await node.ReadAsync(static () => true, limit.Token).ConfigureAwait(false);

@@ -42,7 +42,7 @@ public abstract class RaftLeaderService<TResult>(IRaftNode<TResult> node) : Back
                 await node.ReadAsync(static () => true, ended.Token).ConfigureAwait(false);
                 await (leadership.Work?.RunAsync(WorkAsync, ended) ?? WorkAsync()).ConfigureAwait(false);
                 // The work is done. Wait for this leadership to end, so that the work is not repeated.
-                await Task.Delay(Timeout.Infinite, ended.Token).ConfigureAwait(false);
+                await Platform.Delay(Timeout.InfiniteTimeSpan, ended.Token).ConfigureAwait(false);
             }
             catch (Exception exception) when (exception is OperationCanceledException or ObjectDisposedException
                 && (leadership.Ended.IsCancellationRequested || stoppingToken.IsCancellationRequested
@@ -52,7 +52,7 @@ public abstract class RaftLeaderService<TResult>(IRaftNode<TResult> node) : Back
             }
             catch (Exception exception) when (exception is RaftUnavailableException or RaftOutcomeUnknownException)
             {
-                await Task.Delay(RetryPause, ended.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await Platform.Delay(RetryPause, ended.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
 
             Task WorkAsync()

@@ -56,8 +56,11 @@ internal sealed class ClusterEvents
     /// <summary>Yields the current view, and then one for each change.</summary>
     public async IAsyncEnumerable<ClusterEvent> ReadAllAsync([EnumeratorCancellation] CancellationToken cancellation)
     {
-        Channel<ClusterEvent> channel = Channel.CreateBounded<ClusterEvent>(
-            new BoundedChannelOptions(MaxPending) { FullMode = BoundedChannelFullMode.DropOldest });
+        Channel<ClusterEvent> channel = Channel.CreateBounded<ClusterEvent>(new BoundedChannelOptions(MaxPending)
+        {
+            FullMode = BoundedChannelFullMode.DropOldest,
+            AllowSynchronousContinuations = Platform.IsSimulated,
+        });
         lock (_lock)
         {
             _subscribers.Add(channel.Writer);
@@ -69,7 +72,7 @@ internal sealed class ClusterEvents
         try
         {
             ClusterEvent? previous = null;
-            await foreach (ClusterEvent view in channel.Reader.ReadAllAsync(cancellation).ConfigureAwait(false))
+            await foreach (ClusterEvent view in Platform.ReadAllAsync(channel, cancellation).ConfigureAwait(false))
             {
                 ClusterChanges changes = previous is null ? All : Compare(previous, view);
                 previous = view;

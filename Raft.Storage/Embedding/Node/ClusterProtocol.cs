@@ -19,7 +19,7 @@ namespace Raft.Storage.Node;
 /// <param name="offered">The version that this node is configured to speak.</param>
 /// <param name="network">Reaches the other members.</param>
 /// <param name="logger">Reports the upgrade.</param>
-internal sealed class ClusterProtocol(int offered, INodeNetwork network, ILogger logger)
+internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger logger)
 {
     // How long a leader may take to hear from all members, and to announce the upgrade.
     private static readonly TimeSpan UpgradeDelay = TimeSpan.FromSeconds(1);

@@ -36,7 +36,7 @@ internal sealed class Deadline : IDisposable
     }
 
     /// <summary>Waits before the next attempt; false if the deadline passes first.</summary>
-    public Task<bool> DelayAsync(TimeSpan pause) => WaitAsync(limit => Task.Delay(pause, limit));
+    public Task<bool> DelayAsync(TimeSpan pause) => WaitAsync(limit => Platform.Delay(pause, limit));
 
     public void Dispose()
     {

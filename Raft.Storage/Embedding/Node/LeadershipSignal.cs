@@ -8,7 +8,7 @@ namespace Raft.Storage.Node;
 internal sealed class LeadershipSignal(LeaderWork work) : IDisposable
 {
     private readonly Lock _lock = new();
-    private TaskCompletionSource<RaftLeadership> _next = New();
+    private Completion<RaftLeadership> _next = new();
     // Cancelled when the current leadership ends; null while this node does not lead.
     private CancellationTokenSource? _end;
     private long _term;
@@ -39,9 +39,9 @@ internal sealed class LeadershipSignal(LeaderWork work) : IDisposable
             _term = term;
             if (_end is { } end)
             {
-                _ = end.CancelAsync(); // its callbacks may be slow, and the caller may hold locks
+                _ = Platform.CancelAsync(end); // its callbacks may be slow, and the caller may hold locks
                 _end = null;
-                _next = New();
+                _next = new Completion<RaftLeadership>();
             }
 
             if (term != 0)
@@ -61,7 +61,4 @@ internal sealed class LeadershipSignal(LeaderWork work) : IDisposable
             _isDisposed = true;
         }
     }
-
-    private static TaskCompletionSource<RaftLeadership> New() =>
-        new(TaskCreationOptions.RunContinuationsAsynchronously);
 }

@@ -16,7 +16,8 @@ internal sealed class MembershipCalls<TResult>(
         while (true)
         {
             Task<RaftLeadership> elected = member.Leadership.Leadership;
-            await Task.WhenAny(elected, node.Completion).WaitAsync(cancellationToken).ConfigureAwait(false);
+            await Task.WhenAny(elected, Platform.Share(node.Completion)).WaitAsync(cancellationToken)
+                .ConfigureAwait(false);
             RaftLeadership leadership =
                 node.Completion.IsCompleted ? throw failures.Stopped() : await elected.ConfigureAwait(false);
 

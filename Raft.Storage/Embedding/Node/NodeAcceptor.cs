@@ -30,7 +30,7 @@ internal sealed class NodeAcceptor(INodeTransport transport, TimeSpan timeout, I
             foreach ((int nodeId, NodeConnection connection) in _inbound)
             {
                 if (committed.HasRemoved(nodeId))
-                    _ = Task.Run(connection.Close); // closing takes locks, and the caller holds the consensus lock
+                    _ = Platform.Run(connection.Close); // closing takes locks, and the caller holds the consensus lock
             }
         }
     }
@@ -41,13 +41,13 @@ internal sealed class NodeAcceptor(INodeTransport transport, TimeSpan timeout, I
     public void Dispose()
     {
         _listener?.Dispose();
-        _ = Task.Run(_stop.Cancel); // closing takes locks, and the caller may hold the consensus lock
+        _ = Platform.Run(_stop.Cancel); // closing takes locks, and the caller may hold the consensus lock
     }
 
     private async Task ServeAsync(string remote, Func<CancellationToken, Task<Transport>> open)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(_stop.Token);
-        limit.CancelAfter(timeout);
+        Platform.CancelAfter(limit, timeout);
         try
         {
             using NodeConnection connection = new(await open(limit.Token).ConfigureAwait(false));

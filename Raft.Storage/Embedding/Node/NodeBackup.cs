@@ -18,8 +18,11 @@ internal static class NodeBackup
     /// </summary>
     public static async Task CopyAsync(Func<Stream, Task> write, Stream destination, CancellationToken cancellation)
     {
+        // A simulator could neither run the reader on the thread pool, nor suspend the writer within the pipe.
         Pipe pipe = new(new PipeOptions(
-            pauseWriterThreshold: 16 * BufferSize, resumeWriterThreshold: 8 * BufferSize,
+            readerScheduler: Platform.IsSimulated ? PipeScheduler.Inline : PipeScheduler.ThreadPool,
+            pauseWriterThreshold: Platform.IsSimulated ? int.MaxValue : 16 * BufferSize,
+            resumeWriterThreshold: 8 * BufferSize,
             minimumSegmentSize: BufferSize, useSynchronizationContext: false));
         _ = ProduceAsync(write, pipe.Writer);
         try
@@ -45,7 +48,7 @@ internal static class NodeBackup
         if (copy is not null)
             await backup.CopyToAsync(copy, cancellation).ConfigureAwait(false);
 
-        await Task.Run(() => Restore(options, copy ?? backup), cancellation).ConfigureAwait(false);
+        await Platform.Run(() => Restore(options, copy ?? backup), cancellation).ConfigureAwait(false);
     }
 
     /// <summary>Runs the writer. If the writer throws, the exception reaches the reader through the pipe.</summary>

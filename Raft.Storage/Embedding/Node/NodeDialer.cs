@@ -31,7 +31,7 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
         int nodeId, string address, PeerLane lane, CancellationToken cancellation)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        limit.CancelAfter(NodeConnection.HandshakeTimeout(options));
+        Platform.CancelAfter(limit, NodeConnection.HandshakeTimeout(options));
         NodeConnection connection = new(await transport.ConnectAsync(address, limit.Token).ConfigureAwait(false));
         try
         {
@@ -89,7 +89,7 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
         string address, MembershipFrame request, Action onSending, CancellationToken cancellation)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        limit.CancelAfter(NodeConnection.HandshakeTimeout(options));
+        Platform.CancelAfter(limit, NodeConnection.HandshakeTimeout(options));
         try
         {
             using NodeConnection connection =

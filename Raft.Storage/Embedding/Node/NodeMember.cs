@@ -31,7 +31,7 @@ internal sealed class NodeMember
     private readonly ILogger _logger;
     private readonly RaftDriver<Request> _driver;
     private readonly ApplyLoop<StateMachineWork> _loop;
-    private readonly INodeNetwork _network;
+    private readonly NodeNetwork _network;
     private readonly ClusterProtocol _protocol;
     private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile bool _isMember;
@@ -41,15 +41,14 @@ internal sealed class NodeMember
     private bool _isNew;
 
     /// <param name="options">The node's settings.</param>
-    /// <param name="connect">Creates its network.</param>
     /// <param name="loop">Runs its state machine.</param>
     /// <param name="snapshots">Writes and reads its snapshots.</param>
     /// <param name="logger">Receives messages for the operator.</param>
     /// <param name="digests">Computes the hashes of its state that members compare.</param>
     /// <param name="poolsPayloads">The opposite of <see cref="IStateMachine{TResult}.KeepsPayloads"/>.</param>
     public NodeMember(
-        RaftNodeOptions options, Func<INodeHost, RaftTracing, INodeNetwork> connect, ApplyLoop<StateMachineWork> loop,
-        ISnapshotFormat snapshots, ILogger logger, IDigestSource? digests = null, bool poolsPayloads = false)
+        RaftNodeOptions options, ApplyLoop<StateMachineWork> loop, ISnapshotFormat snapshots, ILogger logger,
+        IDigestSource digests, bool poolsPayloads)
     {
         _options = options;
         _logger = logger;
@@ -60,22 +59,17 @@ internal sealed class NodeMember
         Leadership = new LeadershipSignal(new LeaderWork(options.Timeout / 2, logger));
         RaftTracing tracing = new(
             () => logger.IsEnabled(LogLevel.Trace) ? RaftTrace.All : RaftTrace.Off, logger);
-        _network = connect(this, tracing);
+        _network = new NodeNetwork(options, this, tracing, logger);
         ReplicaOptions settings = new()
         {
             ProposalHeader = Header,
             PoolsPayloads = poolsPayloads,
-            IsolatesPayloads = !options.HasThreads,
-            ConfigureLog = log => (options.ConfigureLog?.Invoke(log) ?? log) with
-            {
-                SharesThreads = true,
-                FirstSegmentBytes = FirstSegmentBytes,
-            },
+            IsolatesPayloads = Platform.IsSimulated,
+            ConfigureLog = static log => log with { SharesThreads = true, FirstSegmentBytes = FirstSegmentBytes },
             SharesClock = true,
             AllowsEchoes = () => Protocol.Required >= NodeCodec.EchoesVersion,
             DigestSource = digests,
             TimeProvider = options.TimeProvider,
-            Random = options.Random,
             Logger = logger,
             Tracing = tracing,
             SnapshotInterval = options.IntervalAfter,
@@ -95,6 +89,8 @@ internal sealed class NodeMember
     }
 
     public RaftReplica<Request> Replica { get; }
+
+    public NodeNetwork Network => _network;
 
     /// <summary>Answers other nodes' requests about membership. Set before the node listens.</summary>
     public Func<MembershipFrame, Task<NodeAnswer>>? MembershipHandler { get; set; }
@@ -147,7 +143,9 @@ internal sealed class NodeMember
 
     public ClusterEvents Events { get; } = new();
 
-    /// <summary>Completes when the node has stopped; faulted if it failed.</summary>
+    /// <summary>
+    /// Completes when the node has stopped; faulted if it failed. Await it through <see cref="Platform.Share(Task)"/>.
+    /// </summary>
     public Task Ended => _ended.Task;
 
     /// <summary>Role, term and leader as of the last change. Thread-safe.</summary>

@@ -77,7 +77,7 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
         catch (StorageException failure)
         {
             TimeSpan leaderTimeout = _options.Raft.ElectionTimeout + IdleHeartbeats.IntervalOf(_options);
-            if (!isStateUntouched() || !Cluster.CanRejoinAsync(failure, leaderTimeout).GetAwaiter().GetResult())
+            if (!isStateUntouched() || !Platform.Wait(Cluster.CanRejoinAsync(failure, leaderTimeout)))
                 throw;
 
             Cluster.ArchiveDamagedNode();

@@ -4,8 +4,11 @@ using Raft.Storage.Links;
 
 namespace Raft.Storage.Node;
 
-/// <summary>The connections of a <see cref="RaftNode{TResult}"/>: its outbound links and its listener.</summary>
-internal sealed class NodeNetwork : INodeNetwork
+/// <summary>
+/// The connections of a <see cref="RaftNode{TResult}"/>: its outbound links and its listener. The links change under
+/// the consensus lock.
+/// </summary>
+internal sealed class NodeNetwork : IPeerLinks, IDisposable
 {
     private readonly PeerMesh _mesh;
     private readonly NodeAcceptor _acceptor;
@@ -63,6 +66,7 @@ internal sealed class NodeNetwork : INodeNetwork
         _mesh.SetAnnouncedAddress(nodeId, address);
     }
 
+    /// <summary>Closes the connections of nodes whose removal is committed.</summary>
     public void DisconnectRemoved(ClusterConfiguration committed)
     {
         Affinity.Require(ThreadRole.Consensus);

@@ -33,7 +33,7 @@ public static class RaftNode
         RaftNode<TResult> node = new(options, stateMachine);
         try
         {
-            await Task.Run(node.Open, cancellationToken).ConfigureAwait(false);
+            await Platform.Run(node.Open, cancellationToken).ConfigureAwait(false);
             return node;
         }
         catch
@@ -89,7 +89,6 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private readonly INodeBound<TResult>? _typed;
     private readonly RequestQueue _requests;
     private readonly CallDrain _drain;
-    private NodeNetwork _network = null!;
     private readonly NodeMeter _meter;
     private readonly IdleHeartbeats _idleHeartbeats;
     private readonly CancellationTokenSource _stop = new();
@@ -101,7 +100,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private readonly MembershipCalls<TResult> _calls;
     private readonly CallFailures<TResult> _failures;
     private readonly TaskCompletionSource _firstCall = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private readonly TaskCompletionSource _disposed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly Completion _disposed = new();
     private readonly Watchers<TResult> _watchers = new();
     private readonly StateMachineLoop<TResult> _loop;
     private Task _joining = Task.CompletedTask;
@@ -120,19 +119,18 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             () => _member!.Protocol.Required >= NodeCodec.DigestsVersion,
             options, _logger);
         _member = new NodeMember(
-            options, (host, tracing) => _network = new NodeNetwork(options, host, tracing, _logger), _loop,
-            _loop.Snapshots, _logger, digests, poolsPayloads: !_stateMachine.KeepsPayloads);
+            options, _loop, _loop.Snapshots, _logger, digests, poolsPayloads: !_stateMachine.KeepsPayloads);
         _member.Entries = _typed;
-        VersionReports reports = new(options, _network);
+        VersionReports reports = new(options, _member.Network, _member.Network.ProtocolOf);
         VersionRetirement retirement = _member.Retirement = new(_member.Replica, _loop.Version, reports);
-        _member.Versions = new VersionCoordinator(options, _loop.Version, _network.OfferOf, reports, _logger);
+        _member.Versions = new VersionCoordinator(options, _loop.Version, _member.Network.OfferOf, reports, _logger);
         _member.Replica.Snapshots.IsRequested = () => retirement.NeedsSnapshot;
         _member.Replica.Snapshots.Reported = retirement.OnSnapshot;
         _member.Replica.Housekeeping += _loop.Watchdog.Check;
         _member.Replica.Driver.Forwarding.OnCovered = _loop.OnCovered;
         _requests = new RequestQueue(_member, options, TryReadLocally, request => _failures!.Describe(request));
         _drain = new CallDrain(_member, _requests, options.Timeout);
-        _membership = new NodeMembership(options, _member, _network, EnterCluster, CatchUpAsync, _logger);
+        _membership = new NodeMembership(options, _member, _member.Network, EnterCluster, CatchUpAsync, _logger);
         _stopping = _stop.Token;
         _failures = new(options, _member, _membership.Cluster, _loop, () => _isDisposed != 0);
         _calls = new(this, options, _member, _membership.Cluster, _requests, _drain, _failures, _stopping);
@@ -427,11 +425,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
                 },
                 CancellationToken.None).ConfigureAwait(false);
             if (writeView is not null)
-            {
-                await Task.Factory.StartNew(
-                    writeView, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default)
-                    .ConfigureAwait(false);
-            }
+                await Platform.RunLong(writeView).ConfigureAwait(false);
         }
     }
 
@@ -448,7 +442,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         // The read waits while the state is being recovered or replaced.
         await ReadLocalAsync(static () => true, cancellationToken).ConfigureAwait(false);
         Task<string?> taking = _member.Replica.Snapshots.TakeAsync(keepsTail: true, waits: true);
-        await Task.WhenAny(taking, Completion).WaitAsync(cancellationToken).OnThreadPool().ConfigureAwait(false);
+        await Task.WhenAny(taking, Platform.Share(Completion)).WaitAsync(cancellationToken).OnThreadPool()
+            .ConfigureAwait(false);
         if (Completion.IsCompleted)
             throw _failures.Stopped();
 
@@ -513,7 +508,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
         try
         {
-            await _ownReads.CancelAsync().ConfigureAwait(false);
+            await Platform.CancelAsync(_ownReads).ConfigureAwait(false);
             _loop.LimitStop(_options.Timeout - await _drain.RunAsync(cancellation).ConfigureAwait(false));
             lock (_opening)
                 _member.Dispose();
@@ -521,7 +516,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             _requests.Dispose();
             await _ending.ConfigureAwait(false);
             await _joining.ConfigureAwait(false);
-            await Task.Run(Close, CancellationToken.None).ConfigureAwait(false);
+            await Platform.Run(Close, CancellationToken.None).ConfigureAwait(false);
             _stop.Dispose();
         }
         finally
@@ -558,8 +553,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
             // The callback tells whether the state machine is still in its initial state.
             _membership.Resume(() => !_loop.Snapshots.HasLoaded && _stateMachine is not IDurableStateMachine<TResult>);
-            _network.Listen();
-            _joining = Task.Run(_membership.RunAsync);
+            _member.Network.Listen();
+            _joining = Platform.Run(_membership.RunAsync);
         }
     }
 
@@ -569,12 +564,12 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// </summary>
     private async Task OnStoppedAsync()
     {
-        await Completion.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Platform.Share(Completion).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (_isDisposed == 0)
             _watchers.Close("the node has stopped");
 
         _membership.Dispose();
-        await _stop.CancelAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Platform.CancelAsync(_stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     /// <summary>Keeps bytes out of the log at which a typed state machine would stop all nodes.</summary>
@@ -710,6 +705,12 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     {
         _member.Replica.Dispose();
         HasReleasedStateMachine = !WasAbandoned;
+        DetachObservers();
+    }
+
+    /// <summary>Ends the watches, and removes the node from what the whole process counts and measures.</summary>
+    internal void DetachObservers()
+    {
         _watchers.Close("the node has stopped");
         _meter.Dispose();
         _idleHeartbeats.Dispose();

@@ -190,25 +190,13 @@ public sealed record RaftNodeOptions
     /// The clock for elections, timeouts, timers and entry timestamps, which a test may control. Default: a system
     /// clock that keeps running while the machine is suspended.
     /// </summary>
-    public TimeProvider TimeProvider { get; init; } = BootClock.Instance;
+    public TimeProvider TimeProvider { get; init; } = Platform.Time;
 
     /// <summary>
     /// Carries the node's connections instead of its own TCP port. It cannot be combined with <see cref="Listen"/> or
     /// <see cref="Certificate"/>. Default: null, which means TCP.
     /// </summary>
     public RaftTransport? Transport { get; init; }
-
-    /// <summary>Randomizes election timeouts.</summary>
-    internal Random Random { get; init; } = new();
-
-    /// <summary>Whether the node starts its own threads. False in a simulator, which drives the node itself.</summary>
-    internal bool HasThreads { get; init; } = true;
-
-    /// <summary>A simulator's replacement for the thread pool, which submits and completes calls.</summary>
-    internal Action<IThreadPoolWorkItem>? Schedule { get; init; }
-
-    /// <summary>Lets a simulator adjust the settings of the log.</summary>
-    internal Func<RaftLogOptions, RaftLogOptions>? ConfigureLog { get; init; }
 
     /// <summary>Whether the node runs only to warm up the JIT compiler: see <see cref="JitWarmUp{TResult}"/>.</summary>
     internal bool IsWarmUp { get; init; }

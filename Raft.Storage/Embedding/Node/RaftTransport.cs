@@ -75,7 +75,7 @@ public abstract class RaftTransport
         {
             // The node connects and cancels on its own threads, and under its locks. The program's code may block.
             CancellationTokenSource relay = new();
-            using CancellationTokenRegistration relaying = cancellation.Register(() => _ = relay.CancelAsync());
+            using CancellationTokenRegistration relaying = cancellation.Register(() => _ = Platform.CancelAsync(relay));
             await Platform.Yield();
             try
             {

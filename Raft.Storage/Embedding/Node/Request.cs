@@ -150,7 +150,11 @@ internal abstract class Request : IThreadPoolWorkItem
     public abstract void Execute();
 
     /// <summary>Has the thread pool process the answer.</summary>
-    public void Schedule() => Queue?.Schedule(this);
+    public void Schedule()
+    {
+        if (Queue is not null)
+            Platform.Queue(this);
+    }
 
     protected bool TryAnswer(Verdict verdict) =>
         Interlocked.CompareExchange(ref _verdict, verdict, Verdict.Pending) == Verdict.Pending;

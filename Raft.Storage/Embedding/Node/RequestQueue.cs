@@ -41,7 +41,6 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
     private readonly Func<Request, bool> _tryReadLocally;
     private readonly Func<Request, Exception> _describeFailure;
     private readonly Action<RaftServer> _submit;
-    private readonly Action<IThreadPoolWorkItem>? _schedule;
     private readonly ITimer _deadlineTimer;
     private readonly ITimer _retryTimer;
     private readonly Lock _lock = new();
@@ -80,10 +79,9 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         _tryReadLocally = tryReadLocally;
         _describeFailure = describeFailure;
         _submit = SubmitBatch;
-        _schedule = options.Schedule;
         TimeSpan never = Timeout.InfiniteTimeSpan;
         _deadlineTimer = _time.CreateTimer(_ => OnDeadline(), null, never, never);
-        _retryTimer = (options.HasThreads ? Platform.Time : _time).CreateTimer(_ => OnRetry(), null, never, never);
+        _retryTimer = Platform.Time.CreateTimer(_ => OnRetry(), null, never, never);
     }
 
     /// <summary>Whether a request still waits for its answer.</summary>
@@ -166,15 +164,6 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
             if (_proposals.Count + _reads.Count > 0)
                 ScheduleRetry();
         }
-    }
-
-    /// <summary>Runs a submission or an answered request on the thread pool.</summary>
-    public void Schedule(IThreadPoolWorkItem work)
-    {
-        if (_schedule is null)
-            ThreadPool.UnsafeQueueUserWorkItem(work, preferLocal: false);
-        else
-            _schedule(work);
     }
 
     /// <summary>Removes a request that has its final answer. Returns whether it can be reused.</summary>
@@ -311,7 +300,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         if (!_isSubmitScheduled)
         {
             _isSubmitScheduled = true;
-            Schedule(this);
+            Platform.Queue(this);
         }
 
         return false;

@@ -49,14 +49,12 @@ internal sealed class StateMachineDigests<TResult>(
             return;
         }
 
-        _ = Task.Factory.StartNew(
-            () =>
-            {
-                ComputedDigest? digest = null;
-                Try(() => digest = new ComputedDigest(version, Hash(write), Platform.ElapsedSince(began)));
-                done(digest);
-            },
-            CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+        _ = Platform.RunLong(() =>
+        {
+            ComputedDigest? digest = null;
+            Try(() => digest = new ComputedDigest(version, Hash(write), Platform.ElapsedSince(began)));
+            done(digest);
+        });
     }
 
     /// <summary>

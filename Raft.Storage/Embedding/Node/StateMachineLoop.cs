@@ -50,8 +50,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
 
     public StateMachineLoop(
         IStateMachine<TResult> machine, Watchers<TResult> watchers, RaftNodeOptions options, ILogger logger)
-        : base("raft state machine", options.HasThreads ? ApplyThreading.Dedicated : ApplyThreading.Manual,
-            SharedThreads.StateMachines)
+        : base("raft state machine", ApplyThreading.Dedicated, SharedThreads.StateMachines)
     {
         _machine = machine;
         _typed = machine as INodeBound<TResult>;
@@ -236,7 +235,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
             return false;
 
         if (!Interlocked.Exchange(ref _areReadsScheduled, true))
-            ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
+            Platform.Queue(this);
 
         return true;
     }

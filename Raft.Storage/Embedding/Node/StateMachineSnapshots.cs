@@ -62,7 +62,7 @@ internal sealed class StateMachineSnapshots<TResult>(
         });
         return new SnapshotCapture(
             file => NodeSnapshot.Write(file, Files.Identity.ClusterId, copy),
-            IsConcurrent: view is not null && options.HasThreads, Release: files is null ? null : files.Dispose);
+            IsConcurrent: view is not null, Release: files is null ? null : files.Dispose);
     }
 
     /// <summary>Writes a backup of the current state. Called on the apply loop.</summary>

@@ -15,10 +15,17 @@ internal sealed class TcpNodeTransport(RaftNodeOptions options) : INodeTransport
 
     public IDisposable Listen(ConnectionHandler handler, ILogger logger)
     {
+        int port = RaftNodeOptions.SplitAddress(options.Address, nameof(options.Address)).Port;
+        if (Platform.ListenIfSimulated(port, ServeSimulated) is { } simulated)
+            return simulated;
+
         Socket listener = Bind();
         _ = AcceptLoop.RunAsync(
             listener.AcceptAsync, socket => _ = Task.Run(() => ServeAsync(socket, handler)), logger);
         return new Listening(listener, _tls?.WatchFiles(logger));
+
+        void ServeSimulated(Transport accepted) =>
+            _ = handler($"{accepted.Remote}", _ => Task.FromResult(WithUserTimeout(accepted)));
     }
 
     public async Task<Transport> ConnectAsync(string address, CancellationToken cancellation)

@@ -107,7 +107,9 @@ internal sealed class Watchers<TResult>(long maxPendingBytes = 256 * 1024 * 1024
 
     private sealed class Subscription
     {
-        private readonly Channel<Item> _channel = Channel.CreateBounded<Item>(MaxPendingEntries);
+        private readonly Channel<Item> _channel = Channel.CreateBounded<Item>(
+            new BoundedChannelOptions(MaxPendingEntries) { AllowSynchronousContinuations = Platform.IsSimulated });
+
         private readonly Watchers<TResult> _owner;
         private readonly CancellationToken _cancellation;
         private CancellationTokenRegistration _registration;
@@ -162,7 +164,7 @@ internal sealed class Watchers<TResult>(long maxPendingBytes = 256 * 1024 * 1024
 
             try
             {
-                await foreach (Item item in _channel.Reader.ReadAllAsync(both.Token).ConfigureAwait(false))
+                await foreach (Item item in Platform.ReadAllAsync(_channel, both.Token).ConfigureAwait(false))
                 {
                     Interlocked.Add(ref _pendingBytes, -item.Length);
                     yield return convert(item.Applied, item.Timer);

@@ -3,7 +3,7 @@ namespace Raft.Storage.Typed;
 /// <summary>Wakes all tasks that wait for the next change. It costs nothing while none waits. Thread-safe.</summary>
 internal sealed class ChangeSignal
 {
-    private TaskCompletionSource? _next;
+    private Completion? _next;
 
     /// <summary>
     /// Completes at the next <see cref="Notify"/>. Get this task before reading the state that you watch; otherwise a
@@ -13,7 +13,7 @@ internal sealed class ChangeSignal
     {
         get
         {
-            TaskCompletionSource created = new(TaskCreationOptions.RunContinuationsAsynchronously);
+            Completion created = new();
             return (Interlocked.CompareExchange(ref _next, created, null) ?? created).Task;
         }
     }

@@ -166,7 +166,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     void INodeBound<long>.Bind(RaftNode<long> node)
     {
         _node = node;
-        _ = node.Completion.ContinueWith(_ => _changed.Notify(), TaskScheduler.Default);
+        _ = node.Completion.ContinueWith(_ => _changed.Notify(), Platform.Pool);
     }
 
     void INodeBound<long>.Reset()

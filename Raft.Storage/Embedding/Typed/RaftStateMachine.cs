@@ -369,14 +369,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     TResult IResultFormat<TResult>.Read(ReadOnlySpan<byte> bytes) => _results.Read(bytes);
 
-    /// <summary>The entry for a command. Internal for the simulator, which has no <see cref="RaftNode"/>.</summary>
-    internal byte[] Encode(TCommand command, NodeMember member) => _commands.Encode(command, member);
-
-    /// <summary>The entries that a leader has to propose now, for the simulator.</summary>
-    internal ReadOnlyMemory<byte>[] DueTicks(NodeMember member) => _timers.DueTicks(member, out _);
-
     /// <summary>Reads the command again, because the one that Apply got may have become part of the state.</summary>
-    internal AppliedCommand<TCommand, TResult> ToAppliedCommand(AppliedEntry<TResult> applied, FiredTimer? timer)
+    private AppliedCommand<TCommand, TResult> ToAppliedCommand(AppliedEntry<TResult> applied, FiredTimer? timer)
     {
         LogEntry entry = applied.Entry;
         TCommand command = timer is { } fired
@@ -388,7 +382,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     {
         try
         {
-            return Node.ProposeEntryAsync(Encode(command, Node.Member), token, cancellation);
+            return Node.ProposeEntryAsync(_commands.Encode(command, Node.Member), token, cancellation);
         }
         catch (SerializationException exception)
         {
@@ -449,7 +443,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         if (!_areTimersRunning && _timers.Count > 0 && _node is { } node)
         {
             _areTimersRunning = true;
-            _ = Task.Run(() => _timers.RunAsync(node));
+            _ = Platform.Run(() => _timers.RunAsync(node));
         }
     }
 }

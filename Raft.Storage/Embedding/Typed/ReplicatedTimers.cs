@@ -139,13 +139,13 @@ internal sealed class ReplicatedTimers
             catch (Exception)
             {
                 // A tick was refused or lost, or the node has stopped. Timers that have not fired are still due.
-                await Task.Delay(RetryPause).ConfigureAwait(false);
+                await Platform.Delay(RetryPause).ConfigureAwait(false);
             }
         }
     }
 
     /// <summary>Returns a tick for each timer that is due, and how long to sleep if there is none.</summary>
-    public ReadOnlyMemory<byte>[] DueTicks(NodeMember member, out TimeSpan sleep)
+    private ReadOnlyMemory<byte>[] DueTicks(NodeMember member, out TimeSpan sleep)
     {
         (int due, sleep) = FindDue(member.Time);
         return due == 0 ? [] : [.. Enumerable.Repeat<ReadOnlyMemory<byte>>(new[] { TickKind(member) }, due)];

@@ -149,7 +149,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     public void StartClock()
     {
         TimeProvider time = _options.TimeProvider;
-        if (time is BootClock && _options.SharesClock)
+        if (_options.SharesClock && (time is BootClock || Platform.IsSimulated))
         {
             _clock = new SharedClock(() => UntilTick, Tick);
             Steps.WakeClock = _clock.Wake;
@@ -341,7 +341,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
 
     void IDriverOwner.OnFlushed() => Loop.Signal();
 
-    /// <summary>Advances time for Raft and for all deadlines. Called by the clock, or by a simulator.</summary>
+    /// <summary>Advances time for Raft and for all deadlines. Called by the clock, or by a test.</summary>
     internal void Tick()
     {
         using Affinity.Scope role = Affinity.Enter(ThreadRole.Clock);

@@ -65,13 +65,13 @@ internal sealed class LeaderWork(TimeSpan limit, ILogger logger)
             if (_pauses++ == 0)
             {
                 foreach (Job job in _jobs.Where(job => !job.Stop.IsCancellationRequested))
-                    job.Cancelling = job.Stop.CancelAsync();
+                    job.Cancelling = Platform.CancelAsync(job.Stop);
 
                 _resumed = new Completion();
                 _drained = DrainAsync(Task.WhenAll(_jobs.Select(job => job.Ended.Task)));
             }
 
-            return _drained;
+            return Platform.Share(_drained);
         }
     }
 
@@ -108,7 +108,7 @@ internal sealed class LeaderWork(TimeSpan limit, ILogger logger)
 
     private async Task DrainAsync(Task ended)
     {
-        await ended.WaitAsync(limit).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await ended.WaitAsync(limit, Platform.Time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (!ended.IsCompleted)
         {
             logger.LogWarning(

@@ -13,7 +13,7 @@ internal readonly record struct VersionReport(int Replayed, int Oldest, int Reti
 /// Exchanges each member's <see cref="VersionReport"/>. A report is sent when it changes, and on each new connection.
 /// A program without versions sends none. Used under the consensus lock.
 /// </summary>
-internal sealed class VersionReports(RaftNodeOptions options, INodeNetwork network)
+internal sealed class VersionReports(RaftNodeOptions options, IPeerLinks links, Func<int, int> protocolOf)
 {
     private readonly Dictionary<int, VersionReport> _received = [];
     private readonly Dictionary<int, (IFrameQueue Connection, VersionReport Report)> _sent = [];
@@ -24,7 +24,7 @@ internal sealed class VersionReports(RaftNodeOptions options, INodeNetwork netwo
     public VersionReport Of(int member) => _received.GetValueOrDefault(member);
 
     /// <summary>Whether a member is connected, and runs a release that sends no reports.</summary>
-    public bool IsEarlierRelease(int member) => network.ProtocolOf(member) is > 0 and < NodeCodec.ReportsVersion;
+    public bool IsEarlierRelease(int member) => protocolOf(member) is > 0 and < NodeCodec.ReportsVersion;
 
     public void Send(RaftServer server)
     {
@@ -43,8 +43,8 @@ internal sealed class VersionReports(RaftNodeOptions options, INodeNetwork netwo
 
         foreach (Member member in server.Configuration.Members)
         {
-            if (network.ProtocolOf(member.Id) >= NodeCodec.ReportsVersion
-                && network.LinkTo(member.Id)?.Queue is { } queue && _sent.GetValueOrDefault(member.Id) != (queue, Own))
+            if (protocolOf(member.Id) >= NodeCodec.ReportsVersion
+                && links.LinkTo(member.Id)?.Queue is { } queue && _sent.GetValueOrDefault(member.Id) != (queue, Own))
             {
                 NodeCodec.Write(queue, Own);
                 _sent[member.Id] = (queue, Own);
