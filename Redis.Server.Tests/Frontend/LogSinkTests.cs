@@ -7,6 +7,7 @@ using Redis.Server.Frontend.Logging;
 
 namespace Redis.Server.Tests.Frontend;
 
+[Category("Threads")]
 internal sealed class LogSinkTests
 {
     private string _directory = "";

@@ -8,6 +8,7 @@ namespace Redis.Server.Tests.Tools;
 internal sealed class IsolatedNodeTests
 {
     [Test]
+    [Category("Threads")]
     public async Task ASlowReplay_KeepsTheOptionsOfTheLog()
     {
         using TemporaryDirectory directory = new();

@@ -9,6 +9,7 @@ namespace Redis.Server.Tests.Tools;
 
 /// <summary>The tools skip and recover, on the files of a simulated node that has died in its last entry.</summary>
 [FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+[Category("Threads")]
 internal sealed class StoppedNodeTests : IDisposable
 {
     private readonly TemporaryDirectory _directory = new();

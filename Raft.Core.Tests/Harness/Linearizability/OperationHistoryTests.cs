@@ -3,6 +3,7 @@ using NUnit.Framework;
 namespace Raft.Core.Tests.Harness.Linearizability;
 
 /// <summary>Histories of real threads on real objects.</summary>
+[Category("Threads")]
 public sealed class OperationHistoryTests
 {
     private const int Clients = 6;

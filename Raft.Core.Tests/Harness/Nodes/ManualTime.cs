@@ -1,8 +1,9 @@
-using Raft.Storage;
-
 namespace Raft.Core.Tests.Harness;
 
-/// <summary>A clock that advances only when the test advances it.</summary>
+/// <summary>
+/// A clock that advances only when the test advances it. It is for code that runs on the test's own thread; a whole
+/// node that depends on time belongs in <see cref="SimulatedNodes{TResult}"/>.
+/// </summary>
 internal sealed class ManualTime : TimeProvider
 {
     private readonly Lock _lock = new();
@@ -11,16 +12,13 @@ internal sealed class ManualTime : TimeProvider
 
     public override long TimestampFrequency => TimeSpan.TicksPerSecond;
 
-    /// <summary>How far the wall clock is set ahead.</summary>
-    public TimeSpan WallClockOffset { get; set; }
-
     public override long GetTimestamp()
     {
         lock (_lock)
             return _now.Ticks;
     }
 
-    public override DateTimeOffset GetUtcNow() => DateTimeOffset.UnixEpoch.AddTicks(GetTimestamp()) + WallClockOffset;
+    public override DateTimeOffset GetUtcNow() => DateTimeOffset.UnixEpoch.AddTicks(GetTimestamp());
 
     public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
     {
@@ -32,25 +30,11 @@ internal sealed class ManualTime : TimeProvider
         return timer;
     }
 
-    /// <summary>
-    /// Gives a node this clock. A change of members or of the leader waits for its peers in real time, for one or two
-    /// election timeouts, so those are long enough for a busy machine.
-    /// </summary>
-    public RaftNodeOptions Configure(RaftNodeOptions options) =>
-        options with { TimeProvider = this, Raft = options.Raft with { ElectionTimeout = TimeSpan.FromSeconds(5) } };
-
     public void Advance(TimeSpan by)
     {
         TimeSpan end = new(GetTimestamp() + by.Ticks);
         while (TakeNext(end) is { } due)
             due.Run();
-    }
-
-    /// <summary>Lets time pass as slow work does. Due timers run at the next <see cref="Advance"/>.</summary>
-    public void Spend(TimeSpan time)
-    {
-        lock (_lock)
-            _now += time;
     }
 
     private Timer? TakeNext(TimeSpan end)

@@ -42,6 +42,13 @@ internal sealed class TestCluster : IAsyncDisposable
         return cluster;
     }
 
+    /// <summary>No call times out and no election begins, even if a busy machine stalls the nodes.</summary>
+    public static RaftNodeOptions Patient(RaftNodeOptions options) => options with
+    {
+        Timeout = TimeSpan.FromHours(1),
+        Raft = options.Raft with { ElectionTimeout = TimeSpan.FromMinutes(1) },
+    };
+
     public TestCounters CountersOf(int node) => _nodes[Addresses[node]].Counters;
 
     /// <summary>The number of the node that leads, once there is one.</summary>

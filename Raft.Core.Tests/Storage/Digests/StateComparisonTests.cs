@@ -8,6 +8,7 @@ using Raft.Storage.Typed;
 
 namespace Raft.Core.Tests.Storage.Digests;
 
+[Category("Threads")]
 public sealed class StateComparisonTests
 {
     private static readonly byte[] One = [1];

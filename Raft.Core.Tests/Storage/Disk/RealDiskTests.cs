@@ -55,6 +55,7 @@ internal sealed class RealDiskTests
 
     /// <summary>Single appends and bursts, with pauses that let the syncer sleep. No wake-up may be lost.</summary>
     [Test]
+    [Category("Threads")]
     public void Every_append_is_synced_without_a_later_append()
     {
         using TemporaryDirectory temporary = new();

@@ -6,6 +6,7 @@ namespace Raft.Core.Tests.Storage.Driver;
 /// <summary>
 /// The low-level node of one member, through its public API. A waiter is a number, and so is its entry.
 /// </summary>
+[Category("Threads")]
 public sealed class ApplyLoopTests
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(30);

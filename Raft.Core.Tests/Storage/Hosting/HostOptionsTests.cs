@@ -10,6 +10,7 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Storage.Hosting;
 
 /// <summary>Binding a node's options from the strings of a host's configuration.</summary>
+[Category("Threads")]
 public sealed class HostOptionsTests
 {
     private static readonly string[] Needed = ["Directory=data", "Address=a.example:7000", "Members:0=a.example:7000"];

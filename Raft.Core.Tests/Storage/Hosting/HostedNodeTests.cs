@@ -8,6 +8,7 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Storage.Hosting;
 
 /// <summary>Nodes that start and stop with an application's host.</summary>
+[Category("Threads")]
 public sealed class HostedNodeTests
 {
     [Test]

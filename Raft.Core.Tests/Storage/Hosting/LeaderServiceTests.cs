@@ -6,6 +6,7 @@ using Raft.Storage.Membership;
 namespace Raft.Core.Tests.Storage.Hosting;
 
 /// <summary>Work that only the leader does, on nodes without a state machine.</summary>
+[Category("Threads")]
 public sealed class LeaderServiceTests
 {
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(20);
@@ -95,8 +96,7 @@ public sealed class LeaderServiceTests
     [Test]
     public async Task Work_that_hands_over_does_not_wait_for_itself()
     {
-        await using RaftTestCluster<NoState> cluster = await RaftTestCluster.StartAsync(
-            3, _ => new NoState(), options => options with { TimeProvider = new ManualTime(), Timeout = 10 * Limit });
+        await using RaftTestCluster<NoState> cluster = await StartAsync(3);
         RaftNode<NoState> leader = cluster[await cluster.LeaderAsync()];
         using Service service = new(leader, (_, _) => leader.HandOverAsync(CancellationToken.None));
         await service.StartAsync(default);
@@ -119,8 +119,8 @@ public sealed class LeaderServiceTests
         await held.WaitAsync(Limit);
     }
 
-    private static Task<RaftTestCluster<NoState>> StartAsync(int nodes) => RaftTestCluster.StartAsync(
-        nodes, _ => new NoState(), options => options with { TimeProvider = new ManualTime() });
+    private static Task<RaftTestCluster<NoState>> StartAsync(int nodes) =>
+        RaftTestCluster.StartAsync(nodes, _ => new NoState(), TestCluster.Patient);
 
     private sealed class Service(IRaftNode<NoState> node, Func<long, CancellationToken, Task> work)
         : RaftLeaderService<NoState>(node)

@@ -4,6 +4,7 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Storage.Hosting;
 
 /// <summary>Many small proposals in one call.</summary>
+[Category("Threads")]
 public sealed class ProposeEachTests
 {
     /// <summary>Each node proposes; the leader stops in the middle of the second batch.</summary>

@@ -7,6 +7,7 @@ namespace Raft.Core.Tests.Storage.Links;
 
 /// <summary>The listener keeps accepting, whatever happens to individual connections.</summary>
 [TestFixture]
+[Category("Threads")]
 internal sealed class AcceptLoopTests
 {
     [Test]

@@ -6,6 +6,7 @@ using Raft.Storage.Links;
 namespace Raft.Core.Tests.Storage.Links;
 
 /// <summary>Dialling by name while the name servers are slow or down.</summary>
+[Category("Threads")]
 internal sealed class NameCacheTests
 {
     private const string Host = "node.test";

@@ -8,6 +8,7 @@ using Raft.Storage.Links;
 namespace Raft.Core.Tests.Storage.Links;
 
 /// <summary>How the frames of another node are received.</summary>
+[Category("Threads")]
 internal sealed class PeerSessionTests
 {
     private const int Megabyte = 1024 * 1024;

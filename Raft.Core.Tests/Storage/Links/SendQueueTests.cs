@@ -2,6 +2,7 @@ using NUnit.Framework;
 
 namespace Raft.Core.Tests.Storage.Links;
 
+[Category("Threads")]
 internal sealed class SendQueueTests
 {
     private SlowTransport _transport = null!;

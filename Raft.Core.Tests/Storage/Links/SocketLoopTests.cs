@@ -7,6 +7,7 @@ using Raft.Storage.Links;
 namespace Raft.Core.Tests.Storage.Links;
 
 [Platform("Linux")]
+[Category("Threads")]
 internal sealed class SocketLoopTests
 {
     private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(10);

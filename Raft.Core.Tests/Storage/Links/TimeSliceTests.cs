@@ -5,6 +5,7 @@ namespace Raft.Core.Tests.Storage.Links;
 
 /// <summary>How long one connection is served before others.</summary>
 [TestFixture]
+[Category("Threads")]
 internal sealed class TimeSliceTests
 {
     [Test]

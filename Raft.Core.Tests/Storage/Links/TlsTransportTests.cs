@@ -9,6 +9,7 @@ using Raft.Core.Tests.Harness;
 namespace Raft.Core.Tests.Storage.Links;
 
 [Platform("Linux")] // elsewhere, a shutdown need not end a pending receive in this way
+[Category("Threads")]
 internal sealed class TlsTransportTests
 {
     private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(30);

@@ -11,6 +11,7 @@ namespace Raft.Core.Tests.Storage.Links;
 
 /// <summary>Contiguous input from a pipe or an epoll socket.</summary>
 [FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+[Category("Threads")]
 internal sealed class TransportReaderTests
 {
     private const int Megabyte = 1024 * 1024;

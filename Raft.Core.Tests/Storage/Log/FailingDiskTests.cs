@@ -110,6 +110,7 @@ internal sealed class FailingDiskTests
     }
 
     [Test]
+    [Category("Threads")]
     public async Task A_failed_log_can_be_closed_by_its_own_thread()
     {
         FaultyDisk disk = new();

@@ -7,6 +7,7 @@ namespace Raft.Core.Tests.Storage.Log;
 
 /// <summary>Obsolete segment files are reused, and their stale content is ignored.</summary>
 [TestFixture]
+[Category("Threads")]
 internal sealed class SegmentReuseTests
 {
     [Test]

@@ -8,6 +8,7 @@ namespace Raft.Core.Tests.Storage.Membership;
 /// <summary>
 /// Learners, witnesses and the preferred leader of a RaftNode, in the layout of <see cref="TwoSites"/>.
 /// </summary>
+[Category("Threads")]
 public sealed class RoleTests
 {
     private const int Primary = 0;

@@ -5,6 +5,7 @@ using Raft.Storage.Testing;
 namespace Raft.Core.Tests.Storage.Node;
 
 /// <summary>An exception on a thread of the library stops its node, and not the process.</summary>
+[Category("Threads")]
 public sealed class BackgroundFaultTests
 {
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(20);

@@ -12,41 +12,39 @@ public sealed class ClusterEventTests
     private static readonly Member[] Members = [new(1, true, "n1:1"), new(2, true, "n2:1")];
 
     [Test]
-    [CancelAfter(60_000)]
-    public async Task A_node_reports_its_leader_role_and_members_until_it_stops(CancellationToken limit)
+    public void A_node_reports_its_leader_role_and_members_until_it_stops()
     {
-        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
-            3, _ => new TestCounters(), new ManualTime().Configure);
-        int leader = await cluster.LeaderAsync(limit);
-        RaftNode<long> node = cluster[(leader + 1) % 3];
-        await node.ProposeAsync(TestCounters.Add(1, 1), limit);
-        await using IAsyncEnumerator<ClusterEvent> events = node.WatchClusterAsync(limit).GetAsyncEnumerator(limit);
-        ClusterEvent first = await NextAsync(ClusterChanges.Leader);
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(3, _ => new TestCounters());
+        RaftNode<long> node = cluster[2].Node;
+        IAsyncEnumerator<ClusterEvent> events = node.WatchClusterAsync().GetAsyncEnumerator();
+        ClusterEvent first = Next(ClusterChanges.Leader);
         Assert.That(
-            (first.Changes, first.Role, first.Leader), Is.EqualTo((All, RaftRole.Follower, cluster[leader].NodeId)));
+            (first.Changes, first.Role, first.Leader), Is.EqualTo((All, RaftRole.Follower, cluster[1].Node.NodeId)));
         Assert.That(first.Members, Is.EqualTo(node.Members));
 
-        int demoted = cluster[(leader + 2) % 3].NodeId;
-        await node.ChangeRoleAsync(demoted, MemberRole.Learner, limit);
-        ClusterEvent changed = await NextAsync(ClusterChanges.Members);
+        int demoted = cluster[3].Node.NodeId;
+        _ = cluster[2].Begin(_ => node.ChangeRoleAsync(demoted, MemberRole.Learner));
+        ClusterEvent changed = Next(ClusterChanges.Members);
         Assert.That(changed.Changes, Is.EqualTo(ClusterChanges.Members));
         Assert.That(changed.Members.Single(member => member.Id == demoted).Role, Is.EqualTo(MemberRole.Learner));
 
-        await node.HandOverToAsync(node.NodeId, limit);
-        Assert.That((await NextAsync(ClusterChanges.Role)).Role, Is.EqualTo(RaftRole.Candidate));
-        ClusterEvent elected = await NextAsync(ClusterChanges.Leader | ClusterChanges.Role);
+        cluster[2].Call(_ => node.HandOverToAsync(node.NodeId));
+        Assert.That(Next(ClusterChanges.Role).Role, Is.EqualTo(RaftRole.Candidate));
+        ClusterEvent elected = Next(ClusterChanges.Leader | ClusterChanges.Role);
         Assert.That(
             (elected.Role, elected.Leader, elected.Term), Is.EqualTo((RaftRole.Leader, node.NodeId, first.Term + 1)));
 
-        await node.DisposeAsync();
-        ClusterEvent last = await NextAsync(ClusterChanges.Leader | ClusterChanges.Role);
+        cluster[2].Call(_ => node.DisposeAsync().AsTask());
+        ClusterEvent last = Next(ClusterChanges.Leader | ClusterChanges.Role);
         Assert.That((last.Role, last.Leader), Is.EqualTo((RaftRole.Follower, 0)));
-        Assert.That(await events.MoveNextAsync(), Is.False);
-        Assert.That(() => node.WatchClusterAsync(limit), Throws.InstanceOf<ObjectDisposedException>());
+        Assert.That(MoveNext(), Is.False);
+        Assert.That(() => node.WatchClusterAsync(), Throws.InstanceOf<ObjectDisposedException>());
 
-        async Task<ClusterEvent> NextAsync(ClusterChanges changes)
+        bool MoveNext() => cluster[2].Call(_ => events.MoveNextAsync().AsTask());
+
+        ClusterEvent Next(ClusterChanges changes)
         {
-            Assert.That(await events.MoveNextAsync());
+            Assert.That(MoveNext());
             Assert.That(events.Current.Changes & changes, Is.EqualTo(changes), $"{events.Current}");
             return events.Current;
         }
@@ -83,14 +81,15 @@ public sealed class ClusterEventTests
     }
 
     [Test]
-    public async Task The_stream_of_a_failed_node_has_its_last_view()
+    public void The_stream_of_a_failed_node_has_its_last_view()
     {
-        await using RaftTestCluster<byte[]> cluster = await RaftTestCluster.StartAsync(
+        using SimulatedNodes<byte[]> cluster = SimulatedNodes.Start(
             1, _ => new ScriptedMachine { OnApply = _ => throw new NotSupportedException() });
-        Assert.That(() => cluster[0].ProposeAsync(new byte[1]), Throws.InstanceOf<RaftOutcomeUnknownException>());
-        Assert.That(() => cluster[0].Completion, Throws.InstanceOf<RaftEntryFailedException>());
+        cluster[1].MayFail = true;
+        Assert.That(() => cluster[1].Propose(0), Throws.InstanceOf<RaftOutcomeUnknownException>());
+        Assert.That(() => cluster.Await(cluster[1].Node.Completion), Throws.InstanceOf<RaftEntryFailedException>());
 
-        ClusterEvent view = await cluster[0].WatchClusterAsync().SingleAsync();
+        ClusterEvent view = cluster[1].Call(node => node.WatchClusterAsync().SingleAsync().AsTask());
 
         Assert.That((view.Leader, view.Members.Count), Is.EqualTo((0, 1)));
     }

@@ -16,6 +16,7 @@ namespace Raft.Core.Tests.Storage.Node;
 /// No task, stream or token of the stable API continues the program on a thread of a node, where blocking would make
 /// that node deaf. The members are found by reflection, so a new one fails until it has a row here.
 /// </summary>
+[Category("Threads")]
 public sealed class ContinuationTests
 {
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(60);

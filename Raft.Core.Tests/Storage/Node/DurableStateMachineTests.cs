@@ -10,6 +10,7 @@ namespace Raft.Core.Tests.Storage.Node;
 /// A state machine with a database of its own: the manual's SQLite example. The node simulator adds power cuts at every
 /// write of the node (<see cref="DurableListMachine"/>).
 /// </summary>
+[Category("Threads")]
 public sealed class DurableStateMachineTests
 {
     private readonly Observed[] _machines = new Observed[3];

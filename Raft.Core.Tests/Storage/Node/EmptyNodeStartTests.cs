@@ -7,6 +7,7 @@ using Raft.Storage.Node;
 namespace Raft.Core.Tests.Storage.Node;
 
 /// <summary>Whether a node with an empty directory bootstraps or joins, given the replies of the others.</summary>
+[Category("Threads")]
 public sealed class EmptyNodeStartTests
 {
     private static readonly TimeSpan Short = TimeSpan.FromMilliseconds(100);

@@ -6,6 +6,7 @@ namespace Raft.Core.Tests.Storage.Node;
 
 /// <summary>The JIT warm-up must run to completion and have no visible effects.</summary>
 [TestFixture]
+[Category("Threads")]
 internal sealed class JitWarmUpTests
 {
     [Test]

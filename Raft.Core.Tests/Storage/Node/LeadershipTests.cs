@@ -27,7 +27,7 @@ public sealed class LeadershipTests
     {
         ScriptedMachine[] machines = [new(), new(), new()];
         await using RaftTestCluster<byte[]> cluster = await RaftTestCluster.StartAsync(
-            3, node => machines[node % 3], options => options with { TimeProvider = new ManualTime() });
+            3, node => machines[node % 3], TestCluster.Patient);
         using ManualResetEventSlim mayApply = new();
         int old = await cluster.LeaderAsync();
         RaftNode<byte[]> next = cluster[(old + 1) % 3];

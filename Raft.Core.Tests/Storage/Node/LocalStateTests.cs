@@ -7,54 +7,41 @@ namespace Raft.Core.Tests.Storage.Node;
 public sealed class LocalStateTests
 {
     [Test]
-    public async Task Local_state_is_readable_without_a_majority()
+    public void Local_state_is_readable_without_a_majority()
     {
-        await using TestCluster cluster = new(3);
-        await cluster.StartAsync(0, 1, 2);
-        await cluster[0].ProposeAsync(TestCounters.Add(1, 7));
-        await cluster.StopAsync(1);
-        await cluster.StopAsync(2);
-        Assert.That(await cluster[0].ReadLocalAsync(() => cluster.CountersOf(0)[1]), Is.EqualTo(7));
+        using SimulatedNodes<long> cluster = StartWithSeven(3);
+        cluster[2].Stop();
+        cluster[3].Stop();
+        Assert.That(ReadLocal(cluster[1]), Is.EqualTo(7));
     }
 
     [Test]
-    public async Task A_local_read_after_a_restart_waits_for_the_log()
+    public void A_local_read_after_a_restart_waits_for_the_log()
     {
-        TestCounters counters = null!;
-        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(1, _ => counters = new());
-        await cluster[0].ProposeAsync(TestCounters.Add(1, 7));
-        await cluster.StopAsync(0);
-        await cluster.StartAsync(0);
-        Assert.That(await cluster[0].ReadLocalAsync(() => counters[1]), Is.EqualTo(7));
+        using SimulatedNodes<long> cluster = StartWithSeven(1);
+        cluster[1].Stop();
+        cluster[1].Start();
+        Assert.That(ReadLocal(cluster[1]), Is.EqualTo(7));
     }
 
     [Test]
-    public async Task A_node_that_restarts_alone_reads_its_state_only_from_a_current_snapshot([Values] bool hasSnapshot)
+    public void A_node_that_restarts_alone_reads_its_state_only_from_a_current_snapshot([Values] bool hasSnapshot)
     {
-        ManualTime time = new();
-        TestCounters[] counters = new TestCounters[3];
-        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
-            3, node => counters[node] = new(), options => options with { TimeProvider = time });
-        await cluster[0].ProposeAsync(TestCounters.Add(1, 7));
+        using SimulatedNodes<long> cluster = StartWithSeven(3);
         if (hasSnapshot)
-            await cluster[0].TakeSnapshotAsync();
+            cluster[1].Call(node => node.TakeSnapshotAsync());
 
-        await Task.WhenAll(Enumerable.Range(0, 3).Select(cluster.StopAsync));
-        await cluster.StartAsync(0);
-        Task<long> read = cluster[0].ReadLocalAsync(() => counters[0][1]);
-        if (hasSnapshot)
-        {
-            Assert.That(await read.WaitAsync(TimeSpan.FromSeconds(20)), Is.EqualTo(7));
-        }
-        else
-        {
-            time.Advance(TimeSpan.FromSeconds(11));
-            Assert.That(() => read, Throws.InstanceOf<RaftUnavailableException>().With.Message.Contains("recovered"));
-        }
+        foreach (SimulatedRaftNode<long> node in cluster.Nodes)
+            node.Stop();
+
+        cluster[1].Start();
+        Assert.That(() => ReadLocal(cluster[1]), hasSnapshot
+            ? Is.EqualTo(7) : Throws.InstanceOf<RaftUnavailableException>().With.Message.Contains("recovered"));
     }
 
     /// <summary>The watch starts exactly where the read ended, even while entries are being applied.</summary>
     [Test]
+    [Category("Threads")]
     public async Task Local_state_can_be_watched_without_a_gap()
     {
         await using TestCluster cluster = new(1);
@@ -76,6 +63,7 @@ public sealed class LocalStateTests
     }
 
     [Test]
+    [Category("Threads")]
     public async Task A_watcher_is_notified_when_the_node_stops()
     {
         await using TestCluster cluster = new(1);
@@ -84,4 +72,14 @@ public sealed class LocalStateTests
         await cluster.StopAsync(0);
         Assert.That(async () => await changes.MoveNextAsync(), Throws.InstanceOf<RaftWatchEndedException>());
     }
+
+    private static SimulatedNodes<long> StartWithSeven(int nodes)
+    {
+        SimulatedNodes<long> cluster = SimulatedNodes.Start(nodes, _ => new TestCounters());
+        cluster[1].Propose(TestCounters.Add(1, 7));
+        return cluster;
+    }
+
+    private static long ReadLocal(SimulatedRaftNode<long> machine) =>
+        machine.Call(node => node.ReadLocalAsync(() => ((TestCounters)machine.StateMachine)[1]));
 }

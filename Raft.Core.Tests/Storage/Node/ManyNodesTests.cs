@@ -7,6 +7,7 @@ namespace Raft.Core.Tests.Storage.Node;
 
 /// <summary>Nodes share the threads of their process without stalling each other, and start with small files.</summary>
 [NonParallelizable] // many nodes change the heartbeats of all others in the process
+[Category("Threads")]
 public sealed class ManyNodesTests
 {
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(20);

@@ -6,27 +6,39 @@ using Raft.Storage.Testing;
 namespace Raft.Core.Tests.Storage.Node;
 
 /// <summary>Backups work with the streams of a web server, however long they take.</summary>
+[Category("Threads")]
 public sealed class NodeBackupTests
 {
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(20);
 
     [Test]
-    public async Task A_backup_outlasts_the_timeout_and_needs_only_asynchronous_streams([Values] bool captures)
+    public void A_backup_outlasts_the_timeout([Values] bool captures)
+    {
+        using SimulatedNodes<byte[]> cluster = SimulatedNodes.Start(
+            1, _ => new ScriptedMachine { Captures = captures, OnSave = _ => Platform.Sleep(11_000) });
+        using MemoryStream backup = new();
+        cluster[1].Call(node => node.BackupAsync(backup));
+        Assert.That(backup.Length, Is.Positive);
+    }
+
+    [Test]
+    public void A_stop_waits_for_a_stalled_backup_only_until_the_timeout()
+    {
+        using SimulatedNodes<byte[]> cluster = SimulatedNodes.Start(1, _ => new ScriptedMachine());
+        using AsynchronousStream stalled = new() { FlushTime = Timeout.InfiniteTimeSpan };
+        Task backup = cluster[1].Begin(node => node.BackupAsync(stalled));
+        cluster[1].Stop();
+        Assert.That(() => cluster.Await(backup), Throws.InstanceOf<RaftOutcomeUnknownException>());
+    }
+
+    [Test]
+    public async Task A_backup_needs_only_asynchronous_streams([Values] bool captures)
     {
         byte[] state = new byte[3_000_000];
         new Random(1).NextBytes(state);
-        ManualTime time = new();
-        ScriptedMachine machine = new()
-        {
-            Captures = captures,
-            OnSave = stream =>
-            {
-                time.Advance(TimeSpan.FromSeconds(11));
-                stream.Write(state);
-            },
-        };
-        await using RaftTestCluster<byte[]> cluster = await RaftTestCluster.StartAsync(
-            1, _ => machine, options => options with { TimeProvider = time });
+        ScriptedMachine machine = new() { Captures = captures, OnSave = stream => stream.Write(state) };
+        await using RaftTestCluster<byte[]> cluster =
+            await RaftTestCluster.StartAsync(1, _ => machine, TestCluster.Patient);
         using AsynchronousStream backup = new();
         await cluster[0].BackupAsync(backup);
 
@@ -47,8 +59,7 @@ public sealed class NodeBackupTests
     public async Task An_abandoned_backup_ends_at_once_and_frees_the_state_machine([Values] bool isCancelled)
     {
         await using RaftTestCluster<byte[]> cluster = await RaftTestCluster.StartAsync(
-            1, _ => new ScriptedMachine { OnSave = WriteForEver },
-            options => options with { TimeProvider = new ManualTime(), Timeout = TimeSpan.FromMilliseconds(100) });
+            1, _ => new ScriptedMachine { OnSave = WriteForEver }, TestCluster.Patient);
         Pipe stalled = new();
         using CancellationTokenSource cancellation = new();
         Task backup = cluster[0].BackupAsync(stalled.Writer.AsStream(), cancellation.Token);
@@ -61,7 +72,7 @@ public sealed class NodeBackupTests
         }
         else
         {
-            await cluster.StopAsync(0).WaitAsync(Limit);
+            await cluster[0].StopAsync(new CancellationToken(canceled: true)).WaitAsync(Limit);
             await Assert.CatchAsync<RaftOutcomeUnknownException>(() => backup.WaitAsync(Limit));
         }
     }
@@ -84,13 +95,16 @@ public sealed class NodeBackupTests
     /// <summary>Refuses synchronous calls, as the body of an ASP.NET response does.</summary>
     private sealed class AsynchronousStream : MemoryStream
     {
+        public TimeSpan FlushTime { get; init; }
+
         public System.Buffers.ReadOnlySequence<byte> Written() => new(ToArray());
 
         public override void Write(byte[] buffer, int offset, int count) => throw new InvalidOperationException();
 
         public override void Flush() => throw new InvalidOperationException();
 
-        public override Task FlushAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+        public override Task FlushAsync(CancellationToken cancellationToken) =>
+            Platform.Delay(FlushTime, cancellationToken);
 
         public override ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
         {

@@ -29,11 +29,13 @@ public sealed class NodeOptionsTests
     private static IEnumerable<string> WrongSettings => Wrong.Keys;
 
     [TestCaseSource(nameof(WrongSettings))]
+    [Category("Threads")]
     public void An_invalid_option_is_named_in_the_error(string setting) => Assert.That(
         () => RaftNode.StartAsync(Wrong[setting] with { Disk = new MemoryDisk() }, new TestCounters()),
         Throws.InstanceOf<ArgumentException>().With.Message.Contains(setting));
 
     [Test]
+    [Category("Threads")]
     public void A_wildcard_address_is_refused_with_advice([Values("0.0.0.0:7", "[::]:7", "*:7", "+:7")] string address)
     {
         RaftNodeOptions options = Good with { Address = address, Disk = new MemoryDisk() };

@@ -10,27 +10,28 @@ public sealed class NodeStopTests
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(20);
 
     [Test]
-    public async Task Calls_in_flight_get_their_results([Values] bool isLeader, [Values] bool hasTokens)
+    public void Calls_in_flight_get_their_results([Values] bool isLeader, [Values] bool hasTokens)
     {
-        await using RaftTestCluster<long> cluster = await StartAsync();
-        RaftNode<long> node = cluster[(await cluster.LeaderAsync() + (isLeader ? 0 : 1)) % 3];
-        Task<long>[] proposals = [.. Enumerable.Range(0, 600).Select(_ => hasTokens
+        using SimulatedNodes<long> cluster = Start();
+        SimulatedRaftNode<long> machine = cluster[isLeader ? 1 : 2];
+        Task<long>[] proposals = machine.Begin(node => Enumerable.Range(0, 600).Select(_ => hasTokens
             ? node.ProposeAsync(TestCounters.Add(1, 1), Guid.NewGuid(), default)
-            : node.ProposeAsync(TestCounters.Add(1, 1)))];
-        Task<int> read = node.ReadAsync(() => 7);
+            : node.ProposeAsync(TestCounters.Add(1, 1))).ToArray());
+        Task<int> read = machine.Begin(node => node.ReadAsync(() => 7));
 
-        await node.DisposeAsync().AsTask().WaitAsync(Limit);
+        machine.Stop();
 
-        Assert.That(await Task.WhenAll(proposals), Is.EqualTo(Enumerable.Range(1, 600)));
-        Assert.That(await read, Is.EqualTo(7));
+        Assert.That(proposals.Select(cluster.Await), Is.EqualTo(Enumerable.Range(1, 600)));
+        Assert.That(cluster.Await(read), Is.EqualTo(7));
     }
 
     [Test]
+    [Category("Threads")]
     public async Task A_call_that_races_with_the_stop_either_succeeds_or_does_nothing()
     {
         TestCounters[] counters = new TestCounters[3];
         await using RaftTestCluster<long> cluster =
-            await RaftTestCluster.StartAsync(3, node => counters[node] = new TestCounters(), Frozen);
+            await RaftTestCluster.StartAsync(3, node => counters[node] = new TestCounters(), TestCluster.Patient);
         int leader = await cluster.LeaderAsync();
         RaftNode<long> follower = cluster[(leader + 1) % 3];
         long succeeded = 0;
@@ -61,32 +62,35 @@ public sealed class NodeStopTests
     }
 
     [Test]
-    public async Task While_calls_finish_new_ones_are_refused_and_the_leadership_has_ended()
+    public void While_calls_finish_new_ones_are_refused_and_the_leadership_has_ended()
     {
-        using ManualResetEventSlim released = new();
-        ScriptedMachine machine = new() { OnApply = _ => released.Wait(Limit) ? [1] : [] };
-        await using RaftTestCluster<byte[]> cluster = await RaftTestCluster.StartAsync(1, _ => machine, Frozen);
-        RaftNode<byte[]> node = cluster[0];
-        RaftLeadership leadership = await node.LeadAsync();
-        IAsyncEnumerable<AppliedEntry<byte[]>> watch = node.Watch();
-        Task<byte[]> proposal = node.ProposeAsync(new byte[1]);
+        TaskCompletionSource released = new();
+        using SimulatedNodes<byte[]> cluster = SimulatedNodes.Start(
+            1, _ => new ScriptedMachine { OnApply = _ => Platform.TryWait(released.Task, Limit) ? [1] : [] });
+        RaftLeadership leadership = cluster[1].Call(node => node.LeadAsync());
+        IAsyncEnumerable<AppliedEntry<byte[]>> watch = cluster[1].Begin(node => node.Watch());
+        Task<byte[]> proposal = cluster[1].Begin(node => node.ProposeAsync(new byte[1]));
 
-        Task[] stops = [node.DisposeAsync().AsTask(), node.DisposeAsync().AsTask()];
-        await TestCluster.UntilAsync(() => leadership.Ended.IsCancellationRequested);
-        Assert.That(() => node.ReadLocalAsync(() => 0), Throws.InstanceOf<ObjectDisposedException>());
-        Assert.That(stops.Append(node.Completion).Any(task => task.IsCompleted), Is.False);
-        released.Set();
+        Task[] stops = cluster[1].Begin<Task[]>(node => [node.DisposeAsync().AsTask(), node.DisposeAsync().AsTask()]);
+        cluster.RunFor(1000);
+        Assert.That(leadership.Ended.IsCancellationRequested);
+        Assert.That(
+            () => cluster[1].Call(node => node.ReadLocalAsync(() => 0)), Throws.InstanceOf<ObjectDisposedException>());
+        Assert.That(stops.Append(cluster[1].Node.Completion).Any(task => task.IsCompleted), Is.False);
+        released.SetResult();
 
-        await Task.WhenAll(stops).WaitAsync(Limit);
-        Assert.That(await proposal, Is.EqualTo(new byte[] { 1 }));
-        Assert.That((await watch.FirstAsync()).Result, Is.EqualTo(new byte[] { 1 }));
+        Array.ForEach(stops, cluster.Await);
+        Assert.That(cluster.Await(proposal), Is.EqualTo(new byte[] { 1 }));
+        Assert.That(cluster[1].Call(_ => watch.FirstAsync().AsTask()).Result, Is.EqualTo(new byte[] { 1 }));
     }
 
     [Test]
+    [Category("Threads")]
     public async Task A_backup_in_flight_is_completed([Values] bool captures)
     {
         ScriptedMachine machine = new() { Captures = captures, OnSave = stream => stream.Write(new byte[3_000_000]) };
-        await using RaftTestCluster<byte[]> cluster = await RaftTestCluster.StartAsync(1, _ => machine, Frozen);
+        await using RaftTestCluster<byte[]> cluster =
+            await RaftTestCluster.StartAsync(1, _ => machine, TestCluster.Patient);
         Pipe slow = new();
         Task backup = cluster[0].BackupAsync(slow.Writer.AsStream());
         slow.Reader.AdvanceTo((await slow.Reader.ReadAsync()).Buffer.Start);
@@ -100,49 +104,43 @@ public sealed class NodeStopTests
     }
 
     [Test]
-    public async Task A_change_of_members_in_flight_is_completed()
+    public void A_change_of_members_in_flight_is_completed()
     {
-        await using RaftTestCluster<long> cluster = await StartAsync();
-        int leader = await cluster.LeaderAsync();
-        await cluster[leader].ProposeAsync(TestCounters.Add(1, 1)); // so the last membership change is committed
-        Task change = cluster[(leader + 1) % 3].ChangeRoleAsync(cluster[(leader + 2) % 3].NodeId, MemberRole.Learner);
+        using SimulatedNodes<long> cluster = Start();
+        Task change = cluster[2].Begin(node => node.ChangeRoleAsync(cluster[3].Node.NodeId, MemberRole.Learner));
 
-        await cluster.StopAsync((leader + 1) % 3).WaitAsync(Limit);
+        cluster[2].Stop();
 
-        Assert.That(() => change, Throws.Nothing);
+        Assert.That(() => cluster.Await(change), Throws.Nothing);
     }
 
     [Test]
-    public async Task A_node_without_a_majority_does_not_wait([Values] bool isLeader)
+    public void A_node_without_a_majority_does_not_wait([Values] bool isLeader)
     {
-        await using RaftTestCluster<long> cluster = await StartAsync();
-        int isolated = (await cluster.LeaderAsync() + (isLeader ? 0 : 1)) % 3;
-        cluster.Isolate(isolated);
-        Task proposal = cluster[isolated].ProposeAsync(TestCounters.Add(1, 1));
+        using SimulatedNodes<long> cluster = Start();
+        SimulatedRaftNode<long> isolated = cluster[isLeader ? 1 : 2];
+        cluster.Network.Isolate(isolated.Id);
+        Task proposal = isolated.Begin(node => node.ProposeAsync(TestCounters.Add(1, 1)));
 
-        await cluster.StopAsync(isolated).WaitAsync(Limit);
+        isolated.Stop();
 
-        Assert.That(() => proposal,
+        Assert.That(() => cluster.Await(proposal),
             Throws.InstanceOf<RaftOutcomeUnknownException>().Or.InstanceOf<RaftUnavailableException>());
     }
 
     [Test]
-    public async Task A_stop_does_not_wait_for_the_nodes_own_reads()
+    public void A_stop_does_not_wait_for_the_nodes_own_reads()
     {
-        await using RaftTestCluster<long> cluster = await StartAsync();
-        int leader = await cluster.LeaderAsync(), follower = (leader + 1) % 3;
-        cluster.Isolate(leader);
-        Task read = cluster[follower].CatchUpAsync();
+        using SimulatedNodes<long> cluster = Start();
+        cluster.Network.Partition(1);
+        Task read = cluster[2].Begin(node => node.CatchUpAsync());
 
-        await cluster.StopAsync(follower).WaitAsync(Limit);
+        cluster[2].Stop();
 
-        Assert.That(() => read, Throws.InstanceOf<OperationCanceledException>());
+        Assert.That(() => cluster.Await(read), Throws.InstanceOf<OperationCanceledException>());
     }
 
-    private static Task<RaftTestCluster<long>> StartAsync() =>
-        RaftTestCluster.StartAsync(3, _ => new TestCounters(), Frozen);
-
-    /// <summary>Nothing times out and no leader changes, so only the end of the calls can end a wait.</summary>
-    private static RaftNodeOptions Frozen(RaftNodeOptions options) =>
-        new ManualTime().Configure(options) with { Timeout = TimeSpan.FromHours(1) };
+    /// <summary>Nothing times out, so only the end of the calls can end a wait.</summary>
+    private static SimulatedNodes<long> Start() =>
+        SimulatedNodes.Start(3, _ => new TestCounters(), TestCluster.Patient);
 }

@@ -6,6 +6,7 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Storage.Node;
 
 /// <summary>Nodes with certificates accept each other and reject all other peers.</summary>
+[Category("Threads")]
 public sealed class NodeTlsTests
 {
     [Test]

@@ -7,6 +7,7 @@ using Raft.Storage.Node;
 namespace Raft.Core.Tests.Storage.Node;
 
 /// <summary>Any bytes reach the state machine unchanged, and none of them stop a node.</summary>
+[Category("Threads")]
 public sealed class PayloadTests
 {
     private static readonly byte[] IdMarker = Convert.FromHexString("9C52464E414D4531E705B86AC3117DF4");

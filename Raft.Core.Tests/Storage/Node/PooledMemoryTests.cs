@@ -7,6 +7,7 @@ namespace Raft.Core.Tests.Storage.Node;
 
 /// <summary>Reused payloads and reads never show one call the data of another.</summary>
 [NonParallelizable] // a test that listens to the meter makes every call allocate
+[Category("Threads")]
 public sealed class PooledMemoryTests
 {
     [Test]

@@ -9,6 +9,7 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Storage.Node;
 
 /// <summary>The public API of a node, in an in-process cluster on loopback.</summary>
+[Category("Threads")]
 public sealed class RaftNodeTests
 {
     [Test]
@@ -28,27 +29,17 @@ public sealed class RaftNodeTests
 
     /// <summary>The bootstrap node could commit alone, but those entries would be lost with its disk.</summary>
     [Test]
-    [Category("Long")]
-    public async Task Nothing_is_proposed_before_all_initial_members_have_joined()
+    public void Nothing_is_proposed_before_all_initial_members_have_joined()
     {
-        await using TestCluster cluster = TestCluster.WithShortTimeout(3);
-        ManualTime time = new();
-        cluster.Options = cluster.Options with { Timeout = TimeSpan.FromMinutes(5), TimeProvider = time };
-        await cluster.StartAsync(0, 1);
-        Task<long> proposal = cluster[0].ProposeAsync(TestCounters.Add(1, 1));
-        DateTimeOffset end = time.GetUtcNow() + (3 * cluster.Options.Raft.ElectionTimeout);
-        await AdvanceUntilAsync(() => time.GetUtcNow() >= end);
+        using SimulatedNodes<long> cluster = new(3, _ => new TestCounters());
+        cluster[1].Start();
+        cluster[2].Start();
+        Task<long> proposal = cluster[1].Begin(node => node.ProposeAsync(TestCounters.Add(1, 1)));
+        cluster.RunFor(3 * cluster.Settings.ElectionTimeout);
         Assert.That(proposal.IsCompleted, Is.False);
-        await cluster.StartAsync(2);
-        await AdvanceUntilAsync(() => proposal.IsCompleted);
-        Assert.That(await proposal, Is.EqualTo(1));
-        Assert.That(cluster[0].Members.Count(member => member.IsVoter), Is.EqualTo(3));
-
-        Task AdvanceUntilAsync(Func<bool> done) => TestCluster.UntilAsync(() =>
-        {
-            time.Advance(TimeSpan.FromMilliseconds(20));
-            return done();
-        });
+        cluster[3].Start();
+        Assert.That(cluster.Await(proposal), Is.EqualTo(1));
+        Assert.That(cluster[1].Node.Members.Count(member => member.IsVoter), Is.EqualTo(3));
     }
 
     [Test]

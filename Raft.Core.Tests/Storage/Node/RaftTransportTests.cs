@@ -7,6 +7,7 @@ using Raft.Storage.Testing;
 namespace Raft.Core.Tests.Storage.Node;
 
 /// <summary>What a node promises to an application's transport.</summary>
+[Category("Threads")]
 public sealed class RaftTransportTests
 {
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(30);

@@ -5,11 +5,10 @@ namespace Raft.Core.Tests.Storage.Node;
 
 /// <summary>Batching, pooling and the shared deadline timer change no call's order, result or outcome.</summary>
 [NonParallelizable] // a test that listens to the meter makes every call allocate
+[Category("Threads")]
 public sealed class RequestQueueTests
 {
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(20);
-
-    private readonly ManualTime _time = new();
 
     [Test]
     public async Task Each_caller_gets_its_own_result_although_others_cancel()
@@ -64,22 +63,22 @@ public sealed class RequestQueueTests
     }
 
     [Test]
-    public async Task Each_call_expires_at_its_own_deadline()
+    public void Each_call_expires_at_its_own_deadline()
     {
-        await using RaftTestCluster<long> cluster = await StartAsync(3);
-        int leader = await cluster.LeaderAsync();
-        await cluster[leader].ProposeAsync(TestCounters.Add(0, 1)); // leaves a stale deadline timer
-        cluster.Isolate(leader);
-        _time.Advance(TimeSpan.FromSeconds(3));
-        Task first = cluster[leader].ReadAsync(() => 0);
-        _time.Advance(TimeSpan.FromSeconds(3));
-        Task second = cluster[leader].ReadAsync(() => 0);
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(3, _ => new TestCounters());
+        cluster[1].Propose(TestCounters.Add(0, 1)); // leaves a stale deadline timer
+        cluster.Network.Isolate(1);
+        cluster.RunFor(3000);
+        TimeSpan start = cluster.Now;
+        Task first = cluster[1].Begin(node => node.ReadAsync(() => 0));
+        cluster.RunFor(3000);
+        Task second = cluster[1].Begin(node => node.ReadAsync(() => 0));
 
-        _time.Advance(TimeSpan.FromSeconds(7));
-        Assert.That(() => first.WaitAsync(Limit), Throws.InstanceOf<RaftUnavailableException>());
-        Assert.That(second.IsCompleted, Is.False);
-        _time.Advance(TimeSpan.FromSeconds(3));
-        Assert.That(() => second.WaitAsync(Limit), Throws.InstanceOf<RaftUnavailableException>());
+        foreach ((Task call, int seconds) in ((Task, int)[])[(first, 10), (second, 13)])
+        {
+            Assert.That(() => cluster.Await(call), Throws.InstanceOf<RaftUnavailableException>());
+            Assert.That((cluster.Now - start).TotalSeconds, Is.InRange(seconds, seconds + 0.01));
+        }
     }
 
     [Test]
@@ -127,7 +126,7 @@ public sealed class RequestQueueTests
             OnApply = _ => [(byte)Exclusively(() => Thread.CurrentThread.IsThreadPoolThread ? faults++ : applied++)],
         };
         await using RaftTestCluster<byte[]> cluster = await RaftTestCluster.StartAsync(
-            1, _ => machine, options => options with { TimeProvider = _time, DigestInterval = TimeSpan.Zero });
+            1, _ => machine, options => TestCluster.Patient(options) with { DigestInterval = TimeSpan.Zero });
         for (int round = 0; round < 100; round++)
         {
             Task<int> read = cluster[0].ReadAsync(() => Exclusively(() => applied));
@@ -192,6 +191,6 @@ public sealed class RequestQueueTests
         Assert.That(bytes.Order().ElementAt(bytes.Length / 2), Is.LessThan(200));
     }
 
-    private Task<RaftTestCluster<long>> StartAsync(int nodes) =>
-        RaftTestCluster.StartAsync(nodes, _ => new TestCounters(), options => options with { TimeProvider = _time });
+    private static Task<RaftTestCluster<long>> StartAsync(int nodes) =>
+        RaftTestCluster.StartAsync(nodes, _ => new TestCounters(), TestCluster.Patient);
 }

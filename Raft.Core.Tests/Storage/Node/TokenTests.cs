@@ -7,6 +7,7 @@ namespace Raft.Core.Tests.Storage.Node;
 public sealed class TokenTests
 {
     [Test]
+    [Category("Threads")]
     public async Task Any_node_returns_the_first_result_even_after_a_snapshot()
     {
         await using TestCluster cluster = TestCluster.WithShortTimeout(3);
@@ -63,6 +64,7 @@ public sealed class TokenTests
     }
 
     [Test]
+    [Category("Threads")]
     public async Task Tokens_require_a_state_machine_that_serializes_results()
     {
         using TemporaryDirectory directory = new();

@@ -6,6 +6,7 @@ using Raft.Storage.Node;
 namespace Raft.Core.Tests.Storage.Node;
 
 /// <summary>A node keeps no entries for a subscriber that will not read them.</summary>
+[Category("Threads")]
 public sealed class WatchersTests
 {
     private static readonly LogEntry Entry = default(LogEntry) with { Payload = new byte[100] };

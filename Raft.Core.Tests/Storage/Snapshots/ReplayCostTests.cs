@@ -1,99 +1,68 @@
 using NUnit.Framework;
 using Raft.Storage;
-using Raft.Storage.Testing;
 
 namespace Raft.Core.Tests.Storage.Snapshots;
 
 /// <summary>A node with a short log takes a snapshot when that log would take long to replay.</summary>
 internal sealed class ReplayCostTests
 {
-    private ManualTime _time = null!;
-
-    [SetUp]
-    public void SetUp() => _time = new ManualTime();
-
     [TestCase(0, 5)]
     [TestCase(2, 20)]
-    public async Task SlowCommands_CauseASnapshot_AfterFiveSecondsOrTenTimesItsCost(int saveSeconds, int limitSeconds)
+    public void SlowCommands_CauseASnapshot_AfterFiveSecondsOrTenTimesItsCost(int saveSeconds, int limitSeconds)
     {
-        await using RaftTestCluster<int> cluster = await StartAsync(saveSeconds);
-        RaftNode<int> node = cluster[0];
-        await node.ProposeAsync(new byte[] { 4 });
-        Assert.That(await SnapshotIndexAsync(node), Is.Zero);
-        await node.ProposeAsync(new byte[] { 1 });
-        long first = await SnapshotIndexAsync(node);
+        using SimulatedNodes<int> cluster = Start(saveSeconds);
+        Assert.That(SnapshotIndexAfter(cluster, seconds: 4), Is.Zero);
+        long first = SnapshotIndexAfter(cluster, seconds: 1);
         Assert.That(first, Is.Positive);
 
-        await node.ProposeAsync(new[] { (byte)(limitSeconds - 1) });
-        Assert.That(await SnapshotIndexAsync(node), Is.EqualTo(first));
-        await node.ProposeAsync(new byte[] { 1 });
-        Assert.That(await SnapshotIndexAsync(node), Is.EqualTo(first + 2));
+        Assert.That(SnapshotIndexAfter(cluster, limitSeconds - 1), Is.EqualTo(first));
+        Assert.That(SnapshotIndexAfter(cluster, seconds: 1), Is.EqualTo(first + 2));
     }
 
     [Test]
-    public async Task SlowReadsAndIdleTime_CauseNone()
+    public void SlowReadsAndIdleTime_CauseNone()
     {
-        await using RaftTestCluster<int> cluster = await StartAsync(saveSeconds: 0);
-        Task<int> read = cluster[0].ReadLocalAsync(() =>
-        {
-            _time.Spend(TimeSpan.FromSeconds(20));
-            return 0;
-        });
-        await Task.WhenAll(read, cluster[0].ProposeAsync(new byte[] { 0 }));
-        _time.Advance(TimeSpan.FromSeconds(20));
+        using SimulatedNodes<int> cluster = Start(saveSeconds: 0);
+        Task<bool> read = cluster[1].Begin(
+            node => node.ReadLocalAsync(() => Platform.TryWait(node.Completion, TimeSpan.FromSeconds(20))));
+        cluster[1].Propose(0);
+        cluster.Await(read);
+        cluster.RunFor(20_000);
 
-        Assert.That(await SnapshotIndexAsync(cluster[0]), Is.Zero);
+        Assert.That(SnapshotIndexAfter(cluster, seconds: 0), Is.Zero);
     }
 
     [Test]
-    public async Task AnUnlimitedInterval_KeepsSnapshotsOff()
+    public void AnUnlimitedInterval_KeepsSnapshotsOff()
     {
-        await using RaftTestCluster<int> cluster = await RaftTestCluster.StartAsync(
-            1, _ => new SlowMachine(_time, saveSeconds: 0), options => options with
-            {
-                TimeProvider = _time,
-                Timeout = TimeSpan.FromMinutes(10),
-                SnapshotInterval = long.MaxValue,
-            });
-        await cluster[0].ProposeAsync(new byte[] { 20 });
-
-        Assert.That(await SnapshotIndexAsync(cluster[0]), Is.Zero);
+        using SimulatedNodes<int> cluster = Start(saveSeconds: 0, interval: long.MaxValue);
+        Assert.That(SnapshotIndexAfter(cluster, seconds: 20), Is.Zero);
     }
 
-    private Task<RaftTestCluster<int>> StartAsync(int saveSeconds) => RaftTestCluster.StartAsync(
-        1, _ => new SlowMachine(_time, saveSeconds),
-        options => options with { TimeProvider = _time, Timeout = TimeSpan.FromMinutes(10) });
+    /// <summary>Threads wake at once, so a snapshot costs exactly the time that Save takes.</summary>
+    private static SimulatedNodes<int> Start(int saveSeconds, long interval = 1 << 20) => SimulatedNodes.Start(
+        1, _ => new SlowMachine(saveSeconds),
+        options => options with { Timeout = TimeSpan.FromMinutes(10), SnapshotInterval = interval },
+        new WorldSettings { ThreadLatency = TimeSpan.Zero });
 
-    /// <summary>Lets a due snapshot get its turn. Time stands still while the apply loop works.</summary>
-    private async Task<long> SnapshotIndexAsync(RaftNode<int> node)
+    /// <summary>Applies a command, and lets a snapshot that is then due end.</summary>
+    private static long SnapshotIndexAfter(SimulatedNodes<int> cluster, int seconds)
     {
-        for (int step = 0; step < 40; step++)
-        {
-            await TestCluster.UntilAsync(() => !node.Member.Replica.Snapshots.IsInProgress);
-
-            // Time passes on the apply loop, where no snapshot can be charged for it.
-            await node.ReadLocalAsync(() =>
-            {
-                _time.Spend(TimeSpan.FromMilliseconds(10));
-                return 0;
-            });
-            _time.Advance(TimeSpan.Zero);
-        }
-
-        await node.ReadLocalAsync(static () => 0);
-        return node.Member.Replica.Snapshots.Latest.Last.Index;
+        cluster[1].Propose((byte)seconds);
+        cluster.RunFor(5000);
+        return cluster[1].Node.Member.Replica.Snapshots.Latest.Last.Index;
     }
 
     /// <summary>A command is the number of seconds that it takes.</summary>
-    private sealed class SlowMachine(ManualTime time, int saveSeconds) : IStateMachine<int>
+    private sealed class SlowMachine(int saveSeconds) : IStateMachine<int>
     {
         public int Apply(in LogEntry entry)
         {
-            time.Spend(TimeSpan.FromSeconds(entry.Payload.Span[0]));
+            Platform.Sleep(TimeSpan.FromSeconds(entry.Payload.Span[0]));
             return 0;
         }
 
-        public void Save(Stream snapshot) => time.Spend(TimeSpan.FromSeconds(saveSeconds));
+        public void Save(Stream snapshot) => Platform.Sleep(TimeSpan.FromSeconds(saveSeconds));
 
         public void Restore(Stream snapshot)
         {

@@ -5,6 +5,7 @@ using Raft.Storage.Holds;
 namespace Raft.Core.Tests.Storage.Snapshots;
 
 /// <summary>When a replica takes a snapshot, and when that may compact its log.</summary>
+[Category("Threads")]
 internal sealed class SnapshotManagerTests
 {
     private const int Nobody = -1, Everybody = 0;

@@ -8,6 +8,7 @@ namespace Raft.Core.Tests.Storage.Testing;
 /// What disposing a test cluster finds after a deploy. Version 1 lists each job, and version 2 ignores one that is
 /// already listed. A build that forgets its branch does so under version 1 too.
 /// </summary>
+[Category("Threads")]
 public sealed class DeployCheckTests
 {
     private const string Warning = "could not compare the states of the builds";

@@ -6,6 +6,7 @@ using Raft.Storage.Testing;
 namespace Raft.Core.Tests.Storage.Testing;
 
 /// <summary>The test cluster that the library offers to applications.</summary>
+[Category("Threads")]
 public sealed class TestClusterTests
 {
     [Test]

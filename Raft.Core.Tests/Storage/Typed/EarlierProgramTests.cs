@@ -30,6 +30,7 @@ public sealed class EarlierProgramTests
     }
 
     [Test]
+    [Category("Threads")]
     public async Task APrivateMemberThatCannotBeStored_IsLeftOutWithAWarning([Values(3, 4)] int minor)
     {
         using LogLines log = new();

@@ -7,6 +7,7 @@ using Item = Raft.Storage.RaftDictionaryItem<int>;
 namespace Raft.Core.Tests.Storage.Typed;
 
 /// <summary>The replicated dictionary: versions, compare-and-set, watches and snapshots.</summary>
+[Category("Threads")]
 public sealed class RaftDictionaryTests
 {
     private readonly RaftDictionary<int>[] _maps = new RaftDictionary<int>[3];
@@ -150,6 +151,5 @@ public sealed class RaftDictionaryTests
     }
 
     private Task<RaftTestCluster<long>> StartAsync(int nodes) => RaftTestCluster.StartAsync(
-        nodes, node => _maps[node] = new RaftDictionary<int>(JsonSerializerOptions.Default),
-        options => options with { TimeProvider = new ManualTime() });
+        nodes, node => _maps[node] = new RaftDictionary<int>(JsonSerializerOptions.Default), TestCluster.Patient);
 }

@@ -13,6 +13,7 @@ namespace Raft.Core.Tests.Storage.Typed;
 /// Images that release 0.5.0 has written, compared with objects that were never stored. The archive holds the program,
 /// whose classes were in another namespace.
 /// </summary>
+[Category("Threads")]
 public sealed class Release050Tests() : StoredRelease("1fcecc38")
 {
     [Flags]

@@ -15,6 +15,7 @@ namespace Raft.Core.Tests.Storage.Typed;
 /// members that were never set, has a number for an enum and a new comparer, and redefines a flag, an alias and a fee.
 /// </summary>
 [SuppressMessage("Design", "CA1069", Justification = "A redefined alias is under test.")]
+[Category("Threads")]
 public sealed class Release060Tests() : StoredRelease("e2c6eb50")
 {
     [Flags]

@@ -11,6 +11,7 @@ namespace Raft.Core.Tests.Storage.Typed;
 /// <summary>Each of the <see cref="Shapes"/> is either restored or refused, with each source of metadata.</summary>
 [TestFixture(false)]
 [TestFixture(true)]
+[Category("Threads")]
 public sealed class ShapeTests(bool isGenerated)
 {
     private JsonSerializerOptions Json => isGenerated ? Generated.Default.Options : JsonSerializerOptions.Default;

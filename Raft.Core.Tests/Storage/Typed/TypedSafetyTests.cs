@@ -16,6 +16,7 @@ using Counter = Raft.Core.Tests.Harness.TypedMachine<int, int, int>;
 namespace Raft.Core.Tests.Storage.Typed;
 
 /// <summary>Typed state machines and dictionaries lose nothing at restarts, restores and changes of the code.</summary>
+[Category("Threads")]
 public sealed class TypedSafetyTests
 {
     private RaftNodeOptions _options = null!;
@@ -378,36 +379,21 @@ public sealed class TypedSafetyTests
     }
 
     [Test]
-    public async Task AWatch_OutlastsSilenceButEndsOnACutOffNode()
+    public void AWatch_OutlastsSilenceButEndsOnACutOffNode()
     {
-        ManualTime time = new();
-        RaftDictionary<int>[] maps = new RaftDictionary<int>[3];
-        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
-            3, node => maps[node] = new RaftDictionary<int>(), options => options with
-            {
-                TimeProvider = time,
-                Timeout = TimeSpan.FromSeconds(2),
-                Raft = options.Raft with { ElectionTimeout = TimeSpan.FromSeconds(10) },
-            });
-        int follower = (await cluster.LeaderAsync() + 1) % 3;
-        await maps[follower].SetAsync("k", 1);
-        IAsyncEnumerator<RaftDictionaryItem<int>> watch = maps[follower].WatchAsync().GetAsyncEnumerator();
-        await watch.MoveNextAsync();
-        Task next = watch.MoveNextAsync().AsTask();
-        for (int step = 0; step < 50; step++)
-        {
-            time.Advance(TimeSpan.FromMilliseconds(100));
-            await maps[follower].GetAsync("k");
-        }
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(
+            3, _ => new RaftDictionary<int>(), options => options with { Timeout = TimeSpan.FromSeconds(2) });
+        RaftDictionary<int> map = (RaftDictionary<int>)cluster[2].StateMachine;
+        cluster[2].Call(_ => map.SetAsync("k", 1));
+        IAsyncEnumerator<RaftDictionaryItem<int>> watch = map.WatchAsync().GetAsyncEnumerator();
+        cluster[2].Call(_ => watch.MoveNextAsync().AsTask());
+        Task next = cluster[2].Begin(_ => watch.MoveNextAsync().AsTask());
+        cluster.RunFor(5000);
 
         Assert.That(next.IsCompleted, Is.False);
-        cluster.Isolate(follower);
-        await TestCluster.UntilAsync(() =>
-        {
-            time.Advance(TimeSpan.FromMilliseconds(500));
-            return next.IsCompleted;
-        });
-        Assert.That(() => next, Throws.InstanceOf<RaftWatchEndedException>().With.Message.Contains("cut off"));
+        cluster.Network.Isolate(2);
+        Assert.That(
+            () => cluster.Await(next), Throws.InstanceOf<RaftWatchEndedException>().With.Message.Contains("cut off"));
     }
 
     [Test]

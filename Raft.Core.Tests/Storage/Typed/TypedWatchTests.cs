@@ -11,6 +11,7 @@ namespace Raft.Core.Tests.Storage.Typed;
 public sealed class TypedWatchTests
 {
     [Test]
+    [Category("Threads")]
     public async Task A_watch_continues_a_read_with_proposals_and_timers_but_no_refusals_or_retries(
         CancellationToken limit)
     {
@@ -35,6 +36,7 @@ public sealed class TypedWatchTests
     }
 
     [Test]
+    [Category("Threads")]
     public async Task A_watcher_gets_no_live_state(CancellationToken limit)
     {
         Shelf shelf = null!;

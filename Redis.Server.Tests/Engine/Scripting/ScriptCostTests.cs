@@ -224,6 +224,7 @@ internal sealed class ScriptCostTests
     [TestCase("assert(loadstring(('do '):rep(1e5)))", "too many syntax levels")]
     [TestCase("assert(loadstring('return 1' .. ('%1'):rep(1e4)))", "overflow")]
     [LongInGate(DefaultCases = 2)]
+    [Category("Threads")]
     public async Task ARecursion_EndsWithAnError(string script, string error)
     {
         const int serverStackBytes = 8 << 20; // as in Redis.Server.csproj; the test runner's threads may have less

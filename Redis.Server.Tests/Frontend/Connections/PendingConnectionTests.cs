@@ -12,6 +12,7 @@ namespace Redis.Server.Tests.Frontend.Connections;
 /// </summary>
 [TestFixture]
 [FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+[Category("Threads")]
 internal sealed class PendingConnectionTests
 {
     private readonly TaskCompletionSource<Transport> _dial = new();

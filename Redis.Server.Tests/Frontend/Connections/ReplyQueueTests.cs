@@ -8,6 +8,7 @@ namespace Redis.Server.Tests.Frontend.Connections;
 internal sealed class ReplyQueueTests
 {
     [Test]
+    [Category("Threads")]
     public async Task ALongReply_IsSentInTheBlocksItWasWrittenIn()
     {
         const int values = 40;

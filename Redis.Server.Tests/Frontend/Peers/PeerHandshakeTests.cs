@@ -9,6 +9,7 @@ using Redis.Server.Frontend.Peers;
 namespace Redis.Server.Tests.Frontend.Peers;
 
 /// <summary>The dialling side of the handshake, against a peer with scripted replies.</summary>
+[Category("Threads")]
 internal sealed class PeerHandshakeTests
 {
     [TestCase("+OK 4\r\n")]

@@ -6,6 +6,7 @@ using Raft.Storage.Driver;
 namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>Unexpectedly slow work must not keep a node from receiving its peers' messages.</summary>
+[Category("Threads")]
 internal sealed class SlowWorkTests
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(30);

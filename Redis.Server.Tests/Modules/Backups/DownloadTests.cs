@@ -15,6 +15,7 @@ internal sealed class DownloadTests
     private static readonly string[] Ids = [new('a', 32), new('b', 32)];
 
     [Test]
+    [Category("Threads")]
     public void AReplay_FetchesSeveralFilesAtOnce_EachOnce_AndNoneBeyondItsTarget()
     {
         UnreliableStore store = new(Archive(40));
@@ -45,6 +46,7 @@ internal sealed class DownloadTests
         Assert.That(DownloadOptions.ConcurrentFor((megabytes << 20) / 4 * 3), Is.EqualTo(programs));
 
     [Test]
+    [Category("Threads")]
     public void SeveralReaders_ShareTheLimit()
     {
         const int limit = 2;

@@ -7,6 +7,7 @@ using Redis.Server.Tools.Subcommands;
 namespace Redis.Server.Tests.Modules.Backups;
 
 /// <summary>The tools on the backup and the log archive that release 0.3.0 wrote, whole and damaged.</summary>
+[Category("Threads")]
 internal sealed class ReleasedArchiveTests
 {
     private TestCluster _target = null!;
