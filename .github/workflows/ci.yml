@@ -24,7 +24,7 @@ env:
 jobs:
   gate:
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 60 || 180 }}
+    timeout-minutes: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 60 || 350 }}
     steps:
       # With the history: a test upgrades a cluster of an earlier release, which it builds.
       - uses: actions/checkout@v5
