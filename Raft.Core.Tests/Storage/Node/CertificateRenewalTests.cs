@@ -7,6 +7,7 @@ namespace Raft.Core.Tests.Storage.Node;
 
 /// <summary>A hosted node follows its certificate's files, which come from an intermediate authority.</summary>
 [FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+[Category("Threads")]
 public sealed class CertificateRenewalTests : IDisposable
 {
     private readonly TemporaryDirectory _directory = new();

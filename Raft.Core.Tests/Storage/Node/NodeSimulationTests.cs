@@ -18,6 +18,7 @@ public sealed class NodeSimulationTests
         NodeSchedule.Property(kind).Check(TestScale.Of(6), part: NodeWorldSettings.Kinds + kind);
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
     public void NodesAreSafeAndLiveUnderFaults_WithEachKindOfStateMachine(
         [Range(0, NodeWorldSettings.Kinds - 1)] int kind) => NodeSchedule.Property(kind).Check(1, part: kind);
 
@@ -59,9 +60,9 @@ public sealed class NodeSimulationTests
         }
     }
 
-    [TestCase(1)]
-    [TestCase(4, Category = "Long")]
-    public void Proposals_KeepTheirOrderThroughALongOutage(int seed) => Assert.That(
+    [Test]
+    [LongInGate(DefaultCases = 1)]
+    public void Proposals_KeepTheirOrderThroughALongOutage([Values(1, 4)] int seed) => Assert.That(
         NodeWorld.Play(new NodeWorldSettings(seed) { FaultInterval = 0, HasLongOutage = true }), Is.Null);
 
     [TestCase(NodeCodec.FollowerCommitVersion, 1)]
@@ -115,11 +116,9 @@ public sealed class NodeSimulationTests
     }
 
     /// <summary>The offsets hit segment headers, records, snapshots and both copies of the metadata.</summary>
-    [TestCase(1)]
-    [TestCase(2, Category = "Long")]
-    [TestCase(3, Category = "Long")]
-    [TestCase(4, Category = "Long")]
-    public void DamageOnAllDisks_IsRepairedBeforeAPowerFailure(int seed)
+    [Test]
+    [LongInGate(DefaultCases = 1)]
+    public void DamageOnAllDisks_IsRepairedBeforeAPowerFailure([Range(1, 4)] int seed)
     {
         using NodeWorld world = new(
             new NodeWorldSettings(seed) { FaultInterval = 0, CallInterval = 60, SnapshotInterval = 1_000_000 });
