@@ -2,6 +2,7 @@ using System.Text;
 using NUnit.Framework;
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Execution;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Rdb;
 using Redis.Server.Engine.Store;
@@ -136,6 +137,18 @@ internal sealed class ChangeStreamTests
 
         Assert.That(Stream.Count, Is.InRange(length, length * 101 / 100));
         Assert.That(Follow(), Does.StartWith("gap, 0 key").And.EndWith("0 key8000 set"));
+    }
+
+    [Test]
+    public void TheManyEventsOfOneCommand_AreAnnounced_SoThatTheNodeMakesSpace()
+    {
+        string[] keys = [.. Enumerable.Range(0, 2000).Select(i => $"{i}{new string('k', 1000)}")];
+        _node.Run(["MSET", .. keys.SelectMany(key => new[] { key, "1" })]);
+        long announced = 0;
+        ((LocalObservers)_node.Context.Observers).Allocating = bytes => announced += bytes;
+        _node.Run(["DEL", .. keys]);
+
+        Assert.That(announced, Is.GreaterThan(2_000_000));
     }
 
     [Test]

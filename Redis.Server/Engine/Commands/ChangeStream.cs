@@ -118,11 +118,8 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
     /// <summary>Bounds the events that wait in a long script, transaction or eviction. Only between commands.</summary>
     public void AppendIfMany()
     {
-        if (_options is null || _pending.Length <= BatchBytes)
-            return;
-
-        context.Budget.Announce(_pending.Length);
-        AppendPending();
+        if (_options is not null && _pending.Length > BatchBytes)
+            AppendPending();
     }
 
     /// <summary>Appends the collected events, and returns whether the stream has changed.</summary>
