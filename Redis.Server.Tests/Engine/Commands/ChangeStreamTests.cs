@@ -1,6 +1,7 @@
 using System.Text;
 using NUnit.Framework;
 using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Effects;
 using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Execution;
 using Redis.Server.Engine.Formats;
@@ -137,6 +138,31 @@ internal sealed class ChangeStreamTests
 
         Assert.That(Stream.Count, Is.InRange(length, length * 101 / 100));
         Assert.That(Follow(), Does.StartWith("gap, 0 key").And.EndWith("0 key8000 set"));
+    }
+
+    [Test]
+    public void AGroupThatAcknowledgesNothing_IsBounded_AndStillShowsWhatItHasLost()
+    {
+        Configure(On with { MaxLength = 100 });
+        Run("XGROUP CREATE changes g $");
+        StringBuilder effects = new();
+        EffectStream.Of(_node.Context).EntryApplied += commands => effects.Append(Encoding.Latin1.GetString(commands));
+        for (int round = 0; round < 15; round++)
+        {
+            _node.Database = 2;
+            _node.Run(["MSET", .. Enumerable.Repeat("k", 2 * 100)]);
+            _node.Database = 0;
+            Run("XREADGROUP GROUP g c STREAMS changes >");
+        }
+
+        // The last read came after the last trimming.
+        Assert.That(Stream.Groups[0].PendingCount, Is.EqualTo(1100 + 100));
+        Assert.That(Run("XAUTOCLAIM changes g c 0 0 COUNT 5").Elements[2].Elements, Is.Not.Empty);
+
+        // A Redis replica drops the same entries, and in database 0.
+        string[] afterSelect = effects.ToString().Split("SELECT\r\n$1\r\n");
+        Assert.That(afterSelect.Where(part => part[0] == '0').Sum(part => part.Split("XACK").Length - 1),
+            Is.EqualTo(300 + 5));
     }
 
     [Test]

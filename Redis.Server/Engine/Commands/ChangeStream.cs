@@ -34,6 +34,9 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
     // The stream may pass its length by this part, so that a long one is trimmed only by whole nodes, which is cheap.
     private const int LengthSlackDivisor = 100;
 
+    // A group may have this many more pending entries than the stream has events. They show that it has lost some.
+    private const int PendingSlack = 1000;
+
     // Nodes nearly fill the arrays that they reuse, whatever stream-node-max-entries says.
     private static readonly DataOptions NodeLimits = new() { StreamNodeMaxBytes = 4000, StreamNodeMaxEntries = 0 };
 
@@ -127,6 +130,9 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
     {
         if (_options is null || (_pending.Length == 0 && !_isTouched && !IsStalled))
             return false;
+
+        if (_pending.Length > BatchBytes)
+            context.Budget.Announce(_pending.Length);
 
         Keyspace keyspace = context.Databases[0];
         StreamValue? stream = (_isTouched || IsStalled ? null : keyspace.FindForWrite(_key).Object as StreamValue)
@@ -326,9 +332,30 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
         }
 
         stream.TrimToBytes(ByteLimit);
-        if (stream.Count < before)
-            context.Step.Effects?.OnChangesTrimmed(_key, stream.Count);
+        if (stream.Count == before)
+            return false;
 
-        return stream.Count < before;
+        context.Step.Effects?.OnChangesTrimmed(_key, stream.Count);
+        TrimGroups(stream);
+        return true;
+    }
+
+    /// <summary>The stream is never evicted, so a group that acknowledges nothing would fill the memory.</summary>
+    private void TrimGroups(StreamValue stream)
+    {
+        int selected = context.Keyspace.Number;
+        context.Select(0); // effects are recorded for the selected database
+        for (int i = 0; i < stream.Groups.Count; i++)
+        {
+            StreamGroup group = stream.Groups[i];
+            while (group.PendingCount - stream.Count > PendingSlack && group.FirstPendingId < stream.FirstId)
+            {
+                StreamId id = group.FirstPendingId;
+                group.Acknowledge(id);
+                context.Step.Effects?.OnPendingEntryDropped(_key, group, id);
+            }
+        }
+
+        context.Select(selected);
     }
 }
