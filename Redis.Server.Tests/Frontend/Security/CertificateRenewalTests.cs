@@ -13,6 +13,7 @@ namespace Redis.Server.Tests.Frontend.Security;
 
 /// <summary>Certificates from an intermediate authority, and the renewal of their files.</summary>
 [FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+[Category("Threads")]
 internal sealed class CertificateRenewalTests : IDisposable, ILogger
 {
     private readonly TemporaryDirectory _directory = new();
