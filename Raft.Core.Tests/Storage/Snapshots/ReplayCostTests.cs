@@ -6,6 +6,13 @@ namespace Raft.Core.Tests.Storage.Snapshots;
 /// <summary>A node with a short log takes a snapshot when that log would take long to replay.</summary>
 internal sealed class ReplayCostTests
 {
+    public enum SaveFault
+    {
+        InSave,
+        InCapture,
+        InBackground,
+    }
+
     [TestCase(0, 5)]
     [TestCase(2, 20)]
     public void SlowCommands_CauseASnapshot_AfterFiveSecondsOrTenTimesItsCost(int saveSeconds, int limitSeconds)
@@ -39,6 +46,32 @@ internal sealed class ReplayCostTests
         Assert.That(SnapshotIndexAfter(cluster, seconds: 20), Is.Zero);
     }
 
+    [Test]
+    public void AStateMachineWithoutSave_GoesOn_AndIsAskedLessAndLessOften([Values] SaveFault fault)
+    {
+        using SimulatedNodes<int> cluster = SimulatedNodes.Start(1, _ => new UnsavedMachine(fault));
+        cluster[1].Propose(6);
+        cluster.RunFor(40_000);
+
+        Assert.That(cluster[1].Propose(0), Is.EqualTo(2));
+        Assert.That(cluster[1].Messages, Has.Exactly(4).StartsWith("No snapshot was taken"), "at 0, 5, 15 and 35 s");
+        Assert.That(cluster[1].Node.Member.Replica.Snapshots.IsOverdue, Is.False);
+    }
+
+    [Test]
+    public void AStateMachineWithoutSave_StopsWhenItsLogNeedsASnapshot()
+    {
+        using SimulatedNodes<int> cluster = SimulatedNodes.Start(
+            1, _ => new UnsavedMachine(SaveFault.InSave), options => options with { SnapshotInterval = 10_000 });
+        cluster[1].MayFail = true;
+        cluster[1].Propose(6);
+        cluster.RunFor(1000);
+        cluster[1].Propose(new byte[20_000]);
+        cluster.RunUntil(() => cluster[1].Node.Completion.IsCompleted);
+
+        Assert.That(cluster[1].Node.Completion.Exception?.InnerException, Is.TypeOf<NotSupportedException>());
+    }
+
     /// <summary>Threads wake at once, so a snapshot costs exactly the time that Save takes.</summary>
     private static SimulatedNodes<int> Start(int saveSeconds, long interval = 1 << 20) => SimulatedNodes.Start(
         1, _ => new SlowMachine(saveSeconds),
@@ -51,6 +84,29 @@ internal sealed class ReplayCostTests
         cluster[1].Propose((byte)seconds);
         cluster.RunFor(5000);
         return cluster[1].Node.Member.Replica.Snapshots.Latest.Last.Index;
+    }
+
+    /// <summary>As <see cref="SlowMachine"/>, but it counts its commands, and cannot write a snapshot.</summary>
+    private sealed class UnsavedMachine(SaveFault fault) : IStateMachine<int>
+    {
+        private int _count;
+
+        public int Apply(in LogEntry entry)
+        {
+            Platform.Sleep(TimeSpan.FromSeconds(entry.Payload.Span[0]));
+            return ++_count;
+        }
+
+        public Action<Stream>? Capture() => fault switch
+        {
+            SaveFault.InCapture => throw new NotSupportedException(),
+            SaveFault.InBackground => Save,
+            _ => null,
+        };
+
+        public void Save(Stream snapshot) => throw new NotSupportedException();
+
+        public void Restore(Stream snapshot) => throw new NotSupportedException();
     }
 
     /// <summary>A command is the number of seconds that it takes.</summary>

@@ -1,0 +1,291 @@
+using NUnit.Framework;
+using Raft.Storage;
+using Raft.Storage.Node;
+
+namespace Raft.Core.Tests.Storage.Node;
+
+/// <summary>
+/// Builds that fail in their replay, and builds that have dropped the code of an old version. A payment adds 100 under
+/// version 1, and 99 from version 2 on.
+/// </summary>
+internal sealed class VersionDeployTests
+{
+    private enum Build
+    {
+        Correct,
+        Failing,
+        Slow,
+        WithoutBranch,
+        WithoutSave,
+    }
+
+    [TestCase(1, 0)]
+    [TestCase(3, 0)]
+    [TestCase(3, 1)]
+    [TestCase(3, 2)]
+    public void ABuildThatFailsInItsReplay_CanBeRolledBack(int nodes, int nodesWithSnapshots)
+    {
+        using SimulatedNodes<long> cluster = Start(nodes);
+        foreach (SimulatedRaftNode<long> node in cluster.Nodes.Take(nodesWithSnapshots))
+            node.Call(one => one.TakeSnapshotAsync());
+
+        // The slow failure leaves the others the time to elect a leader that has nothing to replay.
+        RestartAll(cluster, offer: 2, Build.Failing);
+        cluster.RunFor(cluster.Settings.ElectionTimeout * 20);
+        Assert.That(cluster.Nodes.Skip(nodesWithSnapshots).Any(node => node.Node.Completion.IsFaulted));
+
+        RestartAll(cluster, offer: 1);
+        Assert.That(cluster[nodes].Propose(1), Is.EqualTo(200));
+    }
+
+    [Test]
+    public void AfterARestartOfAll_TheFirstCallSeesTheNewVersion([Values(1, 3)] int nodes, [Values] bool reads)
+    {
+        using SimulatedNodes<long> cluster = Start(nodes);
+        RestartAll(cluster, offer: 2);
+        SimulatedRaftNode<long> first = reads ? cluster.Leader : cluster[nodes];
+
+        Assert.That(reads ? first.Read(() => first.Node.ActiveVersion) : first.Propose(1), Is.EqualTo(reads ? 2 : 199));
+    }
+
+    [Test]
+    public void AMembersSlowReplay_DelaysTheVersion_ButNoCommand()
+    {
+        using SimulatedNodes<long> cluster = Start(3);
+        Deploy(cluster[1], offer: 2);
+        Deploy(cluster[2], offer: 2);
+        Restart(cluster[3], offer: 2, Build.Slow);
+        cluster.RunFor(cluster.Settings.ElectionTimeout * 2);
+        SimulatedRaftNode<long> leader = cluster.Leader;
+        TimeSpan before = cluster.Now;
+        Assert.That(leader.Propose(1), Is.EqualTo(200));
+        Assert.That(cluster.Now - before, Is.LessThan(cluster.Settings.ElectionTimeout / 4));
+        Assert.That(leader.Messages, Has.One.Contains($"until node {cluster[3].Node.NodeId} has replayed its log"));
+        cluster.RunUntil(() => leader.Node.ActiveVersion == 2);
+    }
+
+    [Test]
+    public void AfterARestartOfAll_ASlowReplayHoldsCallsForOneElectionTimeout()
+    {
+        using SimulatedNodes<long> cluster = Start(3);
+        cluster[1].Call(node => node.TakeSnapshotAsync());
+        cluster[2].Call(node => node.TakeSnapshotAsync());
+        cluster[3].Stop();
+        cluster[1].Propose(1); // node 3 lacks this entry, so another one will lead
+        RestartAll(cluster, offer: 2, Build.Slow);
+        SimulatedRaftNode<long> leader = cluster.Leader;
+        TimeSpan before = cluster.Now;
+
+        Assert.That(leader.Propose(1), Is.EqualTo(300));
+        Assert.That(cluster.Now - before, Is.LessThan(cluster.Settings.ElectionTimeout * 2));
+    }
+
+    [Test]
+    public void AMemberOfThePreviousRelease_CountsByItsOffer_AndHoldsUpARetirement()
+    {
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(3, _ => new Till(), options =>
+            options with { ApplicationVersion = 1, Version = NodeCodec.ApplicationVersionsVersion });
+        cluster[1].Propose(1);
+        Deploy(cluster[1], offer: 2);
+        Deploy(cluster[2], offer: 2);
+        cluster[3].Stop();
+        cluster[3].ConfigureNode =
+            options => options with { ApplicationVersion = 2, Version = NodeCodec.ApplicationVersionsVersion };
+        cluster[3].Start();
+        cluster.RunFor(cluster.Settings.ElectionTimeout * 3);
+        cluster[1].Call(node => node.HandOverToAsync(node.NodeId));
+        cluster.RunUntil(() => cluster[1].Node.ActiveVersion == 2);
+
+        Assert.That(() => cluster[1].Call(node => node.RetireVersionsBeforeAsync(2)),
+            Throws.TypeOf<RaftUnavailableException>().With.Message.Contains($"Node {cluster[3].Node.NodeId} has not"));
+    }
+
+    [Test]
+    public void AfterARetirement_ANewNodeWithoutTheBranch_GetsTheSameState([Values] bool bySnapshots)
+    {
+        using SimulatedNodes<long> cluster = StartInVersion2();
+        Assert.That(cluster[2].Node.OldestVersionInUse, Is.Zero);
+        foreach (SimulatedRaftNode<long> node in bySnapshots ? cluster.Nodes : [])
+            node.Call(one => one.TakeSnapshotAsync());
+
+        if (!bySnapshots)
+            cluster[2].Call(node => node.RetireVersionsBeforeAsync(2));
+
+        cluster.RunUntil(() => cluster.Nodes.All(node => node.Node.OldestVersionInUse == 2));
+        foreach (SimulatedRaftNode<long> node in cluster.Nodes)
+            Deploy(node, offer: 2, Build.WithoutBranch, oldest: bySnapshots ? 0 : 2);
+
+        cluster[2].Call(node => node.HandOverToAsync(node.NodeId));
+        Restart(cluster.AddNode(), offer: 2, Build.WithoutBranch, oldest: bySnapshots ? 0 : 2);
+
+        Assert.That(SumsOf(cluster), Is.All.EqualTo(199));
+        cluster.RunUntil(() => cluster.Nodes.All(node => node.Node.OldestVersionInUse == 2));
+    }
+
+    [Test]
+    public void ASnapshot_KeepsTheEntriesOfItsOwnVersion_ForAFollowerThatLags()
+    {
+        using SimulatedNodes<long> cluster = StartInVersion2();
+        cluster[1].Call(node => node.HandOverToAsync(node.NodeId));
+        cluster[3].Stop();
+        cluster[1].Propose(1);
+        cluster[1].Call(node => node.TakeSnapshotAsync());
+        cluster[3].Start();
+
+        Assert.That(SumsOf(cluster), Is.All.EqualTo(298));
+        Assert.That(cluster[3].Node.Member.Replica.Snapshots.ReceivedCount, Is.Zero);
+    }
+
+    [Test]
+    public void ARetirement_WaitsForTheVersion_AndForAMemberThatIsDown()
+    {
+        using SimulatedNodes<long> cluster = Start(3);
+        Deploy(cluster[1], offer: 2);
+        Assert.That(() => cluster[1].Node.RetireVersionsBeforeAsync(3), Throws.TypeOf<ArgumentOutOfRangeException>());
+        Assert.That(() => cluster[1].Call(node => node.RetireVersionsBeforeAsync(2)),
+            Throws.TypeOf<RaftUnavailableException>().With.Message.Contains("Version 1 is still active"));
+
+        Deploy(cluster[2], offer: 2);
+        Deploy(cluster[3], offer: 2);
+        cluster.RunUntil(() => cluster[1].Node.ActiveVersion == 2);
+        int down = cluster[3].Node.NodeId;
+        cluster[3].Stop();
+        Assert.That(() => cluster[1].Call(node => node.RetireVersionsBeforeAsync(2)),
+            Throws.TypeOf<RaftUnavailableException>().With.Message.Contains($"Node {down} has not"));
+
+        cluster[3].Start();
+        cluster.RunUntil(() => cluster[1].Node.OldestVersionInUse == 2);
+    }
+
+    [Test]
+    public void ARetirement_StopsNoNodeWithoutSave()
+    {
+        using SimulatedNodes<long> cluster = StartInVersion2(Build.WithoutSave);
+        Assert.That(() => cluster[1].Call(node => node.RetireVersionsBeforeAsync(2)),
+            Throws.TypeOf<RaftUnavailableException>());
+        Assert.That(SumsOf(cluster), Is.All.EqualTo(199));
+    }
+
+    [Test]
+    public void ABuildThatStatesItsOldestVersion_StopsBeforeAnOlderEntry([Values] bool isNew)
+    {
+        using SimulatedNodes<long> cluster = StartInVersion2();
+        SimulatedRaftNode<long> node = isNew ? cluster.AddNode() : cluster[3];
+        node.MayFail = true;
+        Restart(node, offer: 2, Build.WithoutBranch, oldest: 2);
+        cluster.RunUntil(() => node.Node.Completion.IsCompleted);
+
+        Assert.That(node.Node.Completion.Exception?.InnerException, Is.TypeOf<StorageException>()
+            .With.Message.Match(@"belongs to application version 1.*RetireVersionsBeforeAsync\(2\)"));
+        Assert.That(((Till)node.StateMachine).Sum, Is.Zero);
+        Restart(node, offer: 2);
+        Assert.That(SumsOf(cluster), Is.All.EqualTo(199));
+    }
+
+    [Test]
+    public void ANewClusterWithAWitness_BeginsWithoutTheRetiredVersions()
+    {
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(3, _ => new Till(Build.WithoutBranch), options =>
+            options with
+            {
+                ApplicationVersion = 2,
+                OldestApplicationVersion = 2,
+                Members = [.. options.Members.Take(2)],
+                Role = options.Address == options.Members[2] ? MemberRole.Witness : MemberRole.Voter,
+            });
+
+        Assert.That(cluster[2].Propose(1), Is.EqualTo(99));
+        cluster[2].Call(node => node.RetireVersionsBeforeAsync(2));
+    }
+
+    [Test]
+    public void ALeaderWithoutTheCodeOfTheActiveVersion_TakesNoCommand()
+    {
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(1, _ => new Till(Build.WithoutBranch), options =>
+            options with { ApplicationVersion = 2, OldestApplicationVersion = 2, AllowDowngrade = true });
+
+        Assert.That(cluster[1].Read(() => 0), Is.Zero);
+        Assert.That(() => cluster[1].Propose(1),
+            Throws.TypeOf<RaftUnavailableException>().With.Message.Contains("applies no version before 2"));
+    }
+
+    /// <summary>Starts a cluster in version 1, in which all nodes have applied one payment.</summary>
+    private static SimulatedNodes<long> Start(int nodes)
+    {
+        SimulatedNodes<long> cluster =
+            SimulatedNodes.Start(nodes, _ => new Till(), options => options with { ApplicationVersion = 1 });
+        cluster[1].Propose(1);
+        Assert.That(SumsOf(cluster), Is.All.EqualTo(100));
+        return cluster;
+    }
+
+    /// <summary>As <see cref="Start"/>, followed by a rolling deploy and a payment under version 2.</summary>
+    private static SimulatedNodes<long> StartInVersion2(Build build = Build.Correct)
+    {
+        SimulatedNodes<long> cluster = Start(3);
+        foreach (SimulatedRaftNode<long> node in cluster.Nodes)
+            Deploy(node, offer: 2, build);
+
+        cluster.RunUntil(() => cluster[1].Node.ActiveVersion == 2);
+        cluster[1].Propose(1);
+        Assert.That(SumsOf(cluster), Is.All.EqualTo(199));
+        return cluster;
+    }
+
+    private static long[] SumsOf(SimulatedNodes<long> cluster) =>
+        [.. cluster.Nodes.Select(node => node.Read(() => ((Till)node.StateMachine).Sum))];
+
+    private static void Deploy(SimulatedRaftNode<long> node, int offer, Build build = Build.Correct, int oldest = 0)
+    {
+        Restart(node, offer, build, oldest);
+        node.Read(() => 0);
+    }
+
+    private static void RestartAll(SimulatedNodes<long> cluster, int offer, Build build = Build.Correct)
+    {
+        foreach (SimulatedRaftNode<long> node in cluster.Nodes.Where(node => node.IsUp))
+            node.Stop();
+
+        foreach (SimulatedRaftNode<long> node in cluster.Nodes)
+        {
+            node.MayFail = build == Build.Failing;
+            Restart(node, offer, build);
+        }
+    }
+
+    private static void Restart(SimulatedRaftNode<long> node, int offer, Build build = Build.Correct, int oldest = 0)
+    {
+        if (node.IsUp)
+            node.Stop();
+
+        node.CreateStateMachine = _ => new Till(build);
+        node.ConfigureNode = options => options with { ApplicationVersion = offer, OldestApplicationVersion = oldest };
+        node.Start();
+    }
+
+    /// <summary>A slow or failing build takes five election timeouts for the first payment.</summary>
+    private sealed class Till(Build build = Build.Correct) : IStateMachine<long>
+    {
+        public int ActiveVersion { get; set; }
+
+        public long Sum { get; private set; }
+
+        public long Apply(in LogEntry entry)
+        {
+            if (Sum == 0 && build is Build.Slow or Build.Failing)
+                Platform.Sleep(TimeSpan.FromSeconds(5));
+
+            return build == Build.Failing ? throw new InvalidOperationException("This build is broken.")
+                : Sum += ActiveVersion < 2 && build != Build.WithoutBranch ? 100 : 99;
+        }
+
+        public void Save(Stream snapshot) =>
+            snapshot.Write(build == Build.WithoutSave ? throw new NotSupportedException() : BitConverter.GetBytes(Sum));
+
+        public void Restore(Stream snapshot)
+        {
+            using BinaryReader reader = new(snapshot);
+            Sum = reader.ReadInt64();
+        }
+    }
+}
