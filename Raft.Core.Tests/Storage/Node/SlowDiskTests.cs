@@ -1,0 +1,70 @@
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Storage.Node;
+
+/// <summary>Nodes of the library on slow and hung disks. The server's tests have the cases that both share.</summary>
+internal sealed class SlowDiskTests
+{
+    private static readonly byte[] Increment = TestCounters.Add(1, 1);
+
+    [Test]
+    public void WithSyncsOfThreeSeconds_NobodyIsDeposed_AndTheSurvivorsElect([Values] bool hasWitness)
+    {
+        using SimulatedNodes<long> cluster = Start(hasWitness);
+        long term = TermOf(cluster[1]);
+        foreach (SimulatedMachine machine in cluster.Machines)
+            machine.SyncTime = TimeSpan.FromSeconds(3);
+
+        for (int count = 1; count <= 3; count++)
+            Assert.That(cluster[2].Propose(Increment), Is.EqualTo(count));
+
+        cluster.RunFor(7000);
+        Assert.That(TermOf(cluster[1]), Is.EqualTo(term));
+        cluster[1].Crash();
+
+        Assert.That(TermOf(cluster.Leader), Is.EqualTo(term + 1));
+        Assert.That(cluster[2].Propose(Increment), Is.EqualTo(4));
+    }
+
+    [TestCase(false, 0, 1)]
+    [TestCase(true, 1, 2)]
+    public void AStallOfTheLeadersDisk_DeposesItOnlyIfAWitnessNeedsIt(bool hasWitness, int elections, int leader)
+    {
+        using SimulatedNodes<long> cluster = Start(hasWitness);
+        long term = TermOf(cluster[1]);
+        cluster[1].SyncTime = Timeout.InfiniteTimeSpan;
+        TimeSpan began = cluster.Now;
+
+        Assert.That(cluster[2].Propose(Increment), Is.EqualTo(1));
+
+        Assert.That((cluster.Now - began).TotalSeconds, Is.LessThan(hasWitness ? 2.5 : 0.02));
+        cluster.RunFor(began + TimeSpan.FromSeconds(3) - cluster.Now);
+        Assert.That((TermOf(cluster.Leader) - term, cluster.Leader.Id), Is.EqualTo(((long)elections, leader)));
+    }
+
+    [Test]
+    public void ANodeWhoseDiskHangs_FailsItsCalls_AndServesAgainWithTheDisk()
+    {
+        using SimulatedNodes<long> cluster = Start(hasWitness: false);
+        cluster[1].SyncTime = Timeout.InfiniteTimeSpan;
+        cluster[2].Propose(Increment);
+        cluster.RunUntil(() => cluster[2].IsLeader || cluster[3].IsLeader);
+
+        Assert.That(() => cluster[1].Read(() => 0), Throws.InstanceOf<RaftUnavailableException>());
+        Assert.That(cluster[1].Begin(node => node.IsReady), Is.False);
+
+        cluster[1].SyncTime = TimeSpan.Zero;
+        Assert.That(cluster[1].Propose(Increment), Is.EqualTo(2));
+    }
+
+    private static long TermOf(SimulatedRaftNode<long> node) => node.Node.Member.State.Term;
+
+    private static SimulatedNodes<long> Start(bool hasWitness) => SimulatedNodes.Start(3, _ => new TestCounters(),
+        options => options with
+        {
+            Timeout = TimeSpan.FromSeconds(20),
+            Members = hasWitness ? [.. options.Members.Take(2)] : options.Members,
+            Role = hasWitness && options.Address == options.Members[2] ? MemberRole.Witness : options.Role,
+        });
+}
