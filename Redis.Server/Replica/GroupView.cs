@@ -35,6 +35,7 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
                 consensus.Backpressure.HoldCount)
             {
                 DiskWantedBytes = Replica.Disk.WantedFreeBytes,
+                SlowSync = Replica.Steps.SlowSync,
             };
             return Replica.Read((server, log) => always with
             {

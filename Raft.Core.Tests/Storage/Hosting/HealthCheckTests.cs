@@ -28,6 +28,28 @@ public sealed class HealthCheckTests
         Assert.That(await HealthOf(cluster[2]), Is.EqualTo((HealthStatus.Unhealthy, HealthStatus.Unhealthy)));
     }
 
+    [TestCase("slow")]
+    [TestCase("nearly full")]
+    public async Task A_node_that_serves_is_degraded_by_its_disk(string fault)
+    {
+        using TemporaryDirectory directory = new();
+        LimitedSpaceDisk disk = new(1L << 30);
+        RaftNodeOptions options =
+            new() { Directory = directory["node"], Address = TestCluster.FreeAddresses(1)[0], Disk = disk };
+        await using RaftNode<long> node = await RaftNode.StartAsync(options, new TestCounters());
+        Assert.That(() => HealthOf(node), Is.EqualTo((HealthStatus.Healthy, HealthStatus.Healthy)).After(20_000, 10));
+
+        if (fault == "slow")
+            node.Member.Replica.Files!.Log!.Statistics.Count(TimeSpan.FromMinutes(1));
+        else
+            disk.Resize(0);
+
+        HealthCheckContext context = new() { Registration = new("raft", _ => null!, null, null) };
+        Assert.That(async () => await new RaftHealthCheck<long>(node).CheckHealthAsync(context),
+            Has.Property("Status").EqualTo(HealthStatus.Degraded)
+                .And.Property("Description").Contains($"The disk is {fault}").After(5000, 10));
+    }
+
     /// <summary>Runs the readiness check and the liveness check.</summary>
     private static async Task<(HealthStatus Ready, HealthStatus Alive)> HealthOf(IRaftNode<long> node)
     {

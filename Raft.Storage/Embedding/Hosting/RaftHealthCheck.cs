@@ -44,6 +44,8 @@ public sealed class RaftHealthCheck<TResult>(IRaftNode<TResult> node) : IHealthC
 
         return new HealthCheckResult(context.Registration.FailureStatus, node.Status switch
         {
+            null when (node as RaftNode<TResult>)?.Membership.WaitReason is { } reason =>
+                $"The node belongs to no cluster yet: {reason}.",
             null => "The node belongs to no cluster yet: not all first members are up, or no member answers it.",
             _ when Digests is { IsDiverged: true } =>
                 "The node's state differs from the majority's, and is being reloaded.",
@@ -62,7 +64,7 @@ public sealed class RaftHealthCheck<TResult>(IRaftNode<TResult> node) : IHealthC
         if (replica.Digests.OpenDifference is { } found)
             yield return $"The states of nodes {string.Join(", ", found.Differing)} differ at entry {found.Index}.";
 
-        if (replica.Files?.Log?.Statistics.SlowSync is { } sync)
+        if (replica.Steps.SlowSync is { } sync)
             yield return $"The disk is slow: a sync takes {(long)sync.TotalMilliseconds} ms.";
 
         if (replica.Files?.FreeBytes is { } free && free < replica.Disk.WantedFreeBytes)
@@ -73,6 +75,12 @@ public sealed class RaftHealthCheck<TResult>(IRaftNode<TResult> node) : IHealthC
 
         foreach (LimpingMember member in replica.Limping.Members)
             yield return $"It was found that {member.Describe(replica.NodeId)}.";
+
+        if (replica.State.Role == RaftRole.Leader && replica.ClusterClock.Ahead is > 0 and long ahead)
+            yield return $"Cluster time is {ahead / 1000} s ahead of the clocks.";
+
+        foreach (string warning in node.Membership.ForeignClusterWarnings)
+            yield return $"{warning}.";
     }
 
     /// <summary>A read succeeds only if the node is a member, reaches a leader, and has caught up.</summary>

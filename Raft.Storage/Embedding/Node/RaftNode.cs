@@ -188,6 +188,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
     internal NodeMember Member => _member;
 
+    internal ClusterMembership Membership => _membership.Cluster;
+
     /// <summary>Whether the node has stopped while the state machine was still running.</summary>
     internal bool WasAbandoned => _loop.IsAbandoned;
 

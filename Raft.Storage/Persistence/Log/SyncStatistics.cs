@@ -67,10 +67,6 @@ public sealed class SyncStatistics
     internal TimeSpan Recent => new(Math.Max(
         Volatile.Read(ref _recentTicks), Running is var running && running >= SlowTotal ? running.Ticks : 0));
 
-    /// <summary><see cref="Recent"/> while the disk is slow; otherwise null. An idle disk is not slow.</summary>
-    internal TimeSpan? SlowSync => Running >= SlowTotal
-        || (Volatile.Read(ref _slowAt) is not 0 and long at && Platform.ElapsedSince(at) < 2 * Window) ? Recent : null;
-
     /// <summary>Resets the statistics (CONFIG RESETSTAT).</summary>
     public void Reset()
     {
@@ -78,6 +74,12 @@ public sealed class SyncStatistics
         Volatile.Write(ref _totalTicks, 0);
         Volatile.Write(ref _maxTicks, 0);
     }
+
+    /// <summary>How long a sync takes while the disk is slow; otherwise null. An idle disk is not slow.</summary>
+    /// <param name="running">How long the running sync of any of the node's files has taken so far.</param>
+    internal TimeSpan? FindSlowSync(TimeSpan running) => running >= SlowTotal
+        ? new TimeSpan(Math.Max(running.Ticks, Recent.Ticks))
+        : Volatile.Read(ref _slowAt) is not 0 and long at && Platform.ElapsedSince(at) < 2 * Window ? Recent : null;
 
     internal void Begin() => Volatile.Write(ref _runningSince, Platform.Timestamp);
 

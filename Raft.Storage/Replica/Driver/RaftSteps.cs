@@ -58,6 +58,9 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     /// <summary>How long the running sync of the log, or of the term and vote, has taken so far. Thread-safe.</summary>
     public TimeSpan DiskWait => new(Math.Max(Log?.Statistics.Running.Ticks ?? 0, Terms?.Running.Ticks ?? 0));
 
+    /// <summary>How long a sync takes while the disk is slow; otherwise null. Thread-safe.</summary>
+    public TimeSpan? SlowSync => Log?.Statistics.FindSlowSync(DiskWait);
+
     /// <summary>
     /// Called under the lock when a sleeping clock must tick again (<see cref="TrySleep"/>). Null if it never sleeps.
     /// </summary>

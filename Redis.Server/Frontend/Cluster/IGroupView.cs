@@ -126,4 +126,7 @@ internal sealed record ReplicaStatistics(ReplicaCounters Counters, PeerClocks Cl
 {
     /// <inheritdoc cref="DiskBudget.WantedFreeBytes"/>
     public long DiskWantedBytes { get; init; }
+
+    /// <summary>How long a sync takes while the disk is slow; otherwise null.</summary>
+    public TimeSpan? SlowSync { get; init; }
 }

@@ -24,7 +24,7 @@ internal sealed class HealthLog(MembershipContext context)
     public void Check(RaftStatus status)
     {
         ReplicaFiles files = context.Replica.Files!;
-        CheckSyncs(files.Log!.Statistics);
+        CheckSyncs(context.Replica.Steps.SlowSync);
         CheckFreeSpace(files, status.Snapshot?.Size ?? 0);
         CheckLostEntries(status.Forgotten);
         TimeSpan silenceLimit = context.SilenceLimit;
@@ -38,9 +38,8 @@ internal sealed class HealthLog(MembershipContext context)
             _problems.ForgetRemoved(status.Configuration);
     }
 
-    private void CheckSyncs(SyncStatistics syncs)
+    private void CheckSyncs(TimeSpan? slow)
     {
-        TimeSpan? slow = syncs.SlowSync;
         if (slow is { } sync && !_isDiskSlow)
         {
             context.Logger.LogWarning(

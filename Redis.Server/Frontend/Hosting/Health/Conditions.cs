@@ -218,8 +218,8 @@ internal static class Conditions
         "The disk of {{ $labels.instance }} is slow: a sync takes {{ $value }} ms",
         "Find what else uses or throttles that disk, or replace it. Writes wait once a majority of the disks is slow.",
         Field: "raft_slow_disk_warning",
-        Gauge: new("raft.slow.sync.milliseconds", "How long recent syncs of the log take while they are slow, or 0"),
-        Measure: node => [new((long)(node.Group.Statistics.Syncs?.SlowSync?.TotalMilliseconds ?? 0))]));
+        Gauge: new("raft.slow.sync.milliseconds", "How long recent syncs take while they are slow, or 0"),
+        Measure: node => [new((long)(node.Group.Statistics.SlowSync?.TotalMilliseconds ?? 0))]));
 
     public static HealthCondition NoCluster { get; } = Add(new(Warning, "5m", "#no-cluster-forms",
         "{{ $labels.instance }} cannot form or join its cluster",
