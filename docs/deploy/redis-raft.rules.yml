@@ -255,12 +255,12 @@ groups:
           runbook: "docs/backups.md#the-log-archive"
 
       - alert: RedisRaftDiskSlow
-        expr: raft_slow_sync_milliseconds > 0
+        expr: raft_slow_sync_seconds > 0
         for: 1m
         labels:
           severity: warning
         annotations:
-          summary: "The disk of {{ $labels.instance }} is slow: a sync takes {{ $value }} ms"
+          summary: "The disk of {{ $labels.instance }} is slow: a sync takes {{ $value | humanizeDuration }}"
           action: "Find what else uses or throttles that disk, or replace it. Writes wait once a majority of the disks is slow."
           runbook: "docs/troubleshooting.md#a-disk-is-slow"
 

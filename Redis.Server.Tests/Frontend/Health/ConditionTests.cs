@@ -21,8 +21,6 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
 
     private static IEnumerable<string> Names => Conditions.All.Select(row => row.Name);
 
-    private Raft.Storage.SyncStatistics SyncsOfNode2 => Cluster[2].Server.Parts.Group.Statistics.Syncs!;
-
     public void Dispose() => _directory.Dispose();
 
     [TestCaseSource(nameof(Names))]
@@ -123,13 +121,14 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
     {
         Write(times: 100, pause: 0);
         Cluster.RunFor(11_000);
-        Sync(times: 1, milliseconds: 900);
-        Assert.That(Cluster[2].Info().SyncMicroseconds, Is.EqualTo(900_000));
+        Cluster[2].SyncTime = TimeSpan.FromMilliseconds(400);
+        Write(times: 1, pause: 2000);
+        Assert.That(Cluster[2].Info().SyncMicroseconds, Is.InRange(400_000, 410_000));
         Assert.That(Cluster[2].Info().Number("raft_fsync_avg_microseconds"), Is.LessThan(50_000));
         Assert.That(Cluster[2].Info().Field("raft_slow_disk_warning"), Is.Empty);
 
-        Cluster[2].Post(() => SyncsOfNode2.Begin());
-        Cluster.RunFor(3000);
+        Cluster[2].SyncTime = TimeSpan.FromMinutes(1);
+        Write(times: 1, pause: 3000);
         Assert.That(Cluster[2].Info().Field("raft_slow_disk_warning"), Does.Contain("is slow"), "a sync that hangs");
     }
 
@@ -210,8 +209,11 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
         }, () => Each([1, 2, 3], node => Follow(node.Id, "CONFIG REWRITE"))),
         "SourceLost" => new("10.0.0.99:6379 is not followed", () => Send(1, "REPLICAOF 10.0.0.99 6379"),
             () => Follow(1, "REPLICAOF NO ONE")),
-        "DiskSlow" => new("The disk of node 2 is slow: a sync takes 300 ms", () => Sync(times: 60, milliseconds: 300),
-            () => Write(times: 10, pause: 100)),
+        "DiskSlow" => new("The disk of node 2 is slow: a sync takes 0.3", () =>
+        {
+            Cluster[2].SyncTime = TimeSpan.FromMilliseconds(300);
+            Write(times: 60, pause: 300);
+        }, () => Cluster[2].SyncTime = TimeSpan.Zero),
         "NoCluster" => new("raft.cluster-name is", () => Restart(Cluster.AddNode(), "--raft.cluster-name other"),
             () => Restart(Cluster[4], "")),
         "LinkRefused" => new("set raft.cluster-password", () => Restart(Cluster[3], "--raft.cluster-password wrong"),
@@ -310,13 +312,6 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
     {
         for (int i = 0; i < times; i++, Cluster.RunFor(pause))
             Send(Cluster.Leader.Id, $"SET key {new string('x', bytes)}");
-    }
-
-    /// <summary>The simulator delays a sync before it begins, so its duration is recorded here.</summary>
-    private void Sync(int times, int milliseconds)
-    {
-        for (int i = 0; i < times; i++, Cluster.RunFor(milliseconds))
-            Cluster[2].Post(() => SyncsOfNode2.Count(TimeSpan.FromMilliseconds(milliseconds)));
     }
 
     /// <summary>Sets all clocks, and writes the new time to the log.</summary>

@@ -215,11 +215,11 @@ internal static class Conditions
         Gauge: new("raft.backup.files.missing", "1 while backup-to lacks files that were stored there; leader only")));
 
     public static HealthCondition DiskSlow { get; } = Add(new(Warning, "1m", "#a-disk-is-slow",
-        "The disk of {{ $labels.instance }} is slow: a sync takes {{ $value }} ms",
+        "The disk of {{ $labels.instance }} is slow: a sync takes {{ $value | humanizeDuration }}",
         "Find what else uses or throttles that disk, or replace it. Writes wait once a majority of the disks is slow.",
         Field: "raft_slow_disk_warning",
-        Gauge: new("raft.slow.sync.milliseconds", "How long recent syncs take while they are slow, or 0"),
-        Measure: node => [new((long)(node.Group.Statistics.SlowSync?.TotalMilliseconds ?? 0))]));
+        Gauge: new("raft.slow.sync.seconds", "How long recent syncs take while they are slow, or 0"),
+        Measure: node => [new(node.Group.Statistics.SlowSync?.TotalSeconds ?? 0)]));
 
     public static HealthCondition NoCluster { get; } = Add(new(Warning, "5m", "#no-cluster-forms",
         "{{ $labels.instance }} cannot form or join its cluster",

@@ -78,6 +78,7 @@ internal sealed partial record HealthCondition(
     private static string Format(double value, string function) => function switch
     {
         "humanize1024" when InfoText.HumanBytes((long)value) is var size => $"{size[..^1]} {size[^1]}".TrimEnd('B'),
+        "humanizeDuration" when Math.Abs(value) < 60 => Invariant($"{value:0.###}s"),
         "humanizeDuration" => TimeSpan.FromSeconds(value) is { Days: not 0 } time
             ? Invariant($"{time.Days}d {Math.Abs(time.Hours)}h")
             : Invariant($"{(long)value / 3600}h {(long)Math.Abs(value) % 3600 / 60}m"),
