@@ -1,0 +1,149 @@
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using NUnit.Framework;
+using Raft.Storage;
+using Raft.Storage.Node;
+
+namespace Raft.Core.Tests.Storage.Membership;
+
+/// <summary>A slow leader among whole <see cref="RaftNode{TResult}"/>s. Node 1 leads at first.</summary>
+[FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+internal sealed class SlowLeaderTests : IDisposable
+{
+    private const string Long = "Long";
+
+    // With 14 requests a second at each node, 100 kB are written.
+    private readonly byte[] _entry = new byte[5000];
+    private SimulatedNodes<byte[]> _cluster = null!;
+    private OpenLoad _load = null!;
+    private long _firstTerm;
+
+    private long Elections => _cluster.Nodes.Max(node => node.Node.Member.State.Term) - _firstTerm;
+
+    public void Dispose() => _cluster.Dispose();
+
+    [TestCase("delay 100")]
+    [TestCase("narrow 800", Category = Long)]
+    [TestCase("pauses 80 20", Category = Long)]
+    [TestCase("pauses 600 1400", Category = Long)]
+    [TestCase("loss 10", Category = Long)]
+    public void A_slow_leader_is_replaced_in_one_election(string fault)
+    {
+        Start();
+        _cluster.Limp(_cluster[1], fault);
+        _cluster.RunFor(10_000);
+
+        Dictionary<int, TimeSpan> waits = _load.LongestWaits(TimeSpan.FromSeconds(3));
+        Assert.That((Elections, _cluster[1].IsLeader), Is.EqualTo((1, false)));
+        Assert.That((TimeSpan[])[waits[2], waits[3]], Is.All.LessThan(TimeSpan.FromMilliseconds(25)));
+        Assert.That(_load.FailuresAt(2) + _load.FailuresAt(3), Is.Zero);
+    }
+
+    [TestCase("delay 100")]
+    [TestCase("narrow 800")]
+    public void Its_leader_work_ends_before_another_node_leads(string fault)
+    {
+        Start();
+        TimeSpan? endedAt = null;
+        using CancellationTokenSource stop = new();
+        _ = _cluster[1].Begin(node => node.Member.Leadership.Work.RunAsync(WorkAsync, stop));
+        _cluster.Limp(_cluster[1], fault);
+        _cluster.RunUntil(() => _cluster[2].IsLeader || _cluster[3].IsLeader, TimeSpan.FromSeconds(15));
+
+        Assert.That(endedAt, Is.LessThan(_cluster.Now));
+        Assert.That(Elections, Is.EqualTo(1));
+
+        async Task WorkAsync()
+        {
+            await Platform.Delay(TimeSpan.FromHours(1), stop.Token)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Platform.Delay(TimeSpan.FromSeconds(4)).ConfigureAwait(false);
+            endedAt = _cluster.Now;
+        }
+    }
+
+    [Test]
+    public void With_the_option_off_it_stays_and_the_health_check_names_it()
+    {
+        Start(options => options with { ReplaceSlowLeader = false });
+        _cluster.Limp(_cluster[1], "delay 100");
+        _cluster.RunFor(9000);
+
+        HealthCheckResult health =
+            _cluster[2].Call(node => new RaftHealthCheck<byte[]>(node).CheckHealthAsync(new HealthCheckContext()));
+        Assert.That((Elections, health.Status), Is.EqualTo((0, HealthStatus.Degraded)));
+        Assert.That(health.Description, Does.Contain("node 1 answers later than the others: its network"));
+    }
+
+    [Test]
+    public void No_echo_is_sent_while_a_member_speaks_an_earlier_protocol()
+    {
+        Start(options => options.Address.StartsWith("10.0.0.3", StringComparison.Ordinal)
+            ? options with { Version = NodeCodec.EchoesVersion - 1 } : options);
+        _cluster.Limp(_cluster[1], "delay 100");
+
+        Assert.That((BytesBetweenFollowers(8000), Elections), Is.EqualTo((0, 0)));
+    }
+
+    [Test]
+    public void An_idle_cluster_sends_no_echoes()
+    {
+        Start();
+        Assert.That(BytesBetweenFollowers(500), Is.Positive);
+
+        _load.Stop();
+        _cluster.RunFor(1000);
+        Assert.That(BytesBetweenFollowers(20_000), Is.Zero);
+    }
+
+    [Test]
+    [Category(Long)]
+    public void With_a_witness_the_other_voter_takes_over()
+    {
+        Start(options => options.Address.StartsWith("10.0.0.3", StringComparison.Ordinal)
+            ? options with { Role = MemberRole.Witness, Members = [.. options.Members.Take(2)] }
+            : options with { Members = [.. options.Members.Take(2)] });
+        _load.Spared.Add(3);
+        _cluster.Limp(_cluster[1], "delay 100");
+        _cluster.RunUntil(() => _cluster[2].IsLeader, TimeSpan.FromSeconds(15));
+
+        Assert.That(Elections, Is.EqualTo(1));
+    }
+
+    [Test]
+    [Category(Long)]
+    public void A_follower_whose_calls_wait_is_not_ready()
+    {
+        Start();
+        _cluster.Limp(_cluster[3], "narrow 500");
+        _cluster.RunFor(8000);
+
+        Assert.That(_cluster.Nodes.Select(node => node.Begin(own => own.IsReady)),
+            Is.EqualTo((bool[])[true, true, false]));
+        Assert.That(Elections, Is.Zero);
+    }
+
+    private void Start(Func<RaftNodeOptions, RaftNodeOptions>? options = null)
+    {
+        _cluster = SimulatedNodes.Start(3, _ => new ScriptedMachine { OnApply = _ => [] }, options);
+        _load = new OpenLoad(_cluster, 14, (machine, isWrite, done) => machine.Post(
+            () => _ = CallAsync(_cluster[machine.Id].Node, isWrite, done)));
+        _cluster.RunFor(1000);
+        Assert.That(_cluster.Leader.Id, Is.EqualTo(1));
+        _firstTerm = _cluster[1].Node.Member.State.Term;
+    }
+
+    private async Task CallAsync(RaftNode<byte[]> node, bool isWrite, Action<bool> done)
+    {
+        Task call = isWrite ? node.ProposeAsync(_entry) : node.ReadAsync(static () => true);
+        await call.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        done(call.IsCompletedSuccessfully);
+    }
+
+    /// <summary>Followers send each other nothing but echoes.</summary>
+    private long BytesBetweenFollowers(int milliseconds)
+    {
+        long before = _cluster.Network.BytesSent(2, 3) + _cluster.Network.BytesSent(3, 2);
+        _cluster.RunFor(milliseconds);
+        return _cluster.Network.BytesSent(2, 3) + _cluster.Network.BytesSent(3, 2) - before;
+    }
+}
