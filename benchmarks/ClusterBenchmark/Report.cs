@@ -74,13 +74,13 @@ internal static class Report
         Indented);
 
     /// <summary>Few machines have the module, so a run without it keeps the output file's earlier comparison.</summary>
-    private static object? RedisRaftFigures(BenchmarkPlan plan, IReadOnlyList<Measurement> measurements) =>
+    private static JsonNode? RedisRaftFigures(BenchmarkPlan plan, IReadOnlyList<Measurement> measurements) =>
         plan.RedisRaft is not null
-            ? new
+            ? JsonSerializer.SerializeToNode(new
             {
                 release = ServerVersion.Text,
                 loads = measurements.Select(
                     m => new { name = m.Load.Name, ratio = Math.Round(m.RedisRaftRatio!.Value, 2) }),
-            }
+            })
             : File.Exists(plan.Output) ? JsonNode.Parse(File.ReadAllText(plan.Output))?["redisRaft"] : null;
 }

@@ -8,7 +8,9 @@ internal sealed class SimulatedNodeTests
     [Test]
     public void ASeed_DeterminesTheWholeRun()
     {
-        Assert.That(TraceOf(seed: 3), Is.Not.Empty.And.EqualTo(TraceOf(seed: 3)));
+        List<string> first = TraceOf(seed: 3);
+
+        Assert.That(TraceOf(seed: 3), Is.Not.Empty.And.EqualTo(first));
 
         static List<string> TraceOf(int seed)
         {

@@ -369,6 +369,9 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     TResult IResultFormat<TResult>.Read(ReadOnlySpan<byte> bytes) => _results.Read(bytes);
 
+    /// <summary>The entry for a command. Internal for the benchmark of its allocations.</summary>
+    internal byte[] Encode(TCommand command, NodeMember member) => _commands.Encode(command, member);
+
     /// <summary>Reads the command again, because the one that Apply got may have become part of the state.</summary>
     private AppliedCommand<TCommand, TResult> ToAppliedCommand(AppliedEntry<TResult> applied, FiredTimer? timer)
     {
@@ -382,7 +385,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     {
         try
         {
-            return Node.ProposeEntryAsync(_commands.Encode(command, Node.Member), token, cancellation);
+            return Node.ProposeEntryAsync(Encode(command, Node.Member), token, cancellation);
         }
         catch (SerializationException exception)
         {
