@@ -96,6 +96,32 @@ internal sealed class TlsMemoryTests
         Assert.That((process.Clients, process.Data, process.Memory.MayGrow()), Is.EqualTo((100, MaxData, true)));
     }
 
+    [Test]
+    public void ClientsThatMayNotBeClosed_DoNotStopTheProcessAtEveryCheck()
+    {
+        Process process = new() { Data = 0, AreClientsExempt = true };
+        Assert.That(process.Connect(520), Is.EqualTo(520));
+
+        process.Data = MaxData;
+        process.Run(600);
+
+        Assert.That((process.Clients, process.Memory.IsExhausted), Is.EqualTo((520, true)));
+        Assert.That(process.Releases, Is.AtMost(8), "a minute at the limit");
+    }
+
+    [Test]
+    public void ACacheWithoutKeysToEvict_IsNotMeasuredTwiceASecond()
+    {
+        Process process = new() { IsCache = true, HasVictims = false };
+        Assert.That(process.Connect(400), Is.EqualTo(400));
+        int releases = process.Releases;
+
+        process.Run(600);
+
+        Assert.That(process.Memory.DataLimit, Is.LessThan(MaxData));
+        Assert.That(process.Releases - releases, Is.AtMost(3), "a minute at the limit");
+    }
+
     [TestCase(MaxData, 500, true)]
     [TestCase(MaxData, 2000, false)]
     [TestCase(0, 2000, true)]
@@ -114,12 +140,16 @@ internal sealed class TlsMemoryTests
         public Process()
         {
             _limit = new ResidentLimit(256 << 20, Measure, () => Releases++);
-            Memory = new TlsMemory(_limit, () => Clients, count => Clients -= count, NullLogger.Instance);
+            Memory = new TlsMemory(_limit, () => Clients, Close, NullLogger.Instance);
         }
 
         public TlsMemory Memory { get; }
 
         public bool IsCache { get; init; }
+
+        public bool HasVictims { get; init; } = true;
+
+        public bool AreClientsExempt { get; init; }
 
         public int BytesPerClient { get; init; } = 120 << 10;
 
@@ -154,8 +184,15 @@ internal sealed class TlsMemoryTests
             {
                 _limit.MakeSpaceFor(0);
                 Memory.Check(Data, IsCache ? MaxData : null);
-                Data = Math.Min(Data, Memory.DataLimit);
+                Data = HasVictims ? Math.Min(Data, Memory.DataLimit) : Data;
             }
+        }
+
+        private int Close(int count)
+        {
+            int closed = AreClientsExempt ? 0 : count;
+            Clients -= closed;
+            return closed;
         }
 
         private long Measure()

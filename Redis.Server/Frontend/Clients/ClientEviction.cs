@@ -33,7 +33,8 @@ internal sealed class ClientEviction(ClientRegistry registry, ServerOptions opti
     public void FreeMemory() => Evict(LargeBuffersBytes, "leave no memory for writes");
 
     /// <summary>Disconnects TLS clients for their native memory: the longest idle first.</summary>
-    public void CloseEncrypted(int count)
+    /// <returns>How many were closed, which is less than the count if the others are exempt.</returns>
+    public int CloseEncrypted(int count)
     {
         ClientConnection[] chosen = [.. registry.InAnyOrder
             .Where(client => client.TlsState.IsEncrypted && !client.IsReplica && !client.Session.IsExemptFromEviction)
@@ -48,6 +49,8 @@ internal sealed class ClientEviction(ClientRegistry registry, ServerOptions opti
             registry.CountEvicted();
             client.End(ConnectionState.Killed);
         }
+
+        return chosen.Length;
     }
 
     private void Evict(long limit, string reason)

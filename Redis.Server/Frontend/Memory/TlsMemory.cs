@@ -13,10 +13,10 @@ namespace Redis.Server.Frontend.Memory;
 /// </remarks>
 /// <param name="resident">The limit of the process.</param>
 /// <param name="countClients">Returns the number of TLS clients.</param>
-/// <param name="closeClients">Closes this many of them.</param>
+/// <param name="closeClients">Closes up to this many of them, and returns how many it could.</param>
 /// <param name="logger">Gets a warning when a limit begins to apply.</param>
 internal sealed class TlsMemory(
-    ResidentLimit resident, Func<int> countClients, Action<int> closeClients, ILogger logger)
+    ResidentLimit resident, Func<int> countClients, Func<int, int> closeClients, ILogger logger)
 {
     /// <summary>What OpenSSL keeps for a connection that has sent and received a full record.</summary>
     public const int ConnectionBytes = 128 << 10;
@@ -35,6 +35,9 @@ internal sealed class TlsMemory(
     private const int MinChecks = 5;
     private const int MaxChecks = 300;
 
+    // The same while the clients that are left may not be closed.
+    private const int ExemptChecks = 100;
+
     // A change by this part of the allowance is worth a measurement.
     private const int StepDivisor = 8;
 
@@ -48,6 +51,7 @@ internal sealed class TlsMemory(
     private long _dataLimit = MemoryBudget.Unlimited;
     private int _checks = MinChecks;
     private bool _hasWarned;
+    private bool _areClientsExempt;
 
     // At the last measurement: the clients, and the data beside which the wanted bytes would have been free.
     private int _measuredClients;
@@ -94,13 +98,14 @@ internal sealed class TlsMemory(
         long leastData = maxData is { } most
             ? Math.Max(most / 2, most - ((long)excess * ConnectionBytes)) : MemoryBudget.Unlimited;
         bool isLimited = IsExhausted || DataLimit < maxData;
-        if (MustClose(clients) || IsWorthMeasuring(clients, isLimited, _fittingData > leastData))
+        bool mayClose = !_areClientsExempt || _checks >= ExemptChecks;
+        if ((mayClose && MustClose(clients)) || IsWorthMeasuring(clients, isLimited, data, leastData))
         {
             resident.ReleaseFor(0);
             long free = resident.FreeBytes;
             (_checks, _measuredClients, _fittingData) = (0, clients, data + free - _wantedFree);
-            if (MustClose(clients))
-                closeClients((int)Math.Min(excess, ((_minFree * 3 / 4) - free) / ConnectionBytes));
+            int tooMany = (int)Math.Clamp(((_minFree * 3 / 4) - free) / ConnectionBytes, 0, excess);
+            _areClientsExempt = MustClose(clients) && closeClients(tooMany) < tooMany;
         }
 
         Volatile.Write(ref _dataLimit, Math.Max(_fittingData, leastData));
@@ -111,12 +116,16 @@ internal sealed class TlsMemory(
     private bool MustClose(int clients) =>
         clients > _allowance && resident.FreeBytes < Math.Min((long)clients * SocketBytes, _minFree / 2);
 
-    private bool IsWorthMeasuring(int clients, bool isLimited, bool mayEvictMore)
+    private bool IsWorthMeasuring(int clients, bool isLimited, long data, long leastData)
     {
         int step = Math.Max(_allowance / StepDivisor, 1), added = clients - _measuredClients;
+        long stepBytes = (long)step * ConnectionBytes;
+
+        // A lower limit is of no use until the data has come down to the last one. Keys may be exempt from eviction.
+        bool mayEvictMore = _fittingData > leastData && data - stepBytes <= _fittingData;
         return _checks >= MinChecks && (
             (added >= step && resident.UnusedBytes < _wantedFree)
-            || (mayEvictMore && resident.FreeBytes < _wantedFree - ((long)step * ConnectionBytes))
+            || (mayEvictMore && resident.FreeBytes < _wantedFree - stepBytes)
             || (isLimited && (added <= -step || _checks >= MaxChecks)));
     }
 
