@@ -90,7 +90,7 @@ internal sealed class TlsMemoryTests
     [Test]
     public void AFewClients_AreNotBlamed_ForAProcessThatIsTooLarge()
     {
-        Process process = new() { IsCache = true, OtherBytes = 120 << 20 };
+        Process process = new() { IsCache = true, OtherBytes = 110 << 20 };
 
         Assert.That(process.Connect(100), Is.EqualTo(100));
         Assert.That((process.Clients, process.Data, process.Memory.MayGrow()), Is.EqualTo((100, MaxData, true)));
@@ -120,6 +120,17 @@ internal sealed class TlsMemoryTests
 
         Assert.That(process.Memory.DataLimit, Is.LessThan(MaxData));
         Assert.That(process.Releases - releases, Is.AtMost(3), "a minute at the limit");
+    }
+
+    [Test]
+    public void AProcessBeyondTheAssumedContainer_ServesAllClients()
+    {
+        Process process = new() { IsCache = true, OtherBytes = 200 << 20 };
+        process.Run(1);
+
+        Assert.That(process.Connect(1000), Is.EqualTo(1000));
+        Assert.That((process.Clients, process.Data), Is.EqualTo((1000, MaxData)));
+        Assert.That((process.Memory.MayGrow(), process.Memory.MayShakeHands(1000)), Is.EqualTo((true, true)));
     }
 
     [TestCase(MaxData, 500, true)]

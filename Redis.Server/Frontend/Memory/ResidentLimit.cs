@@ -54,6 +54,9 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
     /// </summary>
     public long FreeBytes => _ceiling - Volatile.Read(ref _floor);
 
+    /// <summary>Whether the process lives beyond its container, which is then evidently larger than assumed.</summary>
+    public bool IsOutgrown => Volatile.Read(ref _floor) > container;
+
     private long Threshold => _ceiling - UncheckedBytes;
 
     /// <summary>Releases memory if that is due. Returns false if the bytes then still do not fit.</summary>

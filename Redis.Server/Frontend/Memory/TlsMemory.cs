@@ -61,13 +61,14 @@ internal sealed class TlsMemory(
     public long DataLimit => Volatile.Read(ref _dataLimit);
 
     /// <summary>Whether new TLS clients are refused.</summary>
-    public bool IsExhausted => resident.FreeBytes < _minFree && countClients() >= _allowance;
+    public bool IsExhausted => HasLessFreeThan(_minFree) && countClients() >= _allowance;
 
     /// <summary>Whether there is memory for this many handshakes at a time, of which one is about to begin.</summary>
     public bool MayShakeHands(int pending)
     {
         resident.MakeSpaceFor(HandshakeBytes);
-        return !IsExhausted && (pending <= _allowance || (long)pending * HandshakeBytes <= resident.UnusedBytes);
+        return !IsExhausted && (pending <= _allowance || resident.IsOutgrown
+            || (long)pending * HandshakeBytes <= resident.UnusedBytes);
     }
 
     /// <summary>
@@ -87,7 +88,7 @@ internal sealed class TlsMemory(
     {
         int clients = countClients(), excess = clients - _allowance;
         _checks = Math.Min(_checks + 1, MaxChecks);
-        if (excess < 0)
+        if (excess < 0 || resident.IsOutgrown)
         {
             (_measuredClients, _fittingData) = (clients, MemoryBudget.Unlimited);
             Volatile.Write(ref _dataLimit, MemoryBudget.Unlimited);
@@ -114,7 +115,9 @@ internal sealed class TlsMemory(
 
     // This stays well below the free bytes at which clients are refused, so that accepting one does not end another.
     private bool MustClose(int clients) =>
-        clients > _allowance && resident.FreeBytes < Math.Min((long)clients * SocketBytes, _minFree / 2);
+        clients > _allowance && HasLessFreeThan(Math.Min((long)clients * SocketBytes, _minFree / 2));
+
+    private bool HasLessFreeThan(long bytes) => resident.FreeBytes < bytes && !resident.IsOutgrown;
 
     private bool IsWorthMeasuring(int clients, bool isLimited, long data, long leastData)
     {
