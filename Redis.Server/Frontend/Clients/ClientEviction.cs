@@ -38,7 +38,8 @@ internal sealed class ClientEviction(ClientRegistry registry, ServerOptions opti
     {
         ClientConnection[] chosen = [.. registry.InAnyOrder
             .Where(client => client.TlsState.IsEncrypted && !client.IsReplica && !client.Session.IsExemptFromEviction)
-            .OrderBy(client => client.Requests.InFlight > 0 || client.ApplySide.ReceivesPushes)
+            .OrderBy(client => client.Session.PeerUser is not null) // its loss may flush the caches of many clients
+            .ThenBy(client => client.Requests.InFlight > 0 || client.ApplySide.ReceivesPushes)
             .ThenBy(client => client.Session.LastActiveAt)
             .Take(count)];
         if (chosen.Length > 0)

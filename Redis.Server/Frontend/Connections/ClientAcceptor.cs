@@ -149,7 +149,7 @@ internal sealed class ClientAcceptor(PipelineContext node, TlsEndpoint tls, TlsM
 
     private bool MayGrow(ClientConnection client, TlsMemory limit)
     {
-        if (limit.MayGrow() || client.Session.IsExemptFromEviction)
+        if (limit.MayGrow() || client.IsReplica || client.Session.IsExemptFromEviction)
             return true;
 
         client.LogOutOfMemory("TLS buffers");
