@@ -41,6 +41,9 @@ internal enum EchoFlags : byte
 
     /// <summary>It is not ready, because its requests wait much longer than those of the others.</summary>
     IsUnready = 32,
+
+    /// <summary>It leads, and its answers may queue behind what it sends to a member that is catching up.</summary>
+    SendsCatchUp = 64,
 }
 
 /// <summary>What a member says about itself and the others, in each echo and in each reply to one.</summary>

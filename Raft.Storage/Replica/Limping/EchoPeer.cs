@@ -17,6 +17,7 @@ internal sealed class EchoPeer(Member member)
     private static readonly TimeSpan LongAgo = TimeSpan.FromDays(-1);
     private static readonly TimeSpan SilenceLimit = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan ReportLife = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan LastCatchUpRound = TimeSpan.FromSeconds(1);
 
     private readonly Sample[] _samples = new Sample[Slots];
     private (TimeSpan Previous, TimeSpan Current, int Count) _least = (TimeSpan.MaxValue, TimeSpan.MaxValue, 0);
@@ -24,6 +25,8 @@ internal sealed class EchoPeer(Member member)
     private long _frameBytes;
     private int _partialBytes;
     private int _missed;
+    private bool _mayBeBehind = true;
+    private (long Index, TimeSpan Since)? _catchUpRound;
 
     public Member Member { get; set; } = member;
 
@@ -70,6 +73,24 @@ internal sealed class EchoPeer(Member member)
     }
 
     public void OnPartialFrame(int length, TimeSpan now) => (_partialBytes, _heardAt) = (length, now);
+
+    public void OnSnapshotReply() => _mayBeBehind = true;
+
+    /// <summary>
+    /// Returns whether it is catching up after it has joined, was down or got a snapshot. As for a new member (thesis,
+    /// section 4.2.1), that takes rounds, and ends with a short one.
+    /// </summary>
+    /// <param name="committed">This member's commit index.</param>
+    /// <param name="now">The time.</param>
+    public bool TrackCatchUp(long committed, TimeSpan now)
+    {
+        if (_mayBeBehind || !IsHeard(now))
+            (_catchUpRound, _mayBeBehind) = ((committed, now), false);
+        else if (_catchUpRound is { } round && Report.Committed >= round.Index)
+            _catchUpRound = now - round.Since > LastCatchUpRound ? (committed, now) : null;
+
+        return _catchUpRound is not null && IsHeard(now);
+    }
 
     /// <param name="slot">The place of the echo among those that await their verdict.</param>
     /// <param name="isSent">False if there is no connection.</param>

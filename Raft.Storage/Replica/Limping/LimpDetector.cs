@@ -67,6 +67,7 @@ internal sealed class LimpDetector
     private double _phase;
     private bool _isUsed;
     private bool _isAsked;
+    private bool _isAnyCatchingUp;
     private volatile bool _isTooSlow;
     private volatile bool _isHandOverDue;
     private volatile bool _replacesLeader = true;
@@ -138,7 +139,11 @@ internal sealed class LimpDetector
     /// <summary>Records a frame of any kind. Returns false if it is to be dropped.</summary>
     public bool Admit(int from, PeerFrame kind, int length)
     {
-        _comparison.Find(from)?.OnFrame(length, _time.Elapsed());
+        EchoPeer? peer = _comparison.Find(from);
+        peer?.OnFrame(length, _time.Elapsed());
+        if (kind == PeerFrame.SnapshotReply)
+            peer?.OnSnapshotReply();
+
         return !Ignores(from) || kind is not (PeerFrame.AppendRequest or PeerFrame.SnapshotRequest
             or PeerFrame.ReadIndexReply or PeerFrame.VoteRequest);
     }
@@ -261,8 +266,12 @@ internal sealed class LimpDetector
             return;
 
         _comparison.Judge(now);
+        _isAnyCatchingUp = false;
         foreach (EchoPeer peer in _comparison.Peers)
+        {
             _own.Findings[peer.Id] = peer.Finding;
+            _isAnyCatchingUp |= peer.TrackCatchUp(server.Cursors.Committed, now);
+        }
 
         JudgeWaits(server, now);
         Describe(server, EchoFlags.None, now);
@@ -305,6 +314,11 @@ internal sealed class LimpDetector
         _own.WorkLimit = server.Role == RaftRole.Leader ? WorkLimit() : TimeSpan.Zero;
         _own.Flags = flags | (_replacesLeader ? EchoFlags.ReplacesLeader : 0) | (canLead ? EchoFlags.CanLead : 0)
             | (_processor.IsStarved ? EchoFlags.IsStarved : 0) | (_isTooSlow ? EchoFlags.IsUnready : 0);
+
+        // Raft's send window keeps that queue well below a second, and it does not delay the leader's own timers.
+        if (_isAnyCatchingUp && server.Role == RaftRole.Leader && _waits.Current < LongWait && !_processor.IsStarved)
+            _own.Flags |= EchoFlags.SendsCatchUp;
+
         return _own;
     }
 

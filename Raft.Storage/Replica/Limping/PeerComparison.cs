@@ -8,9 +8,9 @@ namespace Raft.Storage.Limping;
 /// </summary>
 /// <remarks>
 /// A member is compared with its rivals: the voters other than itself and this member. As many of them must be faster
-/// as this member would need for a majority. Three things excuse a delay, because another leader would not cure it or
-/// the operator has chosen it: the member's usual distance, the bytes that it has delivered meanwhile, and the load on
-/// its processor. This class has no clock and sends nothing.
+/// as this member would need for a majority. Four things excuse a delay, because another leader would not cure it or
+/// the operator has chosen it: the member's usual distance, the bytes that it has delivered meanwhile, the load on its
+/// processor, and a member that it helps to catch up. This class has no clock and sends nothing.
 /// </remarks>
 internal sealed class PeerComparison
 {
@@ -143,6 +143,9 @@ internal sealed class PeerComparison
 
     private bool IsLate(EchoPeer peer, int slot, TimeSpan age)
     {
+        if (peer.Report.Has(EchoFlags.SendsCatchUp))
+            return false;
+
         double load = Math.Min(1, peer.Report.Load / 100.0);
         double took = ((peer.Took(slot) ?? age) - Margin - (FullLoadExcuse * load * load)).Ticks;
 

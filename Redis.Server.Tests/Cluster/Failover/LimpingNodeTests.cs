@@ -140,6 +140,43 @@ internal sealed class LimpingNodeTests : IDisposable
         Assert.That(_cluster[3].Server.Host.Replica.Read((_, log) => log.Base.Index, 0L), Is.Positive, "a snapshot");
     }
 
+    [TestCase(true, true)]
+    [TestCase(false, false)]
+    [TestCase(true, false, Category = Long)]
+    [TestCase(false, true, Category = Long)]
+    public void AMemberThatCatchesUp_MayFillTheLeadersLink(bool isNew, bool needsSnapshot)
+    {
+        _write = new Request("SET", "k", "v");
+        Start(nodes: isNew ? 3 : 5);
+        _load.PerSecond = 2;
+        SimulatedNode behind = isNew ? _cluster.AddNode() : _cluster[5];
+        if (!isNew)
+            behind.Crash();
+
+        Random random = new(1);
+        for (int i = 0; i < 100; i++)
+            _cluster[1].Call($"SET k{i} {random.GetHexString(4000)}");
+
+        _cluster.RunFor(isNew ? 0 : 3500);
+        if (needsSnapshot)
+            _cluster[1].Compact();
+
+        _cluster.Network.Throttle(1, behind.Id, 20_000);
+        behind.Start();
+        _cluster.RunFor(500);
+
+        // Simulated connections share no queue. On a real link, the others' messages wait behind the transfer.
+        _cluster.Limp(_cluster[1], "delay 150");
+        _cluster.RunFor(8000);
+        Assert.That(Elections, Is.Zero);
+        Assert.That(behind.AppliedIndex, Is.LessThan(100), "it is still catching up");
+
+        // A delay that outlasts the transfer is the leader's own.
+        _cluster.Network.Throttle(1, behind.Id, 0);
+        if (!isNew)
+            Assert.That(SecondsUntilReplaced(_cluster[1]), Is.LessThan(12));
+    }
+
     [Test]
     [Category(Long)]
     public void ALeaderWhoseApplyLoopIsBusy_AsInALongScript_Stays()
