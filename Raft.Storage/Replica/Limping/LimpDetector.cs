@@ -111,7 +111,8 @@ internal sealed class LimpDetector
     /// </summary>
     public bool HasRecovered(int node)
     {
-        bool isInDoubt = _recovering.ContainsKey(node);
+        // Two voters do not measure, so the doubt would never end.
+        bool isInDoubt = _comparison.Voters > 2 && _recovering.ContainsKey(node);
         if (isInDoubt)
             (_usedAt, _isUsed) = (_time.Elapsed(), true);
 

@@ -271,6 +271,22 @@ internal sealed class LimpingNodeTests : IDisposable
     }
 
     [Test]
+    public void ThePreferredLeader_Returns_IfTooFewVotersRemainToMeasureIt()
+    {
+        _write = new Request("SET", "k", "v");
+        Start(PrefersFirst);
+        _cluster.Limp(_cluster[1], "delay 100");
+        SecondsUntilReplaced(_cluster[1]);
+        _load.Stop();
+        _cluster.RunFor(1000);
+        SimulatedNode third = _cluster.Followers.Single(node => node.Id != 1);
+        Assert.That(_cluster.Leader.Call($"RAFT.NODE REMOVE {third.MemberId}"), Is.EqualTo("OK"));
+
+        _cluster.EndLimps();
+        _cluster.RunUntil(() => _cluster[1].IsLeader, TimeSpan.FromSeconds(15));
+    }
+
+    [Test]
     public void LightUse_IsEnoughToReplaceASlowLeader()
     {
         Start();
