@@ -204,11 +204,14 @@ internal sealed class DeterminismCheck<TResult>
         if (_gaps.Count == 0)
             return;
 
-        // Few tests give their nodes a logger, and some test runners hide the console.
         string warning = "RaftTestCluster could not compare the states of the builds, so a forgotten branch on "
             + $"ActiveVersion may have gone unnoticed: {string.Join("; ", _gaps)}.";
-        _loggers?.CreateLogger("Raft.Storage.RaftTestCluster").LogWarning("{Warning}", warning);
-        Console.Error.WriteLine(warning);
+
+        // Few tests give their nodes a logger.
+        if (_loggers?.CreateLogger("Raft.Storage.RaftTestCluster") is { } logger && logger.IsEnabled(LogLevel.Warning))
+            logger.LogWarning("{Warning}", warning);
+        else
+            Console.Error.WriteLine(warning);
     }
 
     private void Record(LogEntry entry, int activeVersion)
