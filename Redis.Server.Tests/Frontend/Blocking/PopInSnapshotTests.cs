@@ -15,6 +15,9 @@ internal sealed class PopInSnapshotTests
     // The outages here outlast this once. After twice as long, scripts would be given up.
     private const string OneTimeout = "--raft.proxy-response-timeout 6000";
 
+    // Milliseconds after which a request has reached its node, and so precedes those of other connections.
+    private const int Arrival = 2;
+
     // In each line, # stands for its number.
     private static readonly (string Fill, string Take)[] Jobs =
     [
@@ -40,7 +43,9 @@ internal sealed class PopInSnapshotTests
     [Test]
     public void ANodeThatGetsItsPopsInASnapshot_SendsTheirReplies([Values(1, 2)] int node, [Values(2, 3)] int protocol)
     {
-        Start();
+        // On a slow link appends are pipelined, so all pops leave the leader although it gets no acknowledgement.
+        _cluster = SimulatedCluster.Start(
+            new ClusterSettings { Options = OneTimeout, LinkDelay = TimeSpan.FromMilliseconds(10) });
         SimulatedClient[] workers = [.. Jobs.Select(_ => _cluster[node].Connect())];
         string[] expected = new string[Jobs.Length];
         foreach ((int i, SimulatedClient worker) in workers.Index())
@@ -87,6 +92,7 @@ internal sealed class PopInSnapshotTests
         if (followsScript)
         {
             _cluster[node].Connect().Send("EVAL \"redis.call('set', 'x', 1) redis.call('info', 'keyspace')\" 0");
+            _cluster.RunFor(Arrival);
             SendAll();
             _cluster.RunUntil(() => _cluster[node].Server.Context.Databases[0].Count == 4); // the script has begun
         }
@@ -134,6 +140,7 @@ internal sealed class PopInSnapshotTests
 
         _cluster.RunFor(200);
         caller.Send(isInTransaction ? "EXEC" : script);
+        _cluster.RunFor(Arrival);
         worker.Send("LPOP other", "INCR n", "RPOP other");
         _cluster.RunUntil(() => _cluster[node].Server.Context.Databases[0].Count == 1); // the script has popped
         MissEntries(node, () => { });

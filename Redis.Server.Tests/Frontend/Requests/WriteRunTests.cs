@@ -169,8 +169,10 @@ internal sealed class WriteRunTests
     [Test]
     public void ALongRunOfShortWrites_LeavesAllNodesReady()
     {
-        _cluster.Network.Delay(1, 2, TimeSpan.FromMilliseconds(250));
-        _cluster.Network.Delay(1, 3, TimeSpan.FromMilliseconds(250));
+        // Each script waits for a commit. All links are equally slow, so that no other leader would be better.
+        foreach ((int from, int to) in ((int, int)[])[(1, 2), (1, 3), (2, 3)])
+            _cluster.Network.Delay(from, to, TimeSpan.FromMilliseconds(250));
+
         _cluster[1].Connect().Send([.. Enumerable.Repeat(AskingScript, PipelinePayload.MaxRequests)]);
         _cluster.RunFor(7000);
 

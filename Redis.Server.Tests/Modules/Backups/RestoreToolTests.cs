@@ -232,8 +232,8 @@ internal sealed class RestoreToolTests
     [Test]
     public void ABackupLargerThanTheDisk_IsRefused()
     {
-        Assume.That(DiskSpace.FreeBytes(AppContext.BaseDirectory), Is.Positive, "this volume reports no size");
         Start("n");
+        _cluster[1].FillDisk(freeBytes: 1L << 30);
         RestorePreflight preflight = new(new([[_cluster[1].Address]], NodeAccess.Plain, Replaces: true), _ => { });
         _tools.Start(() => preflight.Check(new(SimulatedTime.Start, [new BackedUpGroup(IdOf('b'), [All], 1L << 60)]),
             new Dictionary<string, long> { [IdOf('b')] = 0 }));
