@@ -127,7 +127,8 @@ internal sealed class HistoryChecker
             return;
 
         long index = wait.Client.Operations.TakeWhile(earlier => earlier != wait)
-            .Where(earlier => earlier is { SharesEntries: false, Outcomes.Count: > 0 } && IsResult(earlier))
+            .Where(earlier => LogReplay.Writes(earlier) && IsResult(earlier))
+            .Where(earlier => earlier is { SharesEntries: false, Outcomes.Count: > 0 })
             .Select(earlier => earlier.Outcomes[0].Index).Append(wait.Sent.Applied).Max();
         SimulatedNode[] copies = [.. _history.SyncTimes
             .Where(node => node.Value.Count(syncedAt => syncedAt <= wait.Answered.Time) >= index)

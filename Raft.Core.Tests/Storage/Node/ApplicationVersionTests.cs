@@ -242,8 +242,12 @@ public sealed class ApplicationVersionTests
         Durable[] machines = new Durable[3];
         Durable Open(int node) => machines[node] = new Durable(databases[node]);
         MemoryDisk disk = new();
-        await using RaftTestCluster<int> cluster = await RaftTestCluster.StartAsync(3, Open, options =>
-            options with { ApplicationVersion = 1, Disk = options.Address == "node0:1" ? disk : options.Disk });
+        await using RaftTestCluster<int> cluster = await RaftTestCluster.StartAsync(3, Open, options => options with
+        {
+            ApplicationVersion = 1,
+            Disk = options.Address == "node0:1" ? disk : options.Disk,
+            LoggerFactory = _log,
+        });
         await cluster[0].ProposeAsync(new byte[1]);
         await cluster[0].TakeSnapshotAsync();
         for (int node = 0; node < 3; node++)
