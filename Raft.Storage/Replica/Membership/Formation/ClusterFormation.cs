@@ -132,7 +132,12 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
             if (missing.Length == 0 && status.IsConfigurationCommitted && members.Count > 0)
                 break;
 
-            if (missing.Length > 0)
+            if (missing.Length > 0
+                && missing.All(seed => members.Any(member => HostPort.AreSame(member.Address, seed))))
+            {
+                ReportWaitReason($"the new cluster waits for {string.Join(", ", missing)} to catch up");
+            }
+            else if (missing.Length > 0)
             {
                 ReportWaitReason($"the new cluster waits for {string.Join(", ", missing)} to join, and has "
                     + $"{string.Join(", ", members.Select(member => member.Address))}. {context.SettingNames.Seeds} must "
