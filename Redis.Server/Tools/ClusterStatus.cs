@@ -125,7 +125,7 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         {
             ShowTable(output, seed, members, leader, lastIndex);
             ShowGroups(output);
-            ShowOtherWarnings(output, [.. members.Where(member => member.Info is not null)]);
+            ShowOtherWarnings(output, [.. members.Where(member => member.Info is not null)], leader);
         }
         output.Flush();
         return leader > 0;
@@ -173,7 +173,7 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
             output.WriteLine(group.ToLine(width));
     }
 
-    private static void ShowTable(
+    internal static void ShowTable(
         TextWriter output, RaftInfo seed, List<MemberStatus> members, long leader, long lastIndex)
     {
         string leading = leader > 0 ? $"node {leader}" : "none";
@@ -181,28 +181,39 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         output.WriteLine(seed.IsUninitialized
             ? "not a member of a cluster yet"
             : $"cluster {seed.Field("raft_dbid")}{name}  term {seed.Term}  leader {leading}");
-        Array.ForEach(AboveTable, field => ShowOnce(output, members, field));
+        // A follower that lags or is cut off has an outdated view of restores and of the log archive.
+        RaftInfo newest = members.Find(member => member.Id == leader)?.Info ?? seed;
+        Array.ForEach(AboveTable, field => ShowOfGroup(output, newest.Field(field)));
         int width = MemberStatus.WidthOf(members.Select(member => member.Address));
         output.WriteLine(MemberStatus.Headings(width));
         foreach (MemberStatus member in members)
             output.WriteLine(member.ToLine(member.Id == leader, lastIndex, width));
-        RaftInfo link = members.Find(member => member.Id == leader)?.Info ?? seed;
-        if (link.Field("raft_source") is { Length: > 0 } source)
+        if (newest.Field("raft_source") is { Length: > 0 } source)
             output.WriteLine($"source {source}");
-        ShowOnce(output, members, "raft_source_warning");
+        ShowOfGroup(output, newest.Field("raft_source_warning"));
         foreach (MemberStatus member in members)
             Array.ForEach(OfNode, field => ShowOfNode(output, member, field));
-        Array.ForEach(OfGroup, field => ShowOnce(output, members, field));
+        foreach (string field in OfGroup)
+        {
+            // A member may know more than the others. Releases before 0.8.0 give the same text without its runbook.
+            foreach (string warning in members.Select(member => member.Info?.Field(field) ?? "")
+                .DistinctBy(text => text.Split(". See docs/")[0]))
+            {
+                ShowOfGroup(output, warning);
+            }
+        }
     }
 
     /// <summary>Includes the warnings of later releases, which this one has no condition for.</summary>
-    private static void ShowOtherWarnings(TextWriter output, MemberStatus[] members)
+    private static void ShowOtherWarnings(TextWriter output, MemberStatus[] members, long leader)
     {
+        // Only members in touch with the leader speak for the group. The longest text is the one that has the cause.
+        RaftInfo[] inTouch = [.. members.Select(one => one.Info!).Where(one => leader == 0 || one.LeaderId == leader)];
         foreach (string field in members.SelectMany(member => member.Info!.Fields.Keys).Except(Placed)
             .Where(field => field.EndsWith("_warning", StringComparison.Ordinal)))
         {
             if (Conditions.All.Any(row => row.IsOfGroup && row.Field == field))
-                ShowOnce(output, members, field);
+                ShowOfGroup(output, inTouch.Select(info => info.Field(field)).MaxBy(text => text.Length));
             else
                 Array.ForEach(members, member => ShowOfNode(output, member, field));
         }
@@ -214,10 +225,9 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         }
     }
 
-    /// <summary>Prints the longest text, which is that of the member that knows the cause.</summary>
-    private static void ShowOnce(TextWriter output, IEnumerable<MemberStatus> members, string field)
+    private static void ShowOfGroup(TextWriter output, string? warning)
     {
-        if (members.Select(member => member.Info?.Field(field) ?? "").MaxBy(text => text.Length) is [_, ..] warning)
+        if (warning is [_, ..])
             output.WriteLine($"WARNING: {warning}");
     }
 

@@ -5,6 +5,7 @@ using NUnit.Framework;
 using Raft.Core.Tests.Harness;
 using Redis.Server.Frontend.Hosting;
 using Redis.Server.Tests.Simulation;
+using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Frontend.Health;
 
@@ -114,6 +115,34 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
             + "configuration.*WARNING: maxmemory is[^\n]*\nWARNING of node 2: The disk[^\n]*\n$"));
         Assert.That(Cluster[2].Call("INFO raft"), Does.Match(
             "(?s)raft_maxmemory_warning.*raft_restore_warning.*# raft_stats.*raft_disk_full_warning:[^\n]*\n$"));
+    }
+
+    [Test]
+    public void AFollowerThatIsCutOff_DoesNotMakeStatusCallTheBackupsLate()
+    {
+        Cluster = SimulatedCluster.Start(new ClusterSettings { Options = $"{Archive} --backup-every 10" });
+        using HealthViews views = new(Cluster);
+        foreach ((int from, int to) in ((int, int)[])[(1, 3), (3, 1), (2, 3), (3, 2)])
+            Cluster.Network.Cut(from, to);
+
+        Write(times: 8, pause: 5000);
+        Assert.That(Cluster[3].Info().Fields.Keys,
+            Does.Contain("raft_archive_warning").And.Contain("raft_backup_age_warning"), "its outdated view");
+        Assert.That(views.Status(Cluster[1]).Text,
+            Does.Contain("WARNING of node 1: Node 3").And.Not.Contain("overdue").And.Not.Contain("no backup"));
+    }
+
+    [Test]
+    public void Status_PrintsEachDifferentWarningOfTheGroupOnce_AlsoOfEarlierReleases()
+    {
+        string[] texts = ["node 1 is small", "node 1 is small. See docs/troubleshooting.md", "node 3 is small"];
+        List<MemberStatus> members = [.. texts.Select((text, i) => new MemberStatus(i + 1, "host:1", true,
+            new RaftInfo($"raft_state:up\nraft_fsync_avg_microseconds:77\nraft_memory_warning:{text}"), ""))];
+        using StringWriter output = new() { NewLine = "\n" };
+
+        ClusterStatus.ShowTable(output, members[0].Info!, members, leader: 1, lastIndex: 0);
+
+        Assert.That(output.ToString(), Does.Match("77 µs.*\nWARNING: node 1 is small\nWARNING: node 3 is small\n$"));
     }
 
     [Test]
