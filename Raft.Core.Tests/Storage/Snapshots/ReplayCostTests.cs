@@ -11,6 +11,7 @@ internal sealed class ReplayCostTests
         InSave,
         InCapture,
         InBackground,
+        WritesNothing,
     }
 
     [TestCase(0, 5)]
@@ -59,6 +60,18 @@ internal sealed class ReplayCostTests
     }
 
     [Test]
+    public void AStateMachineWhoseSaveIsEmpty_KeepsItsStateThroughARestart()
+    {
+        using SimulatedNodes<int> cluster = SimulatedNodes.Start(1, _ => new UnsavedMachine(SaveFault.WritesNothing));
+        cluster[1].Propose(6);
+        cluster.RunFor(1000);
+        cluster[1].Stop();
+        cluster[1].Start();
+
+        Assert.That(cluster[1].Propose(0), Is.EqualTo(2));
+    }
+
+    [Test]
     public void AStateMachineWithoutSave_StopsWhenItsLogNeedsASnapshot()
     {
         using SimulatedNodes<int> cluster = SimulatedNodes.Start(
@@ -104,7 +117,11 @@ internal sealed class ReplayCostTests
             _ => null,
         };
 
-        public void Save(Stream snapshot) => throw new NotSupportedException();
+        public void Save(Stream snapshot)
+        {
+            if (fault != SaveFault.WritesNothing)
+                throw new NotSupportedException();
+        }
 
         public void Restore(Stream snapshot) => throw new NotSupportedException();
     }
@@ -118,7 +135,11 @@ internal sealed class ReplayCostTests
             return 0;
         }
 
-        public void Save(Stream snapshot) => Platform.Sleep(TimeSpan.FromSeconds(saveSeconds));
+        public void Save(Stream snapshot)
+        {
+            Platform.Sleep(TimeSpan.FromSeconds(saveSeconds));
+            snapshot.WriteByte(0);
+        }
 
         public void Restore(Stream snapshot)
         {

@@ -84,7 +84,8 @@ public interface IStateMachine<TResult>
 
     /// <summary>
     /// Writes the whole state. No entry is applied meanwhile. If the snapshot was only meant to shorten a restart or to
-    /// retire a version, an exception postpones it, and the node goes on.
+    /// retire a version, an exception postpones it, and the node goes on. A snapshot to shorten a restart is also
+    /// postponed if nothing is written.
     /// </summary>
     /// <param name="snapshot">A write-only stream.</param>
     void Save(Stream snapshot);

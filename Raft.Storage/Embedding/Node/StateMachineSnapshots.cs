@@ -47,7 +47,16 @@ internal sealed class StateMachineSnapshots<TResult>(
         NodeSnapshotContent content = active > 0 ? NodeSnapshotContent.VersionProposalsResultsAndState
             : proposals.Length > 0 ? NodeSnapshotContent.ProposalsResultsAndState
             : results.HasResults ? NodeSnapshotContent.ResultsAndState : NodeSnapshotContent.State;
-        StateCopy copy = new(last, time, members, content, stream =>
+
+        // A Save that was left empty would lose the state, although the log could have kept it.
+        bool needsBytes = !isBackup && replica().Snapshots.IsOnlyForReplay
+            && machine is not (NoState or WitnessStateMachine<TResult>);
+        return new SnapshotCapture(
+            file => NodeSnapshot.Write(
+                file, Files.Identity.ClusterId, new(last, time, members, content, stream => Write(stream, file))),
+            IsConcurrent: view is not null, Release: files is null ? null : files.Dispose);
+
+        void Write(Stream stream, Stream file)
         {
             if (content == NodeSnapshotContent.VersionProposalsResultsAndState)
                 NodeSnapshot.WriteNumber(stream, active);
@@ -58,11 +67,11 @@ internal sealed class StateMachineSnapshots<TResult>(
             if (content != NodeSnapshotContent.State)
                 writeResults(stream);
 
+            long start = needsBytes ? file.Position : 0;
             writeState(stream);
-        });
-        return new SnapshotCapture(
-            file => NodeSnapshot.Write(file, Files.Identity.ClusterId, copy),
-            IsConcurrent: view is not null, Release: files is null ? null : files.Dispose);
+            if (needsBytes && file.Position == start)
+                throw new StorageException("The state machine wrote nothing. If its state is empty, write one byte.");
+        }
     }
 
     /// <summary>Writes a backup of the current state. Called on the apply loop.</summary>

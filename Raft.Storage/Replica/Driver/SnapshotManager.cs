@@ -131,6 +131,9 @@ public sealed class SnapshotManager
     /// <summary>Called under the consensus lock once Raft has a snapshot that was loaded, taken or received.</summary>
     internal Action<RaftServer, SnapshotId>? Reported { get; set; }
 
+    /// <summary>Whether the snapshot in progress only serves to shorten a restart, and may fail.</summary>
+    internal bool IsOnlyForReplay => _mayFail && IsRequested?.Invoke() != true;
+
     private SnapshotStore Store => _replica.Files!.Snapshots;
 
     /// <summary>Takes a snapshot that holds every entry applied before this call.</summary>
