@@ -58,6 +58,31 @@ internal sealed class SlowDiskTests
         Assert.That(cluster[1].Propose(Increment), Is.EqualTo(2));
     }
 
+    [Test]
+    public void ANodeThatHangsWhileClosingItsFiles_CanBeDisposedOf_AndClosesThemLater()
+    {
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(1, _ => new TestCounters());
+        cluster[1].Propose(Increment);
+
+        // A simulated log has no thread that disposal could wait for, so the disposing thread itself is held.
+        cluster[1].HeldThreads.Add("pool");
+        Task disposal = cluster[1].Begin(node => node.DisposeAsync().AsTask());
+        cluster.RunFor(24_000);
+        Assert.That(disposal.IsCompleted, Is.False);
+
+        cluster.RunFor(2000);
+        Assert.That(disposal.IsCompletedSuccessfully);
+        Assert.That(cluster[1].Messages, Has.One.Contains("stays locked"));
+        Assert.That(cluster[1].Node.HasReleasedStateMachine, Is.False);
+
+        cluster[1].HeldThreads.Clear();
+        cluster[1].Call(_ => Platform.Delay(TimeSpan.FromSeconds(1)));
+        cluster.RunUntil(() => cluster[1].Node.HasReleasedStateMachine);
+        cluster[1].Crash();
+        cluster[1].Start();
+        Assert.That(cluster[1].Propose(Increment), Is.EqualTo(2));
+    }
+
     private static long TermOf(SimulatedRaftNode<long> node) => node.Node.Member.State.Term;
 
     private static SimulatedNodes<long> Start(bool hasWitness) => SimulatedNodes.Start(3, _ => new TestCounters(),

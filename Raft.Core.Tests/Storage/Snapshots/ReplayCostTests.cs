@@ -27,6 +27,23 @@ internal sealed class ReplayCostTests
         Assert.That(SnapshotIndexAfter(cluster, seconds: 1), Is.EqualTo(first + 2));
     }
 
+    [TestCase(40, true)]
+    [TestCase(3600, false)]
+    public void Disposal_WaitsForASlowSnapshot_ButNotForEver(int saveSeconds, bool isReleased)
+    {
+        using SimulatedNodes<int> cluster = SimulatedNodes.Start(1, _ => new SlowMachine(saveSeconds));
+        cluster[1].Propose(6);
+        cluster.RunFor(1000);
+        Task disposal = cluster[1].Begin(node => node.DisposeAsync().AsTask());
+        cluster.RunFor(38_000);
+        Assert.That(disposal.IsCompleted, Is.False);
+
+        cluster.RunFor(600_000);
+        Assert.That(disposal.IsCompletedSuccessfully);
+        Assert.That(cluster[1].Node.HasReleasedStateMachine, Is.EqualTo(isReleased));
+        cluster[1].Crash();
+    }
+
     [Test]
     public void SlowReadsAndIdleTime_CauseNone()
     {

@@ -82,6 +82,10 @@ public static class RaftNode
 /// <typeparam name="TResult">The type of the state machine's results.</typeparam>
 public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 {
+    // How long disposal waits for the disk beyond the timeout, and how much longer for a snapshot, which may be large.
+    private static readonly TimeSpan CloseGrace = TimeSpan.FromSeconds(15);
+    private static readonly TimeSpan SnapshotGrace = TimeSpan.FromMinutes(10);
+
     private readonly RaftNodeOptions _options;
     private readonly IStateMachine<TResult> _stateMachine;
     private readonly ILogger _logger;
@@ -490,7 +494,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <summary>
     /// Refuses new calls, lets those in flight finish, and stops the node. It waits for them only while it reaches a
     /// leader or a majority, and no longer than <see cref="RaftNodeOptions.Timeout"/>; the remaining ones fail. The
-    /// node remains a member, so the cluster expects it back.
+    /// node remains a member, so the cluster expects it back. If the disk hangs, disposal ends with a warning, and
+    /// the directory stays locked until the disk answers.
     /// </summary>
     public ValueTask DisposeAsync() => new(StopAsync(CancellationToken.None));
 
@@ -518,7 +523,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             _requests.Dispose();
             await _ending.ConfigureAwait(false);
             await _joining.ConfigureAwait(false);
-            await Platform.Run(Close, CancellationToken.None).ConfigureAwait(false);
+            await CloseAsync().ConfigureAwait(false);
             _stop.Dispose();
         }
         finally
@@ -701,6 +706,31 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             files.Identity.NodeId,
             files.Identity.ClusterId,
             _options.Address);
+    }
+
+    /// <summary>Closes the files. A write cannot be cancelled, so with a hung disk that goes on unobserved.</summary>
+    private async Task CloseAsync()
+    {
+        Task closing = Platform.Run(Close, CancellationToken.None);
+        await WaitAsync(WatchTimeout + CloseGrace).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (_member.Replica.Snapshots.IsInProgress
+            || _loop.Watchdog.Activity is StateMachineActivity.Saving or StateMachineActivity.Restoring)
+        {
+            await WaitAsync(SnapshotGrace).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
+        if (closing.IsCompleted)
+        {
+            await closing.ConfigureAwait(false);
+            return;
+        }
+
+        _watchers.Close("the node has stopped");
+        _logger.LogWarning(
+            "The node stops although its disk or its snapshot hangs. '{Directory}' stays locked until that ends",
+            _options.Directory);
+
+        Task WaitAsync(TimeSpan limit) => closing.WaitAsync(limit, Platform.Time);
     }
 
     private void Close()
