@@ -75,7 +75,7 @@ groups:
           runbook: "docs/troubleshooting.md#a-file-is-damaged"
 
       - alert: RedisRaftMemoryFull
-        expr: 100 * redis_memory_bytes / redis_memory_limit_bytes > 90
+        expr: 100 * redis_memory_bytes / redis_memory_limit_bytes * redis_memory_cannot_evict > 90
         for: 1m
         labels:
           severity: critical

@@ -4,6 +4,7 @@ using System.Text.RegularExpressions;
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
 using Redis.Server.Frontend.Hosting;
+using Redis.Server.Frontend.Requests;
 using Redis.Server.Tests.Simulation;
 using Redis.Server.Tools;
 
@@ -143,6 +144,31 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
         ClusterStatus.ShowTable(output, members[0].Info!, members, leader: 1, lastIndex: 0);
 
         Assert.That(output.ToString(), Does.Match("77 µs.*\nWARNING: node 1 is small\nWARNING: node 3 is small\n$"));
+    }
+
+    [Test]
+    public void AFullCache_IsHealthy_UntilItCannotEvict()
+    {
+        Cluster = SimulatedCluster.Start(new ClusterSettings
+        {
+            Nodes = 1,
+            Memory = 300 << 20,
+            Options = "--maxmemory 195mb --maxmemory-policy allkeys-lru", // the most that this heap holds
+        });
+        using HealthViews views = new(Cluster);
+        NodeCapacity capacity = Cluster[1].Server.Parts.Capacity;
+        for (int key = 0; capacity.UsedMemory <= 0.9 * capacity.WriteLimit; key++)
+        {
+            Assert.That(key, Is.LessThan(300), "the cache passes 90 % of its hard limit before it evicts");
+            Cluster[1].Call($"SETRANGE {key} 1000000 x");
+        }
+
+        Assert.That(views.Rules(), Is.Empty);
+        Assert.That(views.Status(Cluster[1]).Text, Does.Not.Contain("WARNING"));
+
+        Send(1, "CONFIG SET maxmemory-policy noeviction");
+        Assert.That(views.Rules(), Does.Contain(Conditions.MemoryFull.Name));
+        Assert.That(views.Status(Cluster[1]).Text, Does.Contain("% of maxmemory"));
     }
 
     [Test]

@@ -57,7 +57,8 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     /// <summary>The heap that limits incoming data. Thread-safe.</summary>
     public long HeapForCopies => options.Heap.EarlierBytesIn(context.Version) ?? NodeHeap.OfProcess.Bytes;
 
-    private bool CanEvict => context.Budget.CanEvict(options.Data.Evicts);
+    /// <summary>Whether there are keys that the policy evicts. Thread-safe.</summary>
+    public bool CanEvict => context.Budget.CanEvict(options.Data.Evicts);
 
     /// <summary>The limits for a script that starts now.</summary>
     public ScriptLimits ScriptLimits =>

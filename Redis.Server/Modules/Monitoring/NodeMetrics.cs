@@ -136,6 +136,8 @@ internal static class NodeMetrics
         metrics.Gauge("redis.memory.bytes", "Memory used by the data", () => node.Capacity.UsedMemory);
         metrics.Gauge("redis.memory.limit.bytes", "Memory of the data at which writes are refused",
             () => node.Capacity.WriteLimit is > 0 and long limit ? limit : null);
+        metrics.Gauge("redis.memory.cannot.evict", "1 while no key can be evicted to make space for writes",
+            () => node.Capacity.CanEvict ? 0 : 1);
         metrics.Meter.CreateObservableGauge("tls.certificate.left.seconds",
             () => node.Tls.ChainExpiries.Select(expiry => Labeled(expiry.Left.TotalSeconds, "option", expiry.Chain)),
             "s", "Seconds until a certificate of this node, or one in its chain, expires");

@@ -119,7 +119,7 @@ internal sealed class ClusterReportTests
             Scrape scrape = new();
             double shown = alert == "RedisRaftClockOff" ? scrape.Time + value : value;
             scrape.Take("node1:6379", $"raft_snapshot_overdue 1\nraft_disk_wanted_bytes {7 * Gigabyte}\n"
-                + "raft_backup_interval_seconds 86400\nredis_memory_limit_bytes 1000\n"
+                + "raft_backup_interval_seconds 86400\nredis_memory_limit_bytes 1000\nredis_memory_cannot_evict 1\n"
                 + $"tls_file_notice_seconds{{option=\"tls-cert-file\"}} {14 * 86400}\n"
                 + FormattableString.Invariant($"{metric} {shown:R}"));
             Assert.That(Expression.Evaluate(rule, scrape), Has.Count.EqualTo(value == bad ? 1 : 0), "the rule");

@@ -68,14 +68,15 @@ internal static class Conditions
         Field: "raft_disk_damage_warning", Gauge: new("raft.disk.damage.found", "Files found damaged since startup"),
         Measure: node => [new(node.Group.Statistics.Scrubber.DamageCount)]));
 
+    // A cache is full by design, and on a large heap that is more than 90 % of its hard limit.
     public static HealthCondition MemoryFull { get; } = Add(new(Critical, "1m", "#memory-is-full",
         "The data of {{ $labels.instance }} takes {{ $value | humanize }} % of maxmemory. "
             + "Above 100 % writes are refused",
         "Delete keys, raise maxmemory, or add a group.",
         Field: "raft_memory_full_warning", Threshold: 90,
-        Query: "100 * redis_memory_bytes / redis_memory_limit_bytes",
-        Measure: node =>
-            [new(node.Capacity.WriteLimit is > 0 and long limit ? 100.0 * node.Capacity.UsedMemory / limit : 0)]));
+        Query: "100 * redis_memory_bytes / redis_memory_limit_bytes * redis_memory_cannot_evict",
+        Measure: node => [new(node.Capacity is { CanEvict: false, WriteLimit: > 0 and long limit }
+            ? 100.0 * node.Capacity.UsedMemory / limit : 0)]));
 
     public static HealthCondition MemberTooSmall { get; } = Add(new(Warning, "1m", "#a-member-is-too-small",
         "{{ $labels.job }} accepts more data than {{ $value }} of its members can hold",
