@@ -186,7 +186,7 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
     /// must reach the states that the earlier builds had. That shows a change of Apply that does not branch on the
     /// version. The check is skipped if the state machine has no digest, or
     /// <see cref="RaftNodeOptions.DigestInterval"/> is zero. If a deploy could not be checked, a warning with the
-    /// reason goes to the nodes' logger and to the standard error stream.
+    /// reason goes to the nodes' logger, or to the standard error stream if they have none.
     /// </summary>
     /// <exception cref="InvalidOperationException">Apply is not deterministic, or Restore loses state.</exception>
     public async ValueTask DisposeAsync()
