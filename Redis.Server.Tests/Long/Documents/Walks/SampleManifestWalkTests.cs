@@ -2,6 +2,7 @@ using System.Runtime.Versioning;
 using System.Text.Json.Nodes;
 using NUnit.Framework;
 using Raft.Core;
+using Raft.Core.Tests.Packages;
 using Raft.Storage;
 
 namespace Redis.Server.Tests.Documents.Walks;
@@ -115,9 +116,7 @@ internal sealed class SampleManifestWalkTests
               </ItemGroup>
             </Project>
             """);
-        (int code, string output) = await ExternalProcess.RunAsync(
-            "dotnet", "build", folder, "--output", Path.Combine(folder, "built"), "--disable-build-servers");
-        Assert.That(code, Is.Zero, output);
+        await DotNetCli.RunInSourcesAsync(folder, "dotnet", "build", "--output", "built", "--disable-build-servers");
         return Path.Combine(folder, "built", "settings.dll");
     }
 }
