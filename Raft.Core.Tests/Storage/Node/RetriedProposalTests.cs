@@ -58,7 +58,8 @@ internal sealed class RetriedProposalTests
             Ending.DiskIsFull => () => request.Refuse(ProposeResult.NoRoom),
             Ending.TooLarge => () => request.Refuse(ProposeResult.TooLarge),
             Ending.Stop => queue.Dispose,
-            _ => static () => { },
+            _ => static () => { }
+            ,
         });
         cluster.RunFor(ending == Ending.Deadline ? options.Timeout : TimeSpan.FromMilliseconds(1));
 
