@@ -59,7 +59,6 @@ internal sealed class RetriedProposalTests
             Ending.TooLarge => () => request.Refuse(ProposeResult.TooLarge),
             Ending.Stop => queue.Dispose,
             _ => static () => { }
-            ,
         });
         cluster.RunFor(ending == Ending.Deadline ? options.Timeout : TimeSpan.FromMilliseconds(1));
 
