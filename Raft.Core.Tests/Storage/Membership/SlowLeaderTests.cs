@@ -95,15 +95,18 @@ internal sealed class SlowLeaderTests : IDisposable
         Assert.That(BytesBetweenFollowers(20_000), Is.Zero);
     }
 
-    [Test]
+    [TestCase("delay 100")]
+    [TestCase("pauses 80 20")]
+    [TestCase("pauses 600 1400")]
+    [TestCase("loss 10")]
     [Category(Long)]
-    public void With_a_witness_the_other_voter_takes_over()
+    public void With_a_witness_the_other_voter_takes_over(string fault)
     {
         Start(options => options.Address.StartsWith("10.0.0.3", StringComparison.Ordinal)
             ? options with { Role = MemberRole.Witness, Members = [.. options.Members.Take(2)] }
             : options with { Members = [.. options.Members.Take(2)] });
         _load.Spared.Add(3);
-        _cluster.Limp(_cluster[1], "delay 100");
+        _cluster.Limp(_cluster[1], fault);
         _cluster.RunUntil(() => _cluster[2].IsLeader, TimeSpan.FromSeconds(15));
 
         Assert.That(Elections, Is.EqualTo(1));
