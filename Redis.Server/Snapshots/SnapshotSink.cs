@@ -134,12 +134,16 @@ internal sealed class SnapshotSink : ISnapshotSink
         double earned = Platform.ElapsedSince(_lastAdded).TotalMilliseconds * AllowancePerMillisecond;
         _allowance = Math.Min(_allowance + earned, MaxAllowanceMilliseconds);
         int most = Math.Min((int)_allowance, MaxWaitMilliseconds);
-        for (int i = 0; i < most && Volatile.Read(ref _queued) - MaxExcessBytes > _capacity; i++)
+        long started = Platform.Timestamp;
+        double waited = 0;
+        while (waited < most && Volatile.Read(ref _queued) - MaxExcessBytes > _capacity)
         {
+            // On a busy machine a sleep takes many times as long as asked, and reads wait for all of it.
             Platform.Sleep(1);
-            _allowance--;
+            waited = Math.Max(waited + 1, Platform.ElapsedSince(started).TotalMilliseconds);
         }
 
+        _allowance -= waited;
         _lastAdded = Platform.Timestamp;
     }
 

@@ -67,6 +67,34 @@ public sealed class LargeDataTests
     }
 
     [Test]
+    public void AWaitForASnapshotFile_CountsForAsLongAsItReallyTook()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 1 });
+        SimulatedNode node = cluster.Leader;
+        List<TimeSpan> waits = [];
+        node.Post(() =>
+        {
+            SnapshotSink sink = new(capacity: 0);
+            byte[] chunk = new byte[1 << 20];
+            for (int i = 0; i < 15; i++)
+            {
+                TimeSpan before = cluster.Now;
+                sink.Add(chunk, chunk.Length);
+                waits.Add(cluster.Now - before);
+            }
+        });
+
+        cluster.RunUntil(() => waits.Count >= 9); // the tenth chunk is the first that waits
+        node.Pause();
+        cluster.RunFor(50);
+        node.Pause(false);
+        cluster.RunUntil(() => waits.Count == 15);
+
+        Assert.That(waits[9].TotalMilliseconds, Is.InRange(50.0, 52.0));
+        Assert.That(waits[10..], Is.All.EqualTo(TimeSpan.Zero));
+    }
+
+    [Test]
     public void EmptiedBlocks_AreReleasedInSeveralSteps()
     {
         RecordArena arena = new();
