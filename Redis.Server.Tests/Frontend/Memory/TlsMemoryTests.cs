@@ -1,4 +1,3 @@
-using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
 using Redis.Server.Frontend.Memory;
 
@@ -53,6 +52,15 @@ internal sealed class TlsMemoryTests
         process.Clients -= 100;
         process.Run(10);
         Assert.That(process.Connect(10), Is.EqualTo(10));
+    }
+
+    [Test]
+    public void TheWarning_NamesTheAssumedLimit_AndTheVariableThatMaySetIt()
+    {
+        Process process = new();
+
+        Assert.That(process.Connect(600), Is.LessThan(600));
+        Assert.That(process.Warnings[0], Does.Contain("within 256 MB").And.Contain("DOTNET_GCHeapHardLimit"));
     }
 
     [Test]
@@ -151,10 +159,12 @@ internal sealed class TlsMemoryTests
         public Process()
         {
             _limit = new ResidentLimit(256 << 20, Measure, () => Releases++);
-            Memory = new TlsMemory(_limit, () => Clients, Close, NullLogger.Instance);
+            Memory = new TlsMemory(_limit, () => Clients, Close, new ListLogger(Warnings));
         }
 
         public TlsMemory Memory { get; }
+
+        public List<string> Warnings { get; } = [];
 
         public bool IsCache { get; init; }
 

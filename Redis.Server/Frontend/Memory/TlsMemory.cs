@@ -136,9 +136,11 @@ internal sealed class TlsMemory(
     {
         if (acts && !_hasWarned)
         {
-            logger.LogWarning("Memory is short: {Clients} TLS clients take up to {Megabytes} MB beside the data. This "
-                + "node evicts keys for them if it may, and otherwise refuses new ones. Give it more memory, or use "
-                + "fewer connections", clients, ((long)clients * ConnectionBytes) >> 20);
+            logger.LogWarning("Memory is short: {Clients} TLS clients take up to {Megabytes} MB beside the data, and "
+                + "the process must stay within {Limit} MB. This node evicts keys for them if it may, and otherwise "
+                + "refuses new ones. Give it more memory, or use fewer connections. If DOTNET_GCHeapHardLimit is set, "
+                + "the limit follows from it, whatever the machine has. Then raise or remove it, and set maxmemory",
+                clients, ((long)clients * ConnectionBytes) >> 20, resident.Container >> 20);
         }
 
         _hasWarned = acts || (_hasWarned && wasLimited);
