@@ -27,10 +27,9 @@ internal sealed class TlsSettings
     private readonly SslProtocols _protocols;
     private readonly CipherSuitesPolicy? _ciphers;
     private readonly X509ChainPolicy _trust;
-    private readonly List<string> _skippedFiles;
+    private readonly TrustedAuthorities _authorities;
     private readonly RenewableCertificate _identity;
     private readonly RenewableCertificate _clientIdentity;
-    private readonly Dictionary<string, (string Option, string Path)> _authorityFiles = []; // by thumbprint
     private volatile CertificateExpiry[] _expiries;
 
     private TlsSettings(ServerOptions options, TlsSettings? previous)
@@ -45,7 +44,8 @@ internal sealed class TlsSettings
 
         _protocols = Protocols(tls.Protocols);
         _ciphers = TlsCiphers.Policy(tls.Ciphers, tls.CipherSuites);
-        _trust = LoadTrustPolicy(options, _authorityFiles, out _skippedFiles);
+        _authorities = new TrustedAuthorities(options);
+        _trust = TrustPolicy(_authorities);
         _identity = previous?._identity ?? LoadIdentity(options, tls.CertFile, tls.KeyFile, tls.KeyFilePass, _trust);
         _clientIdentity = previous?._clientIdentity ?? (tls.ClientCertFile.Length == 0
             ? _identity
@@ -58,7 +58,7 @@ internal sealed class TlsSettings
     public IReadOnlyList<CertificateExpiry> CertificateExpiries => _expiries;
 
     /// <summary>For each file of tls-ca-cert-dir that gave no authority, the reason.</summary>
-    public IReadOnlyList<string> SkippedFiles => _skippedFiles;
+    public IReadOnlyList<string> SkippedFiles => _authorities.SkippedFiles;
 
     /// <summary>Why nodes with the same options refuse the certificate with which this one connects; or null.</summary>
     public string? PeerFault => _peersUseTls && _authClients != TlsClientAuthentication.No
@@ -101,7 +101,7 @@ internal sealed class TlsSettings
     {
         TlsSection tls = options.Tls;
         X509ChainPolicy trust = tls.CaCertFile.Length + tls.CaCertDir.Length > 0
-            ? LoadTrustPolicy(options, [], out _) : OfflinePolicy(X509ChainTrustMode.System);
+            ? TrustPolicy(new TrustedAuthorities(options)) : OfflinePolicy(X509ChainTrustMode.System);
         SslStreamCertificateContext? identity = tls.CertFile.Length > 0
             ? LoadIdentity(options, tls.CertFile, tls.KeyFile, tls.KeyFilePass, trust).Current : null;
         return host => new SslClientAuthenticationOptions
@@ -179,7 +179,7 @@ internal sealed class TlsSettings
     ];
 
     private IEnumerable<CertificateExpiry> ExpiriesOf(string option, string path, RenewableCertificate pair) =>
-        CertificateExpiry.Of((option, path), pair.Current, _trust.CustomTrustStore, _authorityFiles);
+        CertificateExpiry.Of((option, path), pair.Current, _trust.CustomTrustStore, _authorities.Files);
 
     private SslServerAuthenticationOptions Server(SslStreamCertificateContext pair, TlsClientAuthentication clients) =>
         new()
@@ -253,86 +253,12 @@ internal sealed class TlsSettings
         return protocols;
     }
 
-    private static X509ChainPolicy LoadTrustPolicy(
-        ServerOptions options, Dictionary<string, (string Option, string Path)> files, out List<string> skipped)
+    private static X509ChainPolicy TrustPolicy(TrustedAuthorities authorities)
     {
-        TlsSection tls = options.Tls;
-        X509Certificate2Collection authorities =
-            tls.CaCertFile.Length > 0 ? Read("tls-ca-cert", options.ResolvePath(tls.CaCertFile)) : [];
-        NoteFile("tls-ca-cert-file", tls.CaCertFile);
-        skipped = [];
-        foreach (string file in tls.CaCertDir.Length > 0 ? ListAuthorities(options.ResolvePath(tls.CaCertDir)) : [])
-        {
-            // Such a directory often holds keys, parameters and dead links too, which Redis never opens.
-            try
-            {
-                authorities.AddRange(IsEmptyOrSpecial(file)
-                    ? throw new FormatException($"tls-ca-cert-dir: '{file}' is empty, or no regular file")
-                    : Read("tls-ca-cert-dir", file));
-                NoteFile("tls-ca-cert-dir", Path.Combine(tls.CaCertDir, Path.GetFileName(file)));
-            }
-            catch (FormatException exception)
-            {
-                skipped.Add(exception.Message);
-            }
-        }
-
         X509ChainPolicy policy = OfflinePolicy(X509ChainTrustMode.CustomRootTrust);
-        policy.CustomTrustStore.AddRange(authorities);
-        policy.ExtraStore.AddRange(authorities);
+        policy.CustomTrustStore.AddRange(authorities.Certificates);
+        policy.ExtraStore.AddRange(authorities.Certificates);
         return policy;
-
-        void NoteFile(string option, string path)
-        {
-            foreach (X509Certificate2 authority in authorities)
-                files.TryAdd(authority.Thumbprint, (option, path));
-        }
-    }
-
-    private static string[] ListAuthorities(string directory)
-    {
-        try
-        {
-            return [.. Directory.EnumerateFiles(directory).Where(IsCertificateFile).Order(StringComparer.Ordinal)];
-        }
-        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
-        {
-            throw new FormatException($"tls-ca-cert-dir: {exception.Message}", exception);
-        }
-    }
-
-    /// <summary>A pipe or a device has no length, and reading it might never end.</summary>
-    private static bool IsEmptyOrSpecial(string path)
-    {
-        try
-        {
-            return (File.ResolveLinkTarget(path, returnFinalTarget: true) ?? new FileInfo(path))
-                is FileInfo { Exists: true, Length: 0 };
-        }
-        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
-        {
-            return false; // reading it gives the reason
-        }
-    }
-
-    /// <summary>Matches the usual PEM extensions, and the extensions .0 to .9 that openssl rehash creates.</summary>
-    private static bool IsCertificateFile(string path) =>
-        Path.GetExtension(path) is ".pem" or ".crt" or ".cer" or [_, >= '0' and <= '9'];
-
-    private static X509Certificate2Collection Read(string what, string path)
-    {
-        X509Certificate2Collection found = [];
-        try
-        {
-            found.ImportFromPemFile(path);
-        }
-        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException
-            or CryptographicException)
-        {
-            throw new FormatException($"{what}: '{path}' cannot be read: {exception.Message}", exception);
-        }
-
-        return found.Count > 0 ? found : throw new FormatException($"{what}: there is no PEM certificate in '{path}'");
     }
 
     private static RenewableCertificate LoadIdentity(ServerOptions options, string certFile, string keyFile,
@@ -340,7 +266,7 @@ internal sealed class TlsSettings
     {
         string certPath = options.ResolvePath(certFile);
         string keyPath = options.ResolvePath(keyFile);
-        _ = Read("tls-cert-file", certPath); // so that any error below concerns the key
+        _ = TrustedAuthorities.Read("tls-cert-file", certPath); // so that any error below concerns the key
         try
         {
             return new RenewableCertificate(certPath, keyPath, passphrase, trust.CustomTrustStore);
