@@ -8,7 +8,7 @@ namespace Redis.Server.Replica;
 /// imported from a Redis file is in no log entry, so the bootstrap is complete only once that data is in a snapshot.
 /// </summary>
 internal sealed class ClusterBootstrap(
-    Consensus consensus, ServerApplyLoop applyLoop, GroupUpgrade upgrade, SharedOptions sharedOptions,
+    Consensus consensus, ServerApplyLoop applyLoop, GroupUpgrade upgrade, DataOptionsProposer dataOptions,
     Func<Task> assignSlots, SnapshotManager snapshots, ServerOptions options)
 {
     /// <summary>
@@ -51,7 +51,7 @@ internal sealed class ClusterBootstrap(
         // Propose the cluster's feature level and the replicated options. The options must be in effect before a
         // client's first command.
         upgrade.ProposeIfDue();
-        sharedOptions.ProposeIfChanged();
+        dataOptions.ProposeIfChanged();
         await assignSlots().ConfigureAwait(false);
         if (hasImported)
             await SaveImportAsync().ConfigureAwait(false);

@@ -17,7 +17,7 @@ internal sealed class GroupOptions
     private readonly CommandContext _context;
     private readonly GroupOptionState _state;
     private readonly Consensus _consensus;
-    private readonly SharedOptions _dataOptions;
+    private readonly DataOptionsProposer _dataOptions;
     private readonly NodeIdentity _self;
     private readonly NodeStatus _status;
     private readonly ILogger _logger;
@@ -31,7 +31,7 @@ internal sealed class GroupOptions
     private volatile OptionAnnouncement _next;
 
     public GroupOptions(
-        ServerOptions options, CommandContext context, Consensus consensus, SharedOptions dataOptions,
+        ServerOptions options, CommandContext context, Consensus consensus, DataOptionsProposer dataOptions,
         NodeIdentity self, NodeStatus status, ILogger logger)
     {
         (_table, _context, _consensus, _dataOptions) = (options.Table, context, consensus, dataOptions);

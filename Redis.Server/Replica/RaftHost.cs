@@ -82,8 +82,8 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
             Tracing = tracing,
         };
         Consensus.CreateReplica(settings, SnapshotFormat);
-        SharedOptions = new SharedOptions(options, context, Consensus);
-        GroupOptions = new GroupOptions(options, context, Consensus, SharedOptions, Self, Status, _logger);
+        DataOptionsProposer = new DataOptionsProposer(options, context, Consensus);
+        GroupOptions = new GroupOptions(options, context, Consensus, DataOptionsProposer, Self, Status, _logger);
         _upgrade = new GroupUpgrade(context, Consensus, Mesh, options);
         _memory = new MemoryAnnouncer(options, context, Consensus, Self, Status, _logger);
         Consensus.Group.ProposedVersion = () => _upgrade.Proposed;
@@ -93,7 +93,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         Membership = new ClusterMembership(Replica, Mesh, new MembershipHost(this, options, _memoryCheck),
             new RespMembershipProtocol(NodeClient, Self.ForPeers), MembershipHost.OptionsFrom(options.Raft), _logger);
         LogEvents logEvents = new(Consensus, ApplyLoop, Meter, Fail, options, _logger);
-        ClusterBootstrap bootstrap = new(Consensus, ApplyLoop, _upgrade, SharedOptions,
+        ClusterBootstrap bootstrap = new(Consensus, ApplyLoop, _upgrade, DataOptionsProposer,
             () => Hooks.Router?.OnBootstrappedAsync() ?? Task.CompletedTask, Snapshots, options);
         Startup = new NodeStartup(
             Consensus, Status, Self, loader, bootstrap, Membership, logEvents, _coreOptions, Fail, options, _logger);
@@ -129,7 +129,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     public RaftReplica Replica => Consensus.Replica;
 
     /// <summary>Replicates the options that affect data, so that all nodes apply entries alike.</summary>
-    public SharedOptions SharedOptions { get; }
+    public DataOptionsProposer DataOptionsProposer { get; }
 
     public GroupOptions GroupOptions { get; }
 
@@ -236,7 +236,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         return isSent;
     }
 
-    public void OverrideDataOptions(Func<DataOptions, DataOptions> change) => SharedOptions.Override(change);
+    public void OverrideDataOptions(Func<DataOptions, DataOptions> change) => DataOptionsProposer.Override(change);
 
     public bool ShareOptions(IEnumerable<Option> changed, Action done) => GroupOptions.Share(changed, done);
 
@@ -364,7 +364,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         {
             // Propose only after an entry of this term is applied. Until then, unapplied entries may hold newer options
             // or a newer group version.
-            SharedOptions.ProposeIfChanged();
+            DataOptionsProposer.ProposeIfChanged();
             _upgrade.ProposeIfDue();
             _memory.OnTick();
             if (GroupOptions.IsDue)
@@ -380,7 +380,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     {
         Membership.Options = MembershipHost.OptionsFrom(_options.Raft);
         if (ApplyLoop.LastApplied.Term == Consensus.State.Term)
-            SharedOptions.ProposeIfChanged(); // not while a replay of the log passes through earlier values
+            DataOptionsProposer.ProposeIfChanged(); // not while a replay of the log passes through earlier values
 
         ApplyLoop.ApplyDelay = _options.Raft.Failures.LogDelayApply;
         Replica.Scrubber.Interval = _options.Raft.ScrubInterval;

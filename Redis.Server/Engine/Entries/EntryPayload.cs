@@ -34,7 +34,7 @@ internal static class EntryPayload
     /// <summary>Wraps a pop whose client speaks RESP3, so that other nodes can build its reply. No fields.</summary>
     public const byte Resp3 = 82;
 
-    /// <summary>New values of the replicated options that affect data (<c>SharedOptions</c>).</summary>
+    /// <summary>New values of the replicated options that affect data (<c>DataOptionsProposer</c>).</summary>
     public const byte Options = 16;
 
     /// <summary>A member's values of the options that hold for the whole group (<c>GroupOptionState</c>).</summary>

@@ -7,7 +7,7 @@ namespace Redis.Server.Replica;
 /// leader proposes the group's values (<see cref="GroupOptions"/>) in a log entry, and they take effect when that entry
 /// is applied.
 /// </summary>
-internal sealed class SharedOptions(ServerOptions options, CommandContext context, Consensus consensus)
+internal sealed class DataOptionsProposer(ServerOptions options, CommandContext context, Consensus consensus)
 {
     // The options whose proposal is in flight; null if there is none.
     private DataOptions? _proposed;
