@@ -89,6 +89,21 @@ internal sealed class ReplayCostTests
     }
 
     [Test]
+    public void EarlySnapshotsThatFail_DoNotPostponeTheRegularOne()
+    {
+        using SimulatedNodes<int> cluster = SimulatedNodes.Start(
+            1, _ => new UnsavedMachine(SaveFault.WritesNothing), options => options with { SnapshotInterval = 10_000 });
+        cluster[1].Propose(6);
+        cluster[1].Propose(new byte[6000]);
+        cluster.RunFor(7000);
+        Assert.That(cluster[1].Messages, Has.Some.StartsWith("No snapshot was taken"));
+
+        cluster[1].Propose(new byte[6000]);
+        cluster.RunFor(1000);
+        Assert.That(cluster[1].Node.Member.Replica.Snapshots.Latest.Last.Index, Is.Positive);
+    }
+
+    [Test]
     public void AStateMachineWithoutSave_StopsWhenItsLogNeedsASnapshot()
     {
         using SimulatedNodes<int> cluster = SimulatedNodes.Start(

@@ -57,6 +57,7 @@ public sealed class SnapshotManager
     private long _retryAt = long.MinValue;
     private long _sizeAtFailure;
     private long _logSizeBefore;
+    private long _formerLogSizeBefore;
     private long _capturedTime;
     private long _receivedBeforeCapture;
 
@@ -340,6 +341,7 @@ public sealed class SnapshotManager
 
         InProgress = last;
         Store.IsLocalSnapshotObsolete = false;
+        _formerLogSizeBefore = _logSizeBefore;
         _logSizeBefore = _replica.Files!.Log!.FileSize;
         _capturedTime = _loop.ClusterTime;
         _receivedBeforeCapture = ReceivedCount;
@@ -460,6 +462,8 @@ public sealed class SnapshotManager
         }
         else if (_mayFail)
         {
+            // Otherwise each attempt would postpone the regular snapshot, and the log would grow without a limit.
+            _logSizeBefore = _formerLogSizeBefore;
             long pause = (long)RetryMilliseconds << _optionalFailures;
             _optionalFailures = Math.Min(_optionalFailures + 1, MaxRetryDoublings);
             Volatile.Write(ref _optionalRetryAt, now + pause + (RetryFactor * (now - _startedAt)));
