@@ -74,6 +74,20 @@ internal sealed class ChangeStreamTests
         Assert.That(Follow(), Is.EqualTo("0 b expired, 0 a expired, 0 h hexpired"));
     }
 
+    [TestCase("HSET h g v", "0 h hexpired, 0 h hset")]
+    [TestCase("DEL h", "0 h hexpired")]
+    [TestCase("SET h v", "0 h hexpired")]
+    public void TheExpiryOfALastField_IsRecorded_AlsoIfAWriteFindsItFirst(string request, string events)
+    {
+        Configure(On with { Events = EventClass.Hash });
+        Run("HSETEX h PX 10 FIELDS 1 f v");
+        _ = Follow();
+        _node.Now += 20;
+        Run(request);
+
+        Assert.That(Follow(), Is.EqualTo(events));
+    }
+
     [Test]
     public void AChangedSelection_IsAReset_ButAChangedLengthIsNot()
     {

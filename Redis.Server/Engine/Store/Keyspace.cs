@@ -778,9 +778,19 @@ internal sealed class Keyspace : IFieldExpiryObserver
     private void Expire(int index)
     {
         ReadOnlySpan<byte> key = _keys.KeyAt(index);
+        int slot = _keys.EntryAt(index).ExpirySlot;
+        bool isByFields = slot == 0 || _expiries.TimeOf(slot) >= _databases.Now;
         RemoveEntry(index);
         ExpiredKeys++;
         _watched?.OnExpired(key);
+
+        // A write can find a hash's last fields expired before ExpireFields does, and their event must not be lost.
+        if (isByFields && _databases.Observer is { } observer)
+        {
+            observer.OnModified(key);
+            observer.OnEvent(Number, EventClass.Hash, "hexpired"u8, key);
+        }
+
         _databases.Observer?.OnModified(key);
         _databases.Observer?.OnEvent(Number, EventClass.Expired, "expired"u8, key);
     }
