@@ -20,7 +20,7 @@ internal sealed class InfoAtStartTests
         IGroupView group = DispatchProxy.Create<IGroupView, StartingGroup>();
         ((StartingGroup)group).Started = host.Group;
         RaftInfoSection section = new(new ServerOptions([]), cluster[1].Server.Context.Databases, group, host,
-            host.ApplyLoop, host.Status, () => [], host.Meter, host.Hooks, cluster[1].Server.Context.State.Changes);
+            host.ApplyLoop, host.Status, _ => [], host.Meter, host.Hooks, cluster[1].Server.Context.State.Changes);
         StringBuilder text = new();
 
         cluster[1].Post(() => section.Write(text));

@@ -93,12 +93,6 @@ internal interface IGroupView
 
     ClusterClock Clock { get; }
 
-    /// <summary>
-    /// On the leader, how many milliseconds cluster time is ahead of the clocks. Null on other nodes, which cannot tell
-    /// that from their own clock being behind.
-    /// </summary>
-    long? ClusterTimeAhead => State.Role == RaftRole.Leader ? Clock.Ahead : null;
-
     /// <summary>This node's estimate of the leader's clock, by which reads decide whether a key has expired.</summary>
     long ReadTime();
 

@@ -12,7 +12,8 @@ namespace Redis.Server.Frontend.Info;
 /// <summary>Writes INFO raft. The field names follow RedisRaft, the Raft module for Redis.</summary>
 internal sealed class RaftInfoSection(ServerOptions options, Databases databases, IGroupView group,
     INodeControl control, ServerApplyLoop applyLoop, NodeStatus nodeStatus,
-    Func<OrderedDictionary<string, string>> getWarnings, CommandMeter meter, ModuleHooks hooks, ChangeStream changes)
+    Func<long?, OrderedDictionary<string, string>> getWarnings, CommandMeter meter, ModuleHooks hooks,
+    ChangeStream changes)
 {
     public void Write(StringBuilder text)
     {
@@ -40,8 +41,10 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
             Field(text, "held_user", held.User);
         }
 
+        long? diskFreeBytes = group.DiskFreeBytes;
+
         // The warnings of releases before 0.8.0 keep their places, and all others come last.
-        OrderedDictionary<string, string> warnings = getWarnings();
+        OrderedDictionary<string, string> warnings = getWarnings(diskFreeBytes);
         Warn("held", "access", "cluster", "options", "maxmemory", "memory", "time");
         // Optional features of the server insert their own fields at named places like this one.
         hooks.InfoRows.Write("raft_warnings", text);
@@ -51,7 +54,7 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
         Field(text, "appendreq_with_entry_received", figures.Counters.AppendsWithEntriesReceived);
         Field(text, "snapshotreq_received", figures.Counters.SnapshotPartsReceived);
         Field(text, "snapshotreq_received_bytes", figures.SnapshotBytesReceived);
-        Field(text, "disk_free_bytes", group.DiskFreeBytes ?? -1);
+        Field(text, "disk_free_bytes", diskFreeBytes ?? -1);
         Field(text, "clock_ahead_milliseconds", -figures.Clocks.Correction);
         Field(text, "time_ahead_milliseconds", group.Clock.Ahead);
         // How often applying entries had to move from a network thread to the dedicated apply thread.

@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using Raft.Core;
 using Raft.Storage;
 using Raft.Storage.Limping;
 using Redis.Server.Frontend.Peers;
@@ -53,7 +54,7 @@ internal static class Conditions
         Field: "raft_disk_full_warning", IsMinimum: true, Threshold: 1,
         Gauge: new("raft.disk.free.bytes", "Free space for the data directory, if the file system reports it"),
         Limit: new("raft.disk.wanted.bytes", "Free space that the node needs to stay clear of refusing writes"),
-        Measure: node => [new(node.Group.DiskFreeBytes ?? double.NaN, Limit: node.Group.Statistics.DiskWantedBytes)]));
+        Measure: node => [DiskSpaceOf(node, node.Group.DiskFreeBytes)]));
 
     public static HealthCondition FileDamaged { get; } = Add(new(Critical, "5m", "#a-file-is-damaged",
         "{{ $labels.instance }} has damaged files that it has not replaced: a restart may fail",
@@ -179,14 +180,15 @@ internal static class Conditions
         "Synchronize it with NTP: keys expire by the leader's clock, and certificates by each node's.",
         Query: "abs(process_clock_seconds - timestamp(process_clock_seconds))", Threshold: 2));
 
+    // A follower cannot tell this from its own clock being behind.
     public static HealthCondition ClusterTimeAhead { get; } = Add(new(Warning, "1m", "#cluster-time-is-ahead",
         "The time of {{ $labels.job }} is {{ $value }} s ahead of the clocks",
         "Absolute expiry times come early, and TTLs last twice as long. This ends by itself after twice that time.",
         Field: "raft_time_warning", IsOfGroup: true,
         Gauge: new("raft.time.ahead.seconds", "How far cluster time is ahead of the clocks; leader only"),
-        Measure: node => node.Group.ClusterTimeAhead / 1000 is not { } ahead ? [] : [new(ahead,
-            $"cluster time is {ahead} s ahead of the clocks, and runs at half speed for the next {2 * ahead} s. "
-            + "Until then EXPIREAT and EXAT expire early, and TTLs last longer")]));
+        Measure: node => node.Group.State.Role == RaftRole.Leader && node.Group.Clock.Ahead / 1000 is var ahead
+            ? [new(ahead, $"cluster time is {ahead} s ahead of the clocks, and runs at half speed for the next "
+                + $"{2 * ahead} s. Until then EXPIREAT and EXAT expire early, and TTLs last longer")] : []));
 
     public static HealthCondition MaxMemoryLowered { get; } = Add(new(Warning, "1h", "#memory-is-full",
         "{{ $labels.job }} has lowered maxmemory to what its nodes can hold",
@@ -279,6 +281,9 @@ internal static class Conditions
             ? (Platform.UtcNow.UtcDateTime - file.LastWriteTimeUtc).TotalSeconds
             : (Platform.UnixMilliseconds - node.Status.StartedAt) / 1000.0;
     }
+
+    public static Reading DiskSpaceOf(ModuleContext node, long? freeBytes) =>
+        new(freeBytes ?? double.NaN, Limit: node.Group.Statistics.DiskWantedBytes);
 
     private static IEnumerable<Reading> LimpsOf(ModuleContext node, params LimpCause[] causes) =>
         node.Group.Limping.Members.Where(member => causes.Contains(member.Cause))

@@ -22,10 +22,11 @@ internal sealed class NodeHealth(ModuleContext node) : IDisposable
     public IEnumerable<Reading> Measure(HealthCondition row) =>
         row.Measure?.Invoke(node) ?? (_provided.TryGetValue(row.Name, out Func<Reading>? measure) ? [measure()] : []);
 
-    /// <summary>The warnings of INFO raft, by field.</summary>
-    public OrderedDictionary<string, string> Warnings() => new(
+    /// <summary>The warnings of INFO raft, by field. INFO has already asked the file system for its space.</summary>
+    public OrderedDictionary<string, string> Warnings(long? diskFreeBytes) => new(
         from condition in Conditions.All
-        let text = Describe(condition)
+        let text = Describe(condition,
+            condition == Conditions.DiskFull ? [Conditions.DiskSpaceOf(node, diskFreeBytes)] : Measure(condition))
         where text is not null
         group text by condition.Field! into texts
         select KeyValuePair.Create(texts.Key, string.Join("; ", texts)));
@@ -38,14 +39,14 @@ internal sealed class NodeHealth(ModuleContext node) : IDisposable
 
     public void Dispose() => _timer?.Dispose();
 
-    private string? Describe(HealthCondition condition) =>
-        Measure(condition).Where(condition.Holds).ToArray() is [_, ..] found ? condition.Describe(found, Self) : null;
+    private string? Describe(HealthCondition condition, IEnumerable<Reading> readings) =>
+        readings.Where(condition.Holds).ToArray() is [_, ..] found ? condition.Describe(found, Self) : null;
 
     /// <summary>A check schedules the next one, so that a disk that hangs does not collect a thread for each.</summary>
     private void Check()
     {
         foreach (HealthCondition condition in Conditions.All)
-            Log(condition, Describe(condition), Platform.TickCount);
+            Log(condition, Describe(condition, Measure(condition)), Platform.TickCount);
 
         _timer!.Change(Interval, Timeout.InfiniteTimeSpan);
     }
