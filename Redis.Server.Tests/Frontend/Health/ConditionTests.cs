@@ -41,8 +41,10 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
         SimulatedNode asked = Cluster[1];
         if (row.Field is { } field)
         {
-            Await("the log", () => log.Exists(line => line.Contains($" {name}: ", StringComparison.Ordinal)
-                && line.Contains(fault.Says, StringComparison.Ordinal)), row.LogAfter + 70);
+            Assert.That(fault.Logs is not null, Is.EqualTo(row.LogAfter == Conditions.NextDay));
+            string pattern = fault.Logs ?? $" {name}: .*{Regex.Escape(fault.Says)}";
+            Await("the log", () => log.Exists(line => Regex.IsMatch(line, pattern)),
+                fault.Logs is null ? row.LogAfter + 70 : 10);
             asked = Cluster.Nodes.First(node => node.IsUp && node.Info().Field(field).Length > 0);
         }
 
@@ -101,6 +103,15 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
             Send(1, "CONFIG SET maxmemory 1gb");
             Cluster.RunFor(pause);
         }
+    }
+
+    [Test]
+    public void ASilentMember_IsLoggedOnce()
+    {
+        Cluster[3].Crash();
+        Cluster.RunFor(30_000);
+        Assert.That(Cluster[1].Warnings, Has.One.Contains("does not answer; it lacks"));
+        Assert.That(Cluster[1].Warnings, Has.None.StartsWith(Conditions.MemberSilent.Name));
     }
 
     [Test]
@@ -190,7 +201,8 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
     private Case CaseOf(string name) => name switch
     {
         "NoLeader" => new("leader none", () => Each([2, 3], node => node.Crash()), StartAll),
-        "MemberSilent" => new("Node 3 of the cluster has not answered", () => Cluster[3].Crash(), StartAll),
+        "MemberSilent" => new("Node 3 of the cluster has not answered", () => Cluster[3].Crash(), StartAll,
+            Logs: "Node 3 at .* does not answer"),
         "ChangeStreamStalled" => new("records no changes", () => Cluster[1].Call("SET changes mine"),
             () => Cluster[1].Call("RENAME changes mine"), "--change-stream changes"),
         "NodeDown" => new("no answer", () => Cluster[3].Crash(), StartAll),
@@ -205,7 +217,7 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
         "MemoryFull" => new("% of maxmemory", () => Cluster[1].Call("SETRANGE a 235000 x"),
             () => Send(1, "CONFIG SET maxmemory 1mb"), "--maxmemory 250000"),
         "MemberTooSmall" => new("node 3 has memory for 1 MB", () => Resize(Cluster[3], 8 << 20),
-            () => Resize(Cluster[3], Cluster.Settings.Memory)),
+            () => Resize(Cluster[3], Cluster.Settings.Memory), Logs: "A member is too small: node 3"),
         "StateDiffers" => new("its data differed", () =>
         {
             Cluster[2].Call("RAFT.DEBUG EXEC SET stray 1");
@@ -213,7 +225,7 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
         }, () => Skip(TimeSpan.FromHours(1))),
         "NodeHeld" => new("it is held at entry", Hold, () => Send(3, "RAFT.HELD RELOAD")),
         "AccessDiffers" => new("other users or passwords", () => Restart(Cluster[2], "--user ann on >secret +get"),
-            () => Restart(Cluster[2], "")),
+            () => Restart(Cluster[2], ""), Logs: "Node 2 at .* has other users or passwords"),
         "CertificateExpires" => AuthorityExpires(),
         "BackupOld" => new("backup-to hangs", () => Cluster.Store.Latency = TimeSpan.FromSeconds(60),
             () => Cluster.Store.Heal(), "--backup-to store --backup-archive-every 0 --backup-every 10"),
@@ -268,7 +280,7 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
         {
             Cluster[2].SyncTime = TimeSpan.FromMilliseconds(300);
             Write(times: 60, pause: 300);
-        }, () => Cluster[2].SyncTime = TimeSpan.Zero),
+        }, () => Cluster[2].SyncTime = TimeSpan.Zero, Logs: "Slow disk: "),
         "NoCluster" => new("raft.cluster-name is", () => Restart(Cluster.AddNode(), "--raft.cluster-name other"),
             () => Restart(Cluster[4], "")),
         "LinkRefused" => new("set raft.cluster-password", () => Restart(Cluster[3], "--raft.cluster-password wrong"),
@@ -416,5 +428,6 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
     /// <param name="Cause">Makes the condition hold in a healthy cluster of three, which node 1 leads.</param>
     /// <param name="Cure">What the advice says, or the time that passes.</param>
     /// <param name="Options">Those of all nodes.</param>
-    private sealed record Case(string Says, Action Cause, Action Cure, string Options = "");
+    /// <param name="Logs">The pattern of its line in the log, if the row leaves that to other code.</param>
+    private sealed record Case(string Says, Action Cause, Action Cure, string Options = "", string? Logs = null);
 }

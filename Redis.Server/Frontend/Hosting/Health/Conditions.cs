@@ -18,6 +18,9 @@ internal static class Conditions
     public const string Warning = "warning";
     public const string Notice = "info";
 
+    /// <summary>The LogAfter of a condition that is logged where it is found, so that its row only reminds.</summary>
+    public const int NextDay = (int)TimeSpan.SecondsPerDay;
+
     private static readonly List<HealthCondition> Rows = [];
 
     public static IReadOnlyList<HealthCondition> All => Rows;
@@ -37,7 +40,7 @@ internal static class Conditions
     public static HealthCondition MemberSilent { get; } = Add(new(Warning, "30s", "#a-node-is-down",
         "Node {{ $labels.peer }} of {{ $labels.job }} has not answered the leader for {{ $value }} s",
         "Start or replace it: another failure may stop the cluster.",
-        Field: "raft_silence_warning", Query: "max by (job, peer) (raft_peer_silence)", Threshold: 10,
+        Field: "raft_silence_warning", Query: "max by (job, peer) (raft_peer_silence)", Threshold: 10, LogAfter: NextDay,
         Gauge: new("raft.peer.silence", "Seconds since the last message from a member; leader only"),
         Measure: node => (node.Group.Status?.Peers ?? []).Select(
             peer => new Reading(peer.Silence.TotalSeconds) { Labels = [("peer", $"{peer.Id}")] })));
@@ -82,7 +85,7 @@ internal static class Conditions
     public static HealthCondition MemberTooSmall { get; } = Add(new(Warning, "1m", "#a-member-is-too-small",
         "{{ $labels.job }} accepts more data than {{ $value }} of its members can hold",
         "redis-raft-server status HOST:PORT names them. Give them more memory, or lower maxmemory.",
-        Field: "raft_memory_warning", IsOfGroup: true,
+        Field: "raft_memory_warning", IsOfGroup: true, LogAfter: NextDay,
         Gauge: new("raft.small.members", "Members that cannot hold as much data as the group accepts"),
         Measure: node => [Count(node.Status.SmallMembers)]));
 
@@ -122,7 +125,7 @@ internal static class Conditions
     public static HealthCondition AccessDiffers { get; } = Add(new(Warning, "1m", "security.md#where-users-are-stored",
         "{{ $labels.instance }} and another node have different users or passwords for clients",
         "redis-raft-server status HOST:PORT says which. Give all nodes the same requirepass and users.",
-        Field: "raft_access_warning",
+        Field: "raft_access_warning", LogAfter: NextDay,
         Gauge: new("raft.access.differs", "1 while another node has different users or passwords for clients"),
         Measure: node => [Count(node.Status.AccessWarning)]));
 
@@ -220,7 +223,7 @@ internal static class Conditions
     public static HealthCondition DiskSlow { get; } = Add(new(Warning, "1m", "#a-disk-is-slow",
         "The disk of {{ $labels.instance }} is slow: a sync takes {{ $value | humanizeDuration }}",
         "Find what else uses or throttles that disk, or replace it. Writes wait once a majority of the disks is slow.",
-        Field: "raft_slow_disk_warning",
+        Field: "raft_slow_disk_warning", LogAfter: NextDay,
         Gauge: new("raft.slow.sync.seconds", "How long recent syncs take while they are slow, or 0"),
         Measure: node => [new(node.Group.Statistics.SlowSync?.TotalSeconds ?? 0)]));
 
