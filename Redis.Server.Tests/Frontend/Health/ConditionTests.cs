@@ -115,6 +115,19 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
     }
 
     [Test]
+    public void TheKeyOfAStalledStream_IsNamedByStatus_ButNotOnThePage()
+    {
+        using HealthViews views = new(Cluster);
+        Send(1, "CONFIG SET change-stream hidden");
+        Cluster.RunFor(1000);
+        Send(1, "SET hidden mine");
+        Cluster.RunFor(1000);
+
+        Assert.That(views.Status(Cluster[2]).Text, Does.Contain("the key 'hidden' of database 0"));
+        Assert.That(string.Concat(views.Page(Cluster[2])), Does.Contain("no changes").And.Not.Contain("hidden"));
+    }
+
+    [Test]
     public void ReleasedWarnings_KeepTheirPlaces_AndOthersComeLast()
     {
         using HealthViews views = new(Cluster);

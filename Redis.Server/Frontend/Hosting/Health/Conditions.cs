@@ -241,12 +241,15 @@ internal static class Conditions
         Gauge: new("raft.link.refusals", "Passwords and certificates that keep this node from connecting to others"),
         Measure: node => [Count([.. RefusalsOf(node)])]));
 
+    // The key is no label, because the metrics and the cluster page need no login.
     public static HealthCondition ChangeStreamStalled { get; } = Add(new(Critical, "1m", "#changes-are-not-recorded",
         "{{ $labels.job }} records no changes, because the key of change-stream holds another value",
         "Rename or delete that key, or give change-stream another name.",
         Field: "raft_change_stream_warning", IsOfGroup: true,
         Gauge: new("raft.change.stream.stalled", "1 while the key of change-stream holds another value"),
-        Measure: node => [new(node.Engine.State.Changes.IsStalled ? 1 : 0)]));
+        Measure: node => [new(node.Engine.State.Changes.IsStalled ? 1 : 0,
+            $"the cluster records no changes, because the key '{node.Engine.Options.ChangeStream?.Key}' of database 0 "
+            + "holds another value. Rename or delete that key, or give change-stream another name")]));
 
     public static HealthCondition NodeLimps { get; } = Add(new(Warning, "1m", "#a-node-limps",
         "Node {{ $labels.peer }} of {{ $labels.job }} answers later than the others: its {{ $labels.cause }} is slow",
