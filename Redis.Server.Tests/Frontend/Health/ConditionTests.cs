@@ -3,7 +3,9 @@ using System.Security.Cryptography.X509Certificates;
 using System.Text.RegularExpressions;
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Hosting;
+using Redis.Server.Frontend.Peers;
 using Redis.Server.Frontend.Requests;
 using Redis.Server.Tests.Simulation;
 using Redis.Server.Tools;
@@ -85,11 +87,34 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
         {
             Assert.That(node.Warnings, Has.One.Contains("set raft.cluster-password"));
             Assert.That(views.Status(node, "--user", "app", "--password", "secret").Text,
-                Does.Match("WARNING.*NOAUTH.*set raft.cluster-password"));
+                Does.Match("WARNING.*answers: NOAUTH.*set raft.cluster-password").And.Not.Contain("does not answer"));
         }
 
         Cluster.Nodes.ToList().ForEach(node => node.Configure("raft.cluster-password", "ours"));
         Cluster.RunUntil(() => Cluster.Nodes.All(node => node.Voters == 3));
+    }
+
+    [Test]
+    public void AMemberInProtectedMode_IsNamedByTheOthers()
+    {
+        Restart(Cluster[3], "--protected-mode yes");
+        Await("the warning", () => Cluster[1].Info().Field("raft_link_warning")
+            .Contains("node 3, which is in protected mode", StringComparison.Ordinal), seconds: 15);
+    }
+
+    [Test]
+    public void AMemberThatAcceptsOnlyTls_ButConnectsWithout_NamesTheOption_WhileALinkIsDown()
+    {
+        ModuleContext parts = Cluster[1].Server.Parts;
+        ServerOptions options =
+            CommandLine.Parse(ModuleList.All, ["--port", "0", "--tls-port", "6380"], TextReader.Null);
+        parts = parts with { NodeClient = new NodeClient(options, parts.NodeClient.Dial) };
+        Cluster.RunFor(1000);
+        Assert.That(Conditions.LinkRefused.Measure!(parts).Single().Value, Is.Zero);
+
+        Cluster[3].Crash();
+        Cluster.RunFor(5000);
+        Assert.That(Conditions.LinkRefused.Measure!(parts).Single().Text, Does.Contain("tls-cluster yes"));
     }
 
     [Test]

@@ -396,6 +396,7 @@ internal sealed class ContainerTests
         node.Start();
         await node.ReadyAsync();
         Assert.That(await node.AskAsync("RAFT.HEALTH"), Is.EqualTo("+none starting removed"));
+        Assert.That((await node.InfoAsync()).Field("raft_formation_warning"), Does.Contain("was removed"));
         Assert.That((await HealthAsync("alive", node), await HealthAsync("started", node)), Is.EqualTo((0, 1)));
     }
 

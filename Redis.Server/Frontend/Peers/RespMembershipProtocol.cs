@@ -19,7 +19,7 @@ internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentit
         return reply.Items is [var instance, var phase, var clusterId, var seeds, ..]
             ? new(instance.Text, phase.Text, clusterId.Text, seeds.Text,
                 reply.Items.Count > 4 ? reply.Items[4].Text : "")
-            : throw new IOException(LoginRefusal.Explain(reply.ToString()));
+            : throw new SeedRefusalException(LoginRefusal.Explain(reply.ToString()));
     }
 
     public async Task<MembershipReply> GetInstanceAsync(string address, CancellationToken cancellationToken)

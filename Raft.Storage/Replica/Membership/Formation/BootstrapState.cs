@@ -30,15 +30,20 @@ public sealed record BootstrapState(
     public const string Manual = "manual";
 }
 
+/// <summary>A seed has replied with an error instead of its state.</summary>
+internal sealed class SeedRefusalException(string reply) : IOException(reply);
+
 /// <summary>The result of asking one seed for its state.</summary>
 /// <param name="Address">The seed.</param>
-/// <param name="State">Null if it did not reply.</param>
-/// <param name="Failure">Why it did not reply.</param>
-internal sealed record SeedReply(string Address, BootstrapState? State, string Failure)
+/// <param name="State">Null if it did not report one.</param>
+/// <param name="Failure">Why it did not.</param>
+/// <param name="IsRefusal">Whether the failure is the seed's own reply.</param>
+internal sealed record SeedReply(string Address, BootstrapState? State, string Failure, bool IsRefusal = false)
 {
     /// <summary>Why this seed cannot be an initial member now; null if it can.</summary>
     public string? GetWaitReason(SettingNames terms) => State?.Phase switch
     {
+        null when IsRefusal => $"{Address} answers: {Failure}",
         null => $"{Address} does not answer ({Failure})",
         BootstrapState.Waiting => null,
         BootstrapState.Manual =>

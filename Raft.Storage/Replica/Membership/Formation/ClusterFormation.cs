@@ -52,7 +52,9 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
     }
 
     /// <summary>What formation is waiting for; null if nothing is known. Thread-safe.</summary>
-    public string? WaitReason => _waitReason;
+    public string? WaitReason => WasRemoved && context.ClusterId.Length == 0
+        ? $"this node was removed from its cluster, and joins one only if you call {context.SettingNames.Join}"
+        : _waitReason;
 
     /// <summary>Whether this node started on the directory of a removed member. Thread-safe.</summary>
     public bool WasRemoved { get; private set; }
@@ -220,7 +222,7 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
             }
             catch (IOException exception)
             {
-                return new SeedReply(address, null, exception.Message);
+                return new SeedReply(address, null, exception.Message, exception is SeedRefusalException);
             }
         }
     }

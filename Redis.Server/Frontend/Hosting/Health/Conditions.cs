@@ -305,9 +305,14 @@ internal static class Conditions
         if ((down.Length > 0 || !node.Group.IsStarted) && node.Tls.PeerFault is { } own)
             yield return own;
 
+        if (down.Length > 0 && node.NodeClient.LacksTls)
+            yield return $"it connects to other nodes without TLS: {NodeClient.TlsAdvice}";
+
         foreach ((int id, string failure) in down.Select(link => (link.NodeId, link.LastFailure)))
         {
-            if (LoginRefusal.IsLoginError(failure) || failure.Contains("certificate", StringComparison.Ordinal))
+            if (failure.StartsWith("DENIED ", StringComparison.Ordinal))
+                yield return $"it has no connection to node {id}, which is in protected mode and has no password";
+            else if (LoginRefusal.IsLoginError(failure) || failure.Contains("certificate", StringComparison.Ordinal))
                 yield return $"it has no connection to node {id}: {failure}";
         }
     }
