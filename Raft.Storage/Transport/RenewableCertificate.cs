@@ -24,6 +24,7 @@ public sealed class RenewableCertificate
     private readonly string _keyFile;
     private readonly string _passphrase;
     private volatile SslStreamCertificateContext _current;
+    private volatile string? _refusal;
 
     // The digests of the content that is loaded, of what the previous poll found, and of what the last warning was for.
     private string _loaded;
@@ -59,6 +60,9 @@ public sealed class RenewableCertificate
 
     /// <summary>The pair for the next handshake.</summary>
     public SslStreamCertificateContext Current => _current;
+
+    /// <summary>Why the new content of the files is not loaded; null if there is none.</summary>
+    internal string? Refusal => _refusal;
 
     /// <summary>
     /// Loads the files if they have changed, and have then stayed the same since the previous poll, so that their
@@ -103,7 +107,10 @@ public sealed class RenewableCertificate
         bool isSettled = digest == _seen, isNew = digest != _loaded;
         _seen = digest;
         if (!isNew)
+        {
             _refused = "";
+            _refusal = null;
+        }
 
         if (!isImmediate && !(isNew && isSettled))
             return;
@@ -111,6 +118,7 @@ public sealed class RenewableCertificate
         if (content is not null)
             fault = TryLoad(content, authorities, findFault);
 
+        _refusal = isNew ? fault : null;
         if (isNew && fault is null)
         {
             X509Certificate2 loaded = _current.TargetCertificate;

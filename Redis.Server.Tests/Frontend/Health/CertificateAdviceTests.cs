@@ -1,3 +1,5 @@
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
 using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
@@ -56,6 +58,48 @@ internal sealed class CertificateAdviceTests : IDisposable
             ? $"CONFIG SET {option} '{_directory["ca.crt"]}'"
             : $"a.pem, and load it with CONFIG SET {option} '{all}'"));
         Assert.That(tls.ChainExpiries.Single().Subject, Is.EqualTo("CN=node"));
+    }
+
+    [TestCase(1, 1.5)]
+    [TestCase(30 * 86400, 14)]
+    public void AShortLivedAuthority_IsDueAtOnce_OnlyIfTheNodesCertificateLastsMuchLonger(int seconds, double days)
+    {
+        using ECDsa authorityKey = TestCertificates.NewKey(), key = TestCertificates.NewKey();
+        CertificateRequest request = new("CN=authority", authorityKey, HashAlgorithmName.SHA256);
+        request.CertificateExtensions.Add(X509BasicConstraintsExtension.CreateForCertificateAuthority());
+        DateTimeOffset start = DateTimeOffset.UtcNow.AddHours(-1), end = start.AddDays(6);
+        using X509Certificate2 authority = request.CreateSelfSigned(start, end);
+        using X509Certificate2 signer = request.CreateSelfSigned(start, end.AddDays(90));
+        using X509Certificate2 own = TestCertificates.Certify(key, "node", signer, start, end.AddSeconds(seconds), []);
+        ServerOptions options = Options(new PemPair(own.ExportCertificatePem(), key.ExportPkcs8PrivateKeyPem()));
+        File.WriteAllText(_directory["ca.crt"], authority.ExportCertificatePem());
+
+        using TlsEndpoint tls = new(options, NullLogger.Instance);
+        Assert.That(tls.CertificateExpiries[^1].Notice.TotalDays, Is.EqualTo(days));
+    }
+
+    [Test]
+    public void AnAuthorityOfClientsOnly_IsWatched_IfClientsAreVerified([Values("yes", "no")] string verifies)
+    {
+        using PemAuthority other = new();
+        using TlsEndpoint tls = new(Options(other.Issue("node"), "--tls-auth-clients", verifies), NullLogger.Instance);
+        Assert.That(tls.CertificateExpiries.Any(one => one.Option == "tls-ca-cert-file"),
+            Is.EqualTo(verifies == "yes"));
+    }
+
+    [Test]
+    public void ARenewalThatIsRefused_IsPartOfTheWarning_WhileItIsInTheFile()
+    {
+        PemPair pair = _authority.Issue("node");
+        using TlsEndpoint tls = new(Options(pair), NullLogger.Instance);
+        _authority.IssueFaulty("expired").Write(_directory["node"]);
+        tls.Poll();
+        tls.Poll();
+        Assert.That(tls.CertificateExpiries[0].Warning, Does.Contain("is not loaded: 'CN=new' expired on"));
+
+        pair.Write(_directory["node"]);
+        tls.Poll();
+        Assert.That(tls.CertificateExpiries[0].Warning, Does.Contain("loads by itself"));
     }
 
     [TestCase("--tls-cluster yes", true)]

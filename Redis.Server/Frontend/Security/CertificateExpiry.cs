@@ -15,13 +15,18 @@ internal sealed record CertificateExpiry(
 {
     public static readonly TimeSpan MaxNotice = TimeSpan.FromDays(14);
 
+    /// <summary>Why the node refuses a renewal that is in the chain's files; otherwise null.</summary>
+    public string? Refusal { get; init; }
+
     public TimeSpan Left => ExpiresAt - Platform.UtcNow.UtcDateTime;
 
     public string Warning => $"{Option}: the certificate '{Subject}' " + (Left > TimeSpan.Zero
         ? $"expires on {CertificateCheck.FormatTime(ExpiresAt)}, in {Left.Days} days. Then other"
         : $"expired on {CertificateCheck.FormatTime(ExpiresAt)}. Other")
-        + $" nodes and clients refuse this node: renew it in {Path}, " + (Option == Chain
-            ? "from where it loads by itself with its key" : $"and load it with CONFIG SET {Option} '{OptionValue}'");
+        + $" nodes and clients refuse this node: renew it in {Path}, " + (Option != Chain
+            ? $"and load it with CONFIG SET {Option} '{OptionValue}'"
+            : Refusal is null ? "from where it loads by itself with its key"
+            : $"whose new content is not loaded: {Refusal}");
 
     private string? OptionValue => Option == "tls-ca-cert-dir" ? System.IO.Path.GetDirectoryName(Path) : Path;
 
@@ -29,9 +34,10 @@ internal sealed record CertificateExpiry(
     /// <param name="identity">The chain.</param>
     /// <param name="trusted">The authorities.</param>
     /// <param name="files">The option and the file of each authority, by its thumbprint.</param>
+    /// <param name="verifiesClients">Whether the node asks its clients for certificates.</param>
     public static IEnumerable<CertificateExpiry> Of((string Option, string Path) file,
         SslStreamCertificateContext identity, X509Certificate2Collection trusted,
-        Dictionary<string, (string Option, string Path)> files)
+        Dictionary<string, (string Option, string Path)> files, bool verifiesClients)
     {
         X509Certificate2 own = identity.TargetCertificate;
         X509Certificate2[] chain = [own, .. identity.IntermediateCertificates];
@@ -41,12 +47,15 @@ internal sealed record CertificateExpiry(
         X509Certificate2? authority = trusted
             .Where(candidate => candidate.SubjectName.RawData.AsSpan().SequenceEqual(chain[^1].IssuerName.RawData))
             .MaxBy(candidate => candidate.NotAfter);
+
+        // With a public certificate, the authorities are those of the clients. None connects after the last expiry.
+        authority ??= verifiesClients ? trusted.MaxBy(candidate => candidate.NotAfter) : null;
         foreach ((int index, X509Certificate2 one) in (authority is null ? chain : [.. chain, authority]).Index())
         {
             // Automatic renewals come after two thirds of the lifetime, so the last quarter means that one has failed.
-            // An issuer that expires before the node's certificate is overdue whatever its lifetime.
+            // An issuer that expires well before the node's certificate is overdue whatever its lifetime.
             TimeSpan quarter = (one.NotAfter.ToUniversalTime() - one.NotBefore.ToUniversalTime()) / 4;
-            TimeSpan notice = quarter < MaxNotice && one.NotAfter >= own.NotAfter ? quarter : MaxNotice;
+            TimeSpan notice = quarter < MaxNotice && own.NotAfter - one.NotAfter <= quarter ? quarter : MaxNotice;
             (string option, string path) = index == 0 ? file : files.GetValueOrDefault(one.Thumbprint, file);
             yield return new(file.Option, option, path, one.Subject, notice, one.NotAfter.ToUniversalTime());
         }

@@ -179,7 +179,8 @@ internal sealed class TlsSettings
     ];
 
     private IEnumerable<CertificateExpiry> ExpiriesOf(string option, string path, RenewableCertificate pair) =>
-        CertificateExpiry.Of((option, path), pair.Current, _trust.CustomTrustStore, _authorities.Files);
+        CertificateExpiry.Of((option, path), pair.Current, _trust.CustomTrustStore, _authorities.Files,
+            _authClients != TlsClientAuthentication.No).Select(one => one with { Refusal = pair.Refusal });
 
     private SslServerAuthenticationOptions Server(SslStreamCertificateContext pair, TlsClientAuthentication clients) =>
         new()
