@@ -108,13 +108,13 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
         ModuleContext parts = Cluster[1].Server.Parts;
         ServerOptions options =
             CommandLine.Parse(ModuleList.All, ["--port", "0", "--tls-port", "6380"], TextReader.Null);
-        parts = parts with { NodeClient = new NodeClient(options, parts.NodeClient.Dial) };
+        using NodeHealth health = new(parts with { NodeClient = new NodeClient(options, parts.NodeClient.Dial) });
         Cluster.RunFor(1000);
-        Assert.That(Conditions.LinkRefused.Measure!(parts).Single().Value, Is.Zero);
+        Assert.That(health.Measure(Conditions.LinkRefused).Single().Value, Is.Zero);
 
         Cluster[3].Crash();
         Cluster.RunFor(5000);
-        Assert.That(Conditions.LinkRefused.Measure!(parts).Single().Text, Does.Contain("tls-cluster yes"));
+        Assert.That(health.Measure(Conditions.LinkRefused).Single().Text, Does.Contain("tls-cluster yes"));
     }
 
     [Test]

@@ -40,7 +40,8 @@ internal static class Conditions
     public static HealthCondition MemberSilent { get; } = Add(new(Warning, "30s", "#a-node-is-down",
         "Node {{ $labels.peer }} of {{ $labels.job }} has not answered the leader for {{ $value }} s",
         "Start or replace it: another failure may stop the cluster.",
-        Field: "raft_silence_warning", Query: "max by (job, peer) (raft_peer_silence)", Threshold: 10, LogAfter: NextDay,
+        Field: "raft_silence_warning", Query: "max by (job, peer) (raft_peer_silence)", Threshold: 10,
+        LogAfter: NextDay,
         Gauge: new("raft.peer.silence", "Seconds since the last message from a member; leader only"),
         Measure: node => (node.Group.Status?.Peers ?? []).Select(
             peer => new Reading(peer.Silence.TotalSeconds) { Labels = [("peer", $"{peer.Id}")] })));
