@@ -5,6 +5,7 @@ namespace Redis.Server.Tests.Cluster.Limits;
 
 [Platform("Linux")]
 [Category("Long")]
+[NonParallelizable] // the limit is the process's, and a node of another fixture would raise it
 internal sealed class OpenFilesTests
 {
     [Test]
