@@ -82,8 +82,9 @@ internal sealed partial class LocalClusterTests
         Assert.That(hints.Select(RunLine), Is.EqualTo(new[] { "OK", "hello" }));
         Assert.That(cluster.Stop(), Is.EqualTo(ExitCode.Success));
 
+        // The reply is followed by the standard error, where redis-cli warns of a password in its arguments.
         static string RunLine(string line) =>
-            ExternalProcess.Run(line.Split(' ')[0], line.Split(' ')[1..]).Output.Trim();
+            ExternalProcess.Run(line.Split(' ')[0], line.Split(' ')[1..]).Output.Split("Warning: Using a")[0].Trim();
     }
 
     [Test]
