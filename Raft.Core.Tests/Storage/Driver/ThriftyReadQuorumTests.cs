@@ -23,7 +23,7 @@ public sealed class ThriftyReadQuorumTests
         });
         Assert.That(Ask(1), Is.EqualTo("2 3"));
         _spare.OnReply(2, 1);
-        _spare.OnRoundConfirmed();
+        _spare.OnRoundConfirmed(Voters(3));
     }
 
     [Test]
@@ -40,10 +40,24 @@ public sealed class ThriftyReadQuorumTests
         Ask(2);
         _time.Advance(ThriftyReadQuorum.ReleaseDelay);
         _spare.OnReply(3, 2);
-        _spare.OnRoundConfirmed();
+        _spare.OnRoundConfirmed(Voters(3));
         Assert.That((Ask(3), Ask(4)), Is.EqualTo(("2 3", "3")));
         _time.Advance(ThriftyReadQuorum.ReleaseDelay);
         Assert.That(_released, Is.EqualTo([(3, 2L), (2, 4L)]));
+    }
+
+    [Test]
+    public void Nobody_is_spare_if_the_last_round_has_no_majority()
+    {
+        _spare.OnRoundConfirmed(Voters(5));
+        Assert.That(Ask(2), Is.EqualTo("2 3"));
+    }
+
+    [Test]
+    public void The_reply_of_a_learner_makes_no_voter_spare()
+    {
+        _spare.OnRoundConfirmed(Voters(4).With(new Member(2, IsVoter: false, "2")));
+        Assert.That(Ask(2), Is.EqualTo("2 3"));
     }
 
     [Test]
@@ -67,6 +81,9 @@ public sealed class ThriftyReadQuorumTests
         _time.Advance(2 * ThriftyReadQuorum.ReleaseDelay);
         Assert.That(_released, Is.Empty);
     }
+
+    private static ClusterConfiguration Voters(int count) => Enumerable.Range(1, count)
+        .Aggregate(ClusterConfiguration.Empty, (members, id) => members.With(new Member(id, IsVoter: true, $"{id}")));
 
     private static AppendRequest Heartbeat(long round) => new(1, 1, new EntryId(1, 5), 4, round, default);
 

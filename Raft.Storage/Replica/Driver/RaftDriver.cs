@@ -403,7 +403,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     {
         Affinity.Require(ThreadRole.Consensus);
         Counters.ReadRounds++;
-        _readQuorum.OnRoundConfirmed();
+        _readQuorum.OnRoundConfirmed(Steps.Server!.Configuration);
         Reads.Confirm(readId);
     }
 
