@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Runs README's two commands as a newcomer does: in a copy of the sources without their history, not as root, without
-# CI's variables, and with only dotnet on the PATH. The results of the tests are copied to the directory $1, if given.
+# CI's variables, and with only dotnet on the PATH. The sockets and the stacks are those of Windows and macOS.
 set -euo pipefail
-results=${1:+$(realpath "$1")}
+ulimit -s 1536
+export RAFT_EPOLL=0
 cd "$(dirname "$0")/.."
 
 home=$(mktemp -d)
@@ -23,10 +24,7 @@ fi
 trap '"${newcomer[@]}" dotnet build-server shutdown >/dev/null || true; rm -rf "$home"' EXIT
 
 cd "$home/sources"
-status=0
-"${newcomer[@]}" dotnet test -c Release || status=$?
-if [ -n "$results" ]; then cp ./*.Tests/bin/Release/*/results/*.xml "$results"; fi
-[ "$status" = 0 ] || exit "$status"
+"${newcomer[@]}" dotnet test -c Release
 
 ask() { # port command; prints the first line of the reply
     (exec 3<>"/dev/tcp/127.0.0.1/$1" && printf '%s\r\n' "$2" >&3 && timeout 15 head -n 1 <&3 | tr -d '\r') 2>/dev/null

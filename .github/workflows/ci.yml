@@ -49,6 +49,16 @@ jobs:
         if: ${{ !cancelled() }}
         with: {name: microbenchmarks, path: artifacts/benchmarks, if-no-files-found: ignore}
 
+  # README's commands in a new copy. It runs beside the gate, which has no time for a second build.
+  newcomer:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-dotnet@v5
+        with: {global-json-file: global.json}
+      - run: .ci/newcomer.sh
+
   # README's test command on the other systems.
   test:
     strategy:
@@ -202,7 +212,7 @@ jobs:
   # add each once it has passed.
   release:
     if: startsWith(github.ref, 'refs/tags/v')
-    needs: [gate, packages, publish]
+    needs: [gate, newcomer, packages, publish]
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:

@@ -123,6 +123,7 @@ public sealed class ExampleTests
 
     /// <summary>A start that fails, one that is ended by SIGTERM, and one that finds the data of that run.</summary>
     [TestCaseSource(typeof(ExampleSession), nameof(ExampleSession.Names))]
+    [Category("Nightly")]
     public void An_example_survives_a_busy_port_and_a_restart(string name)
     {
         using TemporaryDirectory directory = new();

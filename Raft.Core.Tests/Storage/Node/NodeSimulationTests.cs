@@ -155,6 +155,7 @@ public sealed class NodeSimulationTests
     /// </summary>
     [Test]
     [Category("Long")]
+    [Category("Nightly")]
     public void ResetsOfConnections_DoNotStopTheCluster([Range(1, 5)] int seed)
     {
         using NodeWorld world = new(new NodeWorldSettings(seed) { FaultInterval = 0, CallInterval = 60 });

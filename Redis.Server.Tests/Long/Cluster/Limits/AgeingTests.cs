@@ -42,6 +42,7 @@ internal sealed class AgeingTests
     /// <summary>No collection is forced here, because its finalizers would hide what a connection has left.</summary>
     [Test]
     [Platform("Linux")]
+    [Category("Nightly")]
     public void FinishedTlsConnections_LeaveNoNativeMemory() => WithCluster(1, [], nodes =>
     {
         long before = MeasureNativeAfter(300), after = MeasureNativeAfter(3000);

@@ -46,6 +46,7 @@ internal sealed class GrowthTests() : FreshSimulation(
     ];
 
     [TestCaseSource(nameof(Visits))]
+    [Category("Nightly")]
     public void ShortConnections_LeaveNothing(string[] requests)
     {
         using SimulatedClient cache = Cluster[1].Connect();

@@ -16,6 +16,7 @@ internal sealed class SampleManifestWalkTests
     private static readonly string Sample = SourceTree.PathOf("docs", "examples", "ConfigurationService");
 
     [Test]
+    [Category("Nightly")]
     public async Task TheSet_Forms_GetsANewVersion_ReplacesAVolume_AndGrowsToFive()
     {
         if (InstalledProgram.Find("curl") is null)

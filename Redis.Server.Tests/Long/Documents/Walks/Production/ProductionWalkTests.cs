@@ -249,6 +249,7 @@ internal sealed class ProductionWalkTests
     }
 
     [Test]
+    [Category("Nightly")]
     public async Task AFlushAll_IsUndone_AcrossARenewalOfThePassword()
     {
         const string section = "Restore a past moment";
