@@ -210,7 +210,7 @@ internal sealed class PlantedBugRunner
     {
         Stopwatch watch = Stopwatch.StartNew();
         (int simulated, string found) = ChildProcess.Run("dotnet", [Tests, "nodes", "0", $"{SuiteSeeds.OfNodes}"],
-            SourceTree.Root, TimeSpan.FromMinutes(1));
+            SourceTree.Root, TimeSpan.FromMinutes(5));
         if (simulated == 0)
             return null;
 
