@@ -8,7 +8,7 @@ internal sealed class EchoPeer(Member member)
     /// <summary>How many echoes can await their verdict.</summary>
     public const int Slots = 32;
 
-    // The usual round trip is the least of the last 6,000 to 12,000. That is ten to twenty minutes of continuous use,
+    // The usual round trip is the least of the last 6,000 to 12,000. That is ten to twenty minutes of late answers,
     // after which a lasting delay counts as distance.
     private const int RoundTripsPerPeriod = 6000;
 

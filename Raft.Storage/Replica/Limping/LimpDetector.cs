@@ -7,8 +7,9 @@ namespace Raft.Storage.Limping;
 
 /// <summary>
 /// Finds members that run but are slow. While the cluster is in use, each member sends the others about ten echoes a
-/// second, and compares their answers (<see cref="PeerComparison"/>). Echoes and replies carry the sender's findings,
-/// so every member knows what a majority finds. Used under the consensus lock, unless documented otherwise.
+/// second, or fewer while all is well, and compares their answers (<see cref="PeerComparison"/>). Echoes and replies
+/// carry the sender's findings, so every member knows what a majority finds. Used under the consensus lock, unless
+/// documented otherwise.
 /// </summary>
 /// <remarks>
 /// Three things follow from the findings: a slow leader is replaced (<see cref="LeaderReplacement"/>), a follower whose
@@ -28,6 +29,10 @@ internal sealed class LimpDetector
     private const double GoldenRatio = 0.6180339887498949;
 
     private static readonly TimeSpan MeanInterval = TimeSpan.FromMilliseconds(100);
+
+    // After this time without a suspicion, the intervals are longer, which saves a lightly used node most wake-ups.
+    private static readonly TimeSpan CalmTime = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan CalmInterval = TimeSpan.FromMilliseconds(400);
 
     // A suspicion keeps the echoes going for this long after the last request, so that light use reaches a verdict.
     private static readonly TimeSpan SuspicionLife = TimeSpan.FromSeconds(10);
@@ -64,6 +69,7 @@ internal sealed class LimpDetector
     private (TimeSpan At, TimeSpan Interval)? _timerSet;
     private TimeSpan _usedAt;
     private TimeSpan _echoedAt;
+    private TimeSpan _calmSince;
     private double _phase;
     private bool _isUsed;
     private bool _isAsked;
@@ -182,6 +188,7 @@ internal sealed class LimpDetector
 
         // This member's next echo does not pass the request on, or the members would keep each other awake.
         _usedAt = report.Has(EchoFlags.InUse) ? now : _usedAt;
+        _calmSince = report.Has(EchoFlags.Suspects) ? now : _calmSince;
         _isAsked |= report.Has(EchoFlags.InUse) || report.Has(EchoFlags.Suspects);
         if (_isAsked)
             SetTimer(now);
@@ -207,7 +214,7 @@ internal sealed class LimpDetector
     {
         if (!ReferenceEquals(_members, server.Configuration) && _allowsEchoes())
         {
-            _members = server.Configuration;
+            (_members, _calmSince) = (server.Configuration, _time.Elapsed());
             _comparison.Configure(_members, server.NodeId);
             _recovering.ForgetRemoved(_members);
             WithdrawFindings();
@@ -251,7 +258,8 @@ internal sealed class LimpDetector
             return;
 
         _phase = (_phase + GoldenRatio) % 1;
-        _timerSet = (now, MeanInterval * (0.5 + _phase));
+        _calmSince = Suspects(now) || _recovering.Count > 0 ? now : _calmSince;
+        _timerSet = (now, (now - _calmSince > CalmTime ? CalmInterval : MeanInterval) * (0.5 + _phase));
         _timer.Set(_timerSet.Value.Interval);
     }
 

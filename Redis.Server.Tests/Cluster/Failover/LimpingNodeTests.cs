@@ -60,6 +60,24 @@ internal sealed class LimpingNodeTests : IDisposable
         AssertThatNoWriteIsLostOrRepeated();
     }
 
+    [TestCase("delay 100")]
+    [TestCase("narrow 800")]
+    [TestCase("pauses 80 20")]
+    [TestCase("pauses 600 1400")]
+    [TestCase("loss 10")]
+    [Category(Long)]
+    public void AfterALongCalm_EchoesAreRarer_AndASlowLeaderIsStillReplaced(string fault)
+    {
+        Start();
+        long atFirst = EchoesWithin(5000);
+        _cluster.RunFor(17_000);
+        Assert.That(EchoesWithin(5000), Is.InRange(1, atFirst / 3));
+
+        _cluster.Limp(_cluster[1], fault);
+        Assert.That(SecondsUntilReplaced(_cluster[1]), Is.LessThan(12));
+        Assert.That(Elections, Is.EqualTo(1));
+    }
+
     [TestCase("loss 10", LimpCause.Network)]
     [TestCase("pauses 80 20", LimpCause.Processor, Category = Long)]
     [TestCase("pauses 600 1400", LimpCause.Processor, Category = Long)]
