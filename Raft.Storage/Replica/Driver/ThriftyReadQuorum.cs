@@ -47,7 +47,6 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
 
         long now = time.GetTimestamp();
 
-
         // Hold the heartbeat if the voter was not needed for the last round, and was sent the same heartbeat (apart
         // from the round number) less than HoldTime ago. If the clock has not advanced since then, do not hold it: a
         // test may have frozen the clock, and the timer that releases held heartbeats would then never fire.

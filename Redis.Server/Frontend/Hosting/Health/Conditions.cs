@@ -248,7 +248,7 @@ internal static class Conditions
         "Rename or delete that key, or give change-stream another name.",
         Field: "raft_change_stream_warning", IsOfGroup: true,
         Gauge: new("raft.change.stream.stalled", "1 while the key of change-stream holds another value"),
-        Measure: node => [new(node.Engine.State.Changes.IsStalled ? 1 : 0,
+        Measure: node => [!node.Engine.State.Changes.IsStalled ? new(0) : new(1,
             $"the cluster records no changes, because the key '{node.Engine.Options.ChangeStream?.Key}' of database 0 "
             + "holds another value. Rename or delete that key, or give change-stream another name")]));
 

@@ -12,7 +12,8 @@ internal sealed class NodeHealth(ModuleContext node) : IDisposable
     private readonly ILogger _logger = node.Loggers.CreateLogger<NodeHealth>();
     private readonly Dictionary<string, Func<Reading>> _provided = [];
     private readonly Dictionary<string, Episode> _episodes = [];
-    private ITimer? _timer;
+    private readonly Lock _checking = new();
+    private IDisposable? _thread;
 
     private string Self => node.Group.Self.NodeId is > 0 and int id ? $"node {id}" : "this node";
 
@@ -31,24 +32,25 @@ internal sealed class NodeHealth(ModuleContext node) : IDisposable
         group text by condition.Field! into texts
         select KeyValuePair.Create(texts.Key, string.Join("; ", texts)));
 
+    /// <summary>The checks have their own thread, because a disk may hang, and a timer wakes several threads.</summary>
     public void Start()
     {
-        _timer = Platform.Time.CreateTimer(_ => Check(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
-        _timer.Change(TimeSpan.Zero, Timeout.InfiniteTimeSpan);
+        Platform.Queue(static health => health.Check(), this);
+        _thread = Platform.Repeat("health", Interval, Check);
     }
 
-    public void Dispose() => _timer?.Dispose();
+    public void Dispose() => _thread?.Dispose();
 
     private string? Describe(HealthCondition condition, IEnumerable<Reading> readings) =>
         readings.Where(condition.Holds).ToArray() is [_, ..] found ? condition.Describe(found, Self) : null;
 
-    /// <summary>A check schedules the next one, so that a disk that hangs does not collect a thread for each.</summary>
     private void Check()
     {
-        foreach (HealthCondition condition in Conditions.All)
-            Log(condition, Describe(condition, Measure(condition)), Platform.TickCount);
-
-        _timer!.Change(Interval, Timeout.InfiniteTimeSpan);
+        lock (_checking)
+        {
+            foreach (HealthCondition condition in Conditions.All)
+                Log(condition, Describe(condition, Measure(condition)), Platform.TickCount);
+        }
     }
 
     /// <summary>
