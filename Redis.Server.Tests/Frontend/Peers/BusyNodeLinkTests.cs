@@ -178,8 +178,13 @@ internal sealed class BusyNodeLinkTests
 
         cluster.RunFor(4000);
         Assert.That(cluster[id].Call("RAFT.HEALTH"), Does.EndWith(" ready"));
-        cluster.RunFor(2000);
-        Assert.That(cluster[id].Call("RAFT.HEALTH"), Does.EndWith(" unready stalled"));
+
+        // A follower that falls behind is first found slow, which ends its time of grace.
+        bool lags = id == 2 && !isInCommand;
+        cluster.RunFor(900);
+        Assert.That(cluster[id].Call("RAFT.HEALTH"), Does.EndWith(lags ? " starting slow" : " ready"));
+        cluster.RunFor(1100);
+        Assert.That(cluster[id].Call("RAFT.HEALTH"), Does.EndWith(lags ? " starting stalled" : " unready stalled"));
         Assert.That(cluster[3].Call("RAFT.HEALTH"), Is.EqualTo("follower ready"));
         stall(false);
         cluster.RunFor(1000);

@@ -208,6 +208,9 @@ public sealed class FollowerCommitTests
     public void TheLeader_KnowsWhatAFollowerHasAcknowledged(string write, string query, string expected)
     {
         using SimulatedCluster cluster = StartApart();
+
+        // CONFIG SET takes two entries, and the other follower could acknowledge the second one first.
+        cluster.Network.Delay(cluster.Leader.Id, cluster.Followers[1].Id, TimeSpan.FromMilliseconds(4 * OneWay));
         CommitAtFollower(cluster, write);
 
         Assert.That(cluster.Leader.Call(query), Is.EqualTo(expected));
