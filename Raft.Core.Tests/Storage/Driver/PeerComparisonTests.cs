@@ -62,6 +62,24 @@ internal sealed class PeerComparisonTests
         Assert.That(Second.Finding, Is.Not.EqualTo(Finding.Slow));
     }
 
+    [TestCase(4, false, false, true)]
+    [TestCase(4, true, false, false)]
+    [TestCase(4, true, true, true)]
+    [TestCase(8, true, false, true)]
+    public void OneStumbleOfTheRival_ExcusesALinkThatIsLateNowAndThen(
+        int lateOfTen, bool stumbles, bool isStarved, bool isSlow)
+    {
+        Second.Report.Flags = isStarved ? EchoFlags.IsStarved : EchoFlags.None;
+        for (int second = 0; second < 7; second++)
+        {
+            Exchange(echoes: lateOfTen, second: 90, third: 1);
+            Exchange(echoes: 1, second: 1, third: stumbles && second == 1 ? 200 : 1);
+            Exchange(echoes: 9 - lateOfTen, second: 1, third: 1);
+        }
+
+        Assert.That(Second.Finding, Is.EqualTo(isSlow ? Finding.Slow : Finding.OftenLate));
+    }
+
     [Test]
     public void ADelayThatLasts_BecomesTheUsualDistance()
     {

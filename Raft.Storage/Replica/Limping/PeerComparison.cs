@@ -23,8 +23,9 @@ internal sealed class PeerComparison
     // A member must be late this many times as often as its rivals.
     private const double ShareFactor = 4;
 
-    private const double SomeStumbles = 1.5, ManyStumbles = 4.5;
-    private const double NearlyAlways = 0.95;
+    // A single stumble counts for about ten seconds.
+    private const double OneStumble = 0.7, SomeStumbles = 1.5, ManyStumbles = 4.5;
+    private const double Mostly = 2.0 / 3, NearlyAlways = 0.95;
 
     private static readonly TimeSpan Margin = TimeSpan.FromMilliseconds(20);
 
@@ -167,13 +168,21 @@ internal sealed class PeerComparison
     private Finding FindingOf(EchoPeer peer)
     {
         LateEchoes late = peer.Late;
-        return late.IsPersistent && Exceeds(late.ShareOf(late.SpellLength), late.SpellLength) ? Finding.Slow
+        return late.IsPersistent && late.ShareOf(late.SpellLength) is var inSpell
+            && Exceeds(inSpell, late.SpellLength) && !MayBeSharedLoss(peer, inSpell) ? Finding.Slow
             : peer.IsUnanswered ? Finding.Unanswered
             : late.IsFrequent && Exceeds(late.Share, null) ? Finding.OftenLate
             : Finding.Answers;
 
         bool Exceeds(double share, int? echoes) => share >= OfRivals(peer, echoes, ShareToBeat);
     }
+
+    /// <summary>
+    /// Followers send each other few packets, so a light loss on all links shows there as a single stumble at first.
+    /// </summary>
+    private bool MayBeSharedLoss(EchoPeer peer, double share) =>
+        share < Mostly && !peer.Report.Has(EchoFlags.IsStarved)
+        && OfRivals(peer, 0, static (rival, _) => rival.Late.Stumbles) > OneStumble;
 
     /// <summary>
     /// If all links lose packets, those of the leader stall most often, because they carry the most. So a rival that
