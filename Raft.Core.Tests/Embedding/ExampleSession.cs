@@ -14,7 +14,7 @@ internal sealed record ExampleSession(
     private static readonly Dictionary<string, Func<string[], ExampleSession>> All = new()
     {
         ["KeyValueStore"] = at => new(
-            at, "Type set", run => run.Ask("set color blue", "OK"), run => run.Ask("get color", "VALUE blue"), 3),
+            at, "Type set", run => run.AskUntil("set color blue", "OK"), run => run.Ask("get color", "VALUE blue"), 3),
         ["NetworkCounter"] = Counter,
         ["SqliteCounter"] = Counter,
         ["LockService"] = at => new(

@@ -49,7 +49,7 @@ public sealed class ExampleTests
         File.WriteAllText(Path.Combine(data, "forming"), "");
         using ExampleProcess example = new(ProgramOf("KeyValueStore"), TestCluster.FreeAddresses(3), directory.Path);
         example.Expect("Ready");
-        Assert.That(example.Ask("set color blue", ""), Is.EqualTo("OK"));
+        example.AskUntil("set color blue", "OK"); // an election on a busy machine leaves a write's fate unknown
     }
 
     [Test]
