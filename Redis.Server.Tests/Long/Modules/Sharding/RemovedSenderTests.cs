@@ -54,7 +54,12 @@ internal sealed class RemovedSenderTests
         Coordinator.Nodes[0].Restart();
         using SimulatedClient client = Sender.Nodes[0].Connect();
         client.Send("ACL DELUSER bob");
-        _shards.Cluster.RunUntil(() => Coordinator.Call("ACL USERS") == "[default]");
+        for (int waited = 0; Coordinator.Call("ACL USERS") != "[default]"; waited += 10)
+        {
+            Assert.That(waited, Is.LessThan(5000), "the coordinator applies the change");
+            _shards.Cluster.RunFor(10);
+        }
+
         Assert.That(Coordinator.Call($"RAFT.SHARDGROUP REPLACE 1 {Coordinator.Id} 1 0 0 16383 1 0"), Is.EqualTo("OK"));
 
         Assert.That(client.Read(), Is.EqualTo($"-{CrossGroupRequests.RemovedError}"));
