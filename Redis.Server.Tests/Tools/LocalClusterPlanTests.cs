@@ -113,7 +113,7 @@ internal sealed class LocalClusterPlanTests
         {
             LocalClusterPlan plan = Parse(["--nodes", "1", "--port", "1", "--dir", file])
                 with
-            { FirstPort = FreePort() };
+            { FirstPort = LoopbackPorts.Next() };
             Assert.That(Refusal(plan.Prepare),
                 Does.Contain($">>> 'dir {file}'").And.Contain("choose another with --dir"));
         }
@@ -132,13 +132,6 @@ internal sealed class LocalClusterPlanTests
             syntax.Handle(context => (plan = read(context)).Nodes);
         }), arguments, Redis.Server.Program.Tools(TextReader.Null, TextWriter.Null));
         return plan!;
-    }
-
-    private static int FreePort()
-    {
-        using Socket probe = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
-        probe.Bind(new IPEndPoint(IPAddress.Loopback, 0));
-        return ((IPEndPoint)probe.LocalEndPoint!).Port;
     }
 
     private static string Refusal(Action action) => Assert.Throws<ConfigurationException>(action)!.Report;

@@ -1,5 +1,3 @@
-using System.Net;
-using System.Net.Sockets;
 using NUnit.Framework;
 using Raft.Storage;
 
@@ -61,15 +59,8 @@ internal sealed class TestCluster : IAsyncDisposable
         return leader;
     }
 
-    public static string[] FreeAddresses(int count)
-    {
-        TcpListener[] listeners = [.. Enumerable.Range(0, count).Select(_ => new TcpListener(IPAddress.Loopback, 0))];
-        Array.ForEach(listeners, listener => listener.Start());
-        string[] addresses =
-            [.. listeners.Select(listener => listener.LocalEndpoint.ToString()!).Order(StringComparer.Ordinal)];
-        Array.ForEach(listeners, listener => listener.Dispose());
-        return addresses;
-    }
+    public static string[] FreeAddresses(int count) =>
+        [.. Enumerable.Range(0, count).Select(_ => $"127.0.0.1:{LoopbackPorts.Next()}").Order(StringComparer.Ordinal)];
 
     public static async Task UntilAsync(Func<bool> done, int seconds = 20, Func<string>? explain = null)
     {

@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 
-namespace Redis.Server.Tests.Harness;
+namespace Raft.Core.Tests.Harness;
 
 /// <summary>
 /// Free loopback ports below the ephemeral range, so that a restarting node finds its port still free. Concurrent test
