@@ -19,7 +19,7 @@ public sealed class ExampleTests
         Examples, "dotnet", "build", "-c", DotNetCli.Configuration, "--no-dependencies", "-p:RestoreRecursive=false");
 
     [Test]
-    public async Task ThreeServers_drops_the_isolated_leaders_command_and_prints_what_the_manual_shows()
+    public async Task ThreeServers_DropsTheIsolatedLeadersCommand_AndPrintsWhatTheManualShows()
     {
         string output = await DotNetCli.RunInSourcesAsync(Examples, "dotnet", ProgramOf("ThreeServers"));
 
@@ -31,14 +31,14 @@ public sealed class ExampleTests
     }
 
     [Test]
-    public async Task KeyValueStore_loses_no_write_when_its_nodes_are_killed_in_turn()
+    public async Task KeyValueStore_LosesNoWrite_WhenItsNodesAreKilledInTurn()
     {
         using TemporaryDirectory directory = new();
         await KeyValueProcesses.CheckAsync(ProgramOf("KeyValueStore"), directory.Path);
     }
 
     [Test]
-    public void KeyValueStore_completes_a_bootstrap_of_which_only_the_term_reached_the_disk()
+    public void KeyValueStore_CompletesABootstrapOfWhichOnlyTheTermReachedTheDisk()
     {
         using TemporaryDirectory directory = new();
         string data = directory["key-value"];
@@ -53,23 +53,23 @@ public sealed class ExampleTests
     }
 
     [Test]
-    public void NetworkCounter_loses_no_write_when_a_node_is_killed() => Check((addresses, directory) =>
+    public void NetworkCounter_LosesNoWrite_WhenANodeIsKilled() => Check((addresses, directory) =>
         CounterProcesses.Check("dotnet", [ProgramOf("NetworkCounter")], addresses, directory));
 
     [Test]
-    public void SqliteCounter_loses_no_write_when_a_node_is_killed() => Check((addresses, directory) =>
+    public void SqliteCounter_LosesNoWrite_WhenANodeIsKilled() => Check((addresses, directory) =>
         CounterProcesses.Check("dotnet", [ProgramOf("SqliteCounter")], addresses, directory));
 
     [Test]
-    public void LeaderElection_moves_the_work_when_the_leader_is_killed() => Check((addresses, directory) =>
+    public void LeaderElection_MovesTheWork_WhenTheLeaderIsKilled() => Check((addresses, directory) =>
         HostedProcesses.CheckElection(["dotnet", ProgramOf("LeaderElection")], addresses, directory));
 
     [Test]
-    public void JobScheduler_runs_its_jobs_when_the_leader_is_killed() => Check((addresses, directory) =>
+    public void JobScheduler_RunsItsJobs_WhenTheLeaderIsKilled() => Check((addresses, directory) =>
         HostedProcesses.CheckScheduler(["dotnet", ProgramOf("JobScheduler")], addresses, directory));
 
     [Test]
-    public async Task ConfigurationService_reports_every_change_when_a_node_is_killed()
+    public async Task ConfigurationService_ReportsEveryChange_WhenANodeIsKilled()
     {
         using TemporaryDirectory directory = new();
         await ConfigurationProcesses.CheckAsync(
@@ -77,7 +77,7 @@ public sealed class ExampleTests
     }
 
     [Test]
-    public async Task SharedPortService_survives_a_killed_leader()
+    public async Task SharedPortService_SurvivesAKilledLeader()
     {
         using TemporaryDirectory directory = new();
         await SharedPortProcesses.CheckAsync(
@@ -85,7 +85,7 @@ public sealed class ExampleTests
     }
 
     [Test]
-    public async Task ReplicaCounter_resumes_from_its_snapshot_and_log()
+    public async Task ReplicaCounter_ResumesFromItsSnapshotAndLog()
     {
         using TemporaryDirectory directory = new();
         string[] command = ["dotnet", ProgramOf("ReplicaCounter")];
@@ -94,7 +94,7 @@ public sealed class ExampleTests
     }
 
     [Test]
-    public async Task ExplicitSchema_resumes_from_its_snapshot()
+    public async Task ExplicitSchema_ResumesFromItsSnapshot()
     {
         using TemporaryDirectory directory = new();
         string[] command = ["dotnet", ProgramOf("ExplicitSchema"), .. TestCluster.FreeAddresses(1)];
@@ -103,7 +103,7 @@ public sealed class ExampleTests
     }
 
     [Test]
-    public void LockService_frees_a_lock_on_time_when_the_leader_is_killed() => Check((addresses, directory) =>
+    public void LockService_FreesALockOnTime_WhenTheLeaderIsKilled() => Check((addresses, directory) =>
     {
         using ExampleProcess first = Start(0), second = Start(1), third = Start(2);
         string fence = second.Ask("acquire door ann 3600", "held by ann with number ");
@@ -124,7 +124,7 @@ public sealed class ExampleTests
     /// <summary>A start that fails, one that is ended by SIGTERM, and one that finds the data of that run.</summary>
     [TestCaseSource(typeof(ExampleSession), nameof(ExampleSession.Names))]
     [Category("Nightly")]
-    public void An_example_survives_a_busy_port_and_a_restart(string name)
+    public void AnExample_SurvivesABusyPortAndARestart(string name)
     {
         using TemporaryDirectory directory = new();
         string[] addresses = TestCluster.FreeAddresses(3);
@@ -148,7 +148,7 @@ public sealed class ExampleTests
     }
 
     [Test]
-    public void VersionedJobs_changes_its_rules_and_keeps_its_history() => Check((addresses, directory) =>
+    public void VersionedJobs_ChangesItsRules_AndKeepsItsHistory() => Check((addresses, directory) =>
     {
         string program = ProgramOf("VersionedJobs");
         using CounterProcesses jobs = new("dotnet", [program], addresses[..1], directory);

@@ -89,7 +89,7 @@ public sealed class PackageUpgradeTests(string release, string kind, string refu
         """;
 
     [Test]
-    public async Task A_rolling_upgrade_can_be_rolled_back_until_the_last_node_is_upgraded()
+    public async Task ARollingUpgrade_CanBeRolledBack_UntilTheLastNodeIsUpgraded()
     {
         using TemporaryDirectory directory = new();
         await File.WriteAllTextAsync(directory["kind"], kind);
@@ -148,7 +148,7 @@ public sealed class PackageUpgradeTests(string release, string kind, string refu
 
     [TestCase(true, TestName = "A node of the previous release bootstraps a cluster with current nodes")]
     [TestCase(false, TestName = "A current node bootstraps a cluster with nodes of the previous release")]
-    public async Task Nodes_of_both_releases_form_a_cluster(bool isFirstOld)
+    public async Task NodesOfBothReleases_FormACluster(bool isFirstOld)
     {
         using TemporaryDirectory directory = new();
         await File.WriteAllTextAsync(directory["kind"], kind);

@@ -28,7 +28,7 @@ public sealed class LibraryPackageTests
     public void DeleteFiles() => _cli.Dispose();
 
     [Test]
-    public async Task The_counter_loses_nothing_when_a_node_is_killed()
+    public async Task TheCounter_LosesNothing_WhenANodeIsKilled()
     {
         await _cli.RunAsync(".", "dotnet", "new", "console", "-o", "counter", "--no-restore");
         await _cli.RunAsync("counter", "dotnet", "add", "package", "Raft.Storage");
@@ -43,7 +43,7 @@ public sealed class LibraryPackageTests
     }
 
     [Test]
-    public async Task The_job_moves_to_another_replica_when_its_own_is_killed()
+    public async Task TheJob_MovesToAnotherReplica_WhenItsOwnIsKilled()
     {
         await _cli.RunAsync(".", "dotnet", "new", "web", "-o", "job", "--no-restore");
         await _cli.RunAsync("job", "dotnet", "add", "package", "Raft.Storage");

@@ -11,7 +11,7 @@ internal sealed class BootClockTests
     /// </summary>
     [Test]
     [Platform("Linux")]
-    public void It_counts_the_time_that_the_machine_slept()
+    public void TheClock_CountsTheTimeThatTheMachineSlept()
     {
         double uptime = double.Parse(File.ReadAllText("/proc/uptime").Split(' ')[0], CultureInfo.InvariantCulture);
         Assert.That(BootClock.Now.TotalSeconds, Is.EqualTo(uptime).Within(1));

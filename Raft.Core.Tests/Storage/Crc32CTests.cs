@@ -8,7 +8,7 @@ internal sealed class Crc32CTests
 {
     /// <summary>RFC 3720, appendix B.4.</summary>
     [Test]
-    public void Matches_the_standard_test_vectors()
+    public void TheChecksum_MatchesTheStandardTestVectors()
     {
         Assert.That(Crc32C.Of(new byte[32]), Is.EqualTo(0x8A9136AAu));
         Assert.That(Crc32C.Of([.. Enumerable.Repeat((byte)0xFF, 32)]), Is.EqualTo(0x62A8AB43u));
@@ -30,7 +30,7 @@ internal sealed class Crc32CTests
     }
 
     [Test]
-    public void Incremental_checksum_equals_the_checksum_of_the_whole()
+    public void IncrementalChecksum_EqualsTheChecksumOfTheWhole()
     {
         byte[] bytes = new byte[100];
         new Random(1).NextBytes(bytes);

@@ -11,7 +11,7 @@ namespace Redis.Server.Tests.Engine;
 public sealed class EngineAloneTests
 {
     [Test]
-    public void An_entry_changes_the_state_and_leaves_a_reply()
+    public void AnEntry_ChangesTheState_AndLeavesAReply()
     {
         CommandRunner engine = new(EngineState.Create());
         engine.Apply(engine.Prepare("*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n"u8.ToArray()),
@@ -47,7 +47,7 @@ public sealed class EngineAloneTests
     }
 
     [Test]
-    public void The_engine_references_nothing_of_Raft() => Assert.That(
+    public void TheEngine_ReferencesNothingOfRaft() => Assert.That(
         typeof(CommandRunner).Assembly.GetReferencedAssemblies().Select(assembly => assembly.Name),
         Has.None.StartsWith("Raft.").And.None.StartsWith("System.Net"));
 }

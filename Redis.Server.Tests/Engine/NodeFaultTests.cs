@@ -36,7 +36,7 @@ internal sealed class NodeFaultTests
     ];
 
     [Test]
-    public void A_node_local_failure_stops_the_node(
+    public void ANodeLocalFailure_StopsTheNode(
         [ValueSource(nameof(OfThisNode))] Exception fault,
         [Values("FAIL", "EVAL redis.call('FAIL')", "EVAL redis.pcall('FAIL')",
             "EVAL while(true)do(pcall)(redis.call,'FAIL')redis.pcall('SET','behind',1)end",
@@ -54,7 +54,7 @@ internal sealed class NodeFaultTests
 
     /// <summary>A defect fails identically on every node, so the cluster continues.</summary>
     [Test]
-    public void A_defect_is_an_error_of_the_script()
+    public void ADefect_IsAnErrorOfTheScript()
     {
         using LocalExecutor node = new(Failing(new KeyNotFoundException("?")));
         Assert.That(
@@ -64,7 +64,7 @@ internal sealed class NodeFaultTests
     }
 
     [Test]
-    public void A_defect_in_decoding_an_entry_is_an_error_of_that_entry()
+    public void ADefectInDecodingAnEntry_IsAnErrorOfThatEntry()
     {
         CommandContext context = new() { Table = new CommandTable(ReplicatedCommands.Rows) };
         CommandRunner runner = new(context);
@@ -76,7 +76,7 @@ internal sealed class NodeFaultTests
     }
 
     [Test]
-    public void A_defect_in_an_unblocked_command_is_an_error_of_that_command()
+    public void ADefectInAnUnblockedCommand_IsAnErrorOfThatCommand()
     {
         CommandContext context = new() { Table = new CommandTable(ReplicatedCommands.Rows) };
         new CommandRunner(context)
@@ -88,7 +88,7 @@ internal sealed class NodeFaultTests
 
     /// <summary>The script needs the leader's decisions while it runs.</summary>
     [Test]
-    public void A_failure_while_a_script_awaits_the_leaders_decision_stops_the_node()
+    public void AFailureWhileAScriptAwaitsTheLeadersDecision_StopsTheNode()
     {
         using LocalExecutor node = new();
         node.Scripts.Monitor.Host = new FailingHost();
@@ -96,7 +96,7 @@ internal sealed class NodeFaultTests
     }
 
     [Test]
-    public void A_key_that_does_not_fit_aborts_loading_a_snapshot()
+    public void AKeyThatDoesNotFit_AbortsLoadingASnapshot()
     {
         using KeyLoader loader = new();
         loader.Add(null!, [], default, 0);
@@ -105,7 +105,7 @@ internal sealed class NodeFaultTests
 
     /// <summary>It would otherwise apply the same entry again, on top of its partial effects.</summary>
     [Test]
-    public void A_node_that_fails_does_nothing_more()
+    public void ANodeThatFails_DoesNothingMore()
     {
         using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 1 });
         int runs = 0;

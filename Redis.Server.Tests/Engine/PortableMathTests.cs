@@ -40,7 +40,7 @@ internal sealed class PortableMathTests
 
     /// <summary>C libraries are themselves up to two ulps off for some of these.</summary>
     [TestCaseSource(nameof(Names))]
-    public void A_function_agrees_with_the_C_library_but_for_the_last_digit(string name)
+    public void AFunction_AgreesWithTheCLibrary_ButForTheLastDigit(string name)
     {
         Function function = Functions[name];
         int different = 0;
@@ -60,7 +60,7 @@ internal sealed class PortableMathTests
 
     /// <summary>If this fails, replicas of this build diverge from those of others.</summary>
     [Test]
-    public void The_bits_are_those_of_group_version_4()
+    public void TheBits_AreThoseOfGroupVersion4()
     {
         ulong sum = 0;
         byte[] bytes = new byte[sizeof(long)];
@@ -77,7 +77,7 @@ internal sealed class PortableMathTests
     }
 
     [Test]
-    public void Results_that_a_double_can_hold_are_exact()
+    public void ResultsThatADoubleCanHold_AreExact()
     {
         for (int number = 2; number < 100; number++)
         {

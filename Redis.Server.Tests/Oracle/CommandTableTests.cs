@@ -22,7 +22,7 @@ internal sealed class CommandTableTests
     [TestCase(2)]
     [TestCase(3)]
     [Category("Long")]
-    public void Every_row_is_the_same(int version)
+    public void EveryRow_IsTheSame(int version)
     {
         using OracleConnection oracle = OracleServer.Connect(version);
         int compared = 0;
@@ -42,7 +42,7 @@ internal sealed class CommandTableTests
     [TestCase(2)]
     [TestCase(3)]
     [Category("Long")]
-    public void Documentation_has_the_same_since_and_group(int version)
+    public void Documentation_HasTheSameSinceAndGroup(int version)
     {
         using OracleConnection oracle = OracleServer.Connect(version);
         using IDisposable all = Assert.EnterMultipleScope();
@@ -56,7 +56,7 @@ internal sealed class CommandTableTests
 
     [Test]
     [Category("Long")]
-    public void Commands_missing_from_70_are_described_as_in_88()
+    public void CommandsMissingFrom70_AreDescribedAsIn88()
     {
         using OracleConnection oracle = OracleServer.Connect(3);
         Assert.Multiple(() =>
@@ -99,7 +99,7 @@ internal sealed class CommandTableTests
     [TestCase("sort a store x store y")]
     [TestCase("georadius a 1 2 3 km store d")]
     [TestCase("sintercard 2 a b limit 3")]
-    public void Finds_the_same_keys(string line) => ReferenceRedis.Check(redis =>
+    public void GetKeys_FindsTheSameKeys(string line) => ReferenceRedis.Check(redis =>
     {
         string[] words = ["COMMAND", "GETKEYSANDFLAGS", .. line.Split(' ')];
         Reply theirs = redis.Run([new Request(words)], 3)[0];
@@ -108,7 +108,7 @@ internal sealed class CommandTableTests
 
     [Test]
     [Category("Long")]
-    public void List_filters_by_category_and_pattern()
+    public void List_FiltersByCategoryAndPattern()
     {
         using OracleConnection oracle = OracleServer.Connect(2);
         foreach (string[] filter in new[] { new[] { "ACLCAT", "hash" }, ["ACLCAT", "bitmap"], ["ACLCAT", "nothing"],

@@ -45,17 +45,17 @@ internal sealed class DifferentialTests(int runs, bool isLong)
 
     [TestCaseSource(nameof(Families))]
     [LongInGate(DefaultCases = 5)]
-    public void A_family_answers_as_Redis(CommandFamily family) =>
+    public void AFamily_AnswersAsRedis(CommandFamily family) =>
         Check(family.Name, [family], family.Requests);
 
     [Category("Long")]
     [Test]
-    public void All_families_together_answer_as_Redis() =>
+    public void AllFamiliesTogether_AnswerAsRedis() =>
         Check("all", Families, Gen.OneOf(Families.Select(family => family.Requests).ToArray()));
 
     [Category("Long")]
     [Test]
-    public void Payloads_are_those_of_Redis70() =>
+    public void Payloads_AreThoseOfRedis70() =>
         Compare(DumpFamily.Exact.Name, new Comparison([DumpFamily.Exact], ReferenceRedis.Live(OracleRelease.Redis70)),
             DumpFamily.Exact.Requests);
 

@@ -19,7 +19,7 @@ internal sealed class EventTests(int runs, bool isLong)
     private static IReadOnlyList<CommandFamily> Families => AllFamilies.List;
 
     [TestCaseSource(nameof(Families))]
-    public void A_family_emits_the_events_of_Redis(CommandFamily family) =>
+    public void AFamily_EmitsTheEventsOfRedis(CommandFamily family) =>
         ReferenceRedis.CheckGenerated(runs, isLong, (redis, count) => Compare(redis, family, count));
 
     private static void Compare(ReferenceRedis redis, CommandFamily family, int count)

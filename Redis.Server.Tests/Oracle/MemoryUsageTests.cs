@@ -20,7 +20,7 @@ internal sealed class MemoryUsageTests
     [TestCase("small sorted sets", "ZADD", 5, 10)]
     [TestCase("sorted sets", "ZADD", 1000, 20)]
     [Category("Long")]
-    public void A_key_takes_about_as_much_as_in_Redis(string what, string command, int count, int length)
+    public void AKey_TakesAboutAsMuchAsInRedis(string what, string command, int count, int length)
     {
         using OracleConnection oracle = OracleServer.Connect(2);
         using LocalExecutor local = new();
@@ -46,7 +46,7 @@ internal sealed class MemoryUsageTests
     }
 
     [Test]
-    public void Deleted_data_leaves_no_accounted_memory()
+    public void DeletedData_LeavesNoAccountedMemory()
     {
         using LocalExecutor local = new();
         long empty = local.Keyspace.UsedMemory;

@@ -16,7 +16,7 @@ internal sealed class WatchDifferentialTests(int runs, bool isLong)
     private static IReadOnlyList<CommandFamily> Families => AllFamilies.List;
 
     [TestCaseSource(nameof(Families))]
-    public void The_same_commands_make_a_watch_dirty(CommandFamily family)
+    public void TheSameCommands_MakeAWatchDirty(CommandFamily family)
     {
         Gen<Request[]> sequences = Gen.Choose(1, 40)
             .SelectMany(length => Gen.ArrayOf(family.Requests, length));

@@ -8,7 +8,7 @@ namespace Redis.Server.Tests.Protocol;
 internal sealed class NumbersTests
 {
     [FsCheck.NUnit.Property(MaxTest = 2000)]
-    public bool Only_the_canonical_form_parses_as_an_integer(long value, byte[] noise)
+    public bool OnlyTheCanonicalForm_ParsesAsAnInteger(long value, byte[] noise)
     {
         byte[] text = Encoding.ASCII.GetBytes(value.ToString(CultureInfo.InvariantCulture));
         string other = Encoding.Latin1.GetString(noise);
@@ -28,11 +28,11 @@ internal sealed class NumbersTests
     [TestCase("-0", false)]
     [TestCase("+1", false)]
     [TestCase("", false)]
-    public void Integers_at_the_edges(string text, bool isInteger) =>
+    public void IntegersAtTheEdges_AreParsedOrRefused(string text, bool isInteger) =>
         Assert.That(Numbers.TryParseInteger(Encoding.ASCII.GetBytes(text), out _), Is.EqualTo(isInteger));
 
     [FsCheck.NUnit.Property(MaxTest = 2000)]
-    public bool A_printed_double_reads_back(double value)
+    public bool APrintedDouble_ReadsBack(double value)
     {
         byte[] text = new byte[Numbers.MaxDoubleLength];
         int length = Numbers.FormatDouble(value, text);
@@ -52,7 +52,7 @@ internal sealed class NumbersTests
     [TestCase(-0.0, "-0")]
     [TestCase(double.MaxValue, "1.7976931348623157e+308")]
     [TestCase(double.NegativeInfinity, "-inf")]
-    public void Doubles_have_as_few_digits_as_they_need(double value, string expected)
+    public void Doubles_HaveAsFewDigitsAsTheyNeed(double value, string expected)
     {
         byte[] text = new byte[Numbers.MaxDoubleLength];
         Assert.That(Encoding.ASCII.GetString(text, 0, Numbers.FormatDouble(value, text)), Is.EqualTo(expected));
@@ -63,7 +63,7 @@ internal sealed class NumbersTests
     [TestCase("0x.8", 0.5)]
     [TestCase("-0xff", -255)]
     [TestCase("0x1fffffffffffff8p0", 144115188075855872d)]
-    public void Hexadecimal_floats(string text, double expected)
+    public void HexadecimalFloats_AreParsed(string text, double expected)
     {
         Assert.That(Numbers.TryParseDouble(Encoding.ASCII.GetBytes(text), out double value), Is.True);
         Assert.That(value, Is.EqualTo(expected));
@@ -74,7 +74,7 @@ internal sealed class NumbersTests
     [TestCase("5.0e3", "200", "5200")]
     [TestCase("3", "-3.0", "0")]
     [TestCase("1e20", "0.5", "100000000000000000000")]
-    public void Long_doubles_add_as_on_x87(string left, string right, string expected)
+    public void LongDoubles_AddAsOnX87(string left, string right, string expected)
     {
         Assert.That(LongDouble.TryParse(Encoding.ASCII.GetBytes(left), out LongDouble a), Is.True);
         Assert.That(LongDouble.TryParse(Encoding.ASCII.GetBytes(right), out LongDouble b), Is.True);

@@ -15,18 +15,18 @@ internal sealed class RequestParserTests
         "GET|" + new string('x', 1000)];
 
     [Test]
-    public void Any_split_gives_the_same_requests()
+    public void AnySplit_GivesTheSameRequests()
     {
         for (int split = 0; split <= Pipeline.Length; split++)
             Assert.That(ParseAll(Pipeline, [split, Pipeline.Length]), Is.EqualTo(Expected), $"split at {split}");
     }
 
     [Test]
-    public void Byte_by_byte_gives_the_same_requests() =>
+    public void ByteByByte_GivesTheSameRequests() =>
         Assert.That(ParseAll(Pipeline, [.. Enumerable.Range(1, Pipeline.Length)]), Is.EqualTo(Expected));
 
     [Test]
-    public void An_inline_command_becomes_a_frame_that_parses_alike()
+    public void AnInlineCommand_BecomesAFrameThatParsesAlike()
     {
         RequestParser parser = new();
         byte[] line = "set \"a\\x41\" 'b c'\r\n"u8.ToArray();
@@ -38,7 +38,7 @@ internal sealed class RequestParserTests
 
     [TestCase("*3\r\n$3\r\nSET\r\n", "", 4)]
     [TestCase("*3\r\n$3\r\nSET\r\n$400\r\n", "", 402)]
-    public void Reports_how_many_bytes_are_missing(string text, string _, int missing)
+    public void TheParser_ReportsHowManyBytesAreMissing(string text, string _, int missing)
     {
         RequestParser parser = new();
         byte[] input = Encoding.ASCII.GetBytes(text);
@@ -47,7 +47,7 @@ internal sealed class RequestParserTests
     }
 
     [Test]
-    public void Limits_before_authentication()
+    public void Requests_AreLimited_BeforeAuthentication()
     {
         Assert.That(Error("*11\r\n", isAuthenticated: false),
             Is.EqualTo("ERR Protocol error: unauthenticated multibulk length"));
@@ -59,12 +59,12 @@ internal sealed class RequestParserTests
     [TestCase("$1:\r\n")]
     [TestCase("$01\r\n")]
     [TestCase("$-1\r\n")]
-    public void A_length_is_a_number(string line) => Assert.That(Error($"*1\r\n{line}{new string('x', 20)}\r\n",
+    public void ALength_IsANumber(string line) => Assert.That(Error($"*1\r\n{line}{new string('x', 20)}\r\n",
         isAuthenticated: true), Is.EqualTo("ERR Protocol error: invalid bulk length"));
 
     /// <summary>A length announced by a client must not allocate memory before the data arrives.</summary>
     [Test]
-    public void Announced_lengths_allocate_nothing()
+    public void AnnouncedLengths_AllocateNothing()
     {
         RequestParser parser = new();
         byte[] input = "*2147483647\r\n$536870912\r\n"u8.ToArray();
@@ -80,7 +80,7 @@ internal sealed class RequestParserTests
     /// input.
     /// </summary>
     [FsCheck.NUnit.Property(MaxTest = 20_000)]
-    public bool Noise_is_parsed_or_refused(byte[] choices)
+    public bool Noise_IsParsedOrRefused(byte[] choices)
     {
         byte[] letters = "*$\r\n0123456789-+ax\"'\\ \0"u8.ToArray();
         byte[] input = [

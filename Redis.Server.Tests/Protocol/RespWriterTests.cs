@@ -29,7 +29,7 @@ internal sealed class RespWriterTests
     ];
 
     [Test]
-    public void Types_of_RESP3_become_what_Redis_sends_to_RESP2()
+    public void TypesOfRESP3_BecomeWhatRedisSendsToRESP2()
     {
         using RespWriter writer = new();
         foreach ((Action<RespWriter> write, string resp2, string resp3) in Examples)
@@ -40,7 +40,7 @@ internal sealed class RespWriterTests
     }
 
     [FsCheck.NUnit.Property(MaxTest = 1000)]
-    public bool Numbers_and_strings_are_written_whole(long[] integers, byte[] text)
+    public bool NumbersAndStrings_AreWrittenWhole(long[] integers, byte[] text)
     {
         using RespWriter writer = new();
         StringBuilder expected = new();
@@ -56,7 +56,7 @@ internal sealed class RespWriterTests
     }
 
     [FsCheck.NUnit.Property]
-    public bool A_deferred_header_precedes_its_elements(byte count, bool isMap)
+    public bool ADeferredHeader_PrecedesItsElements(byte count, bool isMap)
     {
         using RespWriter deferred = new() { Version = 3 }, known = new() { Version = 3 };
         deferred.Ok();
@@ -77,7 +77,7 @@ internal sealed class RespWriterTests
     }
 
     [Test]
-    public void A_muted_writer_writes_nothing()
+    public void AMutedWriter_WritesNothing()
     {
         using RespWriter writer = new() { IsMuted = true };
         foreach ((Action<RespWriter> write, _, _) in Examples)
@@ -88,7 +88,7 @@ internal sealed class RespWriterTests
 
     /// <summary>Strings just below and above the block size, in arrays with deferred headers.</summary>
     [FsCheck.NUnit.Property(MaxTest = 50)]
-    public bool A_long_reply_in_blocks_is_the_same_as_in_one_piece(byte[] lengths, byte cut)
+    public bool ALongReplyInBlocks_IsTheSameAsInOnePiece(byte[] lengths, byte cut)
     {
         using RespWriter blocks = new() { UsesBlocks = true }, whole = new();
         foreach (RespWriter writer in new[] { blocks, whole })
@@ -114,7 +114,7 @@ internal sealed class RespWriterTests
     }
 
     [Test]
-    public void A_deferred_reply_is_dropped_until_it_is_written_again()
+    public void ADeferredReply_IsDropped_UntilItIsWrittenAgain()
     {
         using RespWriter writer = new() { UsesBlocks = true, DeferralThreshold = 1_000_000 };
         writer.BulkString(new byte[900_000]);

@@ -7,7 +7,7 @@ namespace Raft.Core.Tests.Storage.Disk;
 internal sealed class FileSyncTests
 {
     [Test]
-    public void Buffered_bytes_are_written_before_the_sync()
+    public void BufferedBytes_AreWrittenBeforeTheSync()
     {
         using TemporaryDirectory temporary = new();
         using FileStream file = new(temporary["file"], FileMode.Create, FileAccess.Write, FileShare.ReadWrite);
@@ -19,7 +19,7 @@ internal sealed class FileSyncTests
     /// <summary>Linux refuses to sync /dev/null, with an error that FileStream.Flush(true) ignores.</summary>
     [Test]
     [Platform("Linux")]
-    public void A_failed_sync_is_an_error()
+    public void AFailedSync_IsAnError()
     {
         using FileStream file = new("/dev/null", FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
         Assert.That(() => FileSync.Sync(file), Throws.InstanceOf<IOException>().With.Message.Contains("fsync failed"));
@@ -28,7 +28,7 @@ internal sealed class FileSyncTests
 
     [Test]
     [Platform(Exclude = "Win")]
-    public void A_missing_directory_cannot_be_synced()
+    public void AMissingDirectory_CannotBeSynced()
     {
         using TemporaryDirectory temporary = new();
         Assert.That(() => new PosixDisk().SyncDirectory(temporary["missing"]),

@@ -17,7 +17,7 @@ internal sealed class RealDiskTests
     };
 
     [Test]
-    public void Synced_entries_survive_a_restart()
+    public void SyncedEntries_SurviveARestart()
     {
         using TemporaryDirectory temporary = new();
         using (DataDirectory directory = DataDirectory.Open(temporary.Path, new PosixDisk()))
@@ -56,7 +56,7 @@ internal sealed class RealDiskTests
     /// <summary>Single appends and bursts, with pauses that let the syncer sleep. No wake-up may be lost.</summary>
     [Test]
     [Category("Threads")]
-    public void Every_append_is_synced_without_a_later_append()
+    public void EveryAppend_IsSyncedWithoutALaterAppend()
     {
         using TemporaryDirectory temporary = new();
         using DataDirectory directory = DataDirectory.Open(temporary.Path, new PosixDisk());
@@ -85,7 +85,7 @@ internal sealed class RealDiskTests
     }
 
     [Test]
-    public void A_second_process_is_refused()
+    public void ASecondProcess_IsRefused()
     {
         using TemporaryDirectory temporary = new();
         using DataDirectory directory = DataDirectory.Open(temporary.Path, new PosixDisk());

@@ -21,7 +21,7 @@ internal sealed class ReplacedFileTests
     ];
 
     [Test]
-    public void A_power_cut_at_any_step_loses_nothing_that_was_stored(
+    public void APowerCutAtAnyStep_LosesNothingThatWasStored(
         [ValueSource(nameof(Subjects))] Subject subject, [Values] CrashKind kind)
     {
         int stored = 0;

@@ -12,7 +12,7 @@ public sealed class ApplyLoopTests
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(30);
 
     [Test]
-    public void An_idle_loop_runs_work_inline()
+    public void AnIdleLoop_RunsWorkInline()
     {
         using Machine machine = new(ApplyThreading.Inline);
         Thread? thread = null;
@@ -21,7 +21,7 @@ public sealed class ApplyLoopTests
     }
 
     [Test]
-    public void A_backlog_moves_to_the_dedicated_thread_in_order()
+    public void ABacklog_MovesToTheDedicatedThreadInOrder()
     {
         using Machine machine = new(ApplyThreading.Inline);
         List<(int Number, Thread Thread)> done = [];
@@ -38,7 +38,7 @@ public sealed class ApplyLoopTests
     }
 
     [Test]
-    public void An_exception_fails_the_replica_and_nothing_runs_after_it()
+    public void AnException_FailsTheReplicaAndNothingRunsAfterIt()
     {
         using Machine machine = new(ApplyThreading.Inline);
         bool hasRun = false;
@@ -51,7 +51,7 @@ public sealed class ApplyLoopTests
     }
 
     [Test]
-    public async Task A_job_in_slices_lets_other_work_run_between_them()
+    public async Task AJobInSlices_LetsOtherWorkRunBetweenThem()
     {
         using Machine machine = new(ApplyThreading.Dedicated);
         List<string> done = [];
@@ -69,7 +69,7 @@ public sealed class ApplyLoopTests
     }
 
     [Test]
-    public void A_read_in_a_batch_sees_earlier_batches_but_not_the_writes_after_it()
+    public void AReadInABatch_SeesEarlierBatches_ButNotTheWritesAfterIt()
     {
         using Machine machine = new(ApplyThreading.Manual);
         machine.Start();
@@ -85,7 +85,7 @@ public sealed class ApplyLoopTests
     }
 
     [Test]
-    public void A_batch_allocates_nothing_per_request()
+    public void ABatch_AllocatesNothingPerRequest()
     {
         const int requests = 500;
         using Machine machine = new(ApplyThreading.Manual);
@@ -104,7 +104,7 @@ public sealed class ApplyLoopTests
     }
 
     [Test]
-    public async Task A_snapshot_that_cannot_be_written_leaves_the_log_and_the_replica_running()
+    public async Task ASnapshotThatCannotBeWritten_LeavesTheLogAndTheReplicaRunning()
     {
         using Machine machine = new(ApplyThreading.Manual);
         machine.Start();

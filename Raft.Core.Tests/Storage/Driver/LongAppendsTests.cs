@@ -26,7 +26,7 @@ public sealed class LongAppendsTests
     }
 
     [Test]
-    public void Heartbeats_replace_later_appends_until_a_long_append_is_acknowledged()
+    public void Heartbeats_ReplaceLaterAppends_UntilALongAppendIsAcknowledged()
     {
         Assert.That(_appends.Route(Append(after: 4, size: 10), snapshotPermit: 0).Entries.Length, Is.EqualTo(1));
         Assert.That(_lane.Frames, Is.Zero);
@@ -45,7 +45,7 @@ public sealed class LongAppendsTests
     /// long one, so Raft resends the append, which must not be held back forever.
     /// </summary>
     [Test]
-    public void A_lost_acknowledgement_is_requested_again()
+    public void ALostAcknowledgement_IsRequestedAgain()
     {
         _appends.Route(Append(after: 5, size: Long), snapshotPermit: 0);
         _appends.OnReply(Reply(success: true, match: 5));
@@ -58,7 +58,7 @@ public sealed class LongAppendsTests
     }
 
     [Test]
-    public void Nothing_overtakes_the_last_of_several_long_entries()
+    public void Nothing_OvertakesTheLastOfSeveralLongEntries()
     {
         AppendRequest two = Append(after: 5, size: Long);
         two = two with { Entries = (LogEntry[])[two.Entries.Span[0], Append(after: 6, size: Long).Entries.Span[0]] };
@@ -75,7 +75,7 @@ public sealed class LongAppendsTests
     }
 
     [Test]
-    public void A_former_leader_finishes_a_long_append_only_for_its_successor([Values] bool isSuccessor)
+    public void AFormerLeader_FinishesALongAppendOnlyForItsSuccessor([Values] bool isSuccessor)
     {
         Assert.That(_appends.TryFollow(new TimeoutNow(1, 1)), Is.False);
         _appends.Route(Append(after: 5, size: Long), snapshotPermit: 0);
@@ -88,7 +88,7 @@ public sealed class LongAppendsTests
     }
 
     [Test]
-    public void When_the_second_connection_has_ended_nothing_is_held_back()
+    public void WhenTheSecondConnectionHasEnded_NothingIsHeldBack()
     {
         _appends.Route(Append(after: 5, size: Long), snapshotPermit: 0);
         _lane.Dispose();
@@ -96,7 +96,7 @@ public sealed class LongAppendsTests
     }
 
     [Test]
-    public void After_a_refused_second_connection_the_first_carries_all_until_one_is_accepted()
+    public void AfterARefusedSecondConnection_TheFirstCarriesAll_UntilOneIsAccepted()
     {
         _lane.WasAccepted = false;
         _appends.Route(Append(after: 5, size: Long), snapshotPermit: 0);

@@ -12,7 +12,7 @@ internal sealed class MemberFilesTests
 {
     /// <summary>A server that forgot its vote could vote twice in one term.</summary>
     [Test]
-    public void A_server_is_restarted_with_its_term_and_its_vote()
+    public void AServer_IsRestartedWithItsTermAndItsVote()
     {
         using TemporaryDirectory directory = new();
         using (ReplicaFiles before = new(directory["node"], "log", "snapshot"))
@@ -29,7 +29,7 @@ internal sealed class MemberFilesTests
     }
 
     [Test]
-    public void An_interrupted_archive_leaves_no_partial_member([Values] CrashKind crash)
+    public void AnInterruptedArchive_LeavesNoPartialMember([Values] CrashKind crash)
     {
         for (int step = 1, steps = 1; step <= steps + 1; step++)
         {
@@ -52,7 +52,7 @@ internal sealed class MemberFilesTests
     }
 
     [Test]
-    public void A_compacted_log_does_not_start_without_its_snapshot([Values] bool hasOlderSnapshot)
+    public void ACompactedLog_DoesNotStartWithoutItsSnapshot([Values] bool hasOlderSnapshot)
     {
         using ReplicaFiles files = CreateMember(out _);
         files.Log!.ResetTo(new EntryId(1, 2));
@@ -61,7 +61,7 @@ internal sealed class MemberFilesTests
     }
 
     [Test]
-    public void A_member_that_lost_its_vote_knows_its_id_but_cannot_vote()
+    public void AMemberThatLostItsVote_KnowsItsId_ButCannotVote()
     {
         CreateMember(out FaultyDisk disk).Dispose();
         disk["/data/raft.meta"].Replace([]);
@@ -71,7 +71,7 @@ internal sealed class MemberFilesTests
     }
 
     [Test]
-    public void A_late_repair_does_not_overwrite_the_vote_of_the_next_run()
+    public void ALateRepair_DoesNotOverwriteTheVoteOfTheNextRun()
     {
         ReplicaFiles before = CreateMember(out FaultyDisk disk);
         disk["/data/raft.meta"].Corrupt(25);
@@ -84,7 +84,7 @@ internal sealed class MemberFilesTests
     }
 
     [Test]
-    public void A_damaged_lease_or_promise_prevents_startup([Values] bool isEmpty)
+    public void ADamagedLeaseOrPromise_PreventsStartup([Values] bool isEmpty)
     {
         using ReplicaFiles files = CreateMember(out FaultyDisk disk);
         foreach (FaultyFile file in (FaultyFile[])[disk["/data/raft.lease"], disk["/data/raft.held"]])
@@ -95,7 +95,7 @@ internal sealed class MemberFilesTests
     }
 
     [Test]
-    public void A_new_member_inherits_nothing_from_an_earlier_one()
+    public void ANewMember_InheritsNothingFromAnEarlierOne()
     {
         using ReplicaFiles files = CreateMember(out FaultyDisk disk);
         using Affinity.Scope role = Affinity.Enter(ThreadRole.Apply);
@@ -109,7 +109,7 @@ internal sealed class MemberFilesTests
     }
 
     [Test]
-    public void A_torn_result_of_a_token_is_not_replayed([Values(14, 15, 16)] int at)
+    public void ATornResultOfAToken_IsNotReplayed([Values(14, 15, 16)] int at)
     {
         using ReplicaFiles files = CreateMember(out FaultyDisk disk);
         using Affinity.Scope role = Affinity.Enter(ThreadRole.Apply);
@@ -123,7 +123,7 @@ internal sealed class MemberFilesTests
     }
 
     [Test]
-    public void A_database_commits_only_after_the_results_of_its_tokens_are_durable([Range(1, 6)] int step)
+    public void ADatabase_CommitsOnlyAfterTheResultsOfItsTokensAreDurable([Range(1, 6)] int step)
     {
         ReplicaFiles files = CreateMember(out FaultyDisk disk);
         using Affinity.Scope role = Affinity.Enter(ThreadRole.Apply);
@@ -145,7 +145,7 @@ internal sealed class MemberFilesTests
     }
 
     [Test]
-    public void A_journal_drops_only_the_results_in_the_snapshot_and_appends_behind_no_torn_one()
+    public void AJournal_DropsOnlyTheResultsInTheSnapshot_AndAppendsBehindNoTornOne()
     {
         using ReplicaFiles files = CreateMember(out FaultyDisk disk);
         using Affinity.Scope role = Affinity.Enter(ThreadRole.Apply);
@@ -163,7 +163,7 @@ internal sealed class MemberFilesTests
     }
 
     [Test]
-    public void A_database_that_disagrees_with_the_log_or_the_results_stops_the_replay()
+    public void ADatabaseThatDisagreesWithTheLogOrTheResults_StopsTheReplay()
     {
         using ReplicaFiles files = CreateMember(out FaultyDisk disk);
         using Affinity.Scope role = Affinity.Enter(ThreadRole.Apply);
@@ -179,7 +179,7 @@ internal sealed class MemberFilesTests
     }
 
     [Test]
-    public void Recorded_refusals_bind_a_replay_unless_damaged_or_after_a_skip(
+    public void RecordedRefusals_BindAReplay_UnlessDamagedOrAfterASkip(
         [Values("none", "short", "flipped", "skip")] string change)
     {
         using ReplicaFiles files = CreateMember(out FaultyDisk disk);
@@ -197,7 +197,7 @@ internal sealed class MemberFilesTests
     }
 
     [Test]
-    public void A_late_preallocation_replaces_no_segment()
+    public void ALatePreallocation_ReplacesNoSegment()
     {
         StorageNode node = new(new FaultyDisk());
         node.Log.Segments.Fill(1, 1);
@@ -206,7 +206,7 @@ internal sealed class MemberFilesTests
     }
 
     [Test]
-    public void A_snapshot_whose_length_has_changed_is_reported_when_sent([Values(0, 2)] int length)
+    public void ASnapshotWhoseLengthHasChanged_IsReportedWhenSent([Values(0, 2)] int length)
     {
         using ReplicaFiles files = CreateMember(out FaultyDisk disk);
         disk["/data/snapshot"].Replace(new byte[length]);
@@ -215,7 +215,7 @@ internal sealed class MemberFilesTests
     }
 
     [Test]
-    public void A_full_disk_keeps_the_earlier_copy_of_a_diverged_state()
+    public void AFullDisk_KeepsTheEarlierCopyOfADivergedState()
     {
         LoneMember node = new();
         node.Lead();
@@ -226,7 +226,7 @@ internal sealed class MemberFilesTests
     }
 
     [Test]
-    public void A_restored_cluster_has_a_later_term_than_its_backup_whatever_the_clock_says() =>
+    public void ARestoredCluster_HasALaterTermThanItsBackup_WhateverTheClockSays() =>
         Assert.That(RestoredTerms.After(1L << 60, new ManualTime(), NodeCodec.Version), Is.GreaterThan(1L << 60));
 
     private static ReplicaFiles Open(FaultyDisk disk) => new("/data", "log", "snapshot", disk);

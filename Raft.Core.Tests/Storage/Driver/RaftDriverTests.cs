@@ -21,7 +21,7 @@ internal sealed class RaftDriverTests
     public void Stop() => _node.Dispose();
 
     [Test]
-    public void A_refused_proposal_is_answered_after_earlier_ones()
+    public void ARefusedProposal_IsAnsweredAfterEarlierOnes()
     {
         _node.Follow(2);
         _node.Propose("a", "b");
@@ -37,7 +37,7 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void A_refusal_for_an_earlier_session_is_ignored()
+    public void ARefusalForAnEarlierSession_IsIgnored()
     {
         _node.Follow(2);
         _node.Propose("a");
@@ -48,7 +48,7 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void A_deferred_proposal_is_resent_soon()
+    public void ADeferredProposal_IsResentSoon()
     {
         _node.Follow(2);
         _node.Propose("a", "b");
@@ -61,7 +61,7 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void An_unacknowledged_proposal_is_resent()
+    public void AnUnacknowledgedProposal_IsResent()
     {
         _node.Follow(2);
         _node.Propose("a");
@@ -71,7 +71,7 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void A_new_connection_resends_all_outstanding_proposals()
+    public void ANewConnection_ResendsAllOutstandingProposals()
     {
         _node.Follow(2);
         _node.Propose("a");
@@ -81,7 +81,7 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void A_long_proposal_stays_in_order_despite_its_separate_connection()
+    public void ALongProposal_StaysInOrderDespiteItsSeparateConnection()
     {
         _node.Follow(2);
         _node.Propose("a", Long, "b");
@@ -97,7 +97,7 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void After_a_long_time_without_a_leader_sent_proposals_are_unknown_and_others_refused()
+    public void AfterALongTimeWithoutALeader_SentProposalsAreUnknownAndOthersRefused()
     {
         _node.Follow(2);
         _node.Propose("a");
@@ -111,7 +111,7 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void A_leader_admits_its_own_proposals_in_order()
+    public void ALeader_AdmitsItsOwnProposalsInOrder()
     {
         _node.Lead();
         _node.Verdicts["a"] = ProposalRefusal.DiskIsFull;
@@ -127,7 +127,7 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void A_leader_defers_its_own_proposals_at_the_uncommitted_limit()
+    public void ALeader_DefersItsOwnProposalsAtTheUncommittedLimit()
     {
         using LoneDriver node = new(new RaftOptions { MaxUncommittedBytes = 1 });
         node.Lead();
@@ -144,7 +144,7 @@ internal sealed class RaftDriverTests
     /// With its old sequence number, the entry would complete a later proposal that has the same number.
     /// </summary>
     [Test]
-    public void A_new_leader_appends_its_forwarded_proposals_without_a_sequence_number()
+    public void ANewLeader_AppendsItsForwardedProposalsWithoutASequenceNumber()
     {
         _node.Follow(2);
         _node.Propose("a");
@@ -157,7 +157,7 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void Overwritten_proposals_of_a_deposed_leader_are_forwarded_unchanged()
+    public void OverwrittenProposalsOfADeposedLeader_AreForwardedUnchanged()
     {
         _node.Lead();
         _node.Propose("a");
@@ -167,7 +167,7 @@ internal sealed class RaftDriverTests
 
     [TestCase(0, "1a")]
     [TestCase(-1, null)]
-    public void A_leader_accepts_only_proposals_for_its_term(int later, string? appended)
+    public void ALeader_AcceptsOnlyProposalsForItsTerm(int later, string? appended)
     {
         _node.Lead();
         _node.Receive(queue => ForwardingCodec.Write(
@@ -176,7 +176,7 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void Only_the_last_commit_of_a_series_gets_a_separate_notification()
+    public void OnlyTheLastCommitOfASeries_GetsASeparateNotification()
     {
         const int Writes = 200;
         _node.Lead();
@@ -202,7 +202,7 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void A_waiter_for_an_entry_of_any_kind_is_notified()
+    public void AWaiterForAnEntryOfAnyKind_IsNotified()
     {
         _node.Lead();
         _node.Commit();
@@ -212,7 +212,7 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void Pending_requests_are_completed_when_a_leader_stops()
+    public void PendingRequests_AreCompleted_WhenALeaderStops()
     {
         _node.Lead();
         _node.Propose("a");
@@ -221,7 +221,7 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void A_read_that_cannot_wait_for_the_next_leader_is_not_confirmed()
+    public void AReadThatCannotWaitForTheNextLeader_IsNotConfirmed()
     {
         _node.SurvivesLeaderChange = false;
         _node.Lead();
@@ -231,7 +231,7 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void Entries_held_back_from_a_slow_state_machine_are_delivered_when_it_catches_up()
+    public void EntriesHeldBackFromASlowStateMachine_AreDelivered_WhenItCatchesUp()
     {
         using LoneDriver node = new(new RaftOptions { MaxUnappliedBytes = 1 });
         node.Follow(2);
@@ -245,7 +245,7 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void Only_a_leader_reports_the_copies_of_an_entry([Values] bool leads, [Values(2, 3)] int from)
+    public void OnlyALeader_ReportsTheCopiesOfAnEntry([Values] bool leads, [Values(2, 3)] int from)
     {
         _node.Follow(2);
         _node.Connection!.Frames.Clear();
@@ -260,14 +260,14 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void A_follower_without_a_link_to_its_leader_counts_only_its_own_copy()
+    public void AFollowerWithoutALinkToItsLeader_CountsOnlyItsOwnCopy()
     {
         _node.Driver.Steps.Step(static server => server.Receive(3, new AppendRequest(2, 3, new(1, 1), 0, 0, default)));
         Assert.That(_node.Driver.CountCopies(1), Is.EqualTo((true, 0)));
     }
 
     [Test]
-    public void The_time_of_a_leader_that_sends_none_is_unknown()
+    public void TheTimeOfALeaderThatSendsNone_IsUnknown()
     {
         _node.Follow(2);
         foreach (long? time in (long?[])[5000, null])
@@ -278,6 +278,6 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void A_truncated_table_of_applied_proposals_is_refused([Values(8, 31)] int length) =>
+    public void ATruncatedTableOfAppliedProposals_IsRefused([Values(8, 31)] int length) =>
         Assert.Throws<FormatException>(() => new AppliedProposals().Restore(new byte[length]));
 }

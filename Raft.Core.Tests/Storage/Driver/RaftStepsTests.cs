@@ -9,7 +9,7 @@ internal sealed class RaftStepsTests
 {
     /// <summary>A host may take a while to exit, and Raft's output in the meantime could not be trusted.</summary>
     [Test]
-    public void Input_after_a_failed_input_is_refused()
+    public void InputAfterAFailedInput_IsRefused()
     {
         using ReplicaFiles files = new("/data", "log", "snapshot", new FaultyDisk());
         files.SaveIdentity("cluster", 1, isFounding: false);
@@ -33,7 +33,7 @@ internal sealed class RaftStepsTests
     }
 
     [Test]
-    public void A_follower_syncs_at_once_and_a_leader_once_its_entries_have_left([Values] bool isLeader)
+    public void AFollower_SyncsAtOnceAndALeaderOnceItsEntriesHaveLeft([Values] bool isLeader)
     {
         using ReplicaFiles files = new("/data", "log", "snapshot", new FaultyDisk());
         files.SaveIdentity("cluster", 1, isFounding: false);

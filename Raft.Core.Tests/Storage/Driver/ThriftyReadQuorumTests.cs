@@ -27,7 +27,7 @@ public sealed class ThriftyReadQuorumTests
     }
 
     [Test]
-    public void A_spare_voter_gets_only_the_latest_round_after_a_delay()
+    public void ASpareVoter_GetsOnlyTheLatestRoundAfterADelay()
     {
         Assert.That((Ask(2), Ask(3)), Is.EqualTo(("2", "2")));
         _time.Advance(ThriftyReadQuorum.ReleaseDelay);
@@ -35,7 +35,7 @@ public sealed class ThriftyReadQuorumTests
     }
 
     [Test]
-    public void A_spare_voter_replaces_a_stalled_one()
+    public void ASpareVoter_ReplacesAStalledOne()
     {
         Ask(2);
         _time.Advance(ThriftyReadQuorum.ReleaseDelay);
@@ -47,21 +47,21 @@ public sealed class ThriftyReadQuorumTests
     }
 
     [Test]
-    public void Nobody_is_spare_if_the_last_round_has_no_majority()
+    public void Nobody_IsSpare_IfTheLastRoundHasNoMajority()
     {
         _spare.OnRoundConfirmed(Voters(5));
         Assert.That(Ask(2), Is.EqualTo("2 3"));
     }
 
     [Test]
-    public void The_reply_of_a_learner_makes_no_voter_spare()
+    public void TheReplyOfALearner_MakesNoVoterSpare()
     {
         _spare.OnRoundConfirmed(Voters(4).With(new Member(2, IsVoter: false, "2")));
         Assert.That(Ask(2), Is.EqualTo("2 3"));
     }
 
     [Test]
-    public void New_information_is_sent_immediately_and_replaces_a_deferred_message([Values] bool hasEntries)
+    public void NewInformation_IsSentImmediately_AndReplacesADeferredMessage([Values] bool hasEntries)
     {
         Ask(2);
         Assert.That(_spare.TryHold(3, hasEntries
@@ -71,10 +71,10 @@ public sealed class ThriftyReadQuorumTests
     }
 
     [Test]
-    public void A_stopped_clock_defers_nothing() => Assert.That(_spare.TryHold(3, Heartbeat(2)), Is.False);
+    public void AStoppedClock_DefersNothing() => Assert.That(_spare.TryHold(3, Heartbeat(2)), Is.False);
 
     [Test]
-    public void Nothing_is_sent_once_the_term_is_over()
+    public void Nothing_IsSentOnceTheTermIsOver()
     {
         Ask(2);
         _spare.Reset();

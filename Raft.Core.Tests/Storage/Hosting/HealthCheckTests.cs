@@ -10,7 +10,7 @@ namespace Raft.Core.Tests.Storage.Hosting;
 public sealed class HealthCheckTests
 {
     [Test]
-    public async Task A_node_is_ready_when_a_leader_answers_it()
+    public async Task ANode_IsReady_WhenALeaderAnswersIt()
     {
         await using TestCluster cluster = new(3);
         await cluster.StartAsync(0, 1);
@@ -30,7 +30,7 @@ public sealed class HealthCheckTests
 
     [TestCase("slow")]
     [TestCase("nearly full")]
-    public async Task A_node_that_serves_is_degraded_by_its_disk(string fault)
+    public async Task ANodeThatServes_IsDegradedByItsDisk(string fault)
     {
         using TemporaryDirectory directory = new();
         LimitedSpaceDisk disk = new(1L << 30);

@@ -16,7 +16,7 @@ public sealed class HostOptionsTests
     private static readonly string[] Needed = ["Directory=data", "Address=a.example:7000", "Members:0=a.example:7000"];
 
     [Test]
-    public void Configuration_strings_are_bound_to_options()
+    public void ConfigurationStrings_AreBoundToOptions()
     {
         RaftNodeOptions node = Read([.. Needed, "Members:1=b.example:7000", "Listen=0.0.0.0:7001", "Timeout=00:00:03",
             "ElectionTimeout=00:00:00.4", "SnapshotInterval=1000", "PassedOver:0=17", "SkippedEntries:0=9",
@@ -36,7 +36,7 @@ public sealed class HostOptionsTests
     }
 
     [Test]
-    public void Unset_options_keep_their_defaults()
+    public void UnsetOptions_KeepTheirDefaults()
     {
         RaftNodeOptions plain = new() { Directory = "data", Address = "a.example:7000" };
         Assert.That($"{Read(Needed)}", Is.EqualTo($"{plain}"));
@@ -52,17 +52,17 @@ public sealed class HostOptionsTests
     [TestCase("ApplicationVersion=-1", "ApplicationVersion")]
     [TestCase("Listen=7000", "0.0.0.0:7000")]
     [TestCase("KeyFile=node.key", "CertificateFile")]
-    public void Invalid_values_are_refused(string setting, string message) => Assert.That(
+    public void InvalidValues_AreRefused(string setting, string message) => Assert.That(
         () => Read([.. Needed, setting]), Throws.InstanceOf<ArgumentException>().With.Message.Contains(message));
 
     /// <summary>Without members a node would bootstrap its own cluster.</summary>
     [TestCase("Members=a.example:7000,b.example:7000")]
     [TestCase("Member:0=a.example:7000")]
-    public void Members_that_are_not_a_list_are_refused(string setting) => Assert.That(
+    public void MembersThatAreNotAList_AreRefused(string setting) => Assert.That(
         () => Read([.. Needed[..2], setting]), Throws.ArgumentException.With.Message.Contains("Members"));
 
     [Test]
-    public void Certificates_come_from_files()
+    public void Certificates_ComeFromFiles()
     {
         using TemporaryDirectory directory = new();
         using X509Certificate2 authority = TestCertificates.Authority();
@@ -80,7 +80,7 @@ public sealed class HostOptionsTests
     }
 
     [Test]
-    public void Code_can_set_options_that_configuration_cannot_express()
+    public void Code_CanSetOptionsThatConfigurationCannotExpress()
     {
         RaftHostOptions host = new()
         {

@@ -12,7 +12,7 @@ namespace Raft.Core.Tests.Storage.Hosting;
 public sealed class HostedNodeTests
 {
     [Test]
-    public async Task A_node_runs_as_long_as_its_host()
+    public async Task ANode_RunsAsLongAsItsHost()
     {
         using TemporaryDirectory directory = new();
         using IHost host = Build(directory.Path, TestCluster.FreeAddresses(1));
@@ -32,7 +32,7 @@ public sealed class HostedNodeTests
     }
 
     [Test]
-    public async Task A_host_can_have_several_named_nodes()
+    public async Task AHost_CanHaveSeveralNamedNodes()
     {
         using TemporaryDirectory directory = new();
         string[] addresses = TestCluster.FreeAddresses(2);
@@ -60,7 +60,7 @@ public sealed class HostedNodeTests
     }
 
     [Test]
-    public async Task The_leader_transfers_leadership_when_its_host_stops()
+    public async Task TheLeader_TransfersLeadership_WhenItsHostStops()
     {
         using TemporaryDirectory directory = new();
         using LogLines log = new();
@@ -93,7 +93,7 @@ public sealed class HostedNodeTests
     }
 
     [Test]
-    public async Task A_failed_node_stops_its_host()
+    public async Task AFailedNode_StopsItsHost()
     {
         using TemporaryDirectory directory = new();
         using IHost host = Build(directory.Path, TestCluster.FreeAddresses(1));
@@ -103,7 +103,7 @@ public sealed class HostedNodeTests
     }
 
     [Test]
-    public async Task A_host_can_be_configured_to_outlive_its_failed_node()
+    public async Task AHost_CanBeConfiguredToOutliveItsFailedNode()
     {
         using TemporaryDirectory directory = new();
         using IHost host = Build(directory.Path, TestCluster.FreeAddresses(1), stopsHost: false);
@@ -115,7 +115,7 @@ public sealed class HostedNodeTests
     }
 
     [Test]
-    public async Task A_test_double_registered_for_the_node_is_not_replaced()
+    public async Task ATestDoubleRegisteredForTheNode_IsNotReplaced()
     {
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(1, _ => new TestCounters());
         foreach (IRaftNode<long> node in new IRaftNode<long>[] { new FakeNode(), cluster[0] })
@@ -133,7 +133,7 @@ public sealed class HostedNodeTests
     }
 
     [Test]
-    public async Task A_host_does_not_start_without_its_node()
+    public async Task AHost_DoesNotStartWithoutItsNode()
     {
         using TemporaryDirectory directory = new();
         string[] addresses = TestCluster.FreeAddresses(2);
@@ -145,7 +145,7 @@ public sealed class HostedNodeTests
     }
 
     [Test]
-    public async Task A_service_registered_before_the_node_can_prepare_its_directory_and_use_it()
+    public async Task AServiceRegisteredBeforeTheNode_CanPrepareItsDirectoryAndUseIt()
     {
         using MemoryStream backup = await BackUpAsync(10);
         using TemporaryDirectory directory = new();
@@ -165,7 +165,7 @@ public sealed class HostedNodeTests
     }
 
     [Test]
-    public async Task A_stopping_host_finishes_the_calls_in_flight([Values] bool isLeader)
+    public async Task AStoppingHost_FinishesTheCallsInFlight([Values] bool isLeader)
     {
         using TemporaryDirectory directory = new();
         string[] addresses = TestCluster.FreeAddresses(3);
@@ -184,7 +184,7 @@ public sealed class HostedNodeTests
     }
 
     [Test]
-    public async Task The_shutdown_timeout_of_the_host_ends_the_wait_for_calls()
+    public async Task TheShutdownTimeoutOfTheHost_EndsTheWaitForCalls()
     {
         using TemporaryDirectory directory = new();
         using IHost host = Build(directory.Path, TestCluster.FreeAddresses(1));
@@ -201,7 +201,7 @@ public sealed class HostedNodeTests
 
     /// <summary>The node with the lowest address is the one that would bootstrap an empty cluster.</summary>
     [Test]
-    public async Task A_backup_is_restored_with_the_settings_of_the_host([Values(0, 2)] int first)
+    public async Task ABackup_IsRestoredWithTheSettingsOfTheHost([Values(0, 2)] int first)
     {
         using MemoryStream backup = await BackUpAsync(10);
         using TemporaryDirectory directory = new();

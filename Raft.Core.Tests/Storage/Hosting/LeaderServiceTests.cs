@@ -12,7 +12,7 @@ public sealed class LeaderServiceTests
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(20);
 
     [Test]
-    public async Task The_work_moves_with_the_leadership_and_ends_with_the_node()
+    public async Task TheWork_MovesWithTheLeadership_AndEndsWithTheNode()
     {
         await using RaftTestCluster<NoState> cluster = await StartAsync(3);
         Channel<(int Node, long Term, CancellationToken Ended)> runs =
@@ -35,7 +35,7 @@ public sealed class LeaderServiceTests
     }
 
     [Test]
-    public async Task The_work_is_retried_after_an_unavailable_cluster_but_not_after_its_own_fault()
+    public async Task TheWork_IsRetriedAfterAnUnavailableCluster_ButNotAfterItsOwnFault()
     {
         await using RaftTestCluster<NoState> cluster = await StartAsync(1);
         int runs = 0;
@@ -47,7 +47,7 @@ public sealed class LeaderServiceTests
     }
 
     [Test]
-    public async Task Stopping_the_service_cancels_the_work()
+    public async Task StoppingTheService_CancelsTheWork()
     {
         await using RaftTestCluster<NoState> cluster = await StartAsync(1);
         TaskCompletionSource begun = new();
@@ -63,7 +63,7 @@ public sealed class LeaderServiceTests
     }
 
     [Test]
-    public async Task A_planned_change_of_the_leader_waits_for_the_work(
+    public async Task APlannedChangeOfTheLeader_WaitsForTheWork(
         [Values("hand over", "take over", "demote", "leave", "stop")] string change)
     {
         await using RaftTestCluster<NoState> cluster = await StartAsync(3);
@@ -94,7 +94,7 @@ public sealed class LeaderServiceTests
     }
 
     [Test]
-    public async Task Work_that_hands_over_does_not_wait_for_itself()
+    public async Task WorkThatHandsOver_DoesNotWaitForItself()
     {
         await using RaftTestCluster<NoState> cluster = await StartAsync(3);
         RaftNode<NoState> leader = cluster[await cluster.LeaderAsync()];
@@ -104,7 +104,7 @@ public sealed class LeaderServiceTests
     }
 
     [Test]
-    public async Task A_pause_abandons_work_that_does_not_end_and_holds_back_new_work()
+    public async Task APause_AbandonsWorkThatDoesNotEnd_AndHoldsBackNewWork()
     {
         using LogLines log = new();
         using CancellationTokenSource stuck = new(), next = new();

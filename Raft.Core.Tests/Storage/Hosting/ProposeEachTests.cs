@@ -9,7 +9,7 @@ public sealed class ProposeEachTests
 {
     /// <summary>Each node proposes; the leader stops in the middle of the second batch.</summary>
     [Test]
-    public async Task Results_come_in_the_order_of_the_entries()
+    public async Task Results_ComeInTheOrderOfTheEntries()
     {
         await using TestCluster cluster = new(3);
         await cluster.StartAsync(0, 1, 2);
@@ -31,7 +31,7 @@ public sealed class ProposeEachTests
 
     /// <summary>At first there is no leader; then the proposals exceed the capacity.</summary>
     [Test]
-    public async Task Results_stay_in_order_during_bootstrap_and_under_backpressure()
+    public async Task Results_StayInOrderDuringBootstrapAndUnderBackpressure()
     {
         await using TestCluster cluster = new(3);
         cluster.Options = cluster.Options with
@@ -46,7 +46,7 @@ public sealed class ProposeEachTests
     }
 
     [Test]
-    public async Task Each_entry_has_its_own_outcome()
+    public async Task EachEntry_HasItsOwnOutcome()
     {
         Task<long>[] answers = new FakeNode().ProposeEach([new byte[] { 1 }, new byte[2], new byte[] { 3 }]);
         Assert.That((await answers[0], await answers[2]), Is.EqualTo((2, 6)));

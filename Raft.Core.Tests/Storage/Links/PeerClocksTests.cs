@@ -23,7 +23,7 @@ internal sealed class PeerClocksTests
     }
 
     [Test]
-    public void A_few_seconds_of_skew_are_tolerated()
+    public void AFewSecondsOfSkew_AreTolerated()
     {
         Hear(2, 4_900);
         Hear(3, -4_900);
@@ -33,7 +33,7 @@ internal sealed class PeerClocksTests
     }
 
     [Test]
-    public void The_majority_decides_which_clock_is_right()
+    public void TheMajority_DecidesWhichClockIsRight()
     {
         Hear(2, -Hour);
         Hear(3, -Hour + 700);
@@ -44,7 +44,7 @@ internal sealed class PeerClocksTests
     }
 
     [Test]
-    public void One_wrong_peer_clock_is_reported_and_changes_nothing()
+    public void OneWrongPeerClock_IsReported_AndChangesNothing()
     {
         Hear(2, Hour);
         Hear(3, 0);
@@ -53,7 +53,7 @@ internal sealed class PeerClocksTests
     }
 
     [Test]
-    public void A_wrong_wall_clock_and_its_correction_are_noticed_at_once()
+    public void AWrongWallClockAndItsCorrection_AreNoticedAtOnce()
     {
         for (int node = 2; node <= 5; node++)
             Hear(node, 100);
@@ -67,7 +67,7 @@ internal sealed class PeerClocksTests
     }
 
     [Test]
-    public void Nodes_too_old_to_report_their_time_count_as_agreeing()
+    public void NodesTooOldToReportTheirTime_CountAsAgreeing()
     {
         for (int node = 2; node <= 5; node++)
             _clocks.Record(node, 0, _members);

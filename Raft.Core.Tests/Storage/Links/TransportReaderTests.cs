@@ -23,7 +23,7 @@ internal sealed class TransportReaderTests
         field ??= new PipeTransport(new MemoryTransport(_pipe.Reader, new Pipe().Writer)).Reader;
 
     [Test]
-    public async Task A_message_within_one_read_is_not_copied()
+    public async Task AMessageWithinOneRead_IsNotCopied()
     {
         Memory<byte> segment = _pipe.Writer.GetMemory(3);
         _pipe.Writer.Advance(3);
@@ -33,7 +33,7 @@ internal sealed class TransportReaderTests
     }
 
     [Test]
-    public async Task Any_sequence_of_reads_and_consumes_sees_the_stream([Range(1, 8)] int seed)
+    public async Task AnySequenceOfReadsAndConsumes_SeesTheStream([Range(1, 8)] int seed)
     {
         Random random = new(seed);
         byte[] stream = new byte[Megabyte];
@@ -63,7 +63,7 @@ internal sealed class TransportReaderTests
 
     /// <summary>A request with many small arguments always needs only a little more than has arrived.</summary>
     [Test]
-    public async Task A_large_message_is_moved_a_bounded_number_of_times([Values] bool isLengthKnown)
+    public async Task ALargeMessage_IsMovedABoundedNumberOfTimes([Values] bool isLengthKnown)
     {
         const int length = 16 * Megabyte;
         byte[] piece = new byte[4000];
@@ -85,7 +85,7 @@ internal sealed class TransportReaderTests
     }
 
     [Test]
-    public async Task Both_kinds_of_socket_transfer_a_large_message_and_its_end([Values] bool avoidsSocketLoop)
+    public async Task BothKindsOfSocket_TransferALargeMessageAndItsEnd([Values] bool avoidsSocketLoop)
     {
         using Socket listener = new(SocketType.Stream, ProtocolType.Tcp);
         listener.Bind(new IPEndPoint(IPAddress.Loopback, 0));
@@ -142,7 +142,7 @@ internal sealed class TransportReaderTests
     }
 
     [Test]
-    public async Task A_pending_read_ahead_keeps_the_order_and_no_large_buffer([Values] bool avoidsSocketLoop)
+    public async Task APendingReadAhead_KeepsTheOrderAndNoLargeBuffer([Values] bool avoidsSocketLoop)
     {
         TimeSpan limit = TimeSpan.FromSeconds(30);
         using Socket listener = new(SocketType.Stream, ProtocolType.Tcp);

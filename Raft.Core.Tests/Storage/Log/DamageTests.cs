@@ -19,7 +19,7 @@ internal sealed class DamageTests
     ];
 
     [Test]
-    public void A_corrupt_last_record_is_truncated_and_reported()
+    public void ACorruptLastRecord_IsTruncatedAndReported()
     {
         FaultyDisk disk = Run(OneByOne);
         long offset = SegmentContent.RecordsOf(disk, First)[^1].Position.Offset;
@@ -36,7 +36,7 @@ internal sealed class DamageTests
 
     [Test]
     [LongInGate]
-    public void A_corrupt_record_in_the_middle_prevents_startup()
+    public void ACorruptRecordInTheMiddle_PreventsStartup()
     {
         FaultyDisk disk = Run(OneByOne);
         LogRecord[] records = SegmentContent.RecordsOf(disk, First);
@@ -56,7 +56,7 @@ internal sealed class DamageTests
     }
 
     [Test]
-    public void A_cleanly_stopped_or_idle_log_tolerates_no_corruption([Values(Verb.Restart, Verb.Idle)] Verb end)
+    public void ACleanlyStoppedOrIdleLog_ToleratesNoCorruption([Values(Verb.Restart, Verb.Idle)] Verb end)
     {
         FaultyDisk disk = Run([new(Verb.Append, 3), new(end)]);
         LogRecord[] records = SegmentContent.RecordsOf(disk, First);
@@ -70,7 +70,7 @@ internal sealed class DamageTests
     }
 
     [Test]
-    public void A_short_file_is_accepted_only_if_it_ends_in_its_last_record()
+    public void AShortFile_IsAccepted_OnlyIfItEndsInItsLastRecord()
     {
         FaultyDisk disk = Run([new(Verb.Append, 5, 900), new(Verb.Sync), new(Verb.Append, 1, 600), new(Verb.Sync)]);
         LogRecord[] records = SegmentContent.RecordsOf(disk, Second);
@@ -99,7 +99,7 @@ internal sealed class DamageTests
     [TestCase(RecordKind.Compact, 0, 0)]
     [TestCase(RecordKind.Start, 2, 2)]
     [TestCase(RecordKind.Start, 3, 3, 2)]
-    public void An_intact_record_that_does_not_fit_prevents_startup(RecordKind kind, int term, int index, int @base = 1)
+    public void AnIntactRecordThatDoesNotFit_PreventsStartup(RecordKind kind, int term, int index, int @base = 1)
     {
         FaultyDisk disk = Run([.. OneByOne, new(Verb.Snapshot, 2), new(Verb.Sync)]);
         LogPosition end = SegmentContent.RecordsOf(disk, First)[^1].End;
@@ -115,7 +115,7 @@ internal sealed class DamageTests
     [TestCase("log.0000000001", 8, 60, "format 9")]
     [TestCase("log.0000000001", 12, 60, "segment 9")]
     [TestCase("raft.meta", 8, 76, "format 9")]
-    public void An_intact_header_that_does_not_fit_prevents_startup(string name, int field, int length, string message)
+    public void AnIntactHeaderThatDoesNotFit_PreventsStartup(string name, int field, int length, string message)
     {
         FaultyDisk disk = Run(OneByOne);
         FaultyFile file = disk[$"/data/{name}"];
@@ -125,7 +125,7 @@ internal sealed class DamageTests
     }
 
     [Test]
-    public void An_entry_that_is_damaged_after_startup_is_never_returned([Values(0, 6, 8, 24, 48, 99)] int at)
+    public void AnEntryThatIsDamagedAfterStartup_IsNeverReturned([Values(0, 6, 8, 24, 48, 99)] int at)
     {
         FaultyDisk disk = Run([new(Verb.Append, 1, 100), new(Verb.Sync)]);
         using DataDirectory directory = DataDirectory.Open("/data", disk);
@@ -141,7 +141,7 @@ internal sealed class DamageTests
 
     [TestCase(RecordKind.Mark, LogRecord.StartPayloadSize)]
     [TestCase(RecordKind.Start, LogRecord.StartPayloadSize + 1)]
-    public void A_log_that_does_not_begin_with_a_start_record_prevents_startup(RecordKind kind, int length)
+    public void ALogThatDoesNotBeginWithAStartRecord_PreventsStartup(RecordKind kind, int length)
     {
         FaultyDisk disk = Run([]);
         Write(disk, new LogRecord(new LogPosition(1, SegmentFile.HeaderSize), default, default, 0, kind, length));
@@ -150,7 +150,7 @@ internal sealed class DamageTests
 
     /// <summary>The abandoned scan might have found proof that the tail was durable.</summary>
     [Test]
-    public void A_tail_that_takes_too_long_to_scan_prevents_startup([Values(16, 17)] int headers)
+    public void ATailThatTakesTooLongToScan_PreventsStartup([Values(16, 17)] int headers)
     {
         FaultyDisk disk = Run(OneByOne);
         LogPosition end = SegmentContent.RecordsOf(disk, First)[^1].End;
@@ -166,7 +166,7 @@ internal sealed class DamageTests
     }
 
     [Test]
-    public void A_torn_tail_is_cleared_beyond_a_gap()
+    public void ATornTail_IsClearedBeyondAGap()
     {
         FaultyDisk disk = Run(OneByOne);
         disk[First].Write([1], 200_000);
@@ -175,7 +175,7 @@ internal sealed class DamageTests
     }
 
     [Test]
-    public void A_record_that_is_replaced_or_cut_after_startup_ends_the_readable_entries(
+    public void ARecordThatIsReplacedOrCutAfterStartup_EndsTheReadableEntries(
         [Values("term", "kind", "cut before", "cut header", "cut payload")] string change, [Values] bool prefetches)
     {
         FaultyDisk disk = Run([new(Verb.Append), new(Verb.Idle), new(Verb.Append, 2), new(Verb.Sync)]);
@@ -195,7 +195,7 @@ internal sealed class DamageTests
     }
 
     [Test]
-    public void A_file_that_shrinks_during_a_scan_ends_the_scan()
+    public void AFileThatShrinksDuringAScan_EndsTheScan()
     {
         FaultyDisk disk = Run([new(Verb.Append, 1, RecordReader.WindowSize), new(Verb.Sync)]);
         long offset = SegmentContent.RecordsOf(disk, First)[^1].Position.Offset;
@@ -206,7 +206,7 @@ internal sealed class DamageTests
     }
 
     [Test]
-    public void A_missing_segment_prevents_startup()
+    public void AMissingSegment_PreventsStartup()
     {
         FaultyDisk disk = Run([new(Verb.Append, 30, 900), new(Verb.Sync)]);
         string[] segments = [.. disk.Paths.Where(path => path.StartsWith("/data/log.", StringComparison.Ordinal))];
@@ -220,7 +220,7 @@ internal sealed class DamageTests
     }
 
     [Test]
-    public void A_log_of_another_node_or_cluster_is_refused_with_a_clear_error()
+    public void ALogOfAnotherNodeOrCluster_IsRefusedWithAClearError()
     {
         FaultyDisk disk = Run(OneByOne);
         using DataDirectory directory = DataDirectory.Open("/data", disk);
@@ -236,7 +236,7 @@ internal sealed class DamageTests
     }
 
     [Test]
-    public void Metadata_survives_one_corrupt_copy_but_not_two()
+    public void Metadata_SurvivesOneCorruptCopy_ButNotTwo()
     {
         FaultyDisk disk = Run([new(Verb.Vote, 1), new(Verb.Vote, 3)]);
         foreach (int copy in (int[])[0, 4096])
@@ -257,7 +257,7 @@ internal sealed class DamageTests
 
     /// <summary>For any file content, startup ends promptly, with a log or with an error that names a file.</summary>
     [FsCheck.NUnit.Property(MaxTest = 400)]
-    public Property Files_of_any_content_are_refused_or_read(int seed) => Prop.ToProperty(() =>
+    public Property FilesOfAnyContent_AreRefusedOrRead(int seed) => Prop.ToProperty(() =>
     {
         Random random = new(seed);
         FaultyDisk disk = Run([

@@ -20,7 +20,7 @@ internal sealed class FailingDiskTests
     ];
 
     [Test]
-    public void A_failure_at_any_step_loses_nothing_that_was_acknowledged_before_or_after_the_restart(
+    public void AFailureAtAnyStep_LosesNothingThatWasAcknowledgedBeforeOrAfterTheRestart(
         [Values(CrashKind.Lost, CrashKind.Torn, CrashKind.Kept)] CrashKind kind)
     {
         int steps = new CrashExplorer(Workload, kind, 1).CountSteps();
@@ -42,7 +42,7 @@ internal sealed class FailingDiskTests
     }
 
     [Test]
-    public void After_a_failure_nothing_is_reported_durable_and_nothing_written()
+    public void AfterAFailure_NothingIsReportedDurableAndNothingWritten()
     {
         FaultyDisk disk = new();
         StorageNode node = new(disk);
@@ -66,7 +66,7 @@ internal sealed class FailingDiskTests
     }
 
     [Test]
-    public void A_full_disk_is_reported()
+    public void AFullDisk_IsReported()
     {
         FaultyDisk disk = new();
         StorageNode node = new(disk);
@@ -82,7 +82,7 @@ internal sealed class FailingDiskTests
     /// Otherwise the log would have a gap in place of the first batch, and the later batch would be lost.
     /// </summary>
     [Test]
-    public void Writes_do_not_resume_when_a_full_disk_has_free_space_again()
+    public void Writes_DoNotResume_WhenAFullDiskHasFreeSpaceAgain()
     {
         FaultyDisk disk = new();
         StorageNode node = new(disk);
@@ -98,7 +98,7 @@ internal sealed class FailingDiskTests
 
     [TestCase(4095, 0)]
     [TestCase(4096, 1)]
-    public void The_log_does_not_grow_into_its_reserve(long free, long durable)
+    public void TheLog_DoesNotGrowIntoItsReserve(long free, long durable)
     {
         FaultyDisk disk = new();
         using DataDirectory directory = DataDirectory.Open("/data", disk);
@@ -111,7 +111,7 @@ internal sealed class FailingDiskTests
 
     [Test]
     [Category("Threads")]
-    public async Task A_failed_log_can_be_closed_by_its_own_thread()
+    public async Task AFailedLog_CanBeClosedByItsOwnThread()
     {
         FaultyDisk disk = new();
         using DataDirectory directory = DataDirectory.Open("/data", disk);
@@ -129,7 +129,7 @@ internal sealed class FailingDiskTests
     }
 
     [Test]
-    public void A_segment_whose_preallocation_failed_is_begun_again()
+    public void ASegmentWhosePreallocationFailed_IsBegunAgain()
     {
         FaultyDisk disk = new();
         StorageNode node = new(disk);
@@ -141,7 +141,7 @@ internal sealed class FailingDiskTests
     }
 
     [Test]
-    public void A_failed_write_of_the_vote_is_permanent()
+    public void AFailedWriteOfTheVote_IsPermanent()
     {
         FaultyDisk disk = new();
         using DataDirectory directory = DataDirectory.Open("/data", disk);
@@ -156,7 +156,7 @@ internal sealed class FailingDiskTests
 
     [Test]
     [Platform(Exclude = "Win", Reason = "Windows does not delete a directory with open files.")]
-    public void A_deleted_directory_is_reported()
+    public void ADeletedDirectory_IsReported()
     {
         using TemporaryDirectory temporary = new();
         using DataDirectory directory = DataDirectory.Open(temporary["node"], new PosixDisk());

@@ -35,7 +35,7 @@ internal sealed class GeneratedWorkloadTests
     private static readonly Arbitrary<Operation[]> Workloads = Arb.From(Operations.ArrayOf(), ScheduleProperty.Shorten);
 
     [FsCheck.NUnit.Property(MaxTest = 60, EndSize = 25)]
-    public Property A_power_cut_loses_nothing_acknowledged(int seed) => Prop.ForAll(Workloads, workload =>
+    public Property APowerCut_LosesNothingAcknowledged(int seed) => Prop.ForAll(Workloads, workload =>
     {
         Random random = new(seed);
         bool fillsFiles = random.Next(2) == 0;

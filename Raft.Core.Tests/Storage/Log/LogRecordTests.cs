@@ -8,7 +8,7 @@ namespace Raft.Core.Tests.Storage.Log;
 internal sealed class LogRecordTests
 {
     [Test]
-    public void A_record_header_is_valid_only_at_its_own_position()
+    public void ARecordHeader_IsValidOnlyAtItsOwnPosition()
     {
         LogPosition place = new(2, 4096);
         LogRecord record = new(place, default, new EntryId(1, 1), 0, RecordKind.Application, 0);
@@ -21,7 +21,7 @@ internal sealed class LogRecordTests
 
     [TestCase(-1, 1)]
     [TestCase(1, -1)]
-    public void A_header_with_a_negative_term_or_index_is_invalid(int term, int index)
+    public void AHeaderWithANegativeTermOrIndex_IsInvalid(int term, int index)
     {
         LogPosition place = new(2, 4096);
         byte[] head = new byte[LogRecord.HeadSize];

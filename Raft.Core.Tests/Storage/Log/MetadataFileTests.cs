@@ -8,7 +8,7 @@ namespace Raft.Core.Tests.Storage.Log;
 internal sealed class MetadataFileTests
 {
     [Test]
-    public void A_vote_in_a_new_file_survives_a_power_cut()
+    public void AVoteInANewFile_SurvivesAPowerCut()
     {
         FaultyDisk disk = new();
         Metadata voted;
@@ -26,7 +26,7 @@ internal sealed class MetadataFileTests
     }
 
     [Test]
-    public void A_file_that_is_closed_or_has_failed_is_not_reported_as_damaged([Values] bool isClosed)
+    public void AFileThatIsClosedOrHasFailed_IsNotReportedAsDamaged([Values] bool isClosed)
     {
         FaultyDisk disk = new();
         using MetadataFile file = MetadataFile.Open(DataDirectory.Open("/data", disk));
@@ -42,7 +42,7 @@ internal sealed class MetadataFileTests
     }
 
     [Test]
-    public void A_damaged_file_is_not_left_open()
+    public void ADamagedFile_IsNotLeftOpen()
     {
         FaultyDisk disk = new();
         using DataDirectory directory = DataDirectory.Open("/data", disk);
@@ -55,7 +55,7 @@ internal sealed class MetadataFileTests
     }
 
     [Test]
-    public void A_cluster_id_that_does_not_fit_is_refused()
+    public void AClusterIdThatDoesNotFit_IsRefused()
     {
         FaultyDisk disk = new();
         using MetadataFile file = MetadataFile.Open(DataDirectory.Open("/data", disk));

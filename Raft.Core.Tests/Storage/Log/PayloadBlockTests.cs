@@ -16,7 +16,7 @@ internal sealed class PayloadBlockTests
     }
 
     [Test]
-    public void The_log_keeps_a_block_alive_until_it_evicts_the_entry([Values(10, 70_000)] int size)
+    public void TheLog_KeepsABlockAlive_UntilItEvictsTheEntry([Values(10, 70_000)] int size)
     {
         using DataDirectory directory = DataDirectory.Open("/data", new FaultyDisk());
         using RaftLog log = RaftLog.Open(directory, StorageNode.Options with { MaxCacheBytes = 0 });
@@ -33,7 +33,7 @@ internal sealed class PayloadBlockTests
     }
 
     [Test]
-    public void Payloads_are_packed_contiguously()
+    public void Payloads_ArePackedContiguously()
     {
         PayloadBlock block = PayloadBlock.Rent();
         ReadOnlyMemory<byte> first = block.Append([1, 2, 3]);

@@ -74,13 +74,13 @@ internal sealed class PowerCutTests
 
     [Test]
     [LongInGate(DefaultCases = 1)]
-    public void Torn_writes_lose_nothing_acknowledged(
+    public void TornWrites_LoseNothingAcknowledged(
         [Values(nameof(Appends), nameof(SnapshotsTaken), nameof(Votes))] string workload) =>
-        A_power_cut_loses_nothing_acknowledged_and_leaves_no_partial_write(workload, CrashKind.Torn);
+        APowerCut_LosesNothingAcknowledged_AndLeavesNoPartialWrite(workload, CrashKind.Torn);
 
     [Category("Long")]
     [Test]
-    public void A_power_cut_loses_nothing_acknowledged_and_leaves_no_partial_write(
+    public void APowerCut_LosesNothingAcknowledged_AndLeavesNoPartialWrite(
         [ValueSource(nameof(Workloads))] string workload, [Values(CrashKind.Lost, CrashKind.Torn)] CrashKind kind)
     {
         bool fillsFiles = workload != nameof(SegmentsFillUp) || kind is CrashKind.Lost or CrashKind.Killed;
@@ -92,10 +92,10 @@ internal sealed class PowerCutTests
     [Category("Long")]
     [Test]
     [Category("Nightly")]
-    public void Other_kinds_of_crash_lose_nothing_acknowledged(
+    public void OtherKindsOfCrash_LoseNothingAcknowledged(
         [ValueSource(nameof(Workloads))] string workload,
         [Values(CrashKind.Kept, CrashKind.NamesOnly, CrashKind.Killed, CrashKind.DataOnly)] CrashKind kind) =>
-        A_power_cut_loses_nothing_acknowledged_and_leaves_no_partial_write(workload, kind);
+        APowerCut_LosesNothingAcknowledged_AndLeavesNoPartialWrite(workload, kind);
 
     private static Operation[] Workload(string name) => name switch
     {

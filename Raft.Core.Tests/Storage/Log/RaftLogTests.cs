@@ -21,7 +21,7 @@ internal sealed class RaftLogTests
     /// each the log must give the same entries as the list, whether they are in memory or on file.
     /// </summary>
     [FsCheck.NUnit.Property(MaxTest = 60, EndSize = 30)]
-    public Property The_log_behaves_like_a_list() => Prop.ForAll(Arb.From(Steps.ArrayOf()), steps =>
+    public Property TheLog_BehavesLikeAList() => Prop.ForAll(Arb.From(Steps.ArrayOf()), steps =>
     {
         FaultyDisk disk = new();
         using DataDirectory directory = DataDirectory.Open("/data", disk);
@@ -79,7 +79,7 @@ internal sealed class RaftLogTests
     });
 
     [Test]
-    public void Size_and_time_of_a_large_entry_are_known_without_reading_it()
+    public void SizeAndTimeOfALargeEntry_AreKnownWithoutReadingIt()
     {
         FaultyDisk disk = new();
         using DataDirectory directory = DataDirectory.Open("/data", disk);
@@ -97,7 +97,7 @@ internal sealed class RaftLogTests
     }
 
     [Test]
-    public void Compaction_releases_entries_a_chunk_at_a_time()
+    public void Compaction_ReleasesEntriesAChunkAtATime()
     {
         const int chunk = 1024;
         const int chunks = 4;
@@ -137,7 +137,7 @@ internal sealed class RaftLogTests
     }
 
     [Test]
-    public void Evicted_entries_are_read_back()
+    public void EvictedEntries_AreReadBack()
     {
         using DataDirectory directory = DataDirectory.Open("/data", new FaultyDisk());
         using RaftLog log = RaftLog.Open(directory, StorageNode.Options with { MaxCacheBytes = 1000 });
@@ -154,7 +154,7 @@ internal sealed class RaftLogTests
     }
 
     [Test]
-    public void A_reset_by_a_snapshot_discards_entries_that_were_read_back()
+    public void AResetByASnapshot_DiscardsEntriesThatWereReadBack()
     {
         using DataDirectory directory = DataDirectory.Open("/data", new FaultyDisk());
         using RaftLog log = RaftLog.Open(directory, StorageNode.Options with { MaxCacheBytes = 1 });
@@ -173,7 +173,7 @@ internal sealed class RaftLogTests
     }
 
     [Test]
-    public void Replicated_applied_and_durable_entries_are_evicted_except_the_newest()
+    public void ReplicatedAppliedAndDurableEntries_AreEvictedExceptTheNewest()
     {
         using DataDirectory directory = DataDirectory.Open("/data", new FaultyDisk());
         using RaftLog log = RaftLog.Open(directory, StorageNode.Options with { MaxCacheBytes = long.MaxValue });
@@ -195,7 +195,7 @@ internal sealed class RaftLogTests
     }
 
     [Test]
-    public void Sizes_of_evicted_entries_are_known_without_reading_each()
+    public void SizesOfEvictedEntries_AreKnownWithoutReadingEach()
     {
         FaultyDisk disk = new();
         using DataDirectory directory = DataDirectory.Open("/data", disk);
@@ -216,7 +216,7 @@ internal sealed class RaftLogTests
     }
 
     [Test]
-    public void A_large_entry_is_returned_alone_and_read_back_whole()
+    public void ALargeEntry_IsReturnedAloneAndReadBackWhole()
     {
         using DataDirectory directory = DataDirectory.Open("/data", new FaultyDisk());
         using RaftLog log = RaftLog.Open(directory, StorageNode.Options);
@@ -233,7 +233,7 @@ internal sealed class RaftLogTests
     }
 
     [Test]
-    public void A_noncontiguous_entry_is_refused()
+    public void ANoncontiguousEntry_IsRefused()
     {
         using DataDirectory directory = DataDirectory.Open("/data", new FaultyDisk());
         using RaftLog log = RaftLog.Open(directory, StorageNode.Options);
@@ -249,7 +249,7 @@ internal sealed class RaftLogTests
     /// An entry that is truncated and appended again must not count as durable through its first sync.
     /// </summary>
     [Test]
-    public void A_rewritten_entry_is_not_durable_until_it_is_synced_again()
+    public void ARewrittenEntry_IsNotDurable_UntilItIsSyncedAgain()
     {
         using DataDirectory directory = DataDirectory.Open("/data", new FaultyDisk());
         using RaftLog log = RaftLog.Open(directory, StorageNode.Options);
@@ -268,7 +268,7 @@ internal sealed class RaftLogTests
     }
 
     [Test]
-    public void Without_fsync_entries_count_as_durable_once_written()
+    public void WithoutFsync_EntriesCountAsDurableOnceWritten()
     {
         FaultyDisk disk = new();
         using DataDirectory directory = DataDirectory.Open("/data", disk);
@@ -287,7 +287,7 @@ internal sealed class RaftLogTests
     /// Compaction frees what it covers. The remaining size counts only what the next compaction could free.
     /// </summary>
     [Test]
-    public void Compaction_reduces_the_size_and_deletes_files()
+    public void Compaction_ReducesTheSize_AndDeletesFiles()
     {
         FaultyDisk disk = new();
         using DataDirectory directory = DataDirectory.Open("/data", disk);
@@ -307,7 +307,7 @@ internal sealed class RaftLogTests
     }
 
     [Test]
-    public void A_batch_of_over_eight_megabytes_is_synced_in_pieces([Values] bool fsync)
+    public void ABatchOfOverEightMegabytes_IsSyncedInPieces([Values] bool fsync)
     {
         FaultyDisk disk = new();
         using DataDirectory directory = DataDirectory.Open("/data", disk);
@@ -321,7 +321,7 @@ internal sealed class RaftLogTests
     }
 
     [Test]
-    public void A_segment_that_is_ended_early_has_a_start_record_and_the_next_takes_any_entry()
+    public void ASegmentThatIsEndedEarly_HasAStartRecordAndTheNextTakesAnyEntry()
     {
         FaultyDisk disk = new();
         StorageNode node = new(disk);

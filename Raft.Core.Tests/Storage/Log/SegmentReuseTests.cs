@@ -47,7 +47,7 @@ internal sealed class SegmentReuseTests
     ];
 
     [Test]
-    public void An_obsolete_segment_is_reused_as_the_next_one()
+    public void AnObsoleteSegment_IsReusedAsTheNextOne()
     {
         FaultyDisk disk = new();
         StorageNode node = new(disk);
@@ -63,7 +63,7 @@ internal sealed class SegmentReuseTests
     }
 
     [Test]
-    public void Entries_in_a_reused_segment_survive_a_power_cut()
+    public void EntriesInAReusedSegment_SurviveAPowerCut()
     {
         FaultyDisk disk = new();
         StorageNode node = new(disk);
@@ -78,7 +78,7 @@ internal sealed class SegmentReuseTests
     /// The log's thread writes while another prepares the file, on a disk where renames are slow to be durable.
     /// </summary>
     [Test]
-    public void Entries_in_a_reused_segment_are_not_durable_before_its_rename()
+    public void EntriesInAReusedSegment_AreNotDurableBeforeItsRename()
     {
         using TemporaryDirectory temporary = new();
         using SlowRenameDisk disk = new(new PosixDisk());
@@ -139,7 +139,7 @@ internal sealed class SegmentReuseTests
     }
 
     [Test]
-    public void Spare_segments_are_deleted_when_disk_space_is_low()
+    public void SpareSegments_AreDeleted_WhenDiskSpaceIsLow()
     {
         FaultyDisk disk = new();
         StorageNode node = new(disk);
@@ -192,7 +192,7 @@ internal sealed class SegmentReuseTests
     }
 
     [Test]
-    public void Stale_data_in_a_reused_segment_is_not_a_torn_record()
+    public void StaleDataInAReusedSegment_IsNotATornRecord()
     {
         FaultyDisk disk = Reused(out long last);
         disk.Crash(CrashKind.Kept, new Random(1));
@@ -203,7 +203,7 @@ internal sealed class SegmentReuseTests
     }
 
     [Test]
-    public void A_torn_record_in_a_reused_segment_is_truncated()
+    public void ATornRecordInAReusedSegment_IsTruncated()
     {
         FaultyDisk disk = Reused(out long last);
         disk.Crash(CrashKind.Kept, new Random(1));
@@ -221,7 +221,7 @@ internal sealed class SegmentReuseTests
     /// Clients choose payloads, so one may contain bytes that look like a record of the segment that reuses the file.
     /// </summary>
     [Test]
-    public void A_payload_cannot_pass_for_a_record_of_a_later_segment()
+    public void APayload_CannotPassForARecordOfALaterSegment()
     {
         FaultyDisk disk = Reused(out long last);
         disk.Crash(CrashKind.Kept, new Random(1));
@@ -238,7 +238,7 @@ internal sealed class SegmentReuseTests
     }
 
     [Test]
-    public void An_older_release_refuses_a_reused_segment()
+    public void AnOlderRelease_RefusesAReusedSegment()
     {
         FaultyDisk disk = Reused(out _);
         byte[] content = disk[Segments(disk).Last()].Content();

@@ -10,7 +10,7 @@ namespace Raft.Core.Tests.Storage.Membership;
 public sealed class NodeMonitorTests
 {
     [Test]
-    public async Task A_dead_member_is_removed_once_it_has_a_successor()
+    public async Task ADeadMember_IsRemovedOnceItHasASuccessor()
     {
         using LogLines log = new();
         await using TestCluster cluster = TestCluster.WithShortTimeout(4);
@@ -34,7 +34,7 @@ public sealed class NodeMonitorTests
     }
 
     [Test]
-    public async Task A_node_on_a_copy_of_a_running_nodes_directory_stops()
+    public async Task ANodeOnACopyOfARunningNodesDirectory_Stops()
     {
         await using TestCluster cluster = TestCluster.WithShortTimeout(3);
         cluster.Options = cluster.Options with { Members = cluster.Addresses[..2] };
@@ -54,7 +54,7 @@ public sealed class NodeMonitorTests
     }
 
     [Test]
-    public async Task A_leader_with_a_wrong_clock_transfers_leadership()
+    public async Task ALeaderWithAWrongClock_TransfersLeadership()
     {
         using LogLines log = new();
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
@@ -71,7 +71,7 @@ public sealed class NodeMonitorTests
     [TestCase("raft.log")]
     [TestCase("raft.snapshot")]
     [TestCase("raft.meta")]
-    public async Task A_node_with_damaged_files_rejoins_a_healthy_cluster_under_a_new_id(string name)
+    public async Task ANodeWithDamagedFiles_RejoinsAHealthyClusterUnderANewId(string name)
     {
         await using TestCluster cluster = TestCluster.WithShortTimeout(3);
         int old = await DamageAsync(cluster, name);
@@ -86,7 +86,7 @@ public sealed class NodeMonitorTests
     }
 
     [Test]
-    public async Task Files_that_are_damaged_while_the_node_runs_are_replaced()
+    public async Task FilesThatAreDamagedWhileTheNodeRuns_AreReplaced()
     {
         using LogLines log = new();
         await using TestCluster cluster = new(1);
@@ -116,7 +116,7 @@ public sealed class NodeMonitorTests
     }
 
     [Test]
-    public async Task Damaged_files_stay_if_the_cluster_has_no_majority_without_them()
+    public async Task DamagedFiles_StayIfTheClusterHasNoMajorityWithoutThem()
     {
         await using TestCluster cluster = TestCluster.WithShortTimeout(3);
         await DamageAsync(cluster, "raft.snapshot");

@@ -21,7 +21,7 @@ public sealed class RoleTests
 
     [Test]
     [Category("Long")]
-    public async Task The_witness_stands_in_for_the_primary_which_gets_leadership_back()
+    public async Task TheWitness_StandsInForThePrimaryWhichGetsLeadershipBack()
     {
         await using RaftTestCluster<long> cluster = await StartAsync();
         Assert.That(await cluster[Reports].ProposeAsync(TestCounters.Add(1, 1)), Is.EqualTo(1));
@@ -38,7 +38,7 @@ public sealed class RoleTests
 
     [Test]
     [Category("Long")]
-    public async Task A_learner_has_no_vote_until_it_replaces_a_voter()
+    public async Task ALearner_HasNoVote_UntilItReplacesAVoter()
     {
         await using RaftTestCluster<long> cluster = await StartAsync();
         int learner = cluster[Reports].NodeId;
@@ -57,7 +57,7 @@ public sealed class RoleTests
 
     [Test]
     [Category("Long")]
-    public async Task A_witness_is_healthy_but_serves_no_data_and_keeps_its_role()
+    public async Task AWitness_IsHealthy_ButServesNoDataAndKeepsItsRole()
     {
         MemberRole? wrongRole = null;
         await using RaftTestCluster<long> cluster =
@@ -85,7 +85,7 @@ public sealed class RoleTests
 
     [Test]
     [Category("Long")]
-    public async Task A_witness_catches_up_by_a_snapshot_without_data_and_restarts_from_it()
+    public async Task AWitness_CatchesUpByASnapshotWithoutDataAndRestartsFromIt()
     {
         await using RaftTestCluster<long> cluster =
             await StartAsync(options => options with { Raft = options.Raft with { KeptEntries = 0 } });
@@ -112,7 +112,7 @@ public sealed class RoleTests
     }
 
     [Test]
-    public async Task No_learner_is_admitted_while_a_downgrade_is_possible()
+    public async Task NoLearner_IsAdmitted_WhileADowngradeIsPossible()
     {
         await using RaftTestCluster<long> cluster =
             await RaftTestCluster.StartAsync(
@@ -125,7 +125,7 @@ public sealed class RoleTests
 
     [TestCase(MemberRole.Learner, "")]
     [TestCase(MemberRole.Witness, "a:1 b:1")]
-    public void Only_a_voter_can_be_an_initial_member(MemberRole role, string members)
+    public void OnlyAVoter_CanBeAnInitialMember(MemberRole role, string members)
     {
         RaftNodeOptions options = new()
         {

@@ -26,7 +26,7 @@ internal sealed class SlowLeaderTests : IDisposable
     [TestCase("pauses 80 20", Category = Long)]
     [TestCase("pauses 600 1400", Category = Long)]
     [TestCase("loss 10", Category = Long)]
-    public void A_slow_leader_is_replaced_in_one_election(string fault)
+    public void ASlowLeader_IsReplacedInOneElection(string fault)
     {
         Start();
         _cluster.Limp(_cluster[1], fault);
@@ -40,7 +40,7 @@ internal sealed class SlowLeaderTests : IDisposable
 
     [TestCase("delay 100")]
     [TestCase("narrow 800")]
-    public void Its_leader_work_ends_before_another_node_leads(string fault)
+    public void ItsLeaderWork_EndsBeforeAnotherNodeLeads(string fault)
     {
         Start();
         TimeSpan? endedAt = null;
@@ -62,7 +62,7 @@ internal sealed class SlowLeaderTests : IDisposable
     }
 
     [Test]
-    public void With_the_option_off_it_stays_and_the_health_check_names_it()
+    public void WithTheOptionOff_ItStaysAndTheHealthCheckNamesIt()
     {
         Start(options => options with { ReplaceSlowLeader = false });
         _cluster.Limp(_cluster[1], "delay 100");
@@ -75,7 +75,7 @@ internal sealed class SlowLeaderTests : IDisposable
     }
 
     [Test]
-    public void No_echo_is_sent_while_a_member_speaks_an_earlier_protocol()
+    public void NoEcho_IsSent_WhileAMemberSpeaksAnEarlierProtocol()
     {
         Start(options => options.Address.StartsWith("10.0.0.3", StringComparison.Ordinal)
             ? options with { Version = NodeCodec.EchoesVersion - 1 } : options);
@@ -85,7 +85,7 @@ internal sealed class SlowLeaderTests : IDisposable
     }
 
     [Test]
-    public void An_idle_cluster_sends_no_echoes()
+    public void AnIdleCluster_SendsNoEchoes()
     {
         Start();
         Assert.That(BytesBetweenFollowers(500), Is.Positive);
@@ -100,7 +100,7 @@ internal sealed class SlowLeaderTests : IDisposable
     [TestCase("pauses 600 1400")]
     [TestCase("loss 10")]
     [Category(Long)]
-    public void With_a_witness_the_other_voter_takes_over(string fault)
+    public void WithAWitness_TheOtherVoterTakesOver(string fault)
     {
         Start(options => options.Address.StartsWith("10.0.0.3", StringComparison.Ordinal)
             ? options with { Role = MemberRole.Witness, Members = [.. options.Members.Take(2)] }
@@ -114,7 +114,7 @@ internal sealed class SlowLeaderTests : IDisposable
 
     [Test]
     [Category(Long)]
-    public void A_follower_whose_calls_wait_is_not_ready()
+    public void AFollowerWhoseCallsWait_IsNotReady()
     {
         Start();
         _cluster.Limp(_cluster[3], "narrow 500");

@@ -7,7 +7,7 @@ namespace Raft.Core.Tests.Storage.Node;
 public sealed class CallOutcomeTests
 {
     [Test]
-    public void A_proposal_with_a_token_has_an_unknown_outcome_if_it_fails_its_node()
+    public void AProposalWithAToken_HasAnUnknownOutcome_IfItFailsItsNode()
     {
         using SimulatedNodes<byte[]> cluster = Start(3);
         MachineOf(cluster[2]).OnApply = _ => throw new IOException("this node's store has failed");
@@ -20,7 +20,7 @@ public sealed class CallOutcomeTests
     }
 
     [Test]
-    public void The_empty_guid_is_not_a_valid_token()
+    public void TheEmptyGuid_IsNotAValidToken()
     {
         using SimulatedNodes<byte[]> cluster = Start(1);
         Assert.That(() => cluster[1].Call(node => node.ProposeAsync(new byte[1], Guid.Empty, default)),
@@ -28,7 +28,7 @@ public sealed class CallOutcomeTests
     }
 
     [Test]
-    public void A_read_that_has_begun_is_not_ended_by_the_timeout()
+    public void AReadThatHasBegun_IsNotEndedByTheTimeout()
     {
         using SimulatedNodes<byte[]> cluster = Start(1);
         Assert.That(cluster[1].Read(() =>
@@ -39,7 +39,7 @@ public sealed class CallOutcomeTests
     }
 
     [Test]
-    public void Calls_that_wait_while_their_node_is_disposed_of_get_the_documented_exceptions()
+    public void CallsThatWaitWhileTheirNodeIsDisposedOf_GetTheDocumentedExceptions()
     {
         using SimulatedNodes<byte[]> cluster = Start(3);
         cluster.Network.Isolate(1);
@@ -65,7 +65,7 @@ public sealed class CallOutcomeTests
     }
 
     [Test]
-    public void A_removal_that_would_take_the_majority_is_refused([Values(1, 2)] int leaving)
+    public void ARemovalThatWouldTakeTheMajority_IsRefused([Values(1, 2)] int leaving)
     {
         using SimulatedNodes<byte[]> cluster = Start(3);
         int down = cluster[3].Node.NodeId;
@@ -79,7 +79,7 @@ public sealed class CallOutcomeTests
     }
 
     [Test]
-    public void A_refusal_that_no_retry_can_change_is_not_transient()
+    public void ARefusalThatNoRetryCanChange_IsNotTransient()
     {
         using SimulatedNodes<byte[]> cluster = Start(1);
         AssertPermanent(node => node.LeaveAsync());
@@ -95,7 +95,7 @@ public sealed class CallOutcomeTests
     }
 
     [Test]
-    public void An_appended_but_uncommitted_removal_has_an_unknown_outcome()
+    public void AnAppendedButUncommittedRemoval_HasAnUnknownOutcome()
     {
         using SimulatedNodes<byte[]> cluster = Start(3);
         int removed = cluster[2].Node.NodeId;
@@ -107,7 +107,7 @@ public sealed class CallOutcomeTests
     }
 
     [Test]
-    public void A_hung_state_machine_is_reported_and_its_leader_steps_down_and_can_be_stopped()
+    public void AHungStateMachine_IsReportedAndItsLeaderStepsDownAndCanBeStopped()
     {
         using SimulatedNodes<byte[]> cluster = SimulatedNodes.Start(
             3, _ => new ScriptedMachine(), options => options with { Timeout = TimeSpan.FromSeconds(2) });

@@ -29,7 +29,7 @@ public sealed class CertificateRenewalTests : IDisposable
 
     [Test]
     [Category("Long")]
-    public async Task Running_nodes_load_a_renewal_and_admit_a_restarted_one()
+    public async Task RunningNodes_LoadARenewalAndAdmitARestartedOne()
     {
         await using TestCluster cluster = new(2);
         cluster.Options = Host().ToNodeOptions(_log) with { Members = [], Timeout = cluster.Options.Timeout };
@@ -55,7 +55,7 @@ public sealed class CertificateRenewalTests : IDisposable
     [TestCase("server only", "serverAuth and clientAuth")]
     [TestCase("client only", "serverAuth and clientAuth")]
     [TestCase("other host", "does not name the host")]
-    public void A_faulty_pair_is_refused_with_one_warning_and_a_good_one_still_loads(string fault, string reason)
+    public void AFaultyPair_IsRefusedWithOneWarningAndAGoodOneStillLoads(string fault, string reason)
     {
         NodeTls tls = new(Host().ToNodeOptions(_log));
         _authority.IssueFaulty(fault).Write(_directory["node"]);
@@ -67,7 +67,7 @@ public sealed class CertificateRenewalTests : IDisposable
     }
 
     [Test]
-    public void A_certificate_that_code_has_set_is_not_replaced_by_the_files()
+    public void ACertificateThatCodeHasSet_IsNotReplacedByTheFiles()
     {
         PemPair pair = _authority.Issue("own");
         using X509Certificate2 own = X509Certificate2.CreateFromPem(pair.Certificates, pair.Key);
@@ -81,7 +81,7 @@ public sealed class CertificateRenewalTests : IDisposable
     /// <summary>.NET resumes a session only with a host name, and not with an IP address.</summary>
     [Test]
     [Category("Long")]
-    public async Task Nodes_with_host_names_connect_again_and_again()
+    public async Task NodesWithHostNames_ConnectAgainAndAgain()
     {
         string address = TestCluster.FreeAddresses(1)[0];
         TcpNodeTransport transport = new(Host().ToNodeOptions(_log) with { Address = address });

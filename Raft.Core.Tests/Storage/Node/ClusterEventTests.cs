@@ -12,7 +12,7 @@ public sealed class ClusterEventTests
     private static readonly Member[] Members = [new(1, true, "n1:1"), new(2, true, "n2:1")];
 
     [Test]
-    public void A_node_reports_its_leader_role_and_members_until_it_stops()
+    public void ANode_ReportsItsLeaderRoleAndMembers_UntilItStops()
     {
         using SimulatedNodes<long> cluster = SimulatedNodes.Start(3, _ => new TestCounters());
         RaftNode<long> node = cluster[2].Node;
@@ -51,7 +51,7 @@ public sealed class ClusterEventTests
     }
 
     [Test]
-    public async Task A_new_term_is_an_event_only_if_it_has_a_leader()
+    public async Task ANewTerm_IsAnEvent_OnlyIfItHasALeader()
     {
         ClusterEvents events = new();
         events.Update(RaftRole.Follower, 1, 2, Members);
@@ -66,7 +66,7 @@ public sealed class ClusterEventTests
     }
 
     [Test]
-    public async Task A_slow_reader_loses_old_events_but_not_their_flags()
+    public async Task ASlowReader_LosesOldEvents_ButNotTheirFlags()
     {
         ClusterEvents events = new();
         await using IAsyncEnumerator<ClusterEvent> slow = events.ReadAllAsync(default).GetAsyncEnumerator();
@@ -81,7 +81,7 @@ public sealed class ClusterEventTests
     }
 
     [Test]
-    public void The_stream_of_a_failed_node_has_its_last_view()
+    public void TheStreamOfAFailedNode_HasItsLastView()
     {
         using SimulatedNodes<byte[]> cluster = SimulatedNodes.Start(
             1, _ => new ScriptedMachine { OnApply = _ => throw new NotSupportedException() });

@@ -10,7 +10,7 @@ namespace Raft.Core.Tests.Storage.Node;
 public sealed class ClusterProtocolTests
 {
     [Test]
-    public async Task Older_nodes_are_accepted_until_the_last_member_is_upgraded()
+    public async Task OlderNodes_AreAccepted_UntilTheLastMemberIsUpgraded()
     {
         await using TestCluster cluster = new(4);
         RaftNodeOptions current = cluster.Options with { Members = cluster.Addresses[..3] };
@@ -45,7 +45,7 @@ public sealed class ClusterProtocolTests
 
     /// <summary>Release 0.1.0 would pass the headers of proposal ids and tokens to its state machine.</summary>
     [Test]
-    public async Task A_node_two_releases_behind_gets_no_entry_whichever_side_dials()
+    public async Task ANodeTwoReleasesBehind_GetsNoEntry_WhicheverSideDials()
     {
         using LogLines log = new();
         await using TestCluster cluster = TestCluster.WithShortTimeout(3);
@@ -64,7 +64,7 @@ public sealed class ClusterProtocolTests
     }
 
     [Test]
-    public void A_directory_that_requires_a_newer_protocol_is_refused()
+    public void ADirectoryThatRequiresANewerProtocol_IsRefused()
     {
         RaftNodeOptions options = new() { Directory = "/raft", Address = "node:1", Disk = new MemoryDisk() };
         using (ReplicaFiles files = options.OpenFiles())

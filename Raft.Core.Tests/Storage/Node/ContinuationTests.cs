@@ -110,7 +110,7 @@ public sealed class ContinuationTests
     private static IEnumerable<string> OtherNames => OtherCalls.Keys;
 
     [Test]
-    public void Every_task_stream_token_and_callback_of_the_API_has_a_row()
+    public void EveryTaskStreamTokenAndCallbackOfTheAPI_HasARow()
     {
         const BindingFlags declared = BindingFlags.Public | BindingFlags.NonPublic | BindingFlags.Instance
             | BindingFlags.Static | BindingFlags.DeclaredOnly;
@@ -128,7 +128,7 @@ public sealed class ContinuationTests
 
     [Test]
     [Category("Long")]
-    public async Task A_call_that_succeeds_continues_on_the_thread_pool()
+    public async Task ACallThatSucceeds_ContinuesOnTheThreadPool()
     {
         await using Clusters clusters = new();
         Member[] members = [await clusters.StartAsync(0), await clusters.StartAsync(1), await clusters.StartAsync(2)];
@@ -140,7 +140,7 @@ public sealed class ContinuationTests
 
     [Test]
     [Category("Long")]
-    public async Task A_call_that_is_cut_short_continues_on_the_thread_pool([Values] bool isCancelled)
+    public async Task ACallThatIsCutShort_ContinuesOnTheThreadPool([Values] bool isCancelled)
     {
         await using Clusters clusters = new();
         Member waiting = await clusters.StartAsync(0); // for the other two members
@@ -156,12 +156,12 @@ public sealed class ContinuationTests
 
     [TestCaseSource(nameof(OtherNames))]
     [Category("Long")]
-    public Task Another_member_continues_on_the_thread_pool(string name) =>
+    public Task AnotherMember_ContinuesOnTheThreadPool(string name) =>
         Task.Run(() => OtherCalls[name](new Probe(name)));
 
     [Test]
     [Category("Long")]
-    public async Task The_state_machine_runs_on_no_thread_that_carries_heartbeats()
+    public async Task TheStateMachine_RunsOnNoThreadThatCarriesHeartbeats()
     {
         ConcurrentDictionary<string, bool> threads = [];
         await using TestCluster cluster = new(3);

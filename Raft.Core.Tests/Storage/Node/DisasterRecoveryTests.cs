@@ -8,7 +8,7 @@ namespace Raft.Core.Tests.Storage.Node;
 public sealed class DisasterRecoveryTests
 {
     [Test]
-    public async Task The_last_node_recovers_as_a_single_node_cluster_and_admits_others()
+    public async Task TheLastNode_RecoversAsASingleNodeCluster_AndAdmitsOthers()
     {
         await using TestCluster cluster = TestCluster.WithShortTimeout(3);
         await cluster.StartAsync(0, 1, 2);
@@ -27,7 +27,7 @@ public sealed class DisasterRecoveryTests
     }
 
     [Test]
-    public async Task A_cluster_bootstraps_from_a_backup()
+    public async Task ACluster_BootstrapsFromABackup()
     {
         using MemoryStream backup = new();
         Guid token = Guid.NewGuid();
@@ -50,7 +50,7 @@ public sealed class DisasterRecoveryTests
     }
 
     [Test]
-    public void An_invalid_backup_is_refused()
+    public void AnInvalidBackup_IsRefused()
     {
         using TemporaryDirectory directory = new();
         RaftNodeOptions options = new() { Directory = directory["node"], Address = "127.0.0.1:1" };
@@ -60,7 +60,7 @@ public sealed class DisasterRecoveryTests
 
     /// <summary>Like a restarted container: the others reach it, and the member list shows its new address.</summary>
     [Test]
-    public async Task A_member_moves_to_another_address()
+    public async Task AMember_MovesToAnotherAddress()
     {
         await using TestCluster cluster = new(3);
         await cluster.StartAsync(0, 1, 2);

@@ -29,7 +29,7 @@ public sealed class DurableStateMachineTests
     }
 
     [Test]
-    public async Task The_example_refuses_a_number_that_is_too_large()
+    public async Task TheExample_RefusesANumberThatIsTooLarge()
     {
         await using RaftTestCluster<long> cluster = await StartAsync(1);
         Assert.That(() => cluster[0].ProposeAsync(Entry("99999999999999999999")), Throws.InstanceOf<FormatException>());
@@ -37,7 +37,7 @@ public sealed class DurableStateMachineTests
     }
 
     [Test]
-    public async Task A_restart_neither_restores_nor_applies_again([Values] bool hasSnapshot)
+    public async Task ARestart_NeitherRestoresNorAppliesAgain([Values] bool hasSnapshot)
     {
         await using RaftTestCluster<long> cluster = await StartAsync(1);
         await AddAsync(cluster[0], 5);
@@ -52,9 +52,9 @@ public sealed class DurableStateMachineTests
         Assert.That((_machines[0].Applied, _machines[0].Restores), Is.EqualTo((0, 0)));
     }
 
-    [TestCase(3, 1, 4, TestName = "A_database_that_a_power_cut_set_back_before_the_snapshot_is_restored")]
-    [TestCase(7, 0, 3, TestName = "A_database_that_a_power_cut_set_back_gets_the_entries_that_it_lacks")]
-    public async Task State_is_recovered_after_a_power_cut(int survived, int restores, int applied)
+    [TestCase(3, 1, 4, TestName = "ADatabaseThatAPowerCutSetBackBeforeTheSnapshot_IsRestored")]
+    [TestCase(7, 0, 3, TestName = "ADatabaseThatAPowerCutSetBack_GetsTheEntriesThatItLacks")]
+    public async Task State_IsRecoveredAfterAPowerCut(int survived, int restores, int applied)
     {
         await using RaftTestCluster<long> cluster = await StartAsync(1);
         string earlier = Directory.CreateDirectory(Path.Combine(_directory.Path, "earlier")).FullName;
@@ -78,7 +78,7 @@ public sealed class DurableStateMachineTests
     }
 
     [Test]
-    public async Task A_deleted_database_is_rebuilt()
+    public async Task ADeletedDatabase_IsRebuilt()
     {
         await using RaftTestCluster<long> cluster = await StartAsync(1);
         await AddAsync(cluster[0], 3);
@@ -93,7 +93,7 @@ public sealed class DurableStateMachineTests
     }
 
     [Test]
-    public async Task Tokens_and_refusals_are_remembered_although_their_entries_are_not_applied_again()
+    public async Task TokensAndRefusals_AreRemembered_AlthoughTheirEntriesAreNotAppliedAgain()
     {
         (Guid first, Guid refused, Guid second) = (Guid.NewGuid(), Guid.NewGuid(), Guid.NewGuid());
         await using RaftTestCluster<long> cluster = await StartAsync(1);
@@ -112,7 +112,7 @@ public sealed class DurableStateMachineTests
     }
 
     [Test]
-    public async Task A_node_that_lags_gets_the_files_once()
+    public async Task ANodeThatLags_GetsTheFilesOnce()
     {
         await using RaftTestCluster<long> cluster = await StartAsync(3);
         await cluster.StopAsync(2);
@@ -132,7 +132,7 @@ public sealed class DurableStateMachineTests
     }
 
     [Test]
-    public async Task The_database_of_another_node_is_refused()
+    public async Task TheDatabaseOfAnotherNode_IsRefused()
     {
         await using (RaftTestCluster<long> earlier = await StartAsync(1))
             await AddAsync(earlier[0], 3);
@@ -143,7 +143,7 @@ public sealed class DurableStateMachineTests
     }
 
     [Test]
-    public async Task A_backup_replaces_whatever_the_database_holds_and_leaves_no_files()
+    public async Task ABackup_ReplacesWhateverTheDatabaseHolds_AndLeavesNoFiles()
     {
         RaftNodeOptions options = new()
         {
@@ -166,7 +166,7 @@ public sealed class DurableStateMachineTests
     }
 
     [Test]
-    public async Task Files_that_cannot_be_saved_fail_only_the_snapshot()
+    public async Task FilesThatCannotBeSaved_FailOnlyTheSnapshot()
     {
         await using RaftTestCluster<long> cluster = await StartAsync(1);
         await AddAsync(cluster[0], 1);

@@ -17,7 +17,7 @@ public sealed class EmptyNodeStartTests
     /// conclude that there is no cluster.
     /// </summary>
     [Test]
-    public async Task A_leader_that_restarts_empty_does_not_bootstrap_a_second_cluster()
+    public async Task ALeaderThatRestartsEmpty_DoesNotBootstrapASecondCluster()
     {
         await using TestCluster cluster = new(3);
         using Other first = new(cluster, 1);
@@ -35,7 +35,7 @@ public sealed class EmptyNodeStartTests
     [TestCase("orders", "users")]
     [TestCase("orders", "")]
     [TestCase("", "users")]
-    public async Task A_node_joins_only_a_cluster_of_the_same_name(string existing, string joining)
+    public async Task ANode_JoinsOnlyAClusterOfTheSameName(string existing, string joining)
     {
         await using TestCluster cluster = new(3);
         RaftNodeOptions options = cluster.Options with { Members = [cluster.Addresses[0]], ClusterName = existing };
@@ -56,7 +56,7 @@ public sealed class EmptyNodeStartTests
 
     /// <summary>Another cluster may listen at the address of a lost member, and has a node with the same id.</summary>
     [Test]
-    public async Task A_removal_meant_for_another_cluster_is_not_carried_out()
+    public async Task ARemovalMeantForAnotherCluster_IsNotCarriedOut()
     {
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(2, _ => new TestCounters());
         RaftNode<long> leader = cluster[await cluster.LeaderAsync()];
@@ -67,7 +67,7 @@ public sealed class EmptyNodeStartTests
 
     [TestCase(true, TestName = "Members that spell the own address differently are named as the cause")]
     [TestCase(false, TestName = "Members that lack the own address are named as the cause")]
-    public async Task Nodes_report_why_they_do_not_bootstrap(bool isMisspelt)
+    public async Task Nodes_ReportWhyTheyDoNotBootstrap(bool isMisspelt)
     {
         await using TestCluster cluster = new(2);
         for (int node = 0; node < 2; node++)
@@ -86,7 +86,7 @@ public sealed class EmptyNodeStartTests
 
     [Test]
     [Category("Long")]
-    public async Task The_founder_warns_of_a_member_that_joined_under_another_spelling()
+    public async Task TheFounder_WarnsOfAMemberThatJoinedUnderAnotherSpelling()
     {
         using LogLines log = new();
         await using TestCluster cluster = new(2);

@@ -17,7 +17,7 @@ internal sealed class ForwardedProposalTests
     public void Elect() => _leader = new Leader();
 
     [Test]
-    public void A_retransmitted_proposal_gets_the_same_refusal()
+    public void ARetransmittedProposal_GetsTheSameRefusal()
     {
         _leader.Verdicts[2] = ProposalRefusal.Aborted;
         _leader.Receive(isFirst: true, oldest: 1, 1, 2, 3);
@@ -30,7 +30,7 @@ internal sealed class ForwardedProposalTests
     }
 
     [Test]
-    public void No_proposal_overtakes_a_deferred_one()
+    public void NoProposal_OvertakesADeferredOne()
     {
         _leader.Verdicts[2] = ProposalRefusal.Deferred;
         _leader.Receive(isFirst: true, oldest: 1, 1, 2, 3);
@@ -46,14 +46,14 @@ internal sealed class ForwardedProposalTests
     }
 
     [Test]
-    public void A_frame_whose_predecessor_was_lost_is_not_accepted()
+    public void AFrameWhosePredecessorWasLost_IsNotAccepted()
     {
         _leader.Receive(isFirst: false, oldest: 1, 2);
         Assert.That(_leader.Appended, Is.Empty);
     }
 
     [Test]
-    public void Deduplication_state_of_an_earlier_term_is_discarded()
+    public void DeduplicationStateOfAnEarlierTerm_IsDiscarded()
     {
         ProposalDeduplicator taken = new();
         taken.Begin(term: 2, session: 7, oldest: 1, isFirst: true)!.RecordAppended(1);

@@ -19,7 +19,7 @@ internal sealed class ForwardingRecoveryTests
     public void Stop() => _node.Dispose();
 
     [Test]
-    public void A_follower_read_times_out_if_its_requests_do_not_reach_the_leader([Values] bool isConnected)
+    public void AFollowerRead_TimesOut_IfItsRequestsDoNotReachTheLeader([Values] bool isConnected)
     {
         _node.Follow(2);
         _node.Connection = isConnected ? _node.Connection : null;
@@ -34,7 +34,7 @@ internal sealed class ForwardingRecoveryTests
     }
 
     [Test]
-    public void A_write_that_the_leader_ignores_or_keeps_deferring_times_out([Values] bool isDeferred)
+    public void AWriteThatTheLeaderIgnoresOrKeepsDeferring_TimesOut([Values] bool isDeferred)
     {
         void Heartbeat()
         {
@@ -54,7 +54,7 @@ internal sealed class ForwardingRecoveryTests
 
     /// <summary>A leader that has deferred a proposal drops the later frames, until one is marked as first.</summary>
     [Test]
-    public void A_write_after_an_abandoned_one_is_marked_as_first()
+    public void AWriteAfterAnAbandonedOne_IsMarkedAsFirst()
     {
         _node.Follow(2);
         _node.Propose("a");
@@ -68,7 +68,7 @@ internal sealed class ForwardingRecoveryTests
     }
 
     [Test]
-    public void A_write_at_a_leader_that_cannot_commit_times_out()
+    public void AWriteAtALeaderThatCannotCommit_TimesOut()
     {
         _node.Lead();
         _node.Commit();
@@ -81,7 +81,7 @@ internal sealed class ForwardingRecoveryTests
     }
 
     [Test]
-    public void Each_request_has_its_own_deadline()
+    public void EachRequest_HasItsOwnDeadline()
     {
         _node.Follow(2);
         foreach (string word in new[] { "a", "b" })
@@ -97,7 +97,7 @@ internal sealed class ForwardingRecoveryTests
     }
 
     [Test]
-    public void A_queue_that_makes_progress_does_not_time_out()
+    public void AQueueThatMakesProgress_DoesNotTimeOut()
     {
         _node.Follow(2);
         _node.Propose("a", "b", "c");
@@ -111,7 +111,7 @@ internal sealed class ForwardingRecoveryTests
     }
 
     [Test]
-    public void A_pause_of_the_process_alone_expires_no_deadline()
+    public void APauseOfTheProcessAlone_ExpiresNoDeadline()
     {
         ManualTime time = new();
         StallTimer timer = new(time);
@@ -121,7 +121,7 @@ internal sealed class ForwardingRecoveryTests
     }
 
     [Test]
-    public void A_backlog_is_not_sent_again_at_every_retry([Values] bool isDeferred)
+    public void ABacklog_IsNotSentAgainAtEveryRetry([Values] bool isDeferred)
     {
         string[] backlog = Backlog(40_000);
         _node.Follow(2);
@@ -135,7 +135,7 @@ internal sealed class ForwardingRecoveryTests
     }
 
     [Test]
-    public void A_backlog_that_was_lost_is_sent_again_whole_and_in_order()
+    public void ABacklogThatWasLost_IsSentAgainWholeAndInOrder()
     {
         string[] backlog = Backlog(20_000);
         _node.Follow(2);
@@ -157,7 +157,7 @@ internal sealed class ForwardingRecoveryTests
     }
 
     [Test]
-    public void A_refusal_that_is_repeated_after_a_later_one_is_answered()
+    public void ARefusalThatIsRepeatedAfterALaterOne_IsAnswered()
     {
         _node.Follow(2);
         _node.Propose("a", "b");
@@ -167,7 +167,7 @@ internal sealed class ForwardingRecoveryTests
     }
 
     [Test]
-    public void A_write_whose_refusal_was_lost_is_refused_without_a_reason()
+    public void AWriteWhoseRefusalWasLost_IsRefusedWithoutAReason()
     {
         _node.Follow(2);
         _node.Propose("a", "b");
@@ -176,7 +176,7 @@ internal sealed class ForwardingRecoveryTests
     }
 
     [Test]
-    public void Writes_that_waited_for_an_election_pass_the_admission_check([Values] bool wereSent)
+    public void WritesThatWaitedForAnElection_PassTheAdmissionCheck([Values] bool wereSent)
     {
         if (wereSent)
             _node.Follow(2);
@@ -190,7 +190,7 @@ internal sealed class ForwardingRecoveryTests
     }
 
     [Test]
-    public void A_proposal_is_withdrawn_once_no_leader_can_commit_it([Values] bool comesToLead)
+    public void AProposal_IsWithdrawnOnceNoLeaderCanCommitIt([Values] bool comesToLead)
     {
         _node.Follow(2);
         _node.Propose("a");
@@ -214,7 +214,7 @@ internal sealed class ForwardingRecoveryTests
     }
 
     [Test]
-    public void A_write_in_a_snapshot_is_not_repeated_after_late_proposals_of_earlier_sessions(
+    public void AWriteInASnapshot_IsNotRepeatedAfterLateProposalsOfEarlierSessions(
         [Values(1, AppliedProposals.SessionsPerNode)] int earlierRuns)
     {
         _node.Follow(2);
@@ -235,7 +235,7 @@ internal sealed class ForwardingRecoveryTests
     }
 
     [Test]
-    public void The_host_decides_whether_a_write_in_a_snapshot_is_repeated([Values(2, 9)] int snapshotTerm)
+    public void TheHost_DecidesWhetherAWriteInASnapshotIsRepeated([Values(2, 9)] int snapshotTerm)
     {
         List<string> covered = [];
         _node.Driver.Forwarding.OnCovered = (writes, _) => covered.AddRange(writes);
@@ -250,7 +250,7 @@ internal sealed class ForwardingRecoveryTests
     }
 
     [Test]
-    public void A_snapshot_covers_a_deposed_leaders_entry_only_until_it_is_known_to_be_overwritten()
+    public void ASnapshot_CoversADeposedLeadersEntry_OnlyUntilItIsKnownToBeOverwritten()
     {
         OutstandingProposals<string> proposals = new();
         EntryId snapshot = new(3, 20);
@@ -268,7 +268,7 @@ internal sealed class ForwardingRecoveryTests
     }
 
     [Test]
-    public void The_table_of_applied_proposals_is_bounded_and_keeps_the_recent_sessions()
+    public void TheTableOfAppliedProposals_IsBounded_AndKeepsTheRecentSessions()
     {
         AppliedProposals proposals = new();
         for (int i = 1; i <= 3 * AppliedProposals.SessionsPerNode; i++)

@@ -8,7 +8,7 @@ namespace Raft.Core.Tests.Storage.Node;
 public sealed class LeadershipTests
 {
     [Test]
-    public async Task Transferred_leadership_has_a_higher_term()
+    public async Task TransferredLeadership_HasAHigherTerm()
     {
         await using TestCluster cluster = new(3);
         await cluster.StartAsync(0, 1, 2);
@@ -23,7 +23,7 @@ public sealed class LeadershipTests
     }
 
     [Test]
-    public async Task Leadership_begins_when_the_writes_of_the_former_leader_are_applied([Values] bool isDeposedFirst)
+    public async Task Leadership_BeginsWhenTheWritesOfTheFormerLeaderAreApplied([Values] bool isDeposedFirst)
     {
         ScriptedMachine[] machines = [new(), new(), new()];
         await using RaftTestCluster<byte[]> cluster = await RaftTestCluster.StartAsync(
@@ -54,7 +54,7 @@ public sealed class LeadershipTests
     }
 
     [Test]
-    public async Task Leadership_ends_when_the_node_stops()
+    public async Task Leadership_EndsWhenTheNodeStops()
     {
         await using TestCluster cluster = new(1);
         await cluster.StartAsync(0);
@@ -67,7 +67,7 @@ public sealed class LeadershipTests
     }
 
     [Test]
-    public async Task A_single_node_cannot_transfer_leadership()
+    public async Task ASingleNode_CannotTransferLeadership()
     {
         await using TestCluster cluster = new(1);
         cluster.Options = cluster.Options with { Timeout = TimeSpan.FromMilliseconds(200) };

@@ -7,7 +7,7 @@ namespace Raft.Core.Tests.Storage.Node;
 public sealed class LocalStateTests
 {
     [Test]
-    public void Local_state_is_readable_without_a_majority()
+    public void LocalState_IsReadableWithoutAMajority()
     {
         using SimulatedNodes<long> cluster = StartWithSeven(3);
         cluster[2].Stop();
@@ -16,7 +16,7 @@ public sealed class LocalStateTests
     }
 
     [Test]
-    public void A_local_read_after_a_restart_waits_for_the_log()
+    public void ALocalReadAfterARestart_WaitsForTheLog()
     {
         using SimulatedNodes<long> cluster = StartWithSeven(1);
         cluster[1].Stop();
@@ -25,7 +25,7 @@ public sealed class LocalStateTests
     }
 
     [Test]
-    public void A_node_that_restarts_alone_reads_its_state_only_from_a_current_snapshot([Values] bool hasSnapshot)
+    public void ANodeThatRestartsAlone_ReadsItsStateOnlyFromACurrentSnapshot([Values] bool hasSnapshot)
     {
         using SimulatedNodes<long> cluster = StartWithSeven(3);
         if (hasSnapshot)
@@ -42,7 +42,7 @@ public sealed class LocalStateTests
     /// <summary>The watch starts exactly where the read ended, even while entries are being applied.</summary>
     [Test]
     [Category("Threads")]
-    public async Task Local_state_can_be_watched_without_a_gap()
+    public async Task LocalState_CanBeWatchedWithoutAGap()
     {
         await using TestCluster cluster = new(1);
         await cluster.StartAsync(0);
@@ -64,7 +64,7 @@ public sealed class LocalStateTests
 
     [Test]
     [Category("Threads")]
-    public async Task A_watcher_is_notified_when_the_node_stops()
+    public async Task AWatcher_IsNotified_WhenTheNodeStops()
     {
         await using TestCluster cluster = new(1);
         await cluster.StartAsync(0);

@@ -13,7 +13,7 @@ public sealed class ManyNodesTests
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(20);
 
     [Test]
-    public async Task Blocked_state_machines_do_not_stall_another_group()
+    public async Task BlockedStateMachines_DoNotStallAnotherGroup()
     {
         Completion released = new();
         int blocked = 0;
@@ -41,7 +41,7 @@ public sealed class ManyNodesTests
     }
 
     [Test]
-    public async Task A_job_misses_no_signal_and_never_runs_concurrently()
+    public async Task AJob_MissesNoSignalAndNeverRunsConcurrently()
     {
         (int sent, int seen, int running, bool hasOverlapped) = (0, 0, 0, false);
         using SharedJob job = new(SharedThreads.StateMachines, () =>
@@ -61,7 +61,7 @@ public sealed class ManyNodesTests
     }
 
     [Test]
-    public async Task A_log_starts_small_and_its_growing_segments_survive_a_restart()
+    public async Task ALog_StartsSmallAndItsGrowingSegmentsSurviveARestart()
     {
         await using TestCluster cluster = new(1);
         await cluster.StartAsync(0);
@@ -79,7 +79,7 @@ public sealed class ManyNodesTests
 
     [Test]
     [Category("Long")]
-    public async Task Many_idle_groups_sleep_on_few_threads_and_still_fail_over()
+    public async Task ManyIdleGroups_SleepOnFewThreadsAndStillFailOver()
     {
         List<TestCluster> groups = [];
         try

@@ -12,7 +12,7 @@ public sealed class NodeBackupTests
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(20);
 
     [Test]
-    public void A_backup_outlasts_the_timeout([Values] bool captures)
+    public void ABackup_OutlastsTheTimeout([Values] bool captures)
     {
         using SimulatedNodes<byte[]> cluster = SimulatedNodes.Start(
             1, _ => new ScriptedMachine { Captures = captures, OnSave = _ => Platform.Sleep(11_000) });
@@ -22,7 +22,7 @@ public sealed class NodeBackupTests
     }
 
     [Test]
-    public void A_stop_waits_for_a_stalled_backup_only_until_the_timeout()
+    public void AStop_WaitsForAStalledBackup_OnlyUntilTheTimeout()
     {
         using SimulatedNodes<byte[]> cluster = SimulatedNodes.Start(1, _ => new ScriptedMachine());
         using AsynchronousStream stalled = new() { FlushTime = Timeout.InfiniteTimeSpan };
@@ -32,7 +32,7 @@ public sealed class NodeBackupTests
     }
 
     [Test]
-    public async Task A_backup_needs_only_asynchronous_streams([Values] bool captures)
+    public async Task ABackup_NeedsOnlyAsynchronousStreams([Values] bool captures)
     {
         byte[] state = new byte[3_000_000];
         new Random(1).NextBytes(state);
@@ -56,7 +56,7 @@ public sealed class NodeBackupTests
     }
 
     [Test]
-    public async Task An_abandoned_backup_ends_at_once_and_frees_the_state_machine([Values] bool isCancelled)
+    public async Task AnAbandonedBackup_EndsAtOnce_AndFreesTheStateMachine([Values] bool isCancelled)
     {
         await using RaftTestCluster<byte[]> cluster = await RaftTestCluster.StartAsync(
             1, _ => new ScriptedMachine { OnSave = WriteForEver }, TestCluster.Patient);
@@ -78,7 +78,7 @@ public sealed class NodeBackupTests
     }
 
     [Test]
-    public async Task An_exception_of_Save_reaches_the_caller()
+    public async Task AnExceptionOfSave_ReachesTheCaller()
     {
         await using RaftTestCluster<byte[]> cluster = await RaftTestCluster.StartAsync(
             1, _ => new ScriptedMachine { OnSave = _ => throw new NotSupportedException("no backups") });

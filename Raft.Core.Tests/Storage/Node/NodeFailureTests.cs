@@ -13,7 +13,7 @@ public sealed class NodeFailureTests
 {
     /// <summary>Callers at a surviving node see only a pause; no proposal is duplicated or lost.</summary>
     [Test]
-    public async Task Proposals_at_a_surviving_node_complete_after_a_leader_failure()
+    public async Task ProposalsAtASurvivingNode_CompleteAfterALeaderFailure()
     {
         await using TestCluster cluster = new(3);
         await cluster.StartAsync(0, 1, 2);
@@ -32,7 +32,7 @@ public sealed class NodeFailureTests
     }
 
     [Test]
-    public async Task A_vote_is_persisted_with_its_candidate()
+    public async Task AVote_IsPersistedWithItsCandidate()
     {
         await using TestCluster cluster = new(1);
         await cluster.StartAsync(0);
@@ -46,7 +46,7 @@ public sealed class NodeFailureTests
 
     /// <summary>A voter would forget an unpersisted vote at a restart, and could vote again.</summary>
     [Test]
-    public async Task A_vote_that_cannot_be_written_does_not_count()
+    public async Task AVoteThatCannotBeWritten_DoesNotCount()
     {
         // No election begins but the one below, in which the candidate needs the leader's vote.
         await using TestCluster cluster = new(2);
@@ -74,7 +74,7 @@ public sealed class NodeFailureTests
     /// because a node that loads it still has to apply the entry that adds the member.
     /// </summary>
     [Test]
-    public async Task A_snapshot_names_the_members_as_of_its_last_entry()
+    public async Task ASnapshot_NamesTheMembersAsOfItsLastEntry()
     {
         string[] addresses = TestCluster.FreeAddresses(2);
         using TemporaryDirectory directory = new();
@@ -99,7 +99,7 @@ public sealed class NodeFailureTests
     }
 
     [Test]
-    public async Task An_entry_is_reported_applied_only_after_the_state_machine_has_finished_it()
+    public async Task AnEntry_IsReportedAppliedOnlyAfterTheStateMachineHasFinishedIt()
     {
         using TemporaryDirectory directory = new();
         using HeldMachine machine = new();

@@ -22,7 +22,7 @@ internal sealed class NodeGrowthTests
 
     [Test]
     [Category("Long")]
-    public async Task Calls_watches_and_changes_of_leader_leave_nothing()
+    public async Task CallsWatchesAndChangesOfLeader_LeaveNothing()
     {
         const int usual = 200;
         RaftDictionary<int>[] maps = new RaftDictionary<int>[3];
@@ -59,7 +59,7 @@ internal sealed class NodeGrowthTests
     }
 
     [Test]
-    public void Expired_tokens_leave_no_capacity()
+    public void ExpiredTokens_LeaveNoCapacity()
     {
         TokenResults<long> results = new(format: null);
         Footprint empty = Footprint.Of(results);
@@ -72,7 +72,7 @@ internal sealed class NodeGrowthTests
     }
 
     [Test]
-    public void A_node_that_keeps_restarting_displaces_only_its_own_oldest_sessions()
+    public void ANodeThatKeepsRestarting_DisplacesOnlyItsOwnOldestSessions()
     {
         const long other = 3L << 32;
         const int kept = AppliedProposals.SessionsPerNode;
@@ -92,7 +92,7 @@ internal sealed class NodeGrowthTests
     }
 
     [Test]
-    public void The_applied_proposals_of_a_removed_node_are_dropped_but_not_those_of_a_joining_one()
+    public void TheAppliedProposalsOfARemovedNode_AreDropped_ButNotThoseOfAJoiningOne()
     {
         AppliedProposals proposals = new();
         long[] sessions = [1L << 32, Node, 3L << 32];
@@ -103,7 +103,7 @@ internal sealed class NodeGrowthTests
     }
 
     [Test]
-    public void Ever_new_messages_are_logged_once_and_not_kept()
+    public void EverNewMessages_AreLoggedOnceAndNotKept()
     {
         LoggedMessages messages = new();
         long level = 0;

@@ -30,13 +30,13 @@ public sealed class NodeOptionsTests
 
     [TestCaseSource(nameof(WrongSettings))]
     [Category("Threads")]
-    public void An_invalid_option_is_named_in_the_error(string setting) => Assert.That(
+    public void AnInvalidOption_IsNamedInTheError(string setting) => Assert.That(
         () => RaftNode.StartAsync(Wrong[setting] with { Disk = new MemoryDisk() }, new TestCounters()),
         Throws.InstanceOf<ArgumentException>().With.Message.Contains(setting));
 
     [Test]
     [Category("Threads")]
-    public void A_wildcard_address_is_refused_with_advice([Values("0.0.0.0:7", "[::]:7", "*:7", "+:7")] string address)
+    public void AWildcardAddress_IsRefusedWithAdvice([Values("0.0.0.0:7", "[::]:7", "*:7", "+:7")] string address)
     {
         RaftNodeOptions options = Good with { Address = address, Disk = new MemoryDisk() };
         Assert.That(() => RaftNode.StartAsync(options), Throws.ArgumentException.With.Message.Contains("set Listen"));
@@ -45,7 +45,7 @@ public sealed class NodeOptionsTests
     }
 
     [Test]
-    public void Custom_Raft_options_keep_the_defaults_of_unset_limits()
+    public void CustomRaftOptions_KeepTheDefaultsOfUnsetLimits()
     {
         Assert.That((Good with { Raft = new RaftOptions() }).Raft, Is.EqualTo(Good.Raft));
         RaftOptions raft = (Good with { Raft = new RaftOptions { MaxEntryBytes = 1L << 30 } }).Raft;
@@ -59,7 +59,7 @@ public sealed class NodeOptionsTests
     [TestCase("localhost", "127.0.0.1", false)]
     [TestCase("node2.test", "127.0.0.2", false)]
     [TestCase("127.0.1.1", "127.0.1.1", false)]
-    public void A_node_listens_everywhere_only_if_its_machine_name_resolves_to_loopback(
+    public void ANode_ListensEverywhere_OnlyIfItsMachineNameResolvesToLoopback(
         string host, string resolved, bool isEverywhere) => Assert.That(
         TcpNodeTransport.ListenAddress(host, [IPAddress.Parse(resolved)], machineName: "web1"),
         isEverywhere ? Is.AnyOf(IPAddress.Any, IPAddress.IPv6Any) : Is.EqualTo(IPAddress.Parse(resolved)));

@@ -23,7 +23,7 @@ public sealed class NodeSnapshotTests
     public void TearDown() => _directory.Dispose();
 
     [Test]
-    public void A_snapshot_is_read_in_large_blocks()
+    public void ASnapshot_IsReadInLargeBlocks()
     {
         using MemoryStream file = new();
         ClusterConfiguration members = ClusterConfiguration.Empty;
@@ -36,7 +36,7 @@ public sealed class NodeSnapshotTests
     }
 
     [Test]
-    public async Task Entries_are_applied_while_a_captured_state_is_written()
+    public async Task Entries_AreApplied_WhileACapturedStateIsWritten()
     {
         RaftNodeOptions options = Alone() with { SnapshotInterval = 2 * _kept.Length };
         using Archive archive = new() { HasViews = true, IsHeld = true };
@@ -74,12 +74,12 @@ public sealed class NodeSnapshotTests
     }
 
     [Test]
-    public void An_explicit_snapshot_interval_applies_to_any_state_size() =>
+    public void AnExplicitSnapshotInterval_AppliesToAnyStateSize() =>
         Assert.That((Alone() with { SnapshotInterval = 1000 }).IntervalAfter(100 * Megabyte), Is.EqualTo(1000));
 
     /// <summary>A node may not answer while it saves a snapshot, but the others do.</summary>
     [Test]
-    public async Task Nodes_take_snapshots_one_at_a_time()
+    public async Task Nodes_TakeSnapshotsOneAtATime()
     {
         string[] addresses = TestCluster.FreeAddresses(3);
         Archive[] archives = [new(), new(), new()];
@@ -115,7 +115,7 @@ public sealed class NodeSnapshotTests
     }
 
     [Test]
-    public async Task Compaction_lets_total_writes_exceed_the_size_of_a_small_disk()
+    public async Task Compaction_LetsTotalWritesExceedTheSizeOfASmallDisk()
     {
         using Archive archive = new();
         await using RaftNode<long> node = await RaftNode.StartAsync(
@@ -127,7 +127,7 @@ public sealed class NodeSnapshotTests
     }
 
     [Test]
-    public async Task A_nearly_full_disk_refuses_writes_but_serves_reads()
+    public async Task ANearlyFullDisk_RefusesWrites_ButServesReads()
     {
         LimitedSpaceDisk disk = new(12 * Megabyte);
         RaftNodeOptions options = Alone() with { Disk = disk };
@@ -158,7 +158,7 @@ public sealed class NodeSnapshotTests
     [Test]
     [Explicit("Writes seven gigabytes.")]
     [Category("Nightly")]
-    public async Task A_snapshot_of_gigabytes_is_streamed()
+    public async Task ASnapshotOfGigabytes_IsStreamed()
     {
         const long size = 2_300_000_000;
         string[] addresses = TestCluster.FreeAddresses(3);

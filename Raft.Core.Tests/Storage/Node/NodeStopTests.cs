@@ -10,7 +10,7 @@ public sealed class NodeStopTests
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(20);
 
     [Test]
-    public void Calls_in_flight_get_their_results([Values] bool isLeader, [Values] bool hasTokens)
+    public void CallsInFlight_GetTheirResults([Values] bool isLeader, [Values] bool hasTokens)
     {
         using SimulatedNodes<long> cluster = Start();
         SimulatedRaftNode<long> machine = cluster[isLeader ? 1 : 2];
@@ -27,7 +27,7 @@ public sealed class NodeStopTests
 
     [Test]
     [Category("Threads")]
-    public async Task A_call_that_races_with_the_stop_either_succeeds_or_does_nothing()
+    public async Task ACallThatRacesWithTheStop_EitherSucceedsOrDoesNothing()
     {
         TestCounters[] counters = new TestCounters[3];
         await using RaftTestCluster<long> cluster =
@@ -62,7 +62,7 @@ public sealed class NodeStopTests
     }
 
     [Test]
-    public void While_calls_finish_new_ones_are_refused_and_the_leadership_has_ended()
+    public void WhileCallsFinish_NewOnesAreRefusedAndTheLeadershipHasEnded()
     {
         TaskCompletionSource released = new();
         using SimulatedNodes<byte[]> cluster = SimulatedNodes.Start(
@@ -86,7 +86,7 @@ public sealed class NodeStopTests
 
     [Test]
     [Category("Threads")]
-    public async Task A_backup_in_flight_is_completed([Values] bool captures)
+    public async Task ABackupInFlight_IsCompleted([Values] bool captures)
     {
         ScriptedMachine machine = new() { Captures = captures, OnSave = stream => stream.Write(new byte[3_000_000]) };
         await using RaftTestCluster<byte[]> cluster =
@@ -104,7 +104,7 @@ public sealed class NodeStopTests
     }
 
     [Test]
-    public void A_change_of_members_in_flight_is_completed()
+    public void AChangeOfMembersInFlight_IsCompleted()
     {
         using SimulatedNodes<long> cluster = Start();
         Task change = cluster[2].Begin(node => node.ChangeRoleAsync(cluster[3].Node.NodeId, MemberRole.Learner));
@@ -115,7 +115,7 @@ public sealed class NodeStopTests
     }
 
     [Test]
-    public void A_node_without_a_majority_does_not_wait([Values] bool isLeader)
+    public void ANodeWithoutAMajority_DoesNotWait([Values] bool isLeader)
     {
         using SimulatedNodes<long> cluster = Start();
         SimulatedRaftNode<long> isolated = cluster[isLeader ? 1 : 2];
@@ -129,7 +129,7 @@ public sealed class NodeStopTests
     }
 
     [Test]
-    public void A_stop_does_not_wait_for_the_nodes_own_reads()
+    public void AStop_DoesNotWaitForTheNodesOwnReads()
     {
         using SimulatedNodes<long> cluster = Start();
         cluster.Network.Partition(1);

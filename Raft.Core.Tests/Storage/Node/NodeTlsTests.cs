@@ -10,7 +10,7 @@ namespace Raft.Core.Tests.Storage.Node;
 public sealed class NodeTlsTests
 {
     [Test]
-    public async Task Nodes_with_certificates_from_the_same_authority_form_a_cluster()
+    public async Task NodesWithCertificatesFromTheSameAuthority_FormACluster()
     {
         using X509Certificate2 authority = TestCertificates.Authority();
         using X509Certificate2 certificate = TestCertificates.Signed(authority);
@@ -23,7 +23,7 @@ public sealed class NodeTlsTests
 
     [TestCase(true, "does not allow both serverAuth and clientAuth")]
     [TestCase(false, "is not among this node's Authorities")]
-    public async Task The_log_says_why_a_certificate_is_refused(bool isOnlyForServers, string reason)
+    public async Task TheLog_SaysWhyACertificateIsRefused(bool isOnlyForServers, string reason)
     {
         using LogLines log = new();
         using X509Certificate2 authority = TestCertificates.Authority();
@@ -38,7 +38,7 @@ public sealed class NodeTlsTests
     }
 
     [Test]
-    public async Task Intermediate_certificates_in_the_certificate_file_are_sent_along()
+    public async Task IntermediateCertificatesInTheCertificateFile_AreSentAlong()
     {
         using TemporaryDirectory directory = new();
         using X509Certificate2 authority = TestCertificates.Authority();
@@ -66,7 +66,7 @@ public sealed class NodeTlsTests
     [TestCase(false, TestName = "A node without a certificate stays outside")]
     [TestCase(true, TestName = "A node with a certificate of another authority stays outside")]
     [Category("Long")]
-    public async Task Untrusted_nodes_are_rejected(bool hasCertificate)
+    public async Task UntrustedNodes_AreRejected(bool hasCertificate)
     {
         using X509Certificate2 authority = TestCertificates.Authority();
         using X509Certificate2 certificate = TestCertificates.Signed(authority);

@@ -15,7 +15,7 @@ public sealed class PayloadTests
     private static readonly byte[] Filler = [.. Enumerable.Repeat((byte)1, 16)];
 
     [Test]
-    public async Task Payloads_that_look_like_headers_are_applied_unchanged_also_after_a_restart()
+    public async Task PayloadsThatLookLikeHeaders_AreAppliedUnchangedAlsoAfterARestart()
     {
         byte[][] payloads =
         [
@@ -55,7 +55,7 @@ public sealed class PayloadTests
     }
 
     [Test]
-    public async Task With_a_member_of_the_previous_release_only_the_token_marker_is_refused()
+    public async Task WithAMemberOfThePreviousRelease_OnlyTheTokenMarkerIsRefused()
     {
         await using RaftTestCluster<byte[]> cluster = await RaftTestCluster.StartAsync(
             2, _ => new ScriptedMachine(), options => options with { AllowDowngrade = options.Address == "node1:1" });
@@ -69,7 +69,7 @@ public sealed class PayloadTests
     }
 
     [Test]
-    public async Task Headers_do_not_count_against_the_size_limit()
+    public async Task Headers_DoNotCountAgainstTheSizeLimit()
     {
         await using RaftTestCluster<byte[]> cluster = await RaftTestCluster.StartAsync(
             2, _ => new ScriptedMachine(), options => options with { Raft = options.Raft with { MaxEntryBytes = 32 } });
@@ -87,7 +87,7 @@ public sealed class PayloadTests
     }
 
     [Test]
-    public async Task An_entry_that_a_parser_rejects_is_refused_and_stops_no_node()
+    public async Task AnEntryThatAParserRejects_IsRefused_AndStopsNoNode()
     {
         static byte[] Parse(LogEntry entry) => BitConverter.GetBytes(entry.Payload.Length > 1
             ? JsonSerializer.Deserialize<long>(entry.Payload.Span)

@@ -11,7 +11,7 @@ namespace Raft.Core.Tests.Storage.Node;
 public sealed class PooledMemoryTests
 {
     [Test]
-    public async Task Payloads_of_any_size_arrive_intact_although_their_callers_overwrite_them()
+    public async Task PayloadsOfAnySize_ArriveIntact_AlthoughTheirCallersOverwriteThem()
     {
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(3, _ => new Checksums());
         await Task.WhenAll(Enumerable.Range(1, 12).Select(caller => Task.Run(async () =>
@@ -33,7 +33,7 @@ public sealed class PooledMemoryTests
     }
 
     [Test]
-    public async Task A_payload_that_was_kept_all_the_same_throws_instead_of_showing_other_bytes()
+    public async Task APayloadThatWasKeptAllTheSame_ThrowsInsteadOfShowingOtherBytes()
     {
         Checksums machine = new();
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(1, _ => machine);
@@ -46,7 +46,7 @@ public sealed class PooledMemoryTests
     }
 
     [Test]
-    public async Task A_typed_state_machine_may_keep_its_entry()
+    public async Task ATypedStateMachine_MayKeepItsEntry()
     {
         Keeper machine = null!;
         await using RaftTestCluster<int> cluster = await RaftTestCluster.StartAsync(1, _ => machine = new());
@@ -57,7 +57,7 @@ public sealed class PooledMemoryTests
     }
 
     [Test]
-    public async Task A_write_allocates_its_task_and_a_read_nothing()
+    public async Task AWrite_AllocatesItsTaskAndAReadNothing()
     {
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(1, _ => new Checksums());
         byte[] payload = new byte[1024];
@@ -79,7 +79,7 @@ public sealed class PooledMemoryTests
     }
 
     [Test]
-    public async Task A_read_keeps_its_outcome_until_it_is_awaited()
+    public async Task ARead_KeepsItsOutcome_UntilItIsAwaited()
     {
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(1, _ => new Checksums());
         ValueTask<int> early = cluster[0].ReadValueAsync(Invert, 1);

@@ -8,7 +8,7 @@ namespace Raft.Core.Tests.Storage.Node;
 public sealed class ProposalsWithoutIdTests
 {
     [Test]
-    public void A_leader_appends_it_and_returns_the_entry_id_while_a_follower_refuses_it([Values] bool leads)
+    public void ALeader_AppendsIt_AndReturnsTheEntryIdWhileAFollowerRefusesIt([Values] bool leads)
     {
         using SimulatedNodes<long> cluster = SimulatedNodes.Start(3, _ => new TestCounters());
         SimulatedRaftNode<long> receiver = cluster[leads ? 1 : 2];

@@ -13,7 +13,7 @@ namespace Raft.Core.Tests.Storage.Node;
 public sealed class RaftNodeTests
 {
     [Test]
-    public async Task Any_node_accepts_proposals_and_reads()
+    public async Task AnyNode_AcceptsProposalsAndReads()
     {
         await using TestCluster cluster = new(3);
         await cluster.StartAsync(0, 1, 2);
@@ -29,7 +29,7 @@ public sealed class RaftNodeTests
 
     /// <summary>The bootstrap node could commit alone, but those entries would be lost with its disk.</summary>
     [Test]
-    public void Nothing_is_proposed_before_all_initial_members_have_joined()
+    public void Nothing_IsProposedBeforeAllInitialMembersHaveJoined()
     {
         using SimulatedNodes<long> cluster = new(3, _ => new TestCounters());
         cluster[1].Start();
@@ -43,7 +43,7 @@ public sealed class RaftNodeTests
     }
 
     [Test]
-    public void An_address_in_use_is_reported()
+    public void AnAddressInUse_IsReported()
     {
         using Socket taken = new(SocketType.Stream, ProtocolType.Tcp);
         taken.Bind(new IPEndPoint(IPAddress.Loopback, 0));
@@ -58,7 +58,7 @@ public sealed class RaftNodeTests
 
     [Test]
     [Category("Long")]
-    public async Task Without_a_majority_nothing_is_answered()
+    public async Task WithoutAMajority_NothingIsAnswered()
     {
         await using TestCluster cluster = new(3);
         cluster.Options = cluster.Options with { Timeout = TimeSpan.FromSeconds(3) };
@@ -82,7 +82,7 @@ public sealed class RaftNodeTests
     }
 
     [Test]
-    public async Task Invalid_calls_fail_immediately()
+    public async Task InvalidCalls_FailImmediately()
     {
         await using TestCluster cluster = new(1);
         await cluster.StartAsync(0);
@@ -109,7 +109,7 @@ public sealed class RaftNodeTests
     [TestCase("", "host:port")]
     [TestCase("localhost", "host:port")]
     [TestCase("localhost:70000", "host:port")]
-    public void An_invalid_address_is_refused(string address, string message) => Assert.That(
+    public void AnInvalidAddress_IsRefused(string address, string message) => Assert.That(
         () => RaftNode.StartAsync(new RaftNodeOptions { Directory = "never", Address = address }, new TestCounters()),
         Throws.ArgumentException.With.Message.Contains(message));
 
@@ -117,7 +117,7 @@ public sealed class RaftNodeTests
     /// The entry is too short for the state machine, on every node and again when the log is replayed.
     /// </summary>
     [Test]
-    public async Task An_unreadable_entry_is_refused_and_stops_no_node()
+    public async Task AnUnreadableEntry_IsRefused_AndStopsNoNode()
     {
         await using TestCluster cluster = TestCluster.WithShortTimeout(3);
         await cluster.StartAsync(0, 1, 2);
@@ -135,7 +135,7 @@ public sealed class RaftNodeTests
 
     /// <summary>After the failure, no result of the state machine could be trusted.</summary>
     [Test]
-    public async Task A_failing_state_machine_stops_its_node_until_the_entry_is_skipped()
+    public async Task AFailingStateMachine_StopsItsNode_UntilTheEntryIsSkipped()
     {
         await using TestCluster cluster = new(1);
         await cluster.StartAsync(0);
@@ -155,7 +155,7 @@ public sealed class RaftNodeTests
     }
 
     [Test]
-    public async Task A_snapshot_brings_a_new_node_up_to_date()
+    public async Task ASnapshot_BringsANewNodeUpToDate()
     {
         await using TestCluster cluster = new(4);
         cluster.Options = cluster.Options with
@@ -182,7 +182,7 @@ public sealed class RaftNodeTests
 
     [Test]
     [Category("Long")]
-    public async Task Nodes_leave_and_are_removed()
+    public async Task Nodes_LeaveAndAreRemoved()
     {
         await using TestCluster cluster = new(3);
         await cluster.StartAsync(0, 1, 2);
@@ -206,7 +206,7 @@ public sealed class RaftNodeTests
     /// </summary>
     [Test]
     [Category("Long")]
-    public async Task A_bootstrap_node_that_lost_its_disk_joins_as_a_new_node()
+    public async Task ABootstrapNodeThatLostItsDisk_JoinsAsANewNode()
     {
         await using TestCluster cluster = TestCluster.WithShortTimeout(3);
         await cluster.StartAsync(0, 1, 2);
@@ -224,7 +224,7 @@ public sealed class RaftNodeTests
     }
 
     [Test]
-    public async Task Calls_are_traced_as_children_of_the_current_activity()
+    public async Task Calls_AreTracedAsChildrenOfTheCurrentActivity()
     {
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(1, _ => new TestCounters());
         using Activity request = new Activity("request").Start();
@@ -246,7 +246,7 @@ public sealed class RaftNodeTests
     }
 
     [Test]
-    public async Task A_node_publishes_metrics()
+    public async Task ANode_PublishesMetrics()
     {
         HashSet<string> seen = [];
         await using TestCluster cluster = new(1);

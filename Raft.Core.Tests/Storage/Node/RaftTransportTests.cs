@@ -23,7 +23,7 @@ public sealed class RaftTransportTests
     }
 
     [Test]
-    public async Task AcceptAsync_succeeds_and_completes_the_pipe([Values] Ending ending)
+    public async Task AcceptAsync_SucceedsAndCompletesThePipe([Values] Ending ending)
     {
         Switchboard transport = new([]);
         await using RaftNode<long>? node = ending == Ending.NoNode ? null : await StartAsync("a:1", transport);
@@ -46,7 +46,7 @@ public sealed class RaftTransportTests
     }
 
     [Test]
-    public async Task A_transport_serves_one_node_at_a_time()
+    public async Task ATransport_ServesOneNodeAtATime()
     {
         Switchboard transport = new([]);
         await using (RaftNode<long> first = await StartAsync("a:1", transport))
@@ -61,14 +61,14 @@ public sealed class RaftTransportTests
     }
 
     [Test]
-    public void Tcp_options_are_refused() => Assert.That(
+    public void TcpOptions_AreRefused() => Assert.That(
         () => RaftNode.StartAsync(
             Options("a:1", new Switchboard([])) with { Listen = new(IPAddress.Loopback, 1) }, new TestCounters()),
         Throws.ArgumentException.With.Message.Contains("apply only to TCP"));
 
     [Test]
     [Category("Long")]
-    public async Task Large_entries_pass_pipes_with_backpressure_after_failed_attempts()
+    public async Task LargeEntries_PassPipesWithBackpressureAfterFailedAttempts()
     {
         Dictionary<string, RaftTransport> all = [];
         string[] members = ["a:1", "b:1"];

@@ -11,7 +11,7 @@ public sealed class RequestQueueTests
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(20);
 
     [Test]
-    public async Task Each_caller_gets_its_own_result_although_others_cancel()
+    public async Task EachCaller_GetsItsOwnResult_AlthoughOthersCancel()
     {
         await using RaftTestCluster<long> cluster = await StartAsync(3);
         await Task.WhenAll(Enumerable.Range(0, 12).Select(caller => Task.Run(async () =>
@@ -31,7 +31,7 @@ public sealed class RequestQueueTests
     }
 
     [Test]
-    public async Task Proposals_keep_their_order_across_batches_and_under_backpressure()
+    public async Task Proposals_KeepTheirOrderAcrossBatchesAndUnderBackpressure()
     {
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
             1, _ => new TestCounters(), options => options with
@@ -45,7 +45,7 @@ public sealed class RequestQueueTests
 
     [Test]
     [Category("Long")]
-    public async Task Proposals_with_tokens_keep_their_order_when_a_snapshot_replaces_a_deposed_leaders_log()
+    public async Task ProposalsWithTokens_KeepTheirOrder_WhenASnapshotReplacesADeposedLeadersLog()
     {
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
             3, _ => new TestCounters(),
@@ -63,7 +63,7 @@ public sealed class RequestQueueTests
     }
 
     [Test]
-    public void Each_call_expires_at_its_own_deadline()
+    public void EachCall_ExpiresAtItsOwnDeadline()
     {
         using SimulatedNodes<long> cluster = SimulatedNodes.Start(3, _ => new TestCounters());
         cluster[1].Propose(TestCounters.Add(0, 1)); // leaves a stale deadline timer
@@ -82,7 +82,7 @@ public sealed class RequestQueueTests
     }
 
     [Test]
-    public async Task A_blocking_continuation_delays_no_other_call()
+    public async Task ABlockingContinuation_DelaysNoOtherCall()
     {
         await using RaftTestCluster<long> cluster = await StartAsync(1);
         RaftNode<long> node = cluster[0];
@@ -93,7 +93,7 @@ public sealed class RequestQueueTests
     }
 
     [Test]
-    public async Task A_reader_that_blocks_in_its_continuation_delays_no_entry_and_no_read()
+    public async Task AReaderThatBlocksInItsContinuation_DelaysNoEntryAndNoRead()
     {
         await using RaftTestCluster<long> cluster = await StartAsync(1);
         RaftNode<long> node = cluster[0];
@@ -107,7 +107,7 @@ public sealed class RequestQueueTests
     }
 
     [Test]
-    public async Task A_slow_read_function_does_not_hold_back_the_answer_of_an_earlier_read()
+    public async Task ASlowReadFunction_DoesNotHoldBackTheAnswerOfAnEarlierRead()
     {
         await using RaftTestCluster<long> cluster = await StartAsync(1);
         RaftNode<long> node = cluster[0];
@@ -118,7 +118,7 @@ public sealed class RequestQueueTests
     }
 
     [Test]
-    public async Task Reads_on_the_thread_pool_keep_their_place_and_never_overlap_an_entry()
+    public async Task ReadsOnTheThreadPool_KeepTheirPlaceAndNeverOverlapAnEntry()
     {
         (int applied, int inside, int faults) = (0, 0, 0);
         ScriptedMachine machine = new()
@@ -146,7 +146,7 @@ public sealed class RequestQueueTests
     }
 
     [Test]
-    public async Task A_read_function_has_the_async_locals_of_the_state_machine()
+    public async Task AReadFunction_HasTheAsyncLocalsOfTheStateMachine()
     {
         AsyncLocal<string> local = new() { Value = "start" };
         await using RaftTestCluster<long> cluster = await StartAsync(1);
@@ -156,7 +156,7 @@ public sealed class RequestQueueTests
     }
 
     [Test]
-    public async Task A_cancelled_call_reports_its_callers_token()
+    public async Task ACancelledCall_ReportsItsCallersToken()
     {
         await using RaftTestCluster<long> cluster = await StartAsync(3);
         cluster.Isolate(0);
@@ -175,7 +175,7 @@ public sealed class RequestQueueTests
     }
 
     [Test]
-    public async Task A_proposal_allocates_little_more_than_its_task_and_its_payload()
+    public async Task AProposal_AllocatesLittleMoreThanItsTaskAndItsPayload()
     {
         await using RaftTestCluster<long> cluster = await StartAsync(1);
         byte[] entry = TestCounters.Add(0, 1);

@@ -26,7 +26,7 @@ internal sealed class RetriedProposalTests
     }
 
     [Test]
-    public void An_unknown_outcome_outlasts_every_refusal([Values] Retry retry, [Values] Ending ending)
+    public void AnUnknownOutcome_OutlastsEveryRefusal([Values] Retry retry, [Values] Ending ending)
     {
         using SimulatedNodes<long> cluster = new(2, _ => new TestCounters());
         SimulatedRaftNode<long> alone = cluster[2]; // it finds no cluster, so the test answers in place of Raft

@@ -20,7 +20,7 @@ internal sealed class TokenResultsTests
     }
 
     [FsCheck.NUnit.Property]
-    public Property Results_and_snapshots_depend_only_on_the_entries()
+    public Property ResultsAndSnapshots_DependOnlyOnTheEntries()
     {
         Gen<(Verb, int)> step =
             from verb in Gen.Elements(Verb.Apply, Verb.Apply, Verb.Wait, Verb.TakeSnapshot, Verb.InstallSnapshot)
@@ -30,7 +30,7 @@ internal sealed class TokenResultsTests
     }
 
     [Test]
-    public void Without_a_format_no_result_is_stored_but_a_restored_token_is_a_retry()
+    public void WithoutAFormat_NoResultIsStored_ButARestoredTokenIsARetry()
     {
         TokenResults<long> results = new(format: null);
         Assert.Throws<InvalidOperationException>(() => results.Add(Guid.Empty, 0, 7));

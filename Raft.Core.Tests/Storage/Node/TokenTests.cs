@@ -8,7 +8,7 @@ public sealed class TokenTests
 {
     [Test]
     [Category("Threads")]
-    public async Task Any_node_returns_the_first_result_even_after_a_snapshot()
+    public async Task AnyNode_ReturnsTheFirstResultEvenAfterASnapshot()
     {
         await using TestCluster cluster = TestCluster.WithShortTimeout(3);
         cluster.Options = cluster.Options with { SnapshotInterval = 2000 };
@@ -33,7 +33,7 @@ public sealed class TokenTests
 
     [Test]
     [Category("Long")]
-    public async Task No_entry_is_applied_twice_across_leader_failures()
+    public async Task NoEntry_IsAppliedTwiceAcrossLeaderFailures()
     {
         await using TestCluster cluster = TestCluster.WithShortTimeout(3);
         await cluster.StartAsync(0, 1, 2);
@@ -65,7 +65,7 @@ public sealed class TokenTests
 
     [Test]
     [Category("Threads")]
-    public async Task Tokens_require_a_state_machine_that_serializes_results()
+    public async Task Tokens_RequireAStateMachineThatSerializesResults()
     {
         using TemporaryDirectory directory = new();
         RaftNodeOptions options = new() { Directory = directory["node"], Address = TestCluster.FreeAddresses(1)[0] };

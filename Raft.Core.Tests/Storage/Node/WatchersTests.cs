@@ -12,7 +12,7 @@ public sealed class WatchersTests
     private static readonly LogEntry Entry = default(LogEntry) with { Payload = new byte[100] };
 
     [Test]
-    public async Task Leaving_the_loop_ends_the_subscription()
+    public async Task LeavingTheLoop_EndsTheSubscription()
     {
         Watchers<int> watchers = new();
         IAsyncEnumerable<AppliedEntry<int>> changes = watchers.Add(default);
@@ -24,7 +24,7 @@ public sealed class WatchersTests
     }
 
     [Test]
-    public async Task Either_cancellation_token_ends_the_subscription([Values] bool isOfTheLoop)
+    public async Task EitherCancellationToken_EndsTheSubscription([Values] bool isOfTheLoop)
     {
         Watchers<int> watchers = new();
         using CancellationTokenSource end = new();
@@ -36,7 +36,7 @@ public sealed class WatchersTests
     }
 
     [Test]
-    public async Task The_garbage_collector_ends_a_dropped_subscription_but_not_a_waiting_one()
+    public async Task TheGarbageCollector_EndsADroppedSubscription_ButNotAWaitingOne()
     {
         Watchers<int> watchers = new();
         using CancellationTokenSource never = new();
@@ -49,7 +49,7 @@ public sealed class WatchersTests
     }
 
     [Test]
-    public async Task Subscriber_lag_is_limited_in_bytes()
+    public async Task SubscriberLag_IsLimitedInBytes()
     {
         Watchers<int> watchers = new(maxPendingBytes: 250);
         await using IAsyncEnumerator<AppliedEntry<int>> changes = watchers.Add(default).GetAsyncEnumerator();

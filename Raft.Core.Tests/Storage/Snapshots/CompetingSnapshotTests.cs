@@ -11,7 +11,7 @@ internal sealed class CompetingSnapshotTests
     private const byte Own = 1, Leaders = 2;
 
     [Test]
-    public async Task During_an_install_none_is_taken_and_only_the_announced_file_is_installed(
+    public async Task DuringAnInstall_NoneIsTakenAndOnlyTheAnnouncedFileIsInstalled(
         [Values("none", "cluster", "id", "length", "magic", "content")] string fault)
     {
         LoneMember node = new();
@@ -35,7 +35,7 @@ internal sealed class CompetingSnapshotTests
     }
 
     [Test]
-    public void The_later_snapshot_stays_unless_its_state_has_diverged(
+    public void TheLaterSnapshot_StaysUnlessItsStateHasDiverged(
         [Values(LeadersIndex - 1, LeadersIndex, LeadersIndex + 1)] long ownIndex, [Values] bool isDiverged,
         [Values] bool ownEndsLast)
     {

@@ -10,7 +10,7 @@ internal sealed class SnapshotStoreTests
     private static readonly byte[] Content = [.. Enumerable.Range(0, 600_000).Select(i => (byte)(i * 7 / 3))];
 
     [Test]
-    public void A_snapshot_is_readable_in_chunks_until_it_is_replaced()
+    public void ASnapshot_IsReadableInChunks_UntilItIsReplaced()
     {
         using DataDirectory directory = DataDirectory.Open("/data", new FaultyDisk());
         using SnapshotStore store = SnapshotStore.Open(directory, "dump.rdb");
@@ -26,7 +26,7 @@ internal sealed class SnapshotStoreTests
     }
 
     [Test]
-    public void A_snapshot_received_replaces_nothing_before_it_is_installed()
+    public void ASnapshotReceived_ReplacesNothingBeforeItIsInstalled()
     {
         FaultyDisk disk = new();
         using DataDirectory directory = DataDirectory.Open("/data", disk);
@@ -54,7 +54,7 @@ internal sealed class SnapshotStoreTests
     }
 
     [Test]
-    public void Another_snapshot_can_be_received_during_an_install()
+    public void AnotherSnapshot_CanBeReceivedDuringAnInstall()
     {
         using DataDirectory directory = DataDirectory.Open("/data", new FaultyDisk());
         using SnapshotStore store = SnapshotStore.Open(directory, "dump.rdb");
@@ -72,7 +72,7 @@ internal sealed class SnapshotStoreTests
     }
 
     [Test]
-    public void A_snapshot_that_ends_after_its_node_has_stopped_replaces_nothing()
+    public void ASnapshotThatEndsAfterItsNodeHasStopped_ReplacesNothing()
     {
         FaultyDisk disk = new();
         using DataDirectory directory = DataDirectory.Open("/data", disk);
@@ -91,7 +91,7 @@ internal sealed class SnapshotStoreTests
     }
 
     [Test]
-    public void A_gap_in_the_chunks_is_refused()
+    public void AGapInTheChunks_IsRefused()
     {
         using DataDirectory directory = DataDirectory.Open("/data", new FaultyDisk());
         using SnapshotStore store = SnapshotStore.Open(directory, "dump.rdb");
@@ -105,7 +105,7 @@ internal sealed class SnapshotStoreTests
     }
 
     [Test]
-    public void An_older_snapshot_never_replaces_a_later_one()
+    public void AnOlderSnapshot_NeverReplacesALaterOne()
     {
         FaultyDisk disk = new();
         using DataDirectory directory = DataDirectory.Open("/data", disk);
@@ -123,7 +123,7 @@ internal sealed class SnapshotStoreTests
     }
 
     [Test]
-    public void An_abandoned_snapshot_leaves_no_files()
+    public void AnAbandonedSnapshot_LeavesNoFiles()
     {
         FaultyDisk disk = new();
         using DataDirectory directory = DataDirectory.Open("/data", disk);
@@ -136,7 +136,7 @@ internal sealed class SnapshotStoreTests
     }
 
     [Test]
-    public void On_Windows_snapshots_replace_one_that_is_being_read()
+    public void OnWindows_SnapshotsReplaceOneThatIsBeingRead()
     {
         FaultyDisk disk = new();
         using DataDirectory directory = DataDirectory.Open("/data", new WindowsDisk(disk));
@@ -151,7 +151,7 @@ internal sealed class SnapshotStoreTests
     }
 
     [Test]
-    public void On_Windows_a_crash_or_failure_at_any_step_leaves_the_old_or_the_new_snapshot(
+    public void OnWindows_ACrashOrFailureAtAnyStepLeavesTheOldOrTheNewSnapshot(
         [Values] CrashKind kind, [Values] bool isPowerCut)
     {
         bool isLast = false;
@@ -182,7 +182,7 @@ internal sealed class SnapshotStoreTests
     }
 
     [Test]
-    public void A_received_snapshot_that_was_never_installed_is_deleted_when_the_next_is_complete()
+    public void AReceivedSnapshotThatWasNeverInstalled_IsDeleted_WhenTheNextIsComplete()
     {
         FaultyDisk disk = new();
         using SnapshotStore store = SnapshotStore.Open(DataDirectory.Open("/data", disk), "dump.rdb");
@@ -194,7 +194,7 @@ internal sealed class SnapshotStoreTests
     }
 
     [Test]
-    public void A_snapshot_that_is_set_aside_is_not_used_again()
+    public void ASnapshotThatIsSetAside_IsNotUsedAgain()
     {
         FaultyDisk disk = new();
         using SnapshotStore store = SnapshotStore.Open(DataDirectory.Open("/data", disk), "dump.rdb");
@@ -207,7 +207,7 @@ internal sealed class SnapshotStoreTests
     }
 
     [Test]
-    public void A_snapshot_that_cannot_be_read_is_reported_as_damaged([Values] bool isSent, [Values] bool throws)
+    public void ASnapshotThatCannotBeRead_IsReportedAsDamaged([Values] bool isSent, [Values] bool throws)
     {
         FaultyDisk disk = new();
         using SnapshotStore store = SnapshotStore.Open(DataDirectory.Open("/data", disk), "dump.rdb");
@@ -220,7 +220,7 @@ internal sealed class SnapshotStoreTests
     }
 
     [Test]
-    public void A_snapshot_that_is_replaced_while_it_is_checked_is_not_damaged()
+    public void ASnapshotThatIsReplacedWhileItIsChecked_IsNotDamaged()
     {
         FaultyDisk disk = new();
         using SnapshotStore store = SnapshotStore.Open(DataDirectory.Open("/data", disk), "dump.rdb");

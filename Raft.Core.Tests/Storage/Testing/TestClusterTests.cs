@@ -10,7 +10,7 @@ namespace Raft.Core.Tests.Storage.Testing;
 public sealed class TestClusterTests
 {
     [Test]
-    public async Task The_cluster_survives_a_leader_failure_and_the_node_rejoins()
+    public async Task TheCluster_SurvivesALeaderFailureAndTheNodeRejoins()
     {
         TestCounters[] counters = new TestCounters[3];
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
@@ -29,7 +29,7 @@ public sealed class TestClusterTests
 
     [Test]
     [Category("Long")]
-    public async Task A_partitioned_node_answers_nothing_until_it_is_reconnected()
+    public async Task APartitionedNode_AnswersNothing_UntilItIsReconnected()
     {
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
             3, _ => new TestCounters(), options => options with { Timeout = TimeSpan.FromSeconds(5) });
@@ -46,7 +46,7 @@ public sealed class TestClusterTests
 
     /// <summary>A node that installs the snapshot must know which of its own proposals took effect.</summary>
     [Test]
-    public async Task A_snapshot_records_the_last_applied_proposal_of_each_node()
+    public async Task ASnapshot_RecordsTheLastAppliedProposalOfEachNode()
     {
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
             3, _ => new TestCounters(), // so that a busy machine causes no election
@@ -74,7 +74,7 @@ public sealed class TestClusterTests
     }
 
     [Test]
-    public async Task The_reported_leader_can_be_stopped_or_partitioned_immediately([Values] bool isStopped)
+    public async Task TheReportedLeader_CanBeStoppedOrPartitionedImmediately([Values] bool isStopped)
     {
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(3, _ => new TestCounters());
         int first = await cluster.LeaderAsync();
@@ -89,7 +89,7 @@ public sealed class TestClusterTests
     }
 
     [Test]
-    public async Task Three_nodes_answer_while_the_test_clock_is_stopped()
+    public async Task ThreeNodes_AnswerWhileTheTestClockIsStopped()
     {
         ManualTime time = new();
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
@@ -105,7 +105,7 @@ public sealed class TestClusterTests
     /// <summary>Time passes only when the test advances it, and then an hour takes only a moment.</summary>
     [Test]
     [Category("Long")]
-    public async Task A_test_controls_the_clock()
+    public async Task ATest_ControlsTheClock()
     {
         ManualTime time = new();
         TestCounters machine = new();

@@ -8,7 +8,7 @@ namespace Raft.Core.Tests.Storage.Tools;
 internal sealed class LogToolTests
 {
     [Test]
-    public void A_valid_log_is_printed_and_verified()
+    public void AValidLog_IsPrintedAndVerified()
     {
         using TemporaryDirectory temporary = Log();
         StringWriter shown = new();
@@ -23,7 +23,7 @@ internal sealed class LogToolTests
     }
 
     [Test]
-    public void A_corrupt_log_is_reported_and_not_modified()
+    public void ACorruptLog_IsReportedAndNotModified()
     {
         using TemporaryDirectory temporary = Log();
         string file = temporary["log.0000000001"];
@@ -39,7 +39,7 @@ internal sealed class LogToolTests
     }
 
     [Test]
-    public void Input_that_is_not_a_log_is_reported()
+    public void InputThatIsNotALog_IsReported()
     {
         using TemporaryDirectory temporary = new();
         File.WriteAllText(temporary["x"], "not a log");

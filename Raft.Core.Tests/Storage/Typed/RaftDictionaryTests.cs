@@ -13,7 +13,7 @@ public sealed class RaftDictionaryTests
     private readonly RaftDictionary<int>[] _maps = new RaftDictionary<int>[3];
 
     [Test]
-    public async Task A_condition_holds_only_for_the_current_version()
+    public async Task ACondition_HoldsOnlyForTheCurrentVersion()
     {
         await using RaftTestCluster<long> cluster = await StartAsync(1);
         RaftDictionary<int> map = _maps[0];
@@ -30,7 +30,7 @@ public sealed class RaftDictionaryTests
     }
 
     [Test]
-    public async Task Keys_are_any_valid_text_and_bad_input_stops_no_node()
+    public async Task Keys_AreAnyValidTextAndBadInputStopsNoNode()
     {
         await using RaftTestCluster<long> cluster = await StartAsync(1);
         foreach (string key in new[] { "b", "a/ü", "", "a/\0", "A/", "a/", "a" })
@@ -52,7 +52,7 @@ public sealed class RaftDictionaryTests
     }
 
     [Test]
-    public async Task Compare_and_set_on_all_nodes_loses_no_increment()
+    public async Task CompareAndSetOnAllNodes_LosesNoIncrement()
     {
         await using RaftTestCluster<long> cluster = await StartAsync(3);
         await Task.WhenAll(_maps.Select(async map =>
@@ -67,7 +67,7 @@ public sealed class RaftDictionaryTests
     }
 
     [Test]
-    public async Task A_watch_begins_with_the_items_and_resumes_on_another_node()
+    public async Task AWatch_BeginsWithTheItems_AndResumesOnAnotherNode()
     {
         await using RaftTestCluster<long> cluster = await StartAsync(3);
         using CancellationTokenSource limit = new(TimeSpan.FromSeconds(20));
@@ -94,7 +94,7 @@ public sealed class RaftDictionaryTests
     }
 
     [Test]
-    public async Task A_watch_after_a_view_has_exactly_the_later_changes([Values] bool local)
+    public async Task AWatchAfterAView_HasExactlyTheLaterChanges([Values] bool local)
     {
         await using RaftTestCluster<long> cluster = await StartAsync(3);
         using CancellationTokenSource limit = new(TimeSpan.FromSeconds(20));
@@ -112,7 +112,7 @@ public sealed class RaftDictionaryTests
     }
 
     [Test]
-    public async Task Only_a_local_view_needs_no_majority()
+    public async Task OnlyALocalView_NeedsNoMajority()
     {
         await using RaftTestCluster<long> cluster = await StartAsync(3);
         await _maps[1].SetAsync("a", 1);
@@ -125,7 +125,7 @@ public sealed class RaftDictionaryTests
     }
 
     [Test]
-    public void A_snapshot_keeps_items_versions_and_the_bounded_history()
+    public void ASnapshot_KeepsItemsVersionsAndTheBoundedHistory()
     {
         byte[] large = new byte[(DictionaryState.MaxHistoryBytes / 2) + 1];
         (string Key, byte[]? Value)[] changes =

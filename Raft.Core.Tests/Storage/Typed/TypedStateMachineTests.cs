@@ -10,7 +10,7 @@ namespace Raft.Core.Tests.Storage.Typed;
 public sealed partial class TypedStateMachineTests
 {
     [Test]
-    public void State_and_token_results_survive_a_snapshot_and_a_restart()
+    public void StateAndTokenResults_SurviveASnapshotAndARestart()
     {
         using SimulatedNodes<int> cluster = Start(1);
         Guid token = Guid.NewGuid();
@@ -29,7 +29,7 @@ public sealed partial class TypedStateMachineTests
     [TestCase("\u0001[]")]
     [TestCase("\u0001{\"Text\":\"x\",\"Seconds\":-1}")]
     [TestCase("\u0002 ")]
-    public void An_unreadable_command_is_refused_although_the_state_machine_refuses_nothing(string entry)
+    public void AnUnreadableCommand_IsRefused_AlthoughTheStateMachineRefusesNothing(string entry)
     {
         using SimulatedNodes<int> cluster = Start(1);
         Assert.That(() => cluster[1].Propose(System.Text.Encoding.UTF8.GetBytes(entry)),
@@ -38,7 +38,7 @@ public sealed partial class TypedStateMachineTests
     }
 
     [Test]
-    public void Mistakes_in_the_setup_are_reported_at_once()
+    public void MistakesInTheSetup_AreReportedAtOnce()
     {
         Assert.That(() => new RaftDictionary<Uri>(NoteJson.Default.Options),
             Throws.ArgumentException.With.Message.Contains("[JsonSerializable] for System.Uri"));
@@ -50,7 +50,7 @@ public sealed partial class TypedStateMachineTests
     }
 
     [Test]
-    public void Timers_fire_in_order_and_never_early_replaced_or_cancelled()
+    public void Timers_FireInOrderAndNeverEarlyReplacedOrCancelled()
     {
         using SimulatedNodes<int> cluster = Start(1);
         Note[] commands =
@@ -69,7 +69,7 @@ public sealed partial class TypedStateMachineTests
     }
 
     [Test]
-    public void A_timer_survives_a_snapshot_and_a_restart_and_does_not_fire_again_after_another()
+    public void ATimer_SurvivesASnapshotAndARestart_AndDoesNotFireAgainAfterAnother()
     {
         using SimulatedNodes<int> cluster = Start(1);
         Propose(cluster[1], new Note("b", 5));
@@ -83,7 +83,7 @@ public sealed partial class TypedStateMachineTests
     }
 
     [Test]
-    public void A_timer_fires_once_although_a_deposed_leader_has_a_tick_in_flight()
+    public void ATimer_FiresOnce_AlthoughADeposedLeaderHasATickInFlight()
     {
         using SimulatedNodes<int> cluster = Start(3);
         Propose(cluster[1], new Note("once", 1));
@@ -99,7 +99,7 @@ public sealed partial class TypedStateMachineTests
     }
 
     [Test]
-    public void A_timer_fires_at_half_speed_after_the_clocks_were_set_back([Values] bool restarts)
+    public void ATimer_FiresAtHalfSpeedAfterTheClocksWereSetBack([Values] bool restarts)
     {
         using SimulatedNodes<int> cluster = Start(1);
         cluster[1].ClockSkew = TimeSpan.FromHours(2);

@@ -12,7 +12,7 @@ public sealed class TypedWatchTests
 {
     [Test]
     [Category("Threads")]
-    public async Task A_watch_continues_a_read_with_proposals_and_timers_but_no_refusals_or_retries(
+    public async Task AWatch_ContinuesAReadWithProposalsAndTimers_ButNoRefusalsOrRetries(
         CancellationToken limit)
     {
         Shelf[] shelves = new Shelf[3];
@@ -37,7 +37,7 @@ public sealed class TypedWatchTests
 
     [Test]
     [Category("Threads")]
-    public async Task A_watcher_gets_no_live_state(CancellationToken limit)
+    public async Task AWatcher_GetsNoLiveState(CancellationToken limit)
     {
         Shelf shelf = null!;
         await using RaftTestCluster<List<int>> cluster = await RaftTestCluster.StartAsync(1, _ => shelf = NewShelf());

@@ -39,14 +39,14 @@ internal sealed class IdleCompactionTests
     }
 
     [Test]
-    public void Nothing_is_compacted_if_nothing_was_allocated()
+    public void Nothing_IsCompacted_IfNothingWasAllocated()
     {
         Pass(seconds: 100);
         Assert.That(_heap.Compactions, Is.Zero);
     }
 
     [Test]
-    public void Garbage_from_a_load_is_compacted_after_enough_idle_time()
+    public void GarbageFromALoad_IsCompactedAfterEnoughIdleTime()
     {
         Load();
         Assert.That(_heap.Compactions, Is.Zero, "during the load");
@@ -61,7 +61,7 @@ internal sealed class IdleCompactionTests
     }
 
     [Test]
-    public void Each_load_is_followed_by_a_compaction()
+    public void EachLoad_IsFollowedByACompaction()
     {
         for (int load = 1; load <= 3; load++)
         {
@@ -72,7 +72,7 @@ internal sealed class IdleCompactionTests
     }
 
     [Test]
-    public void A_busy_process_is_not_paused()
+    public void ABusyProcess_IsNotPaused()
     {
         for (int second = 0; second < 20; second++)
             Load();
@@ -80,7 +80,7 @@ internal sealed class IdleCompactionTests
     }
 
     [Test]
-    public void Late_timer_ticks_indicate_a_busy_machine()
+    public void LateTimerTicks_IndicateABusyMachine()
     {
         Load();
         for (int second = 0; second < 20; second++)
@@ -91,7 +91,7 @@ internal sealed class IdleCompactionTests
     }
 
     [Test]
-    public void A_compaction_that_would_free_little_is_skipped()
+    public void ACompactionThatWouldFreeLittle_IsSkipped()
     {
         _heap.UsedBytes = 115_000_000; // a million strings, and the gaps that a load of them leaves
         _heap.ReclaimableBytes = 12_000_000;
@@ -101,7 +101,7 @@ internal sealed class IdleCompactionTests
     }
 
     [Test]
-    public void A_heap_that_would_take_too_long_is_left_as_it_is()
+    public void AHeapThatWouldTakeTooLong_IsLeftAsItIs()
     {
         _heap.UsedBytes = 251_000_000; // a millisecond a megabyte is assumed
         Load();
@@ -113,7 +113,7 @@ internal sealed class IdleCompactionTests
     }
 
     [Test]
-    public void The_duration_of_a_compaction_predicts_the_next_one()
+    public void TheDurationOfACompaction_PredictsTheNextOne()
     {
         _heap.UsedBytes = 100_000_000;
         _heap.Pause = TimeSpan.FromMilliseconds(260); // slower than was assumed
@@ -128,7 +128,7 @@ internal sealed class IdleCompactionTests
     }
 
     [Test]
-    public void Garbage_of_one_large_value_does_not_keep_the_heap_from_being_compacted()
+    public void GarbageOfOneLargeValue_DoesNotKeepTheHeapFromBeingCompacted()
     {
         _heap.UsedBytes = 1_200_000_000;
         _heap.Garbage = 1_190_000_000;
@@ -138,7 +138,7 @@ internal sealed class IdleCompactionTests
     }
 
     [Test]
-    public void A_large_heap_without_garbage_is_collected_once_per_load()
+    public void ALargeHeapWithoutGarbage_IsCollectedOncePerLoad()
     {
         _heap.UsedBytes = 1_200_000_000;
         for (int load = 1; load <= 3; load++)

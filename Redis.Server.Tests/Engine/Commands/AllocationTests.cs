@@ -20,7 +20,7 @@ internal sealed class AllocationTests
     [TestCase("*2\r\n$4\r\nINCR\r\n$3\r\nnum\r\n")]
     [TestCase("*3\r\n$4\r\nMGET\r\n$3\r\nkey\r\n$6\r\nabsent\r\n")]
     [TestCase("*2\r\n$3\r\nTTL\r\n$3\r\nkey\r\n")]
-    public void A_request_allocates_nothing(string request)
+    public void ARequest_AllocatesNothing(string request)
     {
         byte[] frame = Encoding.ASCII.GetBytes(request);
         RequestParser parser = new();
@@ -43,7 +43,7 @@ internal sealed class AllocationTests
     [TestCase(10, 0)]
     [TestCase(1000, 0)]
     [TestCase(ChangeStreamOptions.DefaultMaxLength, 1)]
-    public void A_recorded_change_allocates_nothing(long length, int pages)
+    public void ARecordedChange_AllocatesNothing(long length, int pages)
     {
         byte[] frame = "*3\r\n$3\r\nSET\r\n$7\r\nkey:123\r\n$1\r\nx\r\n"u8.ToArray();
         RequestParser parser = new();
@@ -64,7 +64,7 @@ internal sealed class AllocationTests
     }
 
     [Test]
-    public void Measuring_a_request_allocates_nothing()
+    public void MeasuringARequest_AllocatesNothing()
     {
         ServerOptions options = new(ModuleList.All);
         options.Table.Set([("slowlog-log-slower-than", "-1")]); // this machine may be slow

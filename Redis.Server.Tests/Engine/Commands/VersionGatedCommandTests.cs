@@ -37,7 +37,7 @@ internal sealed class VersionGatedCommandTests
     [TestCase("XNACK s g FAIL IDS 1 1-1")]
     [TestCase("XCFGSET s IDMP-MAXSIZE 5")]
     [TestCase("XREADGROUP GROUP g d CLAIM 0 STREAMS s >")]
-    public void Are_refused_until_all_members_know_them(string line)
+    public void NewCommands_AreRefused_UntilAllMembersKnowThem(string line)
     {
         using LocalExecutor older = Begin(GroupVersion.Redis88 - 1), newer = Begin(GroupVersion.Redis88);
         Digest before = Digest.Of(older.Databases);
@@ -50,7 +50,7 @@ internal sealed class VersionGatedCommandTests
     [TestCase("return redis.call('GEOPOS', 'g', 'm')[1][1]", "13.36138933897018433", "13.361389338970184")]
     [TestCase("return #redis.call('XINFO', 'STREAM', 's')", "20", "32")]
     [TestCase("return #redis.pcall('SORT', 'l')", "2", "0")]
-    public void Reach_scripts_once_all_members_support_them(string script, string earlier, string today)
+    public void NewCommands_ReachScripts_OnceAllMembersSupportThem(string script, string earlier, string today)
     {
         using LocalExecutor older = Begin(GroupVersion.Redis88 - 1), newer = Begin(GroupVersion.Redis88);
         Assert.That(older.Run("EVAL", script, "0").AsString, Is.EqualTo(earlier));

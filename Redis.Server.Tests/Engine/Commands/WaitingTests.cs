@@ -15,7 +15,7 @@ internal sealed class WaitingTests
         "-UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)\r\n";
 
     [Test]
-    public void A_wait_ends_at_its_deadline_in_cluster_time()
+    public void AWait_EndsAtItsDeadlineInClusterTime()
     {
         using LocalExecutor local = new() { Now = 1000 };
         Received received = new();
@@ -35,7 +35,7 @@ internal sealed class WaitingTests
     /// An entry after the deadline finds the wait already ended, even if it pushes the awaited element.
     /// </summary>
     [Test]
-    public void A_push_after_the_deadline_serves_the_next_in_line()
+    public void APushAfterTheDeadline_ServesTheNextInLine()
     {
         using LocalExecutor local = new() { Now = 1000 };
         Received received = new();
@@ -49,7 +49,7 @@ internal sealed class WaitingTests
 
     [TestCase(UnblockReason.TimedOut, "*-1\r\n")]
     [TestCase(UnblockReason.Error, "-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n")]
-    public void A_wait_can_be_ended_from_outside_once(object reason, string reply)
+    public void AWait_CanBeEndedFromOutsideOnce(object reason, string reply)
     {
         using LocalExecutor local = new();
         Received received = new();
@@ -62,7 +62,7 @@ internal sealed class WaitingTests
     }
 
     [Test]
-    public void A_new_leader_ends_all_waits_in_order()
+    public void ANewLeader_EndsAllWaitsInOrder()
     {
         using LocalExecutor local = new();
         Received received = new();
@@ -78,7 +78,7 @@ internal sealed class WaitingTests
     [TestCase("0.5", 1500)]
     [TestCase("0.501", 1600)]
     [TestCase("0", long.MaxValue)]
-    public void Timeouts_within_a_tenth_of_a_second_share_one_entry(string timeout, long due)
+    public void TimeoutsWithinATenthOfASecond_ShareOneEntry(string timeout, long due)
     {
         using LocalExecutor local = new() { Now = 1000 };
         local.Waiting.Replies = new Received();
@@ -87,7 +87,7 @@ internal sealed class WaitingTests
     }
 
     [Test]
-    public void Nothing_waits_where_no_late_reply_can_be_delivered()
+    public void Nothing_WaitsWhereNoLateReplyCanBeDelivered()
     {
         using LocalExecutor local = new();
         Assert.That(local.Run("BLPOP", "a", "0").IsNull, Is.True);

@@ -6,11 +6,11 @@ namespace Redis.Server.Tests.Engine.Rdb;
 internal sealed class Crc64Tests
 {
     [Test]
-    public void The_check_value_of_the_Jones_polynomial()
+    public void TheCheckValue_IsThatOfTheJonesPolynomial()
         => Assert.That(Crc64.Update(0, "123456789"u8), Is.EqualTo(0xe9c6d914c4b8d9caUL));
 
     [Test]
-    public void Bulk_and_bytewise_checksums_agree_for_any_length()
+    public void BulkAndBytewiseChecksums_AgreeForAnyLength()
     {
         byte[] data = new byte[600];
         new Random(1).NextBytes(data);
@@ -23,6 +23,6 @@ internal sealed class Crc64Tests
     }
 
     [FsCheck.NUnit.Property]
-    public bool Incremental_and_one_shot_checksums_agree(byte[] first, byte[] second)
+    public bool IncrementalAndOneShotChecksums_Agree(byte[] first, byte[] second)
         => Crc64.Update(Crc64.Update(0, first), second) == Crc64.Update(0, (byte[])[.. first, .. second]);
 }

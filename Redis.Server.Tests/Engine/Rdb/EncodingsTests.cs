@@ -24,7 +24,7 @@ internal sealed class EncodingsTests
     private static readonly string[] Distinct = [.. Elements.Where(element => element.Length > 0)];
 
     [Test]
-    public void Lists_of_ziplists()
+    public void ListsOfZiplists_AreRead()
     {
         AssertAlike(RdbType.ListZipList, output => output.String(ZipList(Elements)), "LRANGE", "0", "-1");
         AssertAlike(RdbType.ListQuickList, output =>
@@ -38,7 +38,7 @@ internal sealed class EncodingsTests
     }
 
     [Test]
-    public void Quicklists_with_plain_nodes() => AssertAlike(RdbType.ListQuickList2, output =>
+    public void QuicklistsWithPlainNodes_AreRead() => AssertAlike(RdbType.ListQuickList2, output =>
     {
         output.Length(2);
         output.Length(RdbFormat.QuickListPlain);
@@ -48,7 +48,7 @@ internal sealed class EncodingsTests
     }, "LRANGE", "0", "-1");
 
     [Test]
-    public void Hashes_of_zipmaps_ziplists_and_listpacks()
+    public void HashesOfZipmapsZiplistsAndListpacks_AreRead()
     {
         string[] pairs = [.. Distinct.SelectMany((field, i) => new[] { field, Elements[(i * 7) % Elements.Length] })];
         AssertAlike(RdbType.HashZipMap, output => output.String(ZipMap(pairs)), "HGETALL");
@@ -63,7 +63,7 @@ internal sealed class EncodingsTests
     }
 
     [Test]
-    public void Sorted_sets_of_ziplists_listpacks_and_texts()
+    public void SortedSetsOfZiplistsListpacksAndTexts_AreRead()
     {
         string[] scores = ["-inf", "-3", "-1.5", "0", "0.25", "7", "12", "1000000", "1e+100", "inf"];
         string[] entries = [.. scores.SelectMany((score, i) => new[] { Distinct[i], score })];
@@ -83,7 +83,7 @@ internal sealed class EncodingsTests
     }
 
     [Test]
-    public void Sets_of_listpacks_which_only_later_versions_write()
+    public void SetsOfListpacks_FromLaterVersions_AreRead()
     {
         using LocalExecutor local = new();
         Restore(local, RdbType.SetListPack, output => output.String(Pack(Distinct)));
@@ -91,7 +91,7 @@ internal sealed class EncodingsTests
     }
 
     [Test]
-    public void Hashes_with_fields_that_expire_which_only_later_versions_write()
+    public void HashesWithFieldsThatExpire_FromLaterVersions_AreRead()
     {
         using LocalExecutor local = new();
         Restore(local, RdbType.HashMetadata, output =>

@@ -6,7 +6,7 @@ namespace Redis.Server.Tests.Engine.Rdb;
 internal sealed class LzfTests
 {
     [FsCheck.NUnit.Property(MaxTest = 500)]
-    public bool Compression_round_trips(byte[] unit, byte repetitions, bool noisy)
+    public bool Compression_RoundTrips(byte[] unit, byte repetitions, bool noisy)
     {
         byte[] input = Repeat(unit, repetitions);
         for (int i = 0; noisy && i < input.Length; i += 97)
@@ -24,7 +24,7 @@ internal sealed class LzfTests
     }
 
     [FsCheck.NUnit.Property(MaxTest = 500)]
-    public bool Output_that_does_not_fit_is_refused_not_cut(byte[] unit, byte repetitions)
+    public bool OutputThatDoesNotFit_IsRefusedNotCut(byte[] unit, byte repetitions)
     {
         byte[] input = Repeat(unit, repetitions);
         Lzf lzf = new();
@@ -40,7 +40,7 @@ internal sealed class LzfTests
     }
 
     [FsCheck.NUnit.Property(MaxTest = 1000)]
-    public bool Damaged_input_never_writes_outside(byte[] input, byte length)
+    public bool DamagedInput_NeverWritesOutside(byte[] input, byte length)
     {
         byte[] guarded = new byte[length + 16];
         Lzf.TryDecompress(input, guarded.AsSpan(0, length));
@@ -51,7 +51,7 @@ internal sealed class LzfTests
     [TestCase(new byte[] { 0x20 })]
     [TestCase(new byte[] { 0x00, 7, 0x20, 0x05 })]
     [TestCase(new byte[] { 0x00, 7, 0xE0 })]
-    public void Damaged_input_is_refused(byte[] input) => Assert.That(Lzf.TryDecompress(input, new byte[8]), Is.False);
+    public void DamagedInput_IsRefused(byte[] input) => Assert.That(Lzf.TryDecompress(input, new byte[8]), Is.False);
 
     private static byte[] Repeat(byte[] unit, int times)
     {

@@ -20,7 +20,7 @@ internal sealed class RdbFuzzTests
     private const string OtherModule = "\u0081\u007b\u0016\u00a6\u00a6\u0057\u00be\u00d4\u0003";
 
     [Test]
-    public void Damaged_files_are_refused_or_load()
+    public void DamagedFiles_AreRefusedOrLoad()
     {
         byte[] whole = Sample();
         Random random = new(7);
@@ -46,7 +46,7 @@ internal sealed class RdbFuzzTests
     }
 
     [Test]
-    public void Damaged_payloads_are_refused_or_restored()
+    public void DamagedPayloads_AreRefusedOrRestored()
     {
         Random random = new(11);
         DataOptions options = new();
@@ -87,7 +87,7 @@ internal sealed class RdbFuzzTests
         "Impossible number of elements")]
     [TestCase("REDIS0010\0\u0001k\u0001v\0\u0001k\u0001v\u00ff\0\0\0\0\0\0\0\0", "Key 'k' is there twice")]
     [TestCase("REDIS0010\0\u0001k\u0001v\u00ff12345678", "Wrong checksum")]
-    public void Errors_say_what_is_wrong(string file, string expected)
+    public void Errors_SayWhatIsWrong(string file, string expected)
     {
         RdbReader reader = new(new MemoryStream(System.Text.Encoding.Latin1.GetBytes(file)),
             new DataOptions())
@@ -98,7 +98,7 @@ internal sealed class RdbFuzzTests
     }
 
     [Test]
-    public void Records_of_unused_modules_are_skipped_once_all_members_do_so()
+    public void RecordsOfUnusedModules_AreSkippedOnceAllMembersDoSo()
     {
         const string file = "REDIS0012\u00f7" + OtherModule + "\u0002\u0001\u0002\0\0" + "\0\u0001k\u0001v"
             + "\u00f7" + OtherModule + "\u0002\u0002\0" + "\u00ff\0\0\0\0\0\0\0\0";
@@ -116,7 +116,7 @@ internal sealed class RdbFuzzTests
     }
 
     [Test]
-    public void Fields_of_Valkeys_hashes_keep_their_times()
+    public void FieldsOfValkeysHashes_KeepTheirTimes()
     {
         // A hash of two fields: name, value, and expiry or -1.
         const string file = "VALKEY080\u0016\u0001h\u0002"
@@ -131,7 +131,7 @@ internal sealed class RdbFuzzTests
     }
 
     [Test]
-    public void RedisRafts_own_metadata_is_skipped()
+    public void RedisRaftsOwnMetadata_IsSkipped()
     {
         // A number, a string, a float, a double, the end; then a key.
         const string file = "REDIS0010\u00f7\u0081\u00ad\u00e7\u0062\u00b2\u00b6\u009f\u00b4\u0001"

@@ -7,7 +7,7 @@ namespace Redis.Server.Tests.Engine.Rdb;
 internal sealed class RdbPrimitivesTests
 {
     [FsCheck.NUnit.Property]
-    public bool Lengths_round_trip(ulong value, byte shift)
+    public bool Lengths_RoundTrip(ulong value, byte shift)
     {
         ulong length = value >> (shift & 63);
         using RdbOutput output = new(compress: false);
@@ -21,7 +21,7 @@ internal sealed class RdbPrimitivesTests
     [TestCase(16384UL, 5)]
     [TestCase((ulong)uint.MaxValue, 5)]
     [TestCase(1UL << 32, 9)]
-    public void Lengths_take_as_few_bytes_as_the_format_allows(ulong length, int bytes)
+    public void Lengths_TakeAsFewBytesAsTheFormatAllows(ulong length, int bytes)
     {
         using RdbOutput output = new(compress: false);
         output.Length(length);
@@ -29,7 +29,7 @@ internal sealed class RdbPrimitivesTests
     }
 
     [FsCheck.NUnit.Property]
-    public bool Strings_round_trip(byte[] value, byte repetitions, bool compress)
+    public bool Strings_RoundTrip(byte[] value, byte repetitions, bool compress)
     {
         byte[] text = [.. Enumerable.Repeat(value, repetitions).SelectMany(part => part)];
         using RdbOutput output = new(compress);
@@ -47,7 +47,7 @@ internal sealed class RdbPrimitivesTests
     [TestCase("-0", "022d30")]
     [TestCase("+1", "022b31")]
     [TestCase("", "00")]
-    public void Strings_have_the_bytes_of_the_format(string text, string expected)
+    public void Strings_HaveTheBytesOfTheFormat(string text, string expected)
     {
         using RdbOutput output = new(compress: true);
         output.String(System.Text.Encoding.ASCII.GetBytes(text));
@@ -55,7 +55,7 @@ internal sealed class RdbPrimitivesTests
     }
 
     [Test]
-    public void Chunks_hold_all_bytes_in_order()
+    public void Chunks_HoldAllBytesInOrder()
     {
         Chunks chunks = new();
         using RdbOutput output = new(compress: false, chunks, chunkSize: 64);
@@ -68,7 +68,7 @@ internal sealed class RdbPrimitivesTests
     }
 
     [Test]
-    public void A_length_beyond_the_input_allocates_no_memory()
+    public void ALengthBeyondTheInput_AllocatesNoMemory()
     {
         byte[] claim = [RdbFormat.Length32, 0x7f, 0xff, 0xff, 0x00, 1, 2, 3];
         long before = GC.GetAllocatedBytesForCurrentThread();
@@ -77,7 +77,7 @@ internal sealed class RdbPrimitivesTests
     }
 
     [Test]
-    public void A_string_cannot_expand_beyond_what_its_compressed_length_allows()
+    public void AString_CannotExpandBeyondWhatItsCompressedLengthAllows()
     {
         byte[] claim = [RdbFormat.EncodedLzf, 3, RdbFormat.Length32, 0x40, 0, 0, 0, 0, 1, 2];
         Assert.That(
@@ -86,7 +86,7 @@ internal sealed class RdbPrimitivesTests
     }
 
     [Test]
-    public void The_checksum_covers_what_was_consumed_across_buffers()
+    public void TheChecksum_CoversWhatWasConsumedAcrossBuffers()
     {
         byte[] bytes = new byte[300_000];
         new Random(1).NextBytes(bytes);

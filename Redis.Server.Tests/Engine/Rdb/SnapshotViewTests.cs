@@ -53,7 +53,7 @@ internal sealed class SnapshotViewTests
 
     [TestCase(12)]
     [TestCase(150, Category = LongInGateAttribute.Categories)]
-    public void A_snapshot_holds_what_was_there_when_it_began(int runs)
+    public void ASnapshot_HoldsWhatWasThere_WhenItBegan(int runs)
     {
         Gen<(Request[], Request[], int, bool, bool)> plans =
             from before in Gen.ArrayOf(Writes, 150)
@@ -70,7 +70,7 @@ internal sealed class SnapshotViewTests
     /// Redis 7.0 saves both encodings in one format, and what chose a set's encoding may have changed since.
     /// </summary>
     [Test]
-    public void Sets_keep_their_encoding()
+    public void Sets_KeepTheirEncoding()
     {
         using LocalExecutor executor = new();
         executor.Run("SADD", "pack", "a", "b");
@@ -87,7 +87,7 @@ internal sealed class SnapshotViewTests
     }
 
     [Test]
-    public void Aborted_snapshots_do_not_affect_the_next_one()
+    public void AbortedSnapshots_DoNotAffectTheNextOne()
     {
         using LocalExecutor executor = new();
         for (int i = 0; i < 300; i++)
@@ -106,7 +106,7 @@ internal sealed class SnapshotViewTests
     }
 
     [Test]
-    public void A_full_sink_pauses_the_walk_and_an_abort_ends_it()
+    public void AFullSink_PausesTheWalkAndAnAbortEndsIt()
     {
         using LocalExecutor executor = new();
         for (int i = 0; i < 100; i++)
@@ -250,7 +250,7 @@ internal sealed class SnapshotViewTests
     }
 
     [Test]
-    public void A_change_of_a_large_collection_does_not_wait_until_it_is_written()
+    public void AChangeOfALargeCollection_DoesNotWait_UntilItIsWritten()
     {
         using LocalExecutor executor = new();
         for (int i = 0; i < 30; i++)
@@ -283,7 +283,7 @@ internal sealed class SnapshotViewTests
 
     [Test]
     [NonParallelizable]
-    public void A_change_in_a_long_string_copies_no_more_than_it_touches()
+    public void AChangeInALongString_CopiesNoMoreThanItTouches()
     {
         const int length = 5_000_000;
         using LocalExecutor executor = new();

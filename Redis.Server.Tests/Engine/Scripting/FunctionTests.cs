@@ -65,7 +65,7 @@ internal sealed class FunctionTests
 
     [TestCase(2)]
     [TestCase(3)]
-    public void Libraries_and_calls_answer_as_Redis(int version) => ReferenceRedis.Check(redis =>
+    public void LibrariesAndCalls_AnswerAsRedis(int version) => ReferenceRedis.Check(redis =>
     {
         using LocalExecutor local = new();
         local.Writer.Version = version;
@@ -87,7 +87,7 @@ internal sealed class FunctionTests
 
     [Test]
     [Category("Long")]
-    public void A_dump_goes_to_redis_server_and_comes_back()
+    public void ADump_GoesToRedisServer_AndComesBack()
     {
         using OracleConnection oracle = OracleServer.Connect(2, OracleRelease.Redis70);
         using LocalExecutor local = new();

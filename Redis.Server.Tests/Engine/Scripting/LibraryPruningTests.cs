@@ -44,13 +44,13 @@ internal sealed class LibraryPruningTests
         ["made1", "made2", "four", "module", "later", "limits", "text", "count", "fails", "writes"];
 
     [Test]
-    public void Functions_see_the_same_state_as_with_the_whole_library()
+    public void Functions_SeeTheSameStateAsWithTheWholeLibrary()
     {
         Assert.That(Answers(GroupVersion.LibraryParts), Is.EqualTo(Answers(GroupVersion.LibraryParts - 1)));
     }
 
     [Test]
-    public void What_a_function_does_not_use_is_left_out()
+    public void WhatAFunction_DoesNotUseIsLeftOut()
     {
         string part = LibraryPart.Extract(Library, "four")!;
         Assert.Multiple(() =>
@@ -66,11 +66,11 @@ internal sealed class LibraryPruningTests
 
     [TestCase("local redis = redis\nlocal x = 1\nredis.register_function('f', function() end)")]
     [TestCase("redis.register_function('f', function() end)")]
-    public void A_library_of_which_nothing_can_be_left_out_runs_as_it_is(string code) =>
+    public void ALibraryOfWhichNothingCanBeLeftOut_RunsAsItIs(string code) =>
         Assert.That(LibraryPart.Extract(code, "f"), Is.Null);
 
     [Test]
-    public void A_call_costs_the_same_in_a_large_library()
+    public void ACall_CostsTheSameInALargeLibrary()
     {
         using LocalExecutor node = new() { ScriptInstructions = 10_000 };
         node.Run("FUNCTION", "LOAD", "#!lua name=large\n" + string.Concat(Enumerable.Range(0, 2000).Select(i =>

@@ -33,7 +33,7 @@ internal sealed class PortableScriptTests
 
     /// <summary>The same cached script runs on both sides of the upgrade.</summary>
     [TestCaseSource(nameof(Expressions))]
-    public void The_group_version_selects_the_implementation(string expression, Func<double, double> portable,
+    public void TheGroupVersion_SelectsTheImplementation(string expression, Func<double, double> portable,
         Func<double, double> platform)
     {
         // Mainly arguments for which the two implementations differ.
@@ -53,7 +53,7 @@ internal sealed class PortableScriptTests
     }
 
     [Test]
-    public void A_function_loaded_before_the_upgrade_uses_the_portable_power_after_it()
+    public void AFunctionLoadedBeforeTheUpgrade_UsesThePortablePowerAfterIt()
     {
         double x = Enumerable.Range(1, 99_999).Select(i => i / 7.0)
             .FirstOrDefault(x => PortableExponentials.Pow(x, 1.7) != Math.Pow(x, 1.7), 0.5);
@@ -72,7 +72,7 @@ internal sealed class PortableScriptTests
     [TestCase("cmsgpack.pack(n)")]
     [TestCase("bit.tohex(n)")]
     [TestCase("n .. ''")]
-    public void All_NaNs_look_alike(string expression)
+    public void AllNaNs_LookAlike(string expression)
     {
         using LocalExecutor node = new();
         string[] nans = ["0/0", "-(0/0)", @"struct.unpack('>d', '\127\248\0\0\0\0\0\7')"];
@@ -82,7 +82,7 @@ internal sealed class PortableScriptTests
     }
 
     [Test]
-    public void Floats_are_formatted_and_parsed_as_by_Redis() => ReferenceRedis.Check(redis =>
+    public void Floats_AreFormattedAndParsedAsByRedis() => ReferenceRedis.Check(redis =>
     {
         const string script = """
             local texts = {}
@@ -109,7 +109,7 @@ internal sealed class PortableScriptTests
     /// </summary>
     [Test]
     [Platform("Linux")]
-    public void Before_the_upgrade_a_script_takes_the_steps_of_release_0_2_0()
+    public void BeforeTheUpgradeAScript_TakesTheStepsOfRelease020()
     {
         const string script = """
             local start, order = os.clock(), {}
@@ -126,7 +126,7 @@ internal sealed class PortableScriptTests
     }
 
     [Test]
-    public void Stored_distances_follow_the_group_version()
+    public void StoredDistances_FollowTheGroupVersion()
     {
         GeoPoint centre = new(13.4, 52.5);
         GeoPoint far = Enumerable.Range(0, 50_000)

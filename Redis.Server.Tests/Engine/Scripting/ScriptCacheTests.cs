@@ -22,7 +22,7 @@ internal sealed class ScriptCacheTests
     public void TearDown() => _node.Dispose();
 
     [Test]
-    public void The_most_recently_used_EVAL_scripts_stay_cached()
+    public void TheMostRecentlyUsedEVALScripts_StayCached()
     {
         _node.Run("SCRIPT", "LOAD", "return 'loaded'");
         Eval(0, ScriptCache.MaxEvalScripts);
@@ -38,7 +38,7 @@ internal sealed class ScriptCacheTests
     }
 
     [Test]
-    public void A_node_started_from_a_snapshot_keeps_the_same_scripts()
+    public void ANodeStartedFromASnapshot_KeepsTheSameScripts()
     {
         _node.Run("SCRIPT", "LOAD", "return 'loaded'");
         Eval(0, ScriptCache.MaxEvalScripts);
@@ -58,7 +58,7 @@ internal sealed class ScriptCacheTests
     /// Reads run on one node only, so a use must occasionally go through the log to reach the others.
     /// </summary>
     [Test]
-    public void A_script_that_only_reads_stays_while_it_is_used()
+    public void AScriptThatOnlyReads_StaysWhileItIsUsed()
     {
         _node.Run("EVAL", Used, "0");
         for (int i = 0; i < 1200; i += 100)
@@ -70,7 +70,7 @@ internal sealed class ScriptCacheTests
 
     /// <summary>Members of earlier releases keep all scripts, and do not record which came from SCRIPT LOAD.</summary>
     [Test]
-    public void Scripts_cached_before_the_upgrade_are_never_evicted()
+    public void ScriptsCachedBeforeTheUpgrade_AreNeverEvicted()
     {
         _node.Version = GroupVersion.RecentScripts - 1;
         Eval(0, ScriptCache.MaxEvalScripts + 10);

@@ -25,7 +25,7 @@ internal sealed class ScriptCorpusTests
     }
 
     [TestCaseSource(nameof(Cases))]
-    public void Each_script_answers_as_Redis(Request[] requests) => ReferenceRedis.Check(redis =>
+    public void EachScript_AnswersAsRedis(Request[] requests) => ReferenceRedis.Check(redis =>
     {
         Comparison comparison = new([], redis);
         Assert.That(comparison.FindDifference(requests, 2), Is.Null);

@@ -41,7 +41,7 @@ internal sealed class ScriptDeterminismTests
 
     [TestCaseSource(nameof(Orders))]
     [Category("Long")]
-    public void Orders_and_names_of_objects_are_the_same(string script)
+    public void OrdersAndNamesOfObjects_AreTheSame(string script)
     {
         using LocalExecutor fresh = new(), used = new();
         RunOtherScripts(used, scripts: 150);
@@ -58,7 +58,7 @@ internal sealed class ScriptDeterminismTests
 
     [Test]
     [LongInGate]
-    public void A_generated_workload_leaves_the_same_data()
+    public void AGeneratedWorkload_LeavesTheSameData()
     {
         using LocalExecutor fresh = new() { Now = 1, ScriptInstructions = ScriptWorkload.Instructions },
             used = new() { Now = 1, ScriptInstructions = ScriptWorkload.Instructions };
@@ -77,7 +77,7 @@ internal sealed class ScriptDeterminismTests
 
     /// <summary>The node gets a snapshot instead. Until then, nothing may build on the half of the script.</summary>
     [Test]
-    public void A_transaction_ends_with_its_abandoned_script()
+    public void ATransaction_EndsWithItsAbandonedScript()
     {
         using LocalExecutor node = new();
         node.Scripts.Monitor.Host = new ScriptedVerdicts(() => ScriptVerdict.Abandoned);
@@ -94,7 +94,7 @@ internal sealed class ScriptDeterminismTests
     /// <summary>The leader decides. A follower checks at the same points and stops where the leader did.</summary>
     [Category("Long")]
     [TestCaseSource(nameof(Greedy))]
-    public void A_script_runs_out_of_memory_at_the_same_place(string script)
+    public void AScript_RunsOutOfMemoryAtTheSamePlace(string script)
     {
         using LocalExecutor leader = new() { ScriptMemory = 4 << 20 },
             follower = new() { ScriptMemory = 4 << 20, Now = 0 };

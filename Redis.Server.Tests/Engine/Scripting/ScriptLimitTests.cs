@@ -16,7 +16,7 @@ internal sealed class ScriptLimitTests
     [TestCase("table.sort({1, 2, 3}, function() while true do end end)")]
     [TestCase("string.gsub('abc', '.', function() while true do end end)")]
     [TestCase("setmetatable({}, {__index = function() while true do end end}).x = nil return setmetatable({}, {__index = function() while true do end end}).y")]
-    public void An_endless_script_is_stopped(string script)
+    public void AnEndlessScript_IsStopped(string script)
     {
         using LocalExecutor local = new() { ScriptInstructions = 3_000_000 };
         Assert.That(local.Run("EVAL", script, "0").AsString,
@@ -28,7 +28,7 @@ internal sealed class ScriptLimitTests
         "ERR the reply of the script contains itself or is too large")]
     [TestCase("local t = {} for i = 1, 5 do t[i] = t end return cmsgpack.pack(t)", "the result is too large")]
     [TestCase("local t = {1} for i = 1, 60 do t = {t, t} end return cjson.encode(t)", "the result is too large")]
-    public void Self_referencing_values_terminate(string script, string error)
+    public void SelfReferencingValues_Terminate(string script, string error)
     {
         using LocalExecutor local = new() { ScriptInstructions = 3_000_000 };
         Assert.That(local.Run("EVAL", script, "0").AsString,
@@ -41,7 +41,7 @@ internal sealed class ScriptLimitTests
     [TestCase("return string.rep('x', 1e10)")]
     [TestCase("local t = {} while true do t[#t + 1] = string.rep('x', 1e6) .. #t end")]
     [Category("Long")]
-    public void A_script_that_takes_all_memory_fails(string script)
+    public void AScriptThatTakesAllMemory_Fails(string script)
     {
         using LocalExecutor local = new();
         Assert.That(local.Run("EVAL", script, "0").AsString,
@@ -65,7 +65,7 @@ internal sealed class ScriptLimitTests
     [TestCase("local s = string.rep('x', 400000) return struct.pack('sss', s, s, s)", "the result is too large")]
     [TestCase("return string.gsub(string.rep('x', 2000), 'x', string.rep('y', 2000))", "the result is too large")]
     [TestCase("return string.rep('x', 2000000)", "the result is too large")]
-    public void Buffered_input_and_output_are_limited(string script, string error)
+    public void BufferedInputAndOutput_AreLimited(string script, string error)
     {
         using LocalExecutor local = new() { ScriptMemory = 1 << 20 };
         local.Run("SET", "large", new string('x', 100_000));
@@ -76,7 +76,7 @@ internal sealed class ScriptLimitTests
     }
 
     [Test]
-    public void The_leader_decides_when_a_script_is_out_of_memory()
+    public void TheLeader_DecidesWhenAScriptIsOutOfMemory()
     {
         using LocalExecutor local = new() { IsOutOfMemory = true };
         Assert.That(local.Run("EVAL", "return redis.call('set', 'k', 'v')", "0").AsString,

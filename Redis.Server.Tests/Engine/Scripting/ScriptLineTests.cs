@@ -21,7 +21,7 @@ internal sealed class ScriptLineTests
     [TestCase(2)]
     [TestCase(3)]
     [Category("Long")]
-    public void Each_line_answers_as_Redis(int version) => ReferenceRedis.Check(redis => Compare(redis, version));
+    public void EachLine_AnswersAsRedis(int version) => ReferenceRedis.Check(redis => Compare(redis, version));
 
     [Test]
     [Category("Long")]

@@ -19,7 +19,7 @@ internal sealed class ScriptNumberTests
     [TestCase("1e-7", "1e-7", "9.9999999999999995e-08")]
     [TestCase("-1/0", "-inf", "-inf")]
     [TestCase("0/0", "-nan", "-nan")]
-    public void A_number_has_its_shortest_form_once_all_members_support_it(string number, string text, string before)
+    public void ANumber_HasItsShortestFormOnceAllMembersSupportIt(string number, string text, string before)
     {
         using LocalExecutor node = new();
         string[] call = ["EVAL", $"redis.call('SET', 'k', {number}) return redis.call('GET', 'k')", "0"];
@@ -31,7 +31,7 @@ internal sealed class ScriptNumberTests
     [TestCase("0.1", "0.1")]
     [TestCase("2^60", "1152921504606846976")]
     [TestCase("0/0", "nan")]
-    public void A_double_in_a_reply_is_written_as_all_others(string number, string text)
+    public void ADoubleInAReply_IsWrittenAsAllOthers(string number, string text)
     {
         using LocalExecutor node = new();
         Assert.That(node.Run("EVAL", $"return {{double = {number}}}", "0").AsString, Is.EqualTo(text));

@@ -10,7 +10,7 @@ internal sealed class DatabasesTests
 {
     /// <summary>Totals over all databases must match the individual databases.</summary>
     [FsCheck.NUnit.Property(MaxTest = 300)]
-    public bool Totals_match_the_individual_databases(ushort[] operations)
+    public bool Totals_MatchTheIndividualDatabases(ushort[] operations)
     {
         Databases databases = new() { Now = 100 };
         foreach (ushort operation in operations)

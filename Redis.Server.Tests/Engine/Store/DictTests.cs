@@ -12,7 +12,7 @@ internal sealed class DictTests
     /// entry fills the gap of a removed one.
     /// </summary>
     [FsCheck.NUnit.Property(MaxTest = 300)]
-    public bool Behaves_as_a_dictionary_in_a_defined_order(short[] operations)
+    public bool TheTable_BehavesAsADictionary_InADefinedOrder(short[] operations)
     {
         Dict<int> dict = new();
         Dictionary<string, int> model = [];
@@ -53,7 +53,7 @@ internal sealed class DictTests
 
     [Test]
     [Category("Long")]
-    public async Task Its_size_may_be_read_by_another_thread_while_it_grows()
+    public async Task ItsSize_MayBeReadByAnotherThread_WhileItGrows()
     {
         Dict<int> dict = new();
         using CancellationTokenSource stop = new();
@@ -73,7 +73,7 @@ internal sealed class DictTests
     /// </summary>
     [FsCheck.NUnit.Property(MaxTest = 300)]
     [LongInGate]
-    public bool Scan_returns_every_entry_present_throughout(byte stable, int[] changes)
+    public bool Scan_ReturnsEveryEntryPresentThroughout(byte stable, int[] changes)
     {
         Dict<int> dict = new();
         for (int i = 0; i < stable * 8; i++)
@@ -106,7 +106,7 @@ internal sealed class DictTests
     }
 
     [Test]
-    public void Scan_depends_on_the_entries_alone([Values(3, 40, 700)] int count)
+    public void Scan_DependsOnTheEntriesAlone([Values(3, 40, 700)] int count)
     {
         Dict<int> veteran = new(), fresh = new();
         for (int i = 0; i < 3000; i++)
@@ -127,7 +127,7 @@ internal sealed class DictTests
     }
 
     [Test]
-    public void Scan_of_an_unchanged_table_returns_everything_once()
+    public void ScanOfAnUnchangedTable_ReturnsEverythingOnce()
     {
         Dict<int> dict = new();
         for (int i = 0; i < 10_000; i++)
@@ -146,7 +146,7 @@ internal sealed class DictTests
     }
 
     [Test]
-    public void Shrinks_when_most_entries_are_gone()
+    public void TheTable_Shrinks_WhenMostEntriesAreGone()
     {
         Dict<int> dict = new();
         for (int i = 0; i < 100_000; i++)
@@ -166,7 +166,7 @@ internal sealed class DictTests
     }
 
     [Test]
-    public void A_missing_key_is_a_null_reference()
+    public void AMissingKey_IsANullReference()
     {
         Dict<long> dict = new();
         Assert.That(Unsafe.IsNullRef(ref dict.Find("nothing"u8)), Is.True);

@@ -15,7 +15,7 @@ internal sealed class KeyTableTests
     /// up.
     /// </summary>
     [FsCheck.NUnit.Property(MaxTest = 100)]
-    public void Every_key_keeps_its_value(ushort[] steps, bool isTight)
+    public void EveryKey_KeepsItsValue(ushort[] steps, bool isTight)
     {
         KeyTable table = new(isTight ? new RecordArena(maxBlocks: 3) : new RecordArena());
         Dictionary<string, string> model = [];
@@ -94,7 +94,7 @@ internal sealed class KeyTableTests
 
     [Test]
     [Category("Long")]
-    public void Memory_is_released_after_many_keys_are_removed()
+    public void Memory_IsReleasedAfterManyKeysAreRemoved()
     {
         RecordArena records = new();
         KeyTable table = new(records);
@@ -122,7 +122,7 @@ internal sealed class KeyTableTests
     }
 
     [Test]
-    public void Integers_take_the_bytes_that_they_need(
+    public void Integers_TakeTheBytesThatTheyNeed(
         [Values(0, 1, -1, 127, 128, -128, -129, 65_535, long.MinValue, long.MaxValue)] long value)
     {
         PackedValue form = PackedValue.FromInteger(value, new byte[PackedValue.MaxIntegerBytes]);

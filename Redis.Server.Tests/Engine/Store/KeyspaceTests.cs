@@ -8,7 +8,7 @@ namespace Redis.Server.Tests.Engine.Store;
 internal sealed class KeyspaceTests
 {
     [Test]
-    public void An_expired_key_is_absent_to_readers_and_stays_until_an_entry_removes_it()
+    public void AnExpiredKey_IsAbsentToReaders_AndStaysUntilAnEntryRemovesIt()
     {
         Databases databases = new() { Now = 1000 };
         Redis.Server.Engine.Store.Keyspace keyspace = databases[0];
@@ -30,7 +30,7 @@ internal sealed class KeyspaceTests
     /// Which keys are removed within a budget depends on expiry times and names, not on the keyspace's history.
     /// </summary>
     [FsCheck.NUnit.Property(MaxTest = 200)]
-    public bool Active_expiry_is_the_same_on_every_replica(byte[] times, int seed, byte budget)
+    public bool ActiveExpiry_IsTheSameOnEveryReplica(byte[] times, int seed, byte budget)
     {
         (int Key, long At)[] keys = [.. times.Select((time, index) => (index, 100 + time % 16L))];
         Databases databases = new() { Now = 108 };
@@ -44,7 +44,7 @@ internal sealed class KeyspaceTests
     }
 
     [FsCheck.NUnit.Property(MaxTest = 200)]
-    public bool The_heap_knows_the_earliest_expiry_whatever_happens(short[] operations)
+    public bool TheHeap_KnowsTheEarliestExpiryWhateverHappens(short[] operations)
     {
         Redis.Server.Engine.Store.Keyspace keyspace = new Databases()[0];
         Dictionary<int, long> model = [];
@@ -79,7 +79,7 @@ internal sealed class KeyspaceTests
     }
 
     [FsCheck.NUnit.Property(MaxTest = 100)]
-    public bool The_digest_ignores_order_and_sees_every_change(byte[] values, int seed)
+    public bool TheDigest_IgnoresOrder_AndSeesEveryChange(byte[] values, int seed)
     {
         (int Key, long At)[] keys = [.. values.Select((value, index) => (index, 1000L + value))];
         Redis.Server.Engine.Store.Keyspace one = Fill(keys, new Databases()[0]),
@@ -96,7 +96,7 @@ internal sealed class KeyspaceTests
     }
 
     [Test]
-    public void Accounted_memory_returns_to_that_of_the_empty_tables()
+    public void AccountedMemory_ReturnsToThatOfTheEmptyTables()
     {
         Redis.Server.Engine.Store.Keyspace keyspace = new Databases()[0];
         long empty = keyspace.UsedMemory;

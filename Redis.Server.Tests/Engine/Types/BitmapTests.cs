@@ -5,7 +5,7 @@ namespace Redis.Server.Tests.Engine.Types;
 internal sealed class BitmapTests
 {
     [FsCheck.NUnit.Property(MaxTest = 500)]
-    public bool Count_and_Find_agree_with_a_bit_by_bit_scan(byte[] bytes, byte repetitions, ushort a, ushort b,
+    public bool CountAndFind_AgreeWithABitByBitScan(byte[] bytes, byte repetitions, ushort a, ushort b,
         bool value)
     {
         byte[] map = [.. bytes, .. new byte[repetitions & 63], .. bytes,
@@ -27,7 +27,7 @@ internal sealed class BitmapTests
     }
 
     [FsCheck.NUnit.Property(MaxTest = 500)]
-    public bool A_field_round_trips_and_keeps_its_neighbours(byte[] bytes, ushort offset, byte width, long value,
+    public bool AField_RoundTrips_AndKeepsItsNeighbours(byte[] bytes, ushort offset, byte width, long value,
         bool signed)
     {
         byte[] map = [.. bytes, .. new byte[10]];
@@ -46,7 +46,7 @@ internal sealed class BitmapTests
     }
 
     [FsCheck.NUnit.Property]
-    public bool Combine_works_byte_by_byte(byte[] left, byte[] right, byte more)
+    public bool Combine_WorksByteByByte(byte[] left, byte[] right, byte more)
     {
         byte[] a = [.. left, .. Enumerable.Range(0, more).Select(i => (byte)(i * 7))];
         byte[] b = [.. right, .. Enumerable.Range(0, more).Select(i => (byte)(i * 13))];

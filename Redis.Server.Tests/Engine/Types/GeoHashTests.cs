@@ -11,7 +11,7 @@ internal sealed class GeoHashTests
     private static readonly GeoPoint Catania = new(15.087269, 37.502669);
 
     [Test]
-    public void The_documented_examples()
+    public void TheDocumentedExamples_GiveTheirResults()
     {
         GeoPoint palermo = GeoHash.PointOf(GeoHash.Encode(Palermo).FirstScore);
         GeoPoint catania = GeoHash.PointOf(GeoHash.Encode(Catania).FirstScore);
@@ -25,7 +25,7 @@ internal sealed class GeoHashTests
     }
 
     [FsCheck.NUnit.Property(MaxTest = 1000)]
-    public bool Every_point_of_a_shape_lies_in_one_of_its_cells(ushort x, ushort y, ushort size, ushort dx, ushort dy)
+    public bool EveryPointOfAShape_LiesInOneOfItsCells(ushort x, ushort y, ushort size, ushort dx, ushort dy)
     {
         // Away from the date line and the poles, where Redis's own cells are not complete.
         GeoPoint centre = new((x / 65535.0 * 300) - 150, (y / 65535.0 * 120) - 60);
@@ -46,7 +46,7 @@ internal sealed class GeoHashTests
     }
 
     [FsCheck.NUnit.Property]
-    public bool Moving_there_and_back_returns_to_the_start(ulong bits, byte step, bool east, bool north)
+    public bool MovingThereAndBack_ReturnsToTheStart(ulong bits, byte step, bool east, bool north)
     {
         int steps = 1 + (step % GeoHash.MaxStep);
         GeoHash cell = new(bits & (ulong.MaxValue >> (64 - (2 * steps))), steps);

@@ -9,7 +9,7 @@ internal sealed class HyperLogLogTests
     private const int MaxSparse = 3000;
 
     [FsCheck.NUnit.Property(MaxTest = 50)]
-    public bool Sparse_and_dense_hold_the_same_registers(ushort count, int seed)
+    public bool SparseAndDense_HoldTheSameRegisters(ushort count, int seed)
     {
         (byte[] bytes, int length) = (new byte[MaxSparse + 100], 0);
         HyperLogLog.Create().CopyTo(bytes, 0);
@@ -38,7 +38,7 @@ internal sealed class HyperLogLogTests
     }
 
     [Test]
-    public void The_estimate_stays_within_its_error()
+    public void TheEstimate_StaysWithinItsError()
     {
         byte[] maxima = new byte[HyperLogLog.Registers];
         for (int i = 1; i <= 300_000; i++)
@@ -51,7 +51,7 @@ internal sealed class HyperLogLogTests
     }
 
     [FsCheck.NUnit.Property(MaxTest = 1000)]
-    public bool Damaged_registers_are_rejected(byte[] runs, byte element)
+    public bool DamagedRegisters_AreRejected(byte[] runs, byte element)
     {
         byte[] value = [.. HyperLogLog.Create().AsSpan(0, HyperLogLog.HeaderLength), .. runs];
         bool isWhole = HllSparse.IsComplete(runs);

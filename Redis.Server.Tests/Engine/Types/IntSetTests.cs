@@ -6,7 +6,7 @@ namespace Redis.Server.Tests.Engine.Types;
 internal sealed class IntSetTests
 {
     [FsCheck.NUnit.Property(MaxTest = 300, EndSize = 300)]
-    public void Behaves_as_a_sorted_set((short Value, byte Shift, bool IsRemoval)[] script)
+    public void AnyOperations_BehaveAsOnASortedSet((short Value, byte Shift, bool IsRemoval)[] script)
     {
         IntSet set = IntSet.Create();
         SortedSet<long> model = [];
@@ -26,7 +26,7 @@ internal sealed class IntSetTests
     }
 
     [Test]
-    public void Extremes_and_neighbours_are_told_apart()
+    public void ExtremesAndNeighbours_AreToldApart()
     {
         IntSet set = IntSet.Create();
         long[] numbers = [long.MinValue, int.MinValue - 1L, int.MinValue, short.MinValue - 1, short.MinValue, -1, 0,
@@ -38,7 +38,7 @@ internal sealed class IntSetTests
     }
 
     [Test]
-    public void Loading_refuses_what_is_not_a_set()
+    public void Loading_RefusesWhatIsNotASet()
     {
         Assert.That(IntSet.TryLoad([2, 0, 0, 0, 2, 0, 0, 0, 1, 0, 1, 0], out _), Is.False, "a double");
         Assert.That(IntSet.TryLoad([2, 0, 0, 0, 2, 0, 0, 0, 2, 0, 1, 0], out _), Is.False, "not sorted");

@@ -7,7 +7,7 @@ internal sealed class ListPackTests
 {
     /// <summary>Each number encodes one change: the operation, the position and the element.</summary>
     [FsCheck.NUnit.Property(MaxTest = 20, EndSize = 200)]
-    public void Behaves_as_a_list(int[] script)
+    public void AnyOperations_BehaveAsOnAList(int[] script)
     {
         ListPack pack = ListPack.Create();
         List<byte[]> model = [];
@@ -17,7 +17,7 @@ internal sealed class ListPackTests
     }
 
     [Test]
-    public void Every_integer_width_reads_back()
+    public void EveryIntegerWidth_ReadsBack()
     {
         ListPack pack = ListPack.Create();
         List<long> numbers = [];
@@ -35,7 +35,7 @@ internal sealed class ListPackTests
     }
 
     [Test]
-    public void A_count_past_16_bits_is_still_right()
+    public void ACountPast16Bits_IsStillRight()
     {
         ListPack pack = ListPack.Create();
         for (int n = 0; n < 70_000; n++)
@@ -50,12 +50,12 @@ internal sealed class ListPackTests
 
     [FsCheck.NUnit.Property(MaxTest = 300, EndSize = 200)]
     [Category("Long")]
-    public void Behaves_as_a_list_in_many_runs(int[] script) =>
-        Behaves_as_a_list(script);
+    public void AnyOperations_BehaveAsOnAList_InManyRuns(int[] script) =>
+        AnyOperations_BehaveAsOnAList(script);
 
     /// <summary>No payload may crash the loader or let an iteration run past the array.</summary>
     [FsCheck.NUnit.Property(MaxTest = 2000)]
-    public void Damage_is_refused_or_harmless(byte[] script, ushort where, byte change)
+    public void Damage_IsRefusedOrHarmless(byte[] script, ushort where, byte change)
     {
         ListPack pack = ListPack.Create();
         foreach (byte n in script)

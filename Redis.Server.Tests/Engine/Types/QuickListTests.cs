@@ -7,7 +7,7 @@ internal sealed class QuickListTests
 {
     /// <summary>Each number encodes one change: the operation, the position and the element.</summary>
     [FsCheck.NUnit.Property(MaxTest = 20, EndSize = 300)]
-    public void Behaves_as_a_list(int[] script, byte fillChoice)
+    public void AnyOperations_BehaveAsOnAList(int[] script, byte fillChoice)
     {
         int fill = new[] { -2, -1, -5, 1, 2, 5, 100 }[fillChoice % 7];
         DataOptions options = new() { QuickListPackedThreshold = fillChoice > 127 ? 1L << 30 : 4 };
@@ -23,8 +23,8 @@ internal sealed class QuickListTests
 
     [FsCheck.NUnit.Property(MaxTest = 300, EndSize = 300)]
     [Category("Long")]
-    public void Behaves_as_a_list_in_many_runs(int[] script, byte fillChoice) =>
-        Behaves_as_a_list(script, fillChoice);
+    public void AnyOperations_BehaveAsOnAList_InManyRuns(int[] script, byte fillChoice) =>
+        AnyOperations_BehaveAsOnAList(script, fillChoice);
 
     private static void Change(QuickList list, List<byte[]> model, int step, DataOptions options)
     {

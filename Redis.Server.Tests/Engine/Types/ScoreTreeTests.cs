@@ -7,7 +7,7 @@ internal sealed class ScoreTreeTests
 {
     /// <summary>Runs of additions and removals, long enough for three levels of nodes.</summary>
     [FsCheck.NUnit.Property(MaxTest = 60, EndSize = 60)]
-    public void Behaves_as_a_sorted_list((byte Kind, ushort Start, ushort Length)[] script)
+    public void AnyOperations_BehaveAsOnASortedList((byte Kind, ushort Start, ushort Length)[] script)
     {
         ElementBlocks members = new();
         ScoreTree tree = new(members);
@@ -34,7 +34,7 @@ internal sealed class ScoreTreeTests
 
     [TestCase(true)]
     [TestCase(false)]
-    public void A_large_set_stays_consistent_in_either_order(bool isForward)
+    public void ALargeSet_StaysConsistentInEitherOrder(bool isForward)
     {
         ElementBlocks members = new();
         ScoreTree tree = new(members);

@@ -26,7 +26,7 @@ internal sealed class BlockedClientCleanupTests
     public void Stop() => _cluster.Dispose();
 
     [Test]
-    public void A_push_queued_during_an_election_does_not_reach_a_client_that_left(
+    public void APushQueuedDuringAnElection_DoesNotReachAClientThatLeft(
         [ValueSource(nameof(Jobs))] Job job, [Values(2, 3)] int nextLeader)
     {
         Start();
@@ -43,7 +43,7 @@ internal sealed class BlockedClientCleanupTests
     }
 
     [Test]
-    public void Clients_that_stay_are_served_in_order_after_an_election([Values] bool isPushQueued)
+    public void ClientsThatStay_AreServedInOrderAfterAnElection([Values] bool isPushQueued)
     {
         Start();
         SimulatedClient leaving = Block(2, List), first = Block(2, List), second = Block(isPushQueued ? 2 : 3, List);
@@ -63,7 +63,7 @@ internal sealed class BlockedClientCleanupTests
     }
 
     [Test]
-    public void A_command_that_waited_for_a_leader_is_dropped_when_its_client_leaves([Values] bool wasForwarded)
+    public void ACommandThatWaitedForALeader_IsDropped_WhenItsClientLeaves([Values] bool wasForwarded)
     {
         Start();
         SimulatedClient worker = _cluster[2].Connect();
@@ -85,7 +85,7 @@ internal sealed class BlockedClientCleanupTests
     }
 
     [Test]
-    public void A_client_that_leaves_is_noticed_after_a_long_pipeline()
+    public void AClientThatLeaves_IsNoticedAfterALongPipeline()
     {
         Start();
         SimulatedClient worker = Block(2, List);
@@ -98,7 +98,7 @@ internal sealed class BlockedClientCleanupTests
     }
 
     [Test]
-    public void A_command_whose_client_gave_up_is_removed_once_it_commits([ValueSource(nameof(Jobs))] Job job)
+    public void ACommandWhoseClientGaveUp_IsRemovedOnceItCommits([ValueSource(nameof(Jobs))] Job job)
     {
         Start(ShortTimeout);
         _cluster[2].Pause();
@@ -117,7 +117,7 @@ internal sealed class BlockedClientCleanupTests
     }
 
     [Test]
-    public void A_paused_node_resumes_only_the_waits_of_clients_that_are_still_there(
+    public void APausedNode_ResumesOnlyTheWaitsOfClientsThatAreStillThere(
         [ValueSource(nameof(Jobs))] Job job, [Values] bool leaves)
     {
         Start();
@@ -138,7 +138,7 @@ internal sealed class BlockedClientCleanupTests
 
     [Test]
     [LongInGate(DefaultCases = 6)]
-    public void A_client_whose_waiter_the_leader_has_removed_waits_for_two_timeouts(
+    public void AClientWhoseWaiterTheLeaderHasRemoved_WaitsForTwoTimeouts(
         [ValueSource(nameof(Jobs))] Job job, [Values] bool losesLeader, [Values] bool heals)
     {
         Start("--raft.proxy-response-timeout 4000");
@@ -167,7 +167,7 @@ internal sealed class BlockedClientCleanupTests
     }
 
     [Test]
-    public void A_waiter_that_arrives_in_a_snapshot_after_its_client_was_disconnected_is_removed()
+    public void AWaiterThatArrivesInASnapshotAfterItsClientWasDisconnected_IsRemoved()
     {
         Start();
         _cluster.Network.Cut(1, 2);
@@ -187,7 +187,7 @@ internal sealed class BlockedClientCleanupTests
     }
 
     [Test]
-    public void Waiters_from_before_a_restart_take_nothing([Values(1, 3)] int nodes, [Values] bool hasSnapshot)
+    public void WaitersFromBeforeARestart_TakeNothing([Values(1, 3)] int nodes, [Values] bool hasSnapshot)
     {
         _cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = nodes });
         Block(nodes, List);
@@ -205,7 +205,7 @@ internal sealed class BlockedClientCleanupTests
     }
 
     [Test]
-    public void A_node_that_is_restored_from_a_snapshot_knows_which_waiters_are_suspended()
+    public void ANodeThatIsRestoredFromASnapshot_KnowsWhichWaitersAreSuspended()
     {
         _cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 5 });
         SimulatedClient worker = Block(2, List);
@@ -226,7 +226,7 @@ internal sealed class BlockedClientCleanupTests
     [TestCase("CLIENT UNBLOCK {0}", "nil")]
     [TestCase("CLIENT UNBLOCK {0} ERROR", "-UNBLOCKED client unblocked via CLIENT UNBLOCK")]
     [TestCase("CLIENT KILL ID {0}", null)]
-    public void A_client_can_be_unblocked_or_killed_during_an_election(string command, string? reply)
+    public void AClient_CanBeUnblockedOrKilledDuringAnElection(string command, string? reply)
     {
         Start();
         SimulatedClient worker = _cluster[2].Connect(), admin = _cluster[2].Connect();
@@ -247,7 +247,7 @@ internal sealed class BlockedClientCleanupTests
     }
 
     [Test]
-    public void A_client_that_leaves_without_a_majority_takes_nothing_afterwards(
+    public void AClientThatLeavesWithoutAMajority_TakesNothingAfterwards(
         [Values("BLPOP jobs 1", "BLPOP jobs 0")] string command, [Values(1, 2)] int node)
     {
         Start(ShortTimeout);
@@ -266,7 +266,7 @@ internal sealed class BlockedClientCleanupTests
     }
 
     [Test]
-    public void A_blocked_command_times_out_once_the_leader_can_commit_that()
+    public void ABlockedCommand_TimesOutOnceTheLeaderCanCommitThat()
     {
         Start(ShortTimeout);
         SimulatedClient worker = Block(1, List with { Wait = "BLPOP jobs 1" });
@@ -275,7 +275,7 @@ internal sealed class BlockedClientCleanupTests
     }
 
     [Test]
-    public void A_wall_clock_that_is_ahead_ends_no_wait()
+    public void AWallClockThatIsAhead_EndsNoWait()
     {
         Start(ShortTimeout);
         _cluster[2].ClockSkew = TimeSpan.FromHours(1);

@@ -10,7 +10,7 @@ namespace Redis.Server.Tests.Frontend.Clients;
 internal sealed class ClientTimeoutTests : FreshSimulation
 {
     [Test]
-    public void An_idle_client_is_disconnected_and_a_waiting_one_is_not()
+    public void AnIdleClient_IsDisconnectedAndAWaitingOneIsNot()
     {
         using SimulatedClient idle = Cluster.Leader.Connect();
         using SimulatedClient waiting = Cluster.Leader.Connect();
@@ -30,7 +30,7 @@ internal sealed class ClientTimeoutTests : FreshSimulation
     }
 
     [Test]
-    public void A_request_beyond_the_limit_ends_the_connection()
+    public void ARequestBeyondTheLimit_EndsTheConnection()
     {
         using SimulatedClient admin = Cluster.Leader.Connect();
         admin.Ask("CONFIG", "SET", "client-query-buffer-limit", "1mb");

@@ -11,7 +11,7 @@ internal sealed class FollowerReadTests() : FreshSimulation("--raft.follower-pro
     private static readonly TimeSpan Soon = TimeSpan.FromMilliseconds(200);
 
     [Test]
-    public void A_follower_read_is_as_fresh_as_a_leader_read()
+    public void AFollowerRead_IsAsFreshAsALeaderRead()
     {
         using SimulatedClient leader = Cluster.Leader.Connect();
         SimulatedNode node = Cluster.Followers[0];
@@ -42,7 +42,7 @@ internal sealed class FollowerReadTests() : FreshSimulation("--raft.follower-pro
     /// slow.
     /// </summary>
     [Test]
-    public void Frequent_reads_continue_whichever_follower_stalls()
+    public void FrequentReads_ContinueWhicheverFollowerStalls()
     {
         // Reads count as frequent while they are less than a millisecond apart.
         Cluster = SimulatedCluster.Start(RareHeartbeats with { NetworkLatency = TimeSpan.FromMicroseconds(20) });
@@ -66,7 +66,7 @@ internal sealed class FollowerReadTests() : FreshSimulation("--raft.follower-pro
     }
 
     [Test]
-    public void Subscribers_and_blocked_clients_of_a_follower_wait_for_no_heartbeat()
+    public void SubscribersAndBlockedClientsOfAFollower_WaitForNoHeartbeat()
     {
         Cluster = SimulatedCluster.Start(RareHeartbeats);
         SimulatedNode follower = Cluster.Followers[0];
@@ -86,7 +86,7 @@ internal sealed class FollowerReadTests() : FreshSimulation("--raft.follower-pro
     }
 
     [Test]
-    public void Without_a_majority_only_stale_reads_are_answered()
+    public void WithoutAMajority_OnlyStaleReadsAreAnswered()
     {
         SimulatedNode leader = Cluster.Leader;
         using SimulatedClient client = leader.Connect();
@@ -111,7 +111,7 @@ internal sealed class FollowerReadTests() : FreshSimulation("--raft.follower-pro
     }
 
     [Test]
-    public void A_leader_can_be_configured_to_read_without_a_quorum()
+    public void ALeader_CanBeConfiguredToReadWithoutAQuorum()
     {
         SimulatedNode leader = Cluster.Leader;
         using SimulatedClient client = leader.Connect();
@@ -133,7 +133,7 @@ internal sealed class FollowerReadTests() : FreshSimulation("--raft.follower-pro
     /// </summary>
     [TestCase("--raft.quorum-reads", "no")]
     [TestCase("--raft.follower-reads", "stale")]
-    public void A_restarted_node_answers_no_read_before_it_has_replayed_its_log(string option, string value)
+    public void ARestartedNode_AnswersNoReadBeforeItHasReplayedItsLog(string option, string value)
     {
         Cluster = SimulatedCluster.Start(
             new ClusterSettings { Nodes = option == "--raft.quorum-reads" ? 1 : 3, Options = $"{option} {value}" });
@@ -155,7 +155,7 @@ internal sealed class FollowerReadTests() : FreshSimulation("--raft.follower-pro
     }
 
     [Test]
-    public void A_lease_avoids_quorum_rounds()
+    public void ALease_AvoidsQuorumRounds()
     {
         Cluster = SimulatedCluster.Start(RareHeartbeats with { Options = "--raft.quorum-reads lease" });
         SimulatedNode leader = Cluster.Leader;

@@ -10,7 +10,7 @@ internal sealed class ForwardedWriteTests
     [TestCase("SET k v", "-MISCONF")]
     [TestCase("EVAL 'return redis.call(\"SET\", \"k\", 1)' 0", "-MISCONF")]
     [TestCase("DEL k", "0")]
-    public void A_write_queued_during_an_election_passes_the_disk_check(string command, string reply)
+    public void AWriteQueuedDuringAnElection_PassesTheDiskCheck(string command, string reply)
     {
         using SimulatedCluster cluster = SimulatedCluster.Start();
         SimulatedClient client = SendToLostLeader(cluster, command);
@@ -23,7 +23,7 @@ internal sealed class ForwardedWriteTests
     }
 
     [Test]
-    public void A_write_queued_during_an_election_passes_an_older_groups_memory_check([Values(2, 3)] int nextLeader)
+    public void AWriteQueuedDuringAnElection_PassesAnOlderGroupsMemoryCheck([Values(2, 3)] int nextLeader)
     {
         using SimulatedCluster cluster = new(new ClusterSettings()) { VersionLimit = GroupVersion.MemoryBudget - 1 };
         cluster.Form();
@@ -43,7 +43,7 @@ internal sealed class ForwardedWriteTests
     [TestCase("WATCH k")]
     [TestCase("PUBLISH channel message")]
     [TestCase("SUBSCRIBE channel")]
-    public void A_follower_that_the_leader_does_not_hear_answers_an_error_and_is_not_ready(string command)
+    public void AFollowerThatTheLeaderDoesNotHear_AnswersAnError_AndIsNotReady(string command)
     {
         using SimulatedCluster cluster = SimulatedCluster.Start(
             new ClusterSettings { Options = "--raft.proxy-response-timeout 2000" });
@@ -65,7 +65,7 @@ internal sealed class ForwardedWriteTests
     }
 
     [Test]
-    public void A_write_takes_effect_once_after_a_late_frame_of_an_earlier_run()
+    public void AWrite_TakesEffectOnceAfterALateFrameOfAnEarlierRun()
     {
         using SimulatedCluster cluster = SimulatedCluster.Start(
             new ClusterSettings { Options = "--raft.proxy-response-timeout 60000" });

@@ -15,7 +15,7 @@ internal sealed class LatencyHistogramTests
     [TestCase(0, ExpectedResult = 1)]
     [TestCase(99, ExpectedResult = 99)]
     [TestCase(5_000_000_000, ExpectedResult = 1_002_438_655)]
-    public long A_duration_is_shown_as_its_buckets_upper_bound(long nanoseconds)
+    public long ADuration_IsShownAsItsBucketsUpperBound(long nanoseconds)
     {
         LatencyHistogram histogram = new();
         histogram.Record(nanoseconds);
@@ -23,7 +23,7 @@ internal sealed class LatencyHistogramTests
     }
 
     [Test]
-    public void Percentiles_count_from_below()
+    public void Percentiles_CountFromBelow()
     {
         LatencyHistogram histogram = new();
         for (int i = 1; i <= 100; i++)
@@ -34,7 +34,7 @@ internal sealed class LatencyHistogramTests
     }
 
     [Test]
-    public void The_lowest_percentile_is_its_buckets_lower_bound()
+    public void TheLowestPercentile_IsItsBucketsLowerBound()
     {
         LatencyHistogram histogram = new();
         histogram.Record(16_010);
@@ -42,7 +42,7 @@ internal sealed class LatencyHistogramTests
     }
 
     [Test]
-    public void The_distribution_is_cumulative_in_powers_of_two()
+    public void TheDistribution_IsCumulativeInPowersOfTwo()
     {
         LatencyHistogram histogram = new();
         foreach (long microseconds in new[] { 1, 2, 3, 20, 30, 150_000, 300_000, 500_000 })

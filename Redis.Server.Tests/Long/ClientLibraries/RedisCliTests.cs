@@ -52,7 +52,7 @@ internal sealed class RedisCliTests(bool isSecure)
     public void Report() => _cluster.ReportIfFailed();
 
     [Test]
-    public async Task Scan_lists_the_keys()
+    public async Task Scan_ListsTheKeys()
     {
         (int code, string output) = await RunAsync("--scan", "--pattern", "*s*");
         Assert.That((code, string.Join(' ',
@@ -61,7 +61,7 @@ internal sealed class RedisCliTests(bool isSecure)
     }
 
     [Test]
-    public async Task BigKeys_finds_the_biggest()
+    public async Task BigKeys_FindsTheBiggest()
     {
         (int code, string output) = await RunAsync("--bigkeys");
         Assert.That(code, Is.Zero);
@@ -71,7 +71,7 @@ internal sealed class RedisCliTests(bool isSecure)
     }
 
     [Test]
-    public async Task MemKeys_finds_the_key_with_most_memory()
+    public async Task MemKeys_FindsTheKeyWithMostMemory()
     {
         (int code, string output) = await RunAsync("--memkeys");
         Assert.That(code, Is.Zero);
@@ -80,7 +80,7 @@ internal sealed class RedisCliTests(bool isSecure)
     }
 
     [Test]
-    public async Task Latency_is_measured()
+    public async Task Latency_IsMeasured()
     {
         (int code, string output) = await RunAsync("--latency", "--raw", "-i", "0.1");
         Assert.That(code, Is.Zero);
@@ -88,7 +88,7 @@ internal sealed class RedisCliTests(bool isSecure)
     }
 
     [Test]
-    public async Task Stat_prints_one_line_per_interval()
+    public async Task Stat_PrintsOneLinePerInterval()
     {
         // Redirected output is buffered, so the interval must be short enough to fill a buffer.
         using ExternalProcess process = Start("--stat", "-i", "0.001");
@@ -101,7 +101,7 @@ internal sealed class RedisCliTests(bool isSecure)
     }
 
     [Test]
-    public async Task Pipe_loads_in_bulk()
+    public async Task Pipe_LoadsInBulk()
     {
         using ExternalProcess process = Start("--pipe");
         byte[] requests = TestClient.Encode(
@@ -116,7 +116,7 @@ internal sealed class RedisCliTests(bool isSecure)
     }
 
     [Test]
-    public async Task Rdb_copies_the_data_to_a_file()
+    public async Task Rdb_CopiesTheDataToAFile()
     {
         string file = Path.Combine(TestContext.CurrentContext.WorkDirectory, "copied.rdb");
         (int code, string output) = await RunAsync("--rdb", file);
@@ -125,7 +125,7 @@ internal sealed class RedisCliTests(bool isSecure)
     }
 
     [Test]
-    public async Task Functions_rdb_copies_the_functions_alone()
+    public async Task FunctionsRdb_CopiesTheFunctionsAlone()
     {
         const string Library = "#!lua name=copied\nredis.register_function('copied', function() return 1 end)";
         Assert.That(await _leader.AskAsync("FUNCTION", "LOAD", "REPLACE", Library), Is.EqualTo("$copied"));
@@ -143,7 +143,7 @@ internal sealed class RedisCliTests(bool isSecure)
     }
 
     [Test]
-    public async Task Cluster_backup_copies_the_leaders_data()
+    public async Task ClusterBackup_CopiesTheLeadersData()
     {
         string folder = Directory.CreateTempSubdirectory("backup-").FullName;
         (int code, string output) =
@@ -155,7 +155,7 @@ internal sealed class RedisCliTests(bool isSecure)
     }
 
     [Test]
-    public async Task Resp3_shows_types()
+    public async Task Resp3_ShowsTypes()
     {
         (int code, string output) = await RunAsync("-3", "--no-raw", "HGETALL", "hash");
         Assert.That((code, output.Trim()), Is.EqualTo((0, "1# \"a\" => \"1\"\n2# \"b\" => \"2\"")));
@@ -163,7 +163,7 @@ internal sealed class RedisCliTests(bool isSecure)
 
     [TestCase("--latency-history", " seconds range")]
     [TestCase("--latency-dist", "from 1 to 9     milliseconds")]
-    public async Task Latency_history_and_distribution_are_shown(string option, string sign)
+    public async Task LatencyHistoryAndDistribution_AreShown(string option, string sign)
     {
         using ExternalProcess process = Start(option, "--no-raw", "-i", "0.1");
         using CancellationTokenSource limit = new(Limit);
@@ -174,7 +174,7 @@ internal sealed class RedisCliTests(bool isSecure)
     }
 
     [Test]
-    public async Task Hotkeys_reports_its_missing_prerequisite()
+    public async Task Hotkeys_ReportsItsMissingPrerequisite()
     {
         (int code, string output) = await RunAsync("--hotkeys");
         Assert.That(code, Is.Not.Zero);
@@ -182,7 +182,7 @@ internal sealed class RedisCliTests(bool isSecure)
     }
 
     [Test]
-    public async Task Eval_runs_a_file()
+    public async Task Eval_RunsAFile()
     {
         string file = Path.Combine(TestContext.CurrentContext.WorkDirectory, $"{Guid.NewGuid():N}.lua");
         await File.WriteAllTextAsync(file, "return {KEYS[1], ARGV[1], redis.call('get', KEYS[1])}");
@@ -195,11 +195,11 @@ internal sealed class RedisCliTests(bool isSecure)
     [TestCase("--json", "[\"1\",\"2\",\"3\"]")]
     [TestCase("--no-raw", "1) \"1\"\n2) \"2\"\n3) \"3\"")]
     [TestCase("--raw", "1\n2\n3")]
-    public async Task Replies_use_the_requested_output_format(string format, string expected) =>
+    public async Task Replies_UseTheRequestedOutputFormat(string format, string expected) =>
         Assert.That(await RunAsync(format, "LRANGE", "list", "0", "-1"), Is.EqualTo((0, expected + "\n")));
 
     [Test]
-    public async Task The_last_argument_comes_from_standard_input()
+    public async Task TheLastArgument_ComesFromStandardInput()
     {
         using ExternalProcess process = Start("-x", "SET", "from-stdin");
         await process.StandardInput.WriteAsync("several\nlines");
@@ -210,7 +210,7 @@ internal sealed class RedisCliTests(bool isSecure)
     }
 
     [Test]
-    public async Task Subscribe_and_monitor_print_incoming_messages()
+    public async Task SubscribeAndMonitor_PrintIncomingMessages()
     {
         using ExternalProcess subscriber = Start("--csv", "SUBSCRIBE", "cli:news");
         using ExternalProcess monitor = Start("MONITOR");
@@ -228,7 +228,7 @@ internal sealed class RedisCliTests(bool isSecure)
     }
 
     [Test]
-    public async Task Cluster_call_asks_every_node()
+    public async Task ClusterCall_AsksEveryNode()
     {
         (int code, string output) = await EndAsync(StartAnywhere("--cluster", "call", _leader.Address, "PING"));
         Assert.That(code, Is.Zero, output);
@@ -238,7 +238,7 @@ internal sealed class RedisCliTests(bool isSecure)
 
     [TestCase("check", "[OK] All 16384 slots covered.")]
     [TestCase("info", "[OK] ")]
-    public async Task Cluster_subcommands_see_one_shard(string subcommand, string expected)
+    public async Task ClusterSubcommands_SeeOneShard(string subcommand, string expected)
     {
         (int code, string output) = await EndAsync(StartAnywhere("--cluster", subcommand, _leader.Address));
         Assert.That(output, Does.Contain(expected).And.Contain("16384 slots | 2 slaves"));

@@ -36,7 +36,7 @@ internal sealed class StackExchangeRedisTests(bool isSecure) : ClientCluster(isS
     }
 
     [Test]
-    public async Task Receives_invalidation_messages()
+    public async Task TheClient_ReceivesInvalidationMessages()
     {
         ConfigurationOptions options = Options;
         options.Protocol = RedisProtocol.Resp2; // one connection reads, one gets invalidations
@@ -59,7 +59,7 @@ internal sealed class StackExchangeRedisTests(bool isSecure) : ClientCluster(isS
     }
 
     [Test]
-    public async Task Keeps_working_after_a_failover()
+    public async Task TheClient_KeepsWorking_AfterAFailover()
     {
         ConfigurationOptions options = Options;
         (options.ConnectTimeout, options.AsyncTimeout) = (10_000, 3_000); // each failed attempt takes both

@@ -11,7 +11,7 @@ public sealed class ToolPackageTests
 {
     [Test]
     [Category("Nightly")]
-    public async Task The_package_of_this_build_installs_and_serves()
+    public async Task ThePackageOfThisBuild_InstallsAndServes()
     {
         using DotNetCli cli = new();
         await DotNetCli.RunInSourcesAsync(SourceTree.Root, "dotnet", "pack", "Redis.Server", "--no-build",
@@ -22,7 +22,7 @@ public sealed class ToolPackageTests
     /// <summary>As docs/quick-start.md makes it.</summary>
     [Test]
     [Category("Nightly")]
-    public async Task The_package_of_a_fresh_clone_installs_and_serves()
+    public async Task ThePackageOfAFreshClone_InstallsAndServes()
     {
         await GitHistory.RequireAsync("HEAD");
         using DotNetCli cli = new();

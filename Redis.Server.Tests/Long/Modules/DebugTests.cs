@@ -39,7 +39,7 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
     }
 
     [Test]
-    public async Task The_digest_of_equal_data_is_the_same()
+    public async Task TheDigestOfEqualData_IsTheSame()
     {
         using OracleConnection oracle = OracleServer.Connect(2);
         using TestClient client = await ConnectAsync();
@@ -66,7 +66,7 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
 
     [TestCase(2)]
     [TestCase(3)]
-    public async Task A_value_of_each_type_is_the_same(int version)
+    public async Task AValueOfEachType_IsTheSame(int version)
     {
         using TestClient client = await ConnectAsync();
         await client.CallAsync("HELLO", $"{version}");
@@ -81,7 +81,7 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
     }
 
     [Test]
-    public async Task Replies_are_the_same()
+    public async Task Replies_AreTheSame()
     {
         using OracleConnection oracle = OracleServer.Connect(2);
         using TestClient client = await ConnectAsync();
@@ -110,7 +110,7 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
     }
 
     [Test]
-    public async Task Stringmatch_fuzz_test_completes()
+    public async Task StringmatchFuzzTest_Completes()
     {
         using TestClient client = await ConnectAsync();
         Assert.That(await client.AskAsync("DEBUG", "STRINGMATCH-TEST"),
@@ -118,7 +118,7 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
     }
 
     [Test]
-    public async Task Reload_preserves_all_data()
+    public async Task Reload_PreservesAllData()
     {
         using TestClient client = await ConnectAsync();
         await client.PipelineAsync(
@@ -133,7 +133,7 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
     }
 
     [Test]
-    public async Task Active_expiry_can_be_switched_off_and_on()
+    public async Task ActiveExpiry_CanBeSwitchedOffAndOn()
     {
         using TestClient client = await ConnectAsync();
         Assert.That(await client.AskAsync("DEBUG", "SET-ACTIVE-EXPIRE", "0"), Is.EqualTo("+OK"));
@@ -157,7 +157,7 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
     [TestCase("DEBUG CLUSTERLINK KILL all x")]
     [TestCase("DEBUG AOF-FLUSH-SLEEP 1")]
     [TestCase("DEBUG CLIENT-EVICTION")]
-    public async Task Inapplicable_subcommands_are_refused_with_a_reason(string line)
+    public async Task InapplicableSubcommands_AreRefusedWithAReason(string line)
     {
         using TestClient client = await ConnectAsync();
         Assert.That(await client.AskAsync(line.Split(' ')),
@@ -188,7 +188,7 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
     [TestCase("CONFIG GET maxmemory")]
     [TestCase("CONFIG GET nonsense")]
     [TestCase("CONFIG REWRITE")]
-    public async Task Texts_match_Redis(string line)
+    public async Task Texts_MatchRedis(string line)
     {
         using TestClient client = await ConnectAsync();
         ReferenceRedis.AssertReply(await client.CallAsync(line.Split(' ')), 2, new Request(line.Split(' ')));
@@ -198,7 +198,7 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
     /// Covers the commands that this node answers locally. Names that only redis-server has are skipped.
     /// </summary>
     [Test]
-    public async Task Command_metadata_matches_Redis()
+    public async Task CommandMetadata_MatchesRedis()
     {
         using OracleConnection oracle = OracleServer.Connect(2);
         using TestClient client = await ConnectAsync();
@@ -231,7 +231,7 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
         string.Join(' ', set.Elements.Select(one => one.AsString).Order(StringComparer.Ordinal));
 
     [Test]
-    public async Task Directives_have_redis_names_and_defaults()
+    public async Task Directives_HaveRedisNamesAndDefaults()
     {
         using OracleConnection oracle = OracleServer.Connect(2);
         using TestClient client = await ConnectAsync();

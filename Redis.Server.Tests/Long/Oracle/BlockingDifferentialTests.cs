@@ -42,7 +42,7 @@ internal sealed class BlockingDifferentialTests
 
     [TestCase(50, false)]
     [TestCase(150, true, Category = "Long")]
-    public void Waiting_clients_are_served_as_by_Redis(int runs, bool isLong) =>
+    public void WaitingClients_AreServedAsByRedis(int runs, bool isLong) =>
         ReferenceRedis.CheckGenerated(runs, isLong, Compare);
 
     [Test]

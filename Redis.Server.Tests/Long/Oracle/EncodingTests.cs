@@ -20,7 +20,7 @@ internal sealed class EncodingTests
 
     [TestCaseSource(nameof(Families))]
     [Category("Long")]
-    public void Bytes_are_those_of_a_DUMP_payload(CommandFamily family)
+    public void Bytes_AreThoseOfADUMPPayload(CommandFamily family)
     {
         using OracleConnection oracle = OracleServer.Connect(2, OracleRelease.Redis70);
         using IDisposable uncompressed = oracle.Set("rdbcompression", "no");

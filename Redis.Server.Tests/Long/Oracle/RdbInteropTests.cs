@@ -15,7 +15,7 @@ internal sealed class RdbInteropTests
 
     [TestCase("yes")]
     [TestCase("no")]
-    public void A_file_of_redis_server_is_loaded(string compression)
+    public void AFileOfRedisServer_IsLoaded(string compression)
     {
         using OracleConnection oracle = OracleServer.Connect(2, OracleRelease.Redis70);
         using IDisposable setting = oracle.Set("rdbcompression", compression);
@@ -33,7 +33,7 @@ internal sealed class RdbInteropTests
 
     [TestCase(true)]
     [TestCase(false)]
-    public void Our_file_is_loaded_by_redis_server(bool compress)
+    public void OurFile_IsLoadedByRedisServer(bool compress)
     {
         using OracleConnection oracle = OracleServer.Connect(2, OracleRelease.Redis70);
         string path = Fill(oracle);
@@ -74,7 +74,7 @@ internal sealed class RdbInteropTests
     }
 
     [Test]
-    public void Databases_survive_load_and_save()
+    public void Databases_SurviveLoadAndSave()
     {
         using OracleConnection oracle = OracleServer.Connect(2, OracleRelease.Redis70);
         string path = Fill(oracle);
@@ -125,7 +125,7 @@ internal sealed class RdbInteropTests
     }
 
     [Test]
-    public void Payloads_of_redis_server_are_restored_and_ours_by_it()
+    public void PayloadsOfRedisServer_AreRestoredAndOursByIt()
     {
         using OracleConnection oracle = OracleServer.Connect(2, OracleRelease.Redis70);
         Fill(oracle);
@@ -149,7 +149,7 @@ internal sealed class RdbInteropTests
     }
 
     [Test]
-    public void Streams_with_groups_survive_load_and_save()
+    public void StreamsWithGroups_SurviveLoadAndSave()
     {
         using OracleConnection oracle = OracleServer.Connect(2, OracleRelease.Redis70);
         string path = Fill(oracle);

@@ -19,7 +19,7 @@ internal sealed class StreamPayloadTests
     [TestCase(7, 4096)]
     [TestCase(0, 200)]
     [TestCase(200, 0)]
-    public void The_same_history_makes_the_same_bytes(int maxEntries, int maxBytes)
+    public void TheSameHistory_MakesTheSameBytes(int maxEntries, int maxBytes)
     {
         using OracleConnection oracle = OracleServer.Connect(2, OracleRelease.Redis70);
         DataOptions options = new() { StreamNodeMaxEntries = maxEntries, StreamNodeMaxBytes = maxBytes };
@@ -37,7 +37,7 @@ internal sealed class StreamPayloadTests
     }
 
     [Test]
-    public void Groups_and_pending_entries_are_restored_in_both_directions()
+    public void GroupsAndPendingEntries_AreRestoredInBothDirections()
     {
         using OracleConnection oracle = OracleServer.Connect(2, OracleRelease.Redis70);
         FillWithGroups(oracle, "groups");
@@ -60,7 +60,7 @@ internal sealed class StreamPayloadTests
     }
 
     [Test]
-    public void Entries_take_no_more_memory_than_in_Redis()
+    public void Entries_TakeNoMoreMemoryThanInRedis()
     {
         const int entries = 30_000;
         using OracleConnection oracle = OracleServer.Connect(2, OracleRelease.Redis70);
@@ -77,7 +77,7 @@ internal sealed class StreamPayloadTests
     }
 
     [Test]
-    public void The_forms_of_older_and_later_versions_are_read()
+    public void TheFormsOfOlderAndLaterVersions_AreRead()
     {
         using OracleConnection oracle = OracleServer.Connect(2, OracleRelease.Redis70);
         Ask(oracle, "DEL", "old");

@@ -26,7 +26,7 @@ internal sealed class GroupUpgradeTests
     }
 
     [Test]
-    public async Task Groups_that_are_upgraded_together_choose_a_coordinator()
+    public async Task GroupsThatAreUpgradedTogether_ChooseACoordinator()
     {
         await RebalanceAsync(weight: 1);
         await CheckAsync("before");

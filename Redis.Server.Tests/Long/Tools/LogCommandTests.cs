@@ -52,7 +52,7 @@ internal sealed class LogCommandTests
     public void Delete() => Directory.Delete(_directory, recursive: true);
 
     [Test]
-    public void Entries_are_shown_with_time_and_commands_but_without_control_characters_or_passwords()
+    public void Entries_AreShownWithTimeAndCommands_ButWithoutControlCharactersOrPasswords()
     {
         string shown = Run(ExitCode.Success, "show", _directory);
         Assert.That(shown, Does.Match(@"(?m)Application .* \d{4}-\d\d-\d\d \d\d:\d\d:\d\dZ  FLUSHALL\r?$"));
@@ -67,7 +67,7 @@ internal sealed class LogCommandTests
     [TestCase("--grep", "user:7", 1, "SET User:7")]
     [TestCase("--grep", "needle", 1, "SET large xxx")]
     [TestCase("--command", "swapdb", 0, "matching entries: 0")]
-    public void A_search_shows_only_what_matches(string option, string value, int matches, string line)
+    public void ASearch_ShowsOnlyWhatMatches(string option, string value, int matches, string line)
     {
         string shown = Run(matches > 0 ? ExitCode.Success : ExitCode.CommandFailed, "show", _directory, option, value);
         Assert.That(shown, Does.Contain(line));
@@ -75,7 +75,7 @@ internal sealed class LogCommandTests
     }
 
     [Test]
-    public void Entries_of_another_program_are_shown_as_unknown()
+    public void EntriesOfAnotherProgram_AreShownAsUnknown()
     {
         EntryText text = new("", []);
         Random random = new(49);
@@ -92,12 +92,12 @@ internal sealed class LogCommandTests
     }
 
     [Test]
-    public void Unknown_options_are_refused() =>
+    public void UnknownOptions_AreRefused() =>
         Assert.That(() => Tool.Run("log", ["show", _directory, "--find", "x"], TextWriter.Null),
             Throws.InstanceOf<ConfigurationException>());
 
     [Test]
-    public void A_sound_directory_is_verified_whatever_its_snapshot_is_called([Values("dump.rdb", "r.rdb", "data")] string name)
+    public void ASoundDirectory_IsVerified_WhateverItsSnapshotIsCalled([Values("dump.rdb", "r.rdb", "data")] string name)
     {
         File.Move(Snapshot, Path.Combine(_directory, name), overwrite: true);
         Assert.That(Run(ExitCode.Success, "verify", _directory), Does.Contain($"{name}: the snapshot up to entry"));
@@ -105,7 +105,7 @@ internal sealed class LogCommandTests
 
     [TestCase("in the snapshot")]
     [TestCase("REDIS")]
-    public void A_damaged_snapshot_is_found(string place)
+    public void ADamagedSnapshot_IsFound(string place)
     {
         byte[] bytes = File.ReadAllBytes(Snapshot);
         bytes[bytes.AsSpan().IndexOf(Encoding.ASCII.GetBytes(place))] ^= 1;
@@ -115,7 +115,7 @@ internal sealed class LogCommandTests
     }
 
     [Test]
-    public void A_missing_snapshot_is_found_although_a_copy_is_there()
+    public void AMissingSnapshot_IsFound_AlthoughACopyIsThere()
     {
         File.Move(Snapshot, Snapshot + ".bak");
         Assert.That(Run(ExitCode.DataDamaged, "verify", _directory), Does.Contain("is missing, but the log begins"));
@@ -123,7 +123,7 @@ internal sealed class LogCommandTests
     }
 
     [Test]
-    public void Metadata_may_lose_one_copy_but_not_both()
+    public void Metadata_MayLoseOneCopy_ButNotBoth()
     {
         byte[] bytes = File.ReadAllBytes(Metadata);
         bytes[20] ^= 1;
@@ -139,7 +139,7 @@ internal sealed class LogCommandTests
     }
 
     [Test]
-    public void Files_of_another_cluster_are_found()
+    public void FilesOfAnotherCluster_AreFound()
     {
         using (Raft.Storage.DataDirectory directory = Raft.Storage.DataDirectory.Open(_directory, new Raft.Storage.PosixDisk()))
         using (Raft.Storage.MetadataFile file = Raft.Storage.MetadataFile.Open(directory))

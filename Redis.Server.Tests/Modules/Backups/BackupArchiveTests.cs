@@ -14,7 +14,7 @@ internal sealed class BackupArchiveTests
 
     [Test]
     [Category("Long")]
-    public void What_was_written_is_read_again()
+    public void WhatWasWritten_IsReadAgain()
     {
         byte[][] files = [FileOf(3), FileOf(3 << 20)];
         byte[] archive = Write(files);
@@ -30,7 +30,7 @@ internal sealed class BackupArchiveTests
     /// <summary>Cut off anywhere before the padding of the last file, it is no backup.</summary>
     [Test]
     [LongInGate(DefaultCases = 1)]
-    public void One_that_ends_too_early_is_refused([Values] bool isPadded)
+    public void OneThatEndsTooEarly_IsRefused([Values] bool isPadded)
     {
         byte[] archive = Write([FileOf(700), FileOf(900)]);
         int whole = archive.AsSpan().LastIndexOfAnyExcept((byte)0) + 1;
@@ -46,7 +46,7 @@ internal sealed class BackupArchiveTests
     }
 
     [Test]
-    public void A_damaged_file_is_refused()
+    public void ADamagedFile_IsRefused()
     {
         byte[] archive = Write([FileOf(700), FileOf(900)]);
         int place = archive.AsSpan().IndexOf("REDIS"u8) + 400;
@@ -57,7 +57,7 @@ internal sealed class BackupArchiveTests
 
     [Category("Long")]
     [Test]
-    public void Every_byte_is_covered_by_a_checksum()
+    public void EveryByte_IsCoveredByAChecksum()
     {
         byte[] archive = Write([FileOf(20), FileOf(30)]);
         for (int place = 0; place < archive.Length; place++)
@@ -136,7 +136,7 @@ internal sealed class BackupArchiveTests
     }
 
     [Test]
-    public void It_stays_a_tar_archive()
+    public void It_StaysATarArchive()
     {
         using TarReader reader = new(new MemoryStream(Write([FileOf(20), FileOf(30)])));
         List<string> names = [];

@@ -20,7 +20,7 @@ internal sealed class BackupCatalogTests(bool isAtomic)
     public void Clear() => (_store, _day) = (new MemoryStore(isAtomic), 0);
 
     [Test]
-    public void Empty_backups_of_a_new_cluster_do_not_hide_the_lost_one([Values] bool isOld)
+    public void EmptyBackupsOfANewCluster_DoNotHideTheLostOne([Values] bool isOld)
     {
         Add("a", isOld: isOld);
         string real = Add("a", isOld: isOld);
@@ -30,7 +30,7 @@ internal sealed class BackupCatalogTests(bool isAtomic)
     }
 
     [Test]
-    public void If_the_new_cluster_has_keys_too_the_operator_chooses()
+    public void IfTheNewClusterHasKeysToo_TheOperatorChooses()
     {
         string lost = Add("a");
         string own = Add("b");
@@ -42,7 +42,7 @@ internal sealed class BackupCatalogTests(bool isAtomic)
     }
 
     [Test]
-    public void A_cluster_gets_its_own_backup_rather_than_a_neighbours()
+    public void ACluster_GetsItsOwnBackupRatherThanANeighbours()
     {
         string own = Add("a");
         Add("b");
@@ -51,7 +51,7 @@ internal sealed class BackupCatalogTests(bool isAtomic)
     }
 
     [Test]
-    public void A_restored_cluster_succeeds_its_origin_unless_that_goes_on()
+    public void ARestoredCluster_SucceedsItsOrigin_UnlessThatGoesOn()
     {
         Add("a");
         Add("b", hasKeys: false);
@@ -65,7 +65,7 @@ internal sealed class BackupCatalogTests(bool isAtomic)
     }
 
     [Test]
-    public void A_copy_does_not_succeed_a_cluster_that_has_archived_since()
+    public void ACopy_DoesNotSucceedAClusterThatHasArchivedSince()
     {
         Add("a");
         long later = BackupName.TimeOf(Add("b", origin: 'a'))!.Value + 5000;
@@ -74,7 +74,7 @@ internal sealed class BackupCatalogTests(bool isAtomic)
     }
 
     [Test]
-    public void A_backup_after_FLUSHALL_is_not_restored_unasked()
+    public void ABackupAfterFLUSHALL_IsNotRestoredUnasked()
     {
         string empty = Add("a", hasKeys: false);
         Assert.That(Choose(into: "a"), Is.EqualTo(empty), "there is nothing better");
@@ -84,7 +84,7 @@ internal sealed class BackupCatalogTests(bool isAtomic)
     }
 
     [Test]
-    public void Only_the_clusters_own_backups_are_deleted_also_after_its_groups_have_changed([Values] bool isOld)
+    public void OnlyTheClustersOwnBackups_AreDeletedAlsoAfterItsGroupsHaveChanged([Values] bool isOld)
     {
         string[] foreign = [Add("f", isOld: isOld), Add("f", isOld: isOld)];
         Add("b", isOld: isOld);
@@ -95,7 +95,7 @@ internal sealed class BackupCatalogTests(bool isAtomic)
     }
 
     [Test]
-    public void A_part_of_a_backup_never_counts([Values] bool isOld)
+    public void APartOfABackup_NeverCounts([Values] bool isOld)
     {
         string first = Add("a");
         string part = Add("a", isOld: isOld);
@@ -116,7 +116,7 @@ internal sealed class BackupCatalogTests(bool isAtomic)
     }
 
     [Test]
-    public void The_backup_just_written_stays_beside_those_of_a_clock_that_was_ahead()
+    public void TheBackupJustWritten_StaysBesideThoseOfAClockThatWasAhead()
     {
         string written = Add("a");
         Add("a");
@@ -125,7 +125,7 @@ internal sealed class BackupCatalogTests(bool isAtomic)
     }
 
     [Test]
-    public void A_backup_whose_cluster_cannot_be_asked_for_stays()
+    public void ABackupWhoseClusterCannotBeAskedFor_Stays()
     {
         string locked = _store.Unreadable = Add("f", isOld: true);
         string written = Add("a");
@@ -134,7 +134,7 @@ internal sealed class BackupCatalogTests(bool isAtomic)
     }
 
     [Test]
-    public void Only_the_clusters_own_old_markers_are_deleted([Values] bool isWrittenListed)
+    public void OnlyTheClustersOwnOldMarkers_AreDeleted([Values] bool isWrittenListed)
     {
         string[] names = [Add("a"), Add("f"), Add("a"), Add("a")];
         _store.Unlisted = isWrittenListed ? null : names[2];
@@ -151,7 +151,7 @@ internal sealed class BackupCatalogTests(bool isAtomic)
     }
 
     [Test]
-    public void The_list_has_cluster_time_and_state()
+    public void TheList_HasClusterTimeAndState()
     {
         Add("ab", isOld: true);
         Add("c", hasKeys: false);

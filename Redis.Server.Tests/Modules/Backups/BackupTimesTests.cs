@@ -20,7 +20,7 @@ internal sealed class BackupTimesTests
     private BackupTimes Times => BackupTimes.Of(_context);
 
     [Test]
-    public void One_node_does_it_and_another_if_that_falls_silent_or_is_late()
+    public void OneNode_DoesItAndAnotherIfThatFallsSilentOrIsLate()
     {
         Assert.That(At(0).TryBegin("a", Day), Is.True, "there is none yet");
         Assert.That(At(10_000).TryBegin("b", Day), Is.False, "the other one is at it");

@@ -27,7 +27,7 @@ internal sealed class LiveCopyTests
     [TestCase("HSET key new new", "EVAL redis.call('HSET',KEYS[1],ARGV[1],'e')return(redis.call('HLEN',KEYS[1])) 1 key new"
         + " | PEXPIRE key 1000000 | PERSIST key | PEXPIRE key 2000000")]
     [Category("Long")]
-    public void They_arrive_as_they_are(string fill, string changes, string reads = "")
+    public void They_ArriveAsTheyAre(string fill, string changes, string reads = "")
     {
         int slot = KeySlot.Of("slot"u8);
         using SimulatedGroup source = new(new string('a', 32), new SlotRange(slot, slot, SlotRole.Stable, 0)),
@@ -82,7 +82,7 @@ internal sealed class LiveCopyTests
     }
 
     [Test]
-    public void Entries_that_are_gone_stay_pending()
+    public void EntriesThatAreGone_StayPending()
     {
         int slot = KeySlot.Of("slot"u8);
         using SimulatedGroup source = new(new string('a', 32), new SlotRange(slot, slot, SlotRole.Stable, 0)),
@@ -124,7 +124,7 @@ internal sealed class LiveCopyTests
     [TestCase(1, TestName = "What goes on after a FLUSHALL at the other group is refused")]
     [TestCase(1000, TestName = "A value that was whole before a FLUSHALL at the other group stays where it is")]
     [LongInGate(DefaultCases = 1)]
-    public void What_was_removed_there_is_not_taken_for_arrived(int piecesBefore)
+    public void WhatWasRemovedThere_IsNotTakenForArrived(int piecesBefore)
     {
         int slot = KeySlot.Of("slot"u8);
         using SimulatedGroup source = new(new string('a', 32), new SlotRange(slot, slot, SlotRole.Stable, 0)),
@@ -170,7 +170,7 @@ internal sealed class LiveCopyTests
     [TestCase("SMOVE key {slot}other 7")]
     [TestCase("SUNIONSTORE key key {slot}other")]
     [TestCase("RENAME key {slot}other")]
-    public void A_value_that_is_exchanged_is_noticed(string change)
+    public void AValueThatIsExchanged_IsNoticed(string change)
     {
         int slot = KeySlot.Of("slot"u8);
         using SimulatedGroup source = new(new string('a', 32), new SlotRange(slot, slot, SlotRole.Stable, 0)),

@@ -11,7 +11,7 @@ namespace Redis.Server.Tests.Modules.Sharding;
 internal sealed class SlotIndexTests
 {
     [FsCheck.NUnit.Property(MaxTest = 300)]
-    public bool It_knows_every_key_whenever_it_begins(int[] operations, PositiveInt beginning)
+    public bool It_KnowsEveryKey_WheneverItBegins(int[] operations, PositiveInt beginning)
     {
         Redis.Server.Engine.Store.Keyspace keyspace = new Databases()[0];
         int step = 0;

@@ -8,7 +8,7 @@ namespace Redis.Server.Tests.Modules.Sharding;
 internal sealed class SlotPlanTests
 {
     [FsCheck.NUnit.Property(MaxTest = 100)]
-    public void All_groups_get_equally_many_by_the_fewest_moves(byte groups, int seed)
+    public void AllGroups_GetEquallyManyByTheFewestMoves(byte groups, int seed)
     {
         int count = 1 + (groups % 7);
         Random random = new(seed);
@@ -34,7 +34,7 @@ internal sealed class SlotPlanTests
     }
 
     [Test]
-    public void A_group_without_slots_begins_with_one()
+    public void AGroupWithoutSlots_BeginsWithOne()
     {
         SlotPlan plan = new([Group(0, 0, KeySlot.Count - 1, SlotRole.Stable), Group(1, 0, -1, SlotRole.Stable)]);
         IReadOnlyList<SlotBatch> batches = plan.PlanMove(Enumerable.Range(0, 600), 1);
@@ -45,7 +45,7 @@ internal sealed class SlotPlanTests
     }
 
     [Test]
-    public void Weights_say_who_gets_how_many()
+    public void Weights_SayWhoGetsHowMany()
     {
         SlotPlan plan = new([Group(0, 0, KeySlot.Count - 1, SlotRole.Stable), Group(1, 0, -1, SlotRole.Stable),
             Group(2, 0, -1, SlotRole.Stable)]);
@@ -65,7 +65,7 @@ internal sealed class SlotPlanTests
     [TestCase(SlotRole.Importing, SlotRole.Importing, 0, 1, TestName = "one knows that it goes back")]
     [TestCase(SlotRole.Migrating, SlotRole.Stable, 1, SlotPlan.NoGroup,
         TestName = "the old owner does not know that it is over")]
-    public void A_move_is_gone_on_with_from_wherever_it_was_left(SlotRole one, SlotRole other, int owner, int target)
+    public void AMove_IsGoneOnWithFromWhereverItWasLeft(SlotRole one, SlotRole other, int owner, int target)
     {
         SlotPlan plan = new([Group(0, 0, 9, one), Group(1, 0, 9, other)]);
         Assert.That(plan.CountOf(owner), Is.EqualTo(10));
@@ -75,7 +75,7 @@ internal sealed class SlotPlanTests
     }
 
     [Test]
-    public void Two_groups_that_serve_a_slot_are_named() =>
+    public void TwoGroupsThatServeASlot_AreNamed() =>
         Assert.That(
             () => new SlotPlan([Group(0, 0, 9, SlotRole.Stable), Group(1, 9, 9, SlotRole.Stable)]),
             Throws.TypeOf<FormatException>()

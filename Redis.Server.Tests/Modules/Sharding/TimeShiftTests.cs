@@ -17,17 +17,17 @@ internal sealed class TimeShiftTests
     [TestCase(1000, 1200, 1002, ExpectedResult = 0)]
     [TestCase(1000, 5001, 1002, ExpectedResult = 4001)]
     [TestCase(5000, 1001, 5002, ExpectedResult = -3999)]
-    public long Only_a_difference_that_latency_cannot_explain_counts(long sent, long theirs, long received) =>
+    public long OnlyADifferenceThatLatencyCannotExplain_Counts(long sent, long theirs, long received) =>
         TimeShift.Measure(sent, theirs, received).Milliseconds;
 
     [TestCase(-1, Day, ExpectedResult = -1)]
     [TestCase(long.MaxValue - 1, Day, ExpectedResult = long.MaxValue)]
     [TestCase(5, -Day, ExpectedResult = 1)]
-    public long Shifted_times_stay_in_range(long time, long shift) => new TimeShift(shift).Apply(time);
+    public long ShiftedTimes_StayInRange(long time, long shift) => new TimeShift(shift).Apply(time);
 
     /// <summary>ASKING before that header would also make an entry that the other group cannot read.</summary>
     [Test]
-    public void A_resumed_wait_is_redirected_without_its_deadline()
+    public void AResumedWait_IsRedirectedWithoutItsDeadline()
     {
         byte[] command = TestClient.Encode(new Request("BLPOP", "list", "5"));
         byte[] resumed = [EntryPayload.Resumed, .. BitConverter.GetBytes(Day), .. command];
@@ -37,7 +37,7 @@ internal sealed class TimeShiftTests
     }
 
     [Test]
-    public void Keys_and_fields_keep_their_time_to_live([Values(Day, -Day)] long ahead)
+    public void KeysAndFields_KeepTheirTimeToLive([Values(Day, -Day)] long ahead)
     {
         SlotRange all = new(0, KeySlot.Count - 1, SlotRole.Stable, 0);
         using SimulatedGroup source = new(new string('a', 32), all) { Clock = 2 * Day };

@@ -10,7 +10,7 @@ internal sealed class StreamGroupTests
 
     /// <summary>Each number encodes one change: the operation, the consumer and the entry.</summary>
     [FsCheck.NUnit.Property(MaxTest = 200, EndSize = 2000)]
-    public void Behaves_as_a_table(int[] script)
+    public void AnyOperations_BehaveAsOnATable(int[] script)
     {
         StreamValue stream = new();
         long empty = stream.MemoryBytes;
@@ -32,7 +32,7 @@ internal sealed class StreamGroupTests
     }
 
     [Test]
-    public void Names_are_in_the_order_of_their_bytes()
+    public void Names_AreInTheOrderOfTheirBytes()
     {
         StreamValue stream = new();
         foreach (byte name in "bzaZ"u8)

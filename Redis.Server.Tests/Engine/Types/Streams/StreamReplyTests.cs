@@ -36,7 +36,7 @@ internal sealed class StreamReplyTests
     }
 
     [Test]
-    public void Progress_is_known_again_once_nothing_deleted_is_ahead()
+    public void Progress_IsKnownAgainOnceNothingDeletedIsAhead()
     {
         using LocalExecutor local = Prepare();
         local.Run("XGROUP", "CREATE", "s", "late", "0");
@@ -57,7 +57,7 @@ internal sealed class StreamReplyTests
 
     /// <summary>A new leader's clock may lag. Entry timestamps never go back, and ids follow them.</summary>
     [Test]
-    public void An_id_from_the_clock_is_the_time_of_the_entry()
+    public void AnIdFromTheClock_IsTheTimeOfTheEntry()
     {
         using LocalExecutor local = new() { Now = Start };
         Assert.That(local.Run("XADD", "s", "*", "f", "v").AsString, Is.EqualTo($"{Start}-0"));
@@ -67,7 +67,7 @@ internal sealed class StreamReplyTests
     }
 
     [Test]
-    public void Idle_times_advance_without_new_entries()
+    public void IdleTimes_AdvanceWithoutNewEntries()
     {
         using LocalExecutor local = Prepare();
         local.Now += 5000; // by the leader's clock, as reads know it
@@ -85,7 +85,7 @@ internal sealed class StreamReplyTests
     [TestCase("RENAME other s", NoGroup)]
     [TestCase("SET s x", "-WRONGTYPE Operation against a key holding the wrong kind of value\r\n")]
     [TestCase("PEXPIREAT s 1", NoGroup)]
-    public void A_blocked_consumer_is_woken_when_its_group_is_deleted(string line, string reply)
+    public void ABlockedConsumer_IsWoken_WhenItsGroupIsDeleted(string line, string reply)
     {
         using LocalExecutor local = Prepare();
         using Received received = new();
@@ -98,7 +98,7 @@ internal sealed class StreamReplyTests
     }
 
     [Test]
-    public void A_blocked_consumer_is_woken_when_its_key_expires()
+    public void ABlockedConsumer_IsWoken_WhenItsKeyExpires()
     {
         using LocalExecutor local = Prepare();
         using Received received = new();
@@ -116,7 +116,7 @@ internal sealed class StreamReplyTests
     /// </summary>
     [TestCase(100)]
     [TestCase(300, TestName = "Also where a node's own part grows")]
-    public void A_group_resumes_after_its_last_delivered_entry(int nodeEntries)
+    public void AGroup_ResumesAfterItsLastDeliveredEntry(int nodeEntries)
     {
         using LocalExecutor local = new() { Now = Start };
         local.Options = new DataOptions { StreamNodeMaxEntries = nodeEntries };
@@ -144,7 +144,7 @@ internal sealed class StreamReplyTests
     }
 
     [Test]
-    public void Adding_and_deleting_in_one_transaction_wakes_nobody()
+    public void AddingAndDeletingInOneTransaction_WakesNobody()
     {
         using LocalExecutor local = Prepare();
         using Received received = new();

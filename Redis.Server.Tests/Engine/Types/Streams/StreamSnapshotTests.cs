@@ -16,7 +16,7 @@ internal sealed class StreamSnapshotTests
     [TestCase(50)]
     [TestCase(20_000, TestName = "Also of a stream that is written in parts")]
     [LongInGate(DefaultCases = 1)]
-    public void A_stream_that_changes_meanwhile_is_saved_as_it_was(int entries)
+    public void AStreamThatChangesMeanwhile_IsSavedAsItWas(int entries)
     {
         Databases databases = new();
         Redis.Server.Engine.Store.Keyspace keyspace = databases[0];
@@ -41,7 +41,7 @@ internal sealed class StreamSnapshotTests
 
     /// <summary>Redis 7.0's format cannot store producers or released entries.</summary>
     [Test]
-    public void Generated_streams_are_loaded_as_they_were_saved()
+    public void GeneratedStreams_AreLoadedAsTheyWereSaved()
     {
         Gen<Request> requests = Gen.Frequency((2, StreamFamily.Instance.Requests),
             (1, Words.Command("XADD", Words.Key, Words.Text("IDMP"), Words.Member, Words.Member, Words.Text("*"),

@@ -24,7 +24,7 @@ internal sealed class StreamValueTests
     ];
 
     [Test]
-    public void Behaves_as_a_sorted_list()
+    public void AnyOperations_BehaveAsOnASortedList()
     {
         Gen<(int[], int)> plans =
             from steps in Gen.ArrayOf(Gen.Choose(0, int.MaxValue))
@@ -35,7 +35,7 @@ internal sealed class StreamValueTests
     }
 
     [Test]
-    public void Ranges_reach_both_ways_from_anywhere()
+    public void Ranges_ReachBothWaysFromAnywhere()
     {
         StreamValue stream = new();
         SortedDictionary<StreamId, Pairs> model = [];
@@ -54,7 +54,7 @@ internal sealed class StreamValueTests
     /// Ten million entries would take no longer, because pages and nodes are looked up rather than scanned.
     /// </summary>
     [Test]
-    public void A_deletion_in_the_middle_of_many_touches_little()
+    public void ADeletionInTheMiddleOfMany_TouchesLittle()
     {
         StreamValue stream = new();
         Pairs small = new("f", "v");
@@ -73,7 +73,7 @@ internal sealed class StreamValueTests
 
     /// <summary>The nodes of large streams are stored in blocks, which are freed and reused.</summary>
     [Test]
-    public void A_large_stream_behaves_as_a_sorted_list([Values(1, 2, 3)] int seed, [Values(0, 1)] int size)
+    public void ALargeStream_BehavesAsASortedList([Values(1, 2, 3)] int seed, [Values(0, 1)] int size)
     {
         Random random = new(seed);
         StreamValue stream = new();
@@ -103,7 +103,7 @@ internal sealed class StreamValueTests
     }
 
     [Test]
-    public void A_stream_trimmed_as_it_grows_reuses_its_memory()
+    public void AStreamTrimmedAsItGrows_ReusesItsMemory()
     {
         StreamValue stream = new();
         Pairs pairs = new("field", new string('x', 100));
@@ -124,7 +124,7 @@ internal sealed class StreamValueTests
 
     /// <summary>A few surviving entries must not retain the memory of all the others.</summary>
     [Test]
-    public void Few_remaining_entries_use_little_memory()
+    public void FewRemainingEntries_UseLittleMemory()
     {
         StreamValue stream = new();
         Pairs pairs = new("field", new string('x', 100));

@@ -10,7 +10,7 @@ namespace Redis.Server.Tests.Cluster.Crashes;
 internal sealed class OperatorMistakeTests() : FreshCluster(3)
 {
     [Test]
-    public async Task A_leader_whose_clock_is_an_hour_ahead_deletes_no_lock_and_steps_down()
+    public async Task ALeaderWhoseClockIsAnHourAhead_DeletesNoLock_AndStepsDown()
     {
         TestNode wrong = await Cluster.LeaderAsync();
         Assert.That(await wrong.AskAsync("SET", "lock", "mine", "PX", "1800000"), Is.EqualTo("+OK"));
@@ -29,7 +29,7 @@ internal sealed class OperatorMistakeTests() : FreshCluster(3)
     }
 
     [Test]
-    public async Task A_rolled_back_data_directory_is_detected_and_repaired()
+    public async Task ARolledBackDataDirectory_IsDetectedAndRepaired()
     {
         TestNode leader = await Cluster.LeaderAsync();
         TestNode follower = await Cluster.FollowerAsync();
@@ -54,7 +54,7 @@ internal sealed class OperatorMistakeTests() : FreshCluster(3)
     }
 
     [Test]
-    public async Task A_copy_of_a_data_directory_does_not_start_beside_its_original()
+    public async Task ACopyOfADataDirectory_DoesNotStartBesideItsOriginal()
     {
         TestNode original = await Cluster.FollowerAsync();
         Copy(original.Directory, Path.Combine(Cluster.Root, "copy"));

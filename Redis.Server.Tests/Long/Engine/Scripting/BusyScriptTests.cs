@@ -13,7 +13,7 @@ internal sealed class BusyScriptTests
         "-BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.";
 
     [Test]
-    public async Task A_kill_ends_a_script_on_all_nodes_alike()
+    public async Task AKill_EndsAScriptOnAllNodesAlike()
     {
         using TestCluster cluster = await TestCluster.FormAsync(3);
         TestNode leader = await cluster.LeaderAsync();
@@ -55,7 +55,7 @@ internal sealed class BusyScriptTests
     ];
 
     [Test]
-    public async Task While_a_script_runs_long_others_are_answered_as_by_Redis()
+    public async Task WhileAScriptRunsLong_OthersAreAnsweredAsByRedis()
     {
         string library = "#!lua name=busy\nredis.register_function('busy', function() while true do end end)";
         using TestCluster cluster = await TestCluster.FormAsync(1);
@@ -114,7 +114,7 @@ internal sealed class BusyScriptTests
     }
 
     [Test]
-    public async Task Replies_before_a_long_script_do_not_wait_for_its_end()
+    public async Task RepliesBeforeALongScript_DoNotWaitForItsEnd()
     {
         using TestCluster cluster = await TestCluster.FormAsync(1);
         using TestClient runs = await cluster.Nodes[0].ConnectAsync(), other = await cluster.Nodes[0].ConnectAsync();
@@ -129,7 +129,7 @@ internal sealed class BusyScriptTests
     }
 
     [Test]
-    public async Task A_script_that_has_written_ends_by_itself_also_under_a_new_leader()
+    public async Task AScriptThatHasWritten_EndsByItselfAlsoUnderANewLeader()
     {
         using TestCluster cluster = await TestCluster.FormAsync(3, TestCluster.ProductTiming);
         TestNode leader = await cluster.LeaderAsync();

@@ -21,7 +21,7 @@ internal sealed class ReadOnlyScriptTests : SingleNode
     [TestCase("return redis['call']('SET', 'k', 1)", null)]
     [TestCase("return _G['red' .. 'is'].call('SET', 'k', 1)", null)]
     [TestCase("return loadstring('return redis.call(...)')('SET', 'k', 1)", null)]
-    public void Static_analysis_finds_the_called_commands_or_gives_up(string script, string? commands) =>
+    public void StaticAnalysis_FindsTheCalledCommandsOrGivesUp(string script, string? commands) =>
         Assert.That(CalledCommands.Analyze(script) is { } called ? string.Join(' ', called) : null,
             Is.EqualTo(commands));
 
@@ -34,7 +34,7 @@ internal sealed class ReadOnlyScriptTests : SingleNode
     [TestCase("WAIT", false)]
     [TestCase("MEMORY", false)]
     [TestCase("nonsense", false)]
-    public void Only_commands_that_read_make_a_script_a_read(string command, bool isRead)
+    public void OnlyCommandsThatRead_MakeAScriptARead(string command, bool isRead)
     {
         using LocalExecutor node = new();
         string script = $"return redis.pcall('{command}', KEYS[1])";
@@ -45,7 +45,7 @@ internal sealed class ReadOnlyScriptTests : SingleNode
     }
 
     [Test]
-    public async Task A_script_that_reads_writes_no_entry()
+    public async Task AScriptThatReads_WritesNoEntry()
     {
         using TestClient client = await ConnectAsync();
         await client.AskAsync("SET", "read", "1");
@@ -67,7 +67,7 @@ internal sealed class ReadOnlyScriptTests : SingleNode
 
     /// <summary>As in Redis, a script whose shebang declares no flags is assumed to need memory.</summary>
     [Test]
-    public async Task At_maxmemory_a_script_behaves_the_same_as_a_read_or_an_entry()
+    public async Task AtMaxmemory_AScriptBehavesTheSameAsAReadOrAnEntry()
     {
         const string Script = "#!lua\nreturn redis.call('GET', KEYS[1])";
         using TestClient client = await ConnectAsync();

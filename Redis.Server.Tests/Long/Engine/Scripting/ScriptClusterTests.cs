@@ -32,7 +32,7 @@ internal sealed class ScriptClusterTests() : FreshCluster(0)
     [Test]
     [Category("Nightly")]
     [Category("Smoke")]
-    public async Task Replicas_agree_and_caches_survive()
+    public async Task Replicas_AgreeAndCachesSurvive()
     {
         using TestCluster cluster = await TestCluster.FormAsync(3);
         TestNode leader = await cluster.LeaderAsync();
@@ -61,7 +61,7 @@ internal sealed class ScriptClusterTests() : FreshCluster(0)
     }
 
     [Test]
-    public async Task Replicas_agree_after_generated_scripts_whatever_happens_to_them()
+    public async Task Replicas_AgreeAfterGeneratedScripts_WhateverHappensToThem()
     {
         Cluster = await TestCluster.FormAsync(3,
             [.. Steady, "--script-max-instructions", $"{ScriptWorkload.Instructions}"]);
@@ -93,7 +93,7 @@ internal sealed class ScriptClusterTests() : FreshCluster(0)
 
     /// <summary>The leader has also run reads, so its memory use differs from the followers' near the limit.</summary>
     [Test]
-    public async Task Scripts_that_run_out_of_memory_end_alike()
+    public async Task ScriptsThatRunOutOfMemory_EndAlike()
     {
         using TestCluster cluster = await TestCluster.FormAsync(3, [.. Steady, "--script-max-memory", "4mb"]);
         TestNode leader = await cluster.LeaderAsync();

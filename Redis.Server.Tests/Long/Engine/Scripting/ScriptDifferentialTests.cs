@@ -33,7 +33,7 @@ internal sealed partial class ScriptDifferentialTests(OracleRelease release, int
         ? int.Parse(count, CultureInfo.InvariantCulture) : TestScale.Of(usualCount);
 
     [Test]
-    public void Generated_scripts_answer_as_Redis()
+    public void GeneratedScripts_AnswerAsRedis()
     {
         StringBuilder differences = new();
         int found = 0;

@@ -7,7 +7,7 @@ namespace Redis.Server.Tests.Frontend.Connections;
 internal sealed class PortableSocketTests
 {
     [Test]
-    public async Task A_cluster_without_the_epoll_loop_serves_large_and_pipelined_requests()
+    public async Task AClusterWithoutTheEpollLoop_ServesLargeAndPipelinedRequests()
     {
         using TestCluster cluster = new() { Variables = { [SocketLoop.SwitchVariable] = "0" } };
         await cluster.AddAsync(3);

@@ -11,7 +11,7 @@ namespace Redis.Server.Tests.Frontend.Info;
 internal sealed class InfoTests : SingleNode
 {
     [Test]
-    public async Task Sections_and_fields_are_those_of_redis()
+    public async Task SectionsAndFields_AreThoseOfRedis()
     {
         using OracleConnection oracle = OracleServer.Connect(2);
         using TestClient client = await ConnectAsync();
@@ -39,7 +39,7 @@ internal sealed class InfoTests : SingleNode
     [TestCase("commandstats default",
         "Server Clients Memory Persistence Threads Stats Replication CPU Hotkeys Modules Commandstats Errorstats Cluster Keyspace Raft")]
     [TestCase("nothing", "")]
-    public async Task Sections_can_be_chosen(string names, string expected)
+    public async Task Sections_CanBeChosen(string names, string expected)
     {
         using TestClient client = await ConnectAsync();
         string info =
@@ -48,7 +48,7 @@ internal sealed class InfoTests : SingleNode
     }
 
     [Test]
-    public async Task Scripts_functions_and_their_memory_are_counted()
+    public async Task ScriptsFunctionsAndTheirMemory_AreCounted()
     {
         using TestClient client = await ConnectAsync();
         await client.PipelineAsync([new("SCRIPT", "FLUSH"), new("FUNCTION", "FLUSH")]);
@@ -88,7 +88,7 @@ internal sealed class InfoTests : SingleNode
     }
 
     [Test]
-    public async Task Calls_failures_rejections_and_errors_are_counted()
+    public async Task CallsFailuresRejectionsAndErrors_AreCounted()
     {
         using TestClient client = await ConnectAsync();
         await client.CallAsync("CONFIG", "RESETSTAT");
@@ -119,7 +119,7 @@ internal sealed class InfoTests : SingleNode
     }
 
     [Test]
-    public async Task An_error_code_is_shown_as_it_was_written()
+    public async Task AnErrorCode_IsShownAsItWasWritten()
     {
         using TestClient client = await ConnectAsync();
         await client.CallAsync("EVAL", "return redis.error_reply('GR\\195\\156N is no colour')", "0");
@@ -128,7 +128,7 @@ internal sealed class InfoTests : SingleNode
     }
 
     [Test]
-    public async Task Large_values_that_are_unlinked_count_as_freed_in_the_background()
+    public async Task LargeValuesThatAreUnlinked_CountAsFreedInTheBackground()
     {
         using TestClient client = await ConnectAsync();
         await client.CallAsync("CONFIG", "RESETSTAT");
@@ -145,7 +145,7 @@ internal sealed class InfoTests : SingleNode
 
     [Test]
     [Platform("Linux")]
-    public async Task Event_loop_iterations_are_counted()
+    public async Task EventLoopIterations_AreCounted()
     {
         using TestClient client = await ConnectAsync();
         string before = (await client.CallAsync("INFO", "stats")).AsString;
@@ -159,7 +159,7 @@ internal sealed class InfoTests : SingleNode
     }
 
     [Test]
-    public async Task A_client_in_WAIT_is_blocked()
+    public async Task AClientInWAIT_IsBlocked()
     {
         using TestClient client = await ConnectAsync(), waiting = await ConnectAsync();
         await waiting.SendAsync(TestClient.Encode(new Request("WAIT", "1", "0")));
@@ -169,7 +169,7 @@ internal sealed class InfoTests : SingleNode
     }
 
     [Test]
-    public async Task What_scripts_and_transactions_call_is_counted_and_each_error_once()
+    public async Task WhatScriptsAndTransactionsCall_IsCountedAndEachErrorOnce()
     {
         using TestClient client = await ConnectAsync();
         await client.CallAsync("SET", "string", "1");
@@ -205,7 +205,7 @@ internal sealed class InfoTests : SingleNode
     }
 
     [Test]
-    public async Task Hits_misses_expiries_and_bytes_are_counted()
+    public async Task HitsMissesExpiriesAndBytes_AreCounted()
     {
         using TestClient client = await ConnectAsync();
         await client.CallAsync("SET", "there", new string('x', 1000));
@@ -238,7 +238,7 @@ internal sealed class InfoTests : SingleNode
     }
 
     [Test]
-    public async Task A_snapshot_in_progress_shows_until_it_is_done()
+    public async Task ASnapshotInProgress_ShowsUntilItIsDone()
     {
         using TestClient client = await ConnectAsync();
         await client.CallAsync("SET", "k", "v");
@@ -254,7 +254,7 @@ internal sealed class InfoTests : SingleNode
     }
 
     [Test]
-    public async Task SAVE_answers_when_the_snapshot_is_taken()
+    public async Task SAVE_AnswersWhenTheSnapshotIsTaken()
     {
         using TestClient client = await ConnectAsync();
         await client.CallAsync("SET", "k", "v");
@@ -266,7 +266,7 @@ internal sealed class InfoTests : SingleNode
     }
 
     [Test]
-    public async Task A_redirection_counts_as_rejected()
+    public async Task ARedirection_CountsAsRejected()
     {
         using TestCluster stranger = new();
         TestNode node = await stranger.AddAsync();

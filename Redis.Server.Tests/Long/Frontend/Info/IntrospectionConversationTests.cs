@@ -17,7 +17,7 @@ internal sealed partial class IntrospectionConversationTests() : SingleNode("--e
         .Select(path => Path.GetFileName(path)).Order(StringComparer.Ordinal);
 
     [TestCaseSource(nameof(Files))]
-    public async Task Every_line_is_answered_as_by_Redis(string file)
+    public async Task EveryLine_IsAnsweredAsByRedis(string file)
     {
         string text = await File.ReadAllTextAsync(
             SourceTree.PathOf("Redis.Server.Tests", "Long", "Frontend", "Info", "Conversations", file));

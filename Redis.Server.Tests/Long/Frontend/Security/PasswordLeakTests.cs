@@ -59,7 +59,7 @@ internal sealed class PasswordLeakTests
 
     [Category("Long")]
     [Test]
-    public async Task A_password_appears_only_in_the_configuration()
+    public async Task APassword_AppearsOnlyInTheConfiguration()
     {
         string directory = Directory.CreateTempSubdirectory("secrecy").FullName;
         try

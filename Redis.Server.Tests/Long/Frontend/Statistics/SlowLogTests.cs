@@ -8,7 +8,7 @@ namespace Redis.Server.Tests.Frontend.Statistics;
 internal sealed class SlowLogTests() : SingleNode("--enable-debug-command", "yes")
 {
     [Test]
-    public async Task Slow_commands_are_kept_with_their_client_and_shortened()
+    public async Task SlowCommands_AreKeptWithTheirClientAndShortened()
     {
         using TestClient client = await ConnectAsync();
         await client.CallAsync("CLIENT", "SETNAME", "slow-one");
@@ -38,7 +38,7 @@ internal sealed class SlowLogTests() : SingleNode("--enable-debug-command", "yes
     }
 
     [Test]
-    public async Task Users_are_hidden_and_what_scripts_call_is_shown()
+    public async Task Users_AreHiddenAndWhatScriptsCallIsShown()
     {
         using TestClient client = await ConnectAsync();
         await client.CallAsync("CONFIG", "SET", "slowlog-log-slower-than", "0");
@@ -60,7 +60,7 @@ internal sealed class SlowLogTests() : SingleNode("--enable-debug-command", "yes
     }
 
     [Test]
-    public async Task Latency_events_are_sampled_drawn_and_reset()
+    public async Task LatencyEvents_AreSampledDrawnAndReset()
     {
         using TestClient client = await ConnectAsync();
         await client.CallAsync("CONFIG", "SET", "latency-monitor-threshold", "500");
@@ -81,7 +81,7 @@ internal sealed class SlowLogTests() : SingleNode("--enable-debug-command", "yes
     }
 
     [Test]
-    public async Task Latency_histogram_counts_calls_by_command()
+    public async Task LatencyHistogram_CountsCallsByCommand()
     {
         using TestClient client = await ConnectAsync();
         await client.CallAsync("CONFIG", "RESETSTAT");
@@ -98,7 +98,7 @@ internal sealed class SlowLogTests() : SingleNode("--enable-debug-command", "yes
     }
 
     [Test]
-    public async Task Memory_reports_the_size_of_keys()
+    public async Task Memory_ReportsTheSizeOfKeys()
     {
         using TestClient client = await ConnectAsync();
         await client.CallAsync("SET", "big", new string('x', 10_000));
@@ -121,7 +121,7 @@ internal sealed class SlowLogTests() : SingleNode("--enable-debug-command", "yes
     [TestCase("MEMORY")]
     [TestCase("OBJECT")]
     [TestCase("COMMAND")]
-    public async Task Help_matches_Redis(string container)
+    public async Task Help_MatchesRedis(string container)
     {
         using OracleConnection oracle = OracleServer.Connect(2);
         using TestClient client = await ConnectAsync();

@@ -43,7 +43,7 @@ internal sealed class BackupProgramTests() : SharedCluster(1)
             ls*) ls "$3" | while read -r name; do echo "2026-07-31 04:15:00 100 $name"; done ;;
         esac
         """)]
-    public async Task The_sample_programs_keep_backups_and_give_them_back(string sample, string tool, string does)
+    public async Task TheSamplePrograms_KeepBackupsAndGiveThemBack(string sample, string tool, string does)
     {
         Write(tool, does);
         string program = Write("program",
@@ -66,7 +66,7 @@ internal sealed class BackupProgramTests() : SharedCluster(1)
     [TestCase("cat > /dev/null; exec sleep 60", "made no progress for 1 s, and was killed", "1")]
     [TestCase("head -c 900000 > $file; cat > /dev/null", "the stored backup fails verification")]
     [TestCase("tr a b > $file", "the stored backup fails verification")]
-    public async Task A_program_that_fails_leaves_no_backup(string put, string reason,
+    public async Task AProgramThatFails_LeavesNoBackup(string put, string reason,
         string maxWait = "30")
     {
         string program = Write("program",
@@ -78,7 +78,7 @@ internal sealed class BackupProgramTests() : SharedCluster(1)
     }
 
     [Test]
-    public async Task A_bad_backup_that_cannot_be_deleted_stays_marked()
+    public async Task ABadBackupThatCannotBeDeleted_StaysMarked()
     {
         string program = Write("program", $"file={_directory}/$2\ncase $1 in\nput) cat > $file ;;\nget) echo bad ;;\n"
             + $"list) ls {_directory} ;;\ndelete) [ ${{2##*.}} != tar ] && rm $file ;;\nesac");
@@ -91,7 +91,7 @@ internal sealed class BackupProgramTests() : SharedCluster(1)
     [TestCase("echo ExpiredToken >&2; exit 254", "exit code 254: ExpiredToken")]
     [TestCase("echo 'no such bucket' >&2; exit 1", "exit code 1: no such bucket")]
     [TestCase("[ $2 = ls ] && echo d t 1 redis-raft-20260101T000000Z.tar && exit; echo denied >&2; exit 1", "exit code 1: denied")]
-    public async Task A_failure_of_aws_is_not_taken_for_a_missing_or_damaged_backup(string aws, string reason)
+    public async Task AFailureOfAws_IsNotTakenForAMissingOrDamagedBackup(string aws, string reason)
     {
         Write("aws", aws);
         string program = Write("program",
@@ -105,7 +105,7 @@ internal sealed class BackupProgramTests() : SharedCluster(1)
     [TestCase("/proc/sys/kernel/ostype/home", true)]
     [TestCase(null, false)]
     [Platform("Linux")]
-    public async Task Without_a_writable_home_aws_gets_one_and_keeps_its_configuration(string? home, bool isMoved)
+    public async Task WithoutAWritableHome_AwsGetsOne_AndKeepsItsConfiguration(string? home, bool isMoved)
     {
         home ??= _directory;
         Write("aws", "mkdir -p $HOME/.aws/cli/cache && echo $HOME ${AWS_CONFIG_FILE:-$HOME/.aws/config}");
@@ -122,7 +122,7 @@ internal sealed class BackupProgramTests() : SharedCluster(1)
 
     /// <summary>Whenever the process is killed, the marker is there for as long as a part may be.</summary>
     [Test]
-    public async Task A_backup_is_marked_until_it_has_been_checked()
+    public async Task ABackup_IsMarked_UntilItHasBeenChecked()
     {
         string calls = Path.Combine(_directory, "calls");
         string program = Write("program", $"echo $1 ${{2##*.}} >> {calls}\nfile={_directory}/$2\n"

@@ -25,7 +25,7 @@ internal sealed class BackupTests() : SharedCluster(1, TestCluster.ProductTiming
 
     [Test]
     [Category("Smoke")]
-    public async Task Data_are_lost_only_if_that_was_said_and_then_all_databases_are_as_they_were()
+    public async Task Data_AreLost_OnlyIfThatWasSaidAndThenAllDatabasesAreAsTheyWere()
     {
         using TestClient client = await One.ConnectAsync();
         await client.CallAsync("SET", "key", "before");
@@ -50,7 +50,7 @@ internal sealed class BackupTests() : SharedCluster(1, TestCluster.ProductTiming
     }
 
     [Test]
-    public async Task Only_the_newest_are_kept_and_other_files_stay()
+    public async Task OnlyTheNewest_AreKeptAndOtherFilesStay()
     {
         File.WriteAllText(Path.Combine(_directory, "redis-raft-notes.txt"), "");
         for (int i = 0; i < 3; i++)
@@ -66,7 +66,7 @@ internal sealed class BackupTests() : SharedCluster(1, TestCluster.ProductTiming
 
     [Test]
     [Category("Smoke")]
-    public async Task A_damaged_backup_changes_nothing()
+    public async Task ADamagedBackup_ChangesNothing()
     {
         Assert.That(await One.AskAsync("SET", "key", new string('x', 5000)), Is.EqualTo("+OK"));
         await Tool.RunAsync(ExitCode.Success, "backup", One.Address, "--to", _directory);
@@ -89,7 +89,7 @@ internal sealed class BackupTests() : SharedCluster(1, TestCluster.ProductTiming
     }
 
     [Test]
-    public async Task A_backup_of_release_0_2_0_is_listed_restored_and_never_deleted_by_another_cluster()
+    public async Task ABackupOfRelease020_IsListedRestoredAndNeverDeletedByAnotherCluster()
     {
         const string name = "redis-raft-20260101T000000Z.tar";
         using (GZipStream sample = new(File.OpenRead(Path.Combine(AppContext.BaseDirectory, "Releases",
@@ -114,7 +114,7 @@ internal sealed class BackupTests() : SharedCluster(1, TestCluster.ProductTiming
     }
 
     [Test]
-    public async Task A_full_disk_leaves_no_half_backup()
+    public async Task AFullDisk_LeavesNoHalfBackup()
     {
         using SmallDisk disk = SmallDisk.Mount(2);
         byte[] noise = new byte[3 << 20];
@@ -127,7 +127,7 @@ internal sealed class BackupTests() : SharedCluster(1, TestCluster.ProductTiming
 
     /// <summary>Whoever ended it, clients may not write into data that are about to go; the next one goes on.</summary>
     [Test]
-    public async Task An_interrupted_restore_holds_writes_back_until_it_is_repeated_or_given_up()
+    public async Task AnInterruptedRestore_HoldsWritesBack_UntilItIsRepeatedOrGivenUp()
     {
         Assert.That(await One.AskAsync("SET", "key", "mine"), Is.EqualTo("+OK"));
         Assert.That(await One.AskAsync("RAFT.RESTORE", "BEGIN"), Is.EqualTo("-ERR the cluster has 1 keys"));

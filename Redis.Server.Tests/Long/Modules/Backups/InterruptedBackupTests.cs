@@ -28,7 +28,7 @@ internal sealed class InterruptedBackupTests
     }
 
     [Test]
-    public async Task It_begins_again_when_the_node_ends_that_makes_the_file_and_the_leader_changes()
+    public async Task It_BeginsAgain_WhenTheNodeEndsThatMakesTheFileAndTheLeaderChanges()
     {
         const int megabytes = 24; // more than sockets hold
         ClientProfile profile = new(_authority, _authority.Issue("admin"), Password);

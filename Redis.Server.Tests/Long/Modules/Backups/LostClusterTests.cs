@@ -18,7 +18,7 @@ internal sealed class LostClusterTests
     public void Delete() => Directory.Delete(_directory, recursive: true);
 
     [Test]
-    public async Task Two_groups_are_back_with_all_keys_users_and_scripts_and_every_slot_where_it_was()
+    public async Task TwoGroups_AreBackWithAllKeysUsersAndScriptsAndEverySlotWhereItWas()
     {
         const int keys = 500;
         string script;

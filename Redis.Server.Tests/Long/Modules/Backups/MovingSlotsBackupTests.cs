@@ -37,9 +37,9 @@ internal sealed class MovingSlotsBackupTests
         _fresh.Dispose();
     }
 
-    [TestCase(false, TestName = "A_move_that_was_left_is_ended_by_a_restore_to_new_nodes")]
-    [TestCase(true, TestName = "A_move_that_was_left_is_ended_by_a_restore_to_the_same_nodes")]
-    public async Task A_move_that_was_left_is_ended_by_a_restore(bool replaces)
+    [TestCase(false, TestName = "AMoveThatWasLeft_IsEndedByARestore_ToNewNodes")]
+    [TestCase(true, TestName = "AMoveThatWasLeft_IsEndedByARestore_ToTheSameNodes")]
+    public async Task AMoveThatWasLeft_IsEndedByARestore(bool replaces)
     {
         await _groups[0].AskAsync("MSET", "{key}moved", "1", "{key}here", "1", "{key}changed", "1", "{key}deleted", "1");
         await BeginMoveAsync();
@@ -73,7 +73,7 @@ internal sealed class MovingSlotsBackupTests
 
     [Test]
     [Category("Nightly")]
-    public async Task A_move_under_way_waits_for_the_files_and_goes_on()
+    public async Task AMoveUnderWay_WaitsForTheFiles_AndGoesOn()
     {
         const int keys = 600;
         using (TestClient client = await _groups[0].ConnectAsync())
@@ -92,7 +92,7 @@ internal sealed class MovingSlotsBackupTests
     }
 
     [Test]
-    public async Task A_hold_ends_by_itself_and_its_mark_tells_whether_keys_have_left()
+    public async Task AHold_EndsByItselfAndItsMarkTellsWhetherKeysHaveLeft()
     {
         await _groups[0].AskAsync("SET", "key", "1");
         await BeginMoveAsync();
@@ -105,7 +105,7 @@ internal sealed class MovingSlotsBackupTests
     }
 
     [Test]
-    public async Task Keys_at_a_group_that_does_not_answer_are_not_left_out_in_silence()
+    public async Task KeysAtAGroupThatDoesNotAnswer_AreNotLeftOutInSilence()
     {
         await _groups.AssignAsync($"0 12538 1 0, {Slot} {Slot} 3 7, 12540 16383 1 0", $"{Slot} {Slot} 2 7");
         _groups[1].Process.Kill();

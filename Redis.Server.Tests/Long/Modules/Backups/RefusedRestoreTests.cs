@@ -13,7 +13,7 @@ namespace Redis.Server.Tests.Modules.Backups;
 internal sealed class RefusedRestoreTests
 {
     [Test]
-    public async Task No_group_is_formed_until_the_backup_and_all_nodes_are_in_order()
+    public async Task NoGroup_IsFormed_UntilTheBackupAndAllNodesAreInOrder()
     {
         using TestCluster nodes = new();
         string backups = Directory.CreateDirectory(Path.Combine(nodes.Root, "backups")).FullName;
@@ -48,7 +48,7 @@ internal sealed class RefusedRestoreTests
 
     [Test]
     [Category("Nightly")]
-    public async Task Without_memory_for_both_the_data_must_be_removed_first()
+    public async Task WithoutMemoryForBoth_TheDataMustBeRemovedFirst()
     {
         const int keys = 800;
         using TestCluster cluster = await TestCluster.FormAsync(1, TestCluster.ProductTiming);

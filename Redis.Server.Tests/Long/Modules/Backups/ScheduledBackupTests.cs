@@ -24,7 +24,7 @@ internal sealed class ScheduledBackupTests
     }
 
     [Test]
-    public async Task One_node_makes_them_and_another_goes_on_when_it_ends()
+    public async Task OneNode_MakesThemAndAnotherGoesOn_WhenItEnds()
     {
         TestCluster cluster = _cluster = await TestCluster.FormAsync(3, [.. TestCluster.ProductTiming,
             "--backup-every", "2", "--backup-keep", "3", "--backup-to", _directory,

@@ -28,7 +28,7 @@ internal sealed class CrossGroupTests
     public void Stop() => _groups.Dispose();
 
     [Test]
-    public async Task Reads_of_another_group_are_invalidated_after_their_reply()
+    public async Task ReadsOfAnotherGroup_AreInvalidatedAfterTheirReply()
     {
         const string invalidation = $">[$invalidate, [${There}]]";
         using TestClient client = await _groups[0].ConnectAsync();
@@ -45,7 +45,7 @@ internal sealed class CrossGroupTests
     }
 
     [Test]
-    public async Task Caching_no_ends_with_a_read_of_another_group()
+    public async Task CachingNo_EndsWithAReadOfAnotherGroup()
     {
         using TestClient client = await TrackAsync("OPTOUT");
         await client.AskAsync("CLIENT", "CACHING", "NO");
@@ -57,11 +57,11 @@ internal sealed class CrossGroupTests
     }
 
     [Test]
-    public async Task Broadcast_tracking_is_refused() => Assert.That(
+    public async Task BroadcastTracking_IsRefused() => Assert.That(
         await _groups[0].AskAsync("CLIENT", "TRACKING", "ON", "BCAST"), Does.StartWith("-ERR BCAST would miss"));
 
     [Test]
-    public async Task A_cached_absence_is_invalidated_when_its_slot_leaves()
+    public async Task ACachedAbsence_IsInvalidated_WhenItsSlotLeaves()
     {
         using TestClient client = await TrackAsync();
         Assert.That(await client.AskAsync("GET", "{key3}absent"), Is.EqualTo("(nil)"));
@@ -70,7 +70,7 @@ internal sealed class CrossGroupTests
     }
 
     [Test]
-    public async Task Keys_and_tokens_keep_their_time_to_live_to_and_from_a_group_whose_clock_was_ahead()
+    public async Task KeysAndTokens_KeepTheirTimeToLiveToAndFromAGroupWhoseClockWasAhead()
     {
         await _groups[1].AskAsync("CONFIG", "SET", "raft.clock-offset", "86400000");
         await Eventually.TrueAsync("cluster time to jump", async () =>

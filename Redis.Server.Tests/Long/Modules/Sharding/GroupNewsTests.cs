@@ -30,7 +30,7 @@ internal sealed class GroupNewsTests
     public void Stop() => _groups.Dispose();
 
     [Test]
-    public async Task Subscribers_of_all_groups_hear_each_message_once_and_in_order()
+    public async Task SubscribersOfAllGroups_HearEachMessageOnceAndInOrder()
     {
         TestClient[] subscribers = await Task.WhenAll(Nodes.Select(node => node.ConnectAsync()));
         foreach (TestClient subscriber in subscribers)
@@ -60,7 +60,7 @@ internal sealed class GroupNewsTests
     }
 
     [Test]
-    public async Task Shard_channels_belong_to_the_group_of_their_slot()
+    public async Task ShardChannels_BelongToTheGroupOfTheirSlot()
     {
         using TestClient subscriber = await _groups[2].ConnectAsync();
         Assert.That(await subscriber.AskAsync("SSUBSCRIBE", "key3"), Is.EqualTo($"-MOVED 935 {_groups[0].Address}"));
@@ -74,7 +74,7 @@ internal sealed class GroupNewsTests
     }
 
     [Test]
-    public async Task What_is_given_to_one_group_is_in_all()
+    public async Task WhatIsGivenToOneGroup_IsInAll()
     {
         Assert.That(await _groups[1].AskAsync("ACL", "SETUSER", "bob", "on", ">secret", "~*", "+@read"),
             Is.EqualTo("+OK"));
@@ -100,7 +100,7 @@ internal sealed class GroupNewsTests
 
     /// <summary>As cluster clients do with FUNCTION: the first has done it for all.</summary>
     [Test]
-    public async Task The_same_command_to_each_group_succeeds_everywhere()
+    public async Task TheSameCommandToEachGroup_SucceedsEverywhere()
     {
         string dump = Library.Replace("mine", "each", StringComparison.Ordinal);
         foreach (TestNode node in Nodes)
@@ -114,7 +114,7 @@ internal sealed class GroupNewsTests
 
     /// <summary>One that joined has what the first had; one that was away gets it when it is back.</summary>
     [Test]
-    public async Task A_group_that_was_not_there_gets_it_later()
+    public async Task AGroupThatWasNotThere_GetsItLater()
     {
         foreach (TestNode node in Nodes)
         {

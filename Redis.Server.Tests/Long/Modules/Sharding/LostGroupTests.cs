@@ -33,7 +33,7 @@ internal sealed class LostGroupTests
 
     /// <summary>It has another id, and learns what has changed since the backup. Elsewhere it has to be named once.</summary>
     [Test]
-    public async Task A_restored_group_takes_its_place_again([Values] bool isElsewhere)
+    public async Task ARestoredGroup_TakesItsPlaceAgain([Values] bool isElsewhere)
     {
         Assert.That(await Other.AskAsync("SET", "key", "v"), Is.EqualTo("+OK"));
         Assert.That(await Other.AskAsync("ACL", "SETUSER", "bob", "on"), Is.EqualTo("+OK"));
@@ -63,7 +63,7 @@ internal sealed class LostGroupTests
     /// <summary>Until it has heard, no group names the slots that came after its snapshot as its own.</summary>
     [Test]
     [Category("Nightly")]
-    public async Task Programs_wait_until_a_restored_group_has_heard_of_its_new_slots()
+    public async Task Programs_WaitUntilARestoredGroupHasHeardOfItsNewSlots()
     {
         byte[] backup = await BackUpAsync(Other);
         await RunAsync("reshard", One.Address, "--slots", "0-99", "--to", Other.Address);
@@ -79,7 +79,7 @@ internal sealed class LostGroupTests
 
     [Test]
     [Category("Nightly")]
-    public async Task Keys_that_had_left_a_lost_group_come_back_as_they_were_last([Values] bool isSavedAmidMove)
+    public async Task KeysThatHadLeftALostGroup_ComeBackAsTheyWereLast([Values] bool isSavedAmidMove)
     {
         Assert.That(await Other.AskAsync("MSET", "{key}gone", "old", "{key}here", "old"), Is.EqualTo("+OK"));
         byte[] before = await BackUpAsync(Other);
@@ -100,7 +100,7 @@ internal sealed class LostGroupTests
 
     [Test]
     [Category("Nightly")]
-    public async Task Keys_that_a_restore_has_left_behind_do_not_come_back_with_the_next_one()
+    public async Task KeysThatARestoreHasLeftBehind_DoNotComeBackWithTheNextOne()
     {
         Assert.That(await Other.AskAsync("SET", "key", "old"), Is.EqualTo("+OK"));
         byte[] first = await BackUpAsync(Other);
@@ -120,7 +120,7 @@ internal sealed class LostGroupTests
     }
 
     [Test]
-    public async Task All_groups_can_be_restored()
+    public async Task AllGroups_CanBeRestored()
     {
         Assert.That(await One.AskAsync("SET", "key3", "v"), Is.EqualTo("+OK"));
         Assert.That(await Other.AskAsync("SET", "key", "v"), Is.EqualTo("+OK"));
@@ -135,7 +135,7 @@ internal sealed class LostGroupTests
 
     [Test]
     [Category("Nightly")]
-    public async Task A_restore_that_fails_leaves_the_slots_with_their_keys()
+    public async Task ARestoreThatFails_LeavesTheSlotsWithTheirKeys()
     {
         Assert.That(await Other.AskAsync("SET", "key", "a value to be found"), Is.EqualTo("+OK"));
         await Tool.RunAsync(ExitCode.Success, "backup", One.Address, "--to", Backups);
@@ -151,7 +151,7 @@ internal sealed class LostGroupTests
 
     [Test]
     [Category("Nightly")]
-    public async Task A_user_whom_a_restore_has_removed_does_not_come_back_with_an_older_snapshot()
+    public async Task AUserWhomARestoreHasRemoved_DoesNotComeBackWithAnOlderSnapshot()
     {
         await Tool.RunAsync(ExitCode.Success, "backup", One.Address, "--to", Backups);
         Assert.That(await One.AskAsync("ACL", "SETUSER", "bob", "on"), Is.EqualTo("+OK"));
@@ -166,7 +166,7 @@ internal sealed class LostGroupTests
     }
 
     [Test]
-    public async Task A_group_is_found_at_its_new_address()
+    public async Task AGroup_IsFoundAtItsNewAddress()
     {
         Assert.That(await Other.TerminateAsync(), Is.Zero);
         TestNode moved = _groups.Groups[1].Open(Path.GetFileName(Other.Directory), Other.SecondPort);
@@ -176,7 +176,7 @@ internal sealed class LostGroupTests
 
     [Test]
     [Category("Nightly")]
-    public async Task A_group_that_was_emptied_and_stopped_is_forgotten()
+    public async Task AGroupThatWasEmptiedAndStopped_IsForgotten()
     {
         await RunAsync("rebalance", One.Address, "--weight", $"{TestGroups.IdOf(1)[..8]}=0");
         Assert.That(await Other.TerminateAsync(), Is.Zero);
@@ -211,7 +211,7 @@ internal sealed class LostGroupTests
 
     /// <summary>When it comes back it hears that the slots are not its own.</summary>
     [Test]
-    public async Task Slots_come_back_from_a_group_that_died()
+    public async Task Slots_ComeBackFromAGroupThatDied()
     {
         await _groups.AssignAsync("0 12538 1 0, 12539 12539 3 7, 12540 16383 1 0", "12539 12539 2 7");
         Assert.That(await One.AskAsync("SET", "key", "v"), Is.EqualTo($"-ASK 12539 {Other.Address}"));

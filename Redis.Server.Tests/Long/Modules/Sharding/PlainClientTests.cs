@@ -42,7 +42,7 @@ internal sealed partial class PlainClientTests
     public void Stop() => _groups.Dispose();
 
     [Test]
-    public async Task A_pipeline_runs_in_its_order_whatever_groups_it_is_about([Values] bool isAtLeader)
+    public async Task APipeline_RunsInItsOrder_WhateverGroupsItIsAbout([Values] bool isAtLeader)
     {
         using TestClient client = await NodeAsync(isAtLeader);
         List<Request> requests = [];
@@ -62,7 +62,7 @@ internal sealed partial class PlainClientTests
     }
 
     [Test]
-    public async Task A_transaction_is_about_one_group([Values] bool isAtLeader)
+    public async Task ATransaction_IsAboutOneGroup([Values] bool isAtLeader)
     {
         const string crossing = "-CROSSSLOT Keys in request don't hash to the same slot";
         using TestClient client = await NodeAsync(isAtLeader);
@@ -91,7 +91,7 @@ internal sealed partial class PlainClientTests
     }
 
     [Test]
-    public async Task A_transaction_is_aborted_when_what_it_watched_has_moved([Values] bool isAtLeader)
+    public async Task ATransaction_IsAborted_WhenWhatItWatchedHasMoved([Values] bool isAtLeader)
     {
         using TestClient client = await NodeAsync(isAtLeader);
         string[] owners = ["0 8191 1 0", "8192 16383 1 0"];
@@ -105,7 +105,7 @@ internal sealed partial class PlainClientTests
     }
 
     [Test]
-    public async Task Scripts_and_commands_that_wait_run_where_the_key_is([Values] bool isAtLeader)
+    public async Task ScriptsAndCommandsThatWait_RunWhereTheKeyIs([Values] bool isAtLeader)
     {
         using TestClient client = await NodeAsync(isAtLeader);
         using TestClient other = await NodeAsync(!isAtLeader);
@@ -128,7 +128,7 @@ internal sealed partial class PlainClientTests
 
     /// <summary>Keys that are there, keys that have gone, and new ones.</summary>
     [Test]
-    public async Task A_slot_that_moves_is_no_matter([Values] bool isAtLeader)
+    public async Task ASlotThatMoves_IsNoMatter([Values] bool isAtLeader)
     {
         using TestClient client = await NodeAsync(isAtLeader);
         foreach (string key in (string[])["{key3}stays", "{key3}goes"])
@@ -163,7 +163,7 @@ internal sealed partial class PlainClientTests
     }
 
     [Test]
-    public async Task A_new_leader_of_the_other_group_is_found()
+    public async Task ANewLeaderOfTheOtherGroup_IsFound()
     {
         using TestClient client = await NodeAsync(isAtLeader: false);
         Assert.That(await client.AskAsync("SET", There, "1"), Is.EqualTo("+OK"));
@@ -192,7 +192,7 @@ internal sealed partial class PlainClientTests
     /// A leader that hands over takes no writes for a while, but could answer reads: the read behind a write must wait.
     /// </summary>
     [Test]
-    public async Task A_handover_in_the_other_group_changes_no_order()
+    public async Task AHandoverInTheOtherGroup_ChangesNoOrder()
     {
         using TestClient client = await NodeAsync(isAtLeader: false);
         Assert.That(await client.AskAsync("SET", There, "old"), Is.EqualTo("+OK"));

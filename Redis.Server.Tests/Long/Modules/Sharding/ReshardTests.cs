@@ -27,7 +27,7 @@ internal sealed class ReshardTests
     /// takes them over dies, and so does the one that hands them over.
     /// </summary>
     [Test]
-    public async Task No_client_loses_a_write_while_slots_move_and_leaders_die()
+    public async Task NoClient_LosesAWrite_WhileSlotsMoveAndLeadersDie()
     {
         await _groups.AssignAsync("0 16383 1 0", "", "");
         Assert.That(await RunAsync(_groups[0].Address, _groups[1].Address, _groups[2].Address),
@@ -47,7 +47,7 @@ internal sealed class ReshardTests
     }
 
     [Test]
-    public async Task Rebalance_goes_by_weights_and_can_only_say_what_it_would_do()
+    public async Task Rebalance_GoesByWeightsAndCanOnlySayWhatItWouldDo()
     {
         await _groups.AssignAsync("0 16383 1 0", "");
         string address = _groups[0].Address;
@@ -65,7 +65,7 @@ internal sealed class ReshardTests
 
     /// <summary>The groups ask each other for their nodes: clients are sent to whoever leads now.</summary>
     [Test]
-    public async Task Another_groups_new_leader_becomes_known()
+    public async Task AnotherGroupsNewLeader_BecomesKnown()
     {
         await _groups.AssignAsync("0 8191 1 0", "8192 16383 1 0");
         TestNode before = await TestGroups.LeaderAsync(_groups.Groups[1]);

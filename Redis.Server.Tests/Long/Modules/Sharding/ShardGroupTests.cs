@@ -68,7 +68,7 @@ internal sealed class ShardGroupTests
     [TestCase($"REPLACE 2 {A} 1 0 0 9 3 0 {B} 1 0 9 9 3 0", $"{Objection}shard group already migrating this slot")]
     [TestCase($"REPLACE 2 {A} 0 0 {A} 0 0", $"{Objection}a shard group is listed twice")]
     [TestCase("LINK nowhere", "ERR invalid address/port specified")]
-    public async Task What_is_wrong_is_said_as_RedisRaft_says_it(string line, string error) =>
+    public async Task Errors_AreWordedAsByRedisRaft(string line, string error) =>
         Assert.That(await One.AskAsync(["RAFT.SHARDGROUP", .. line.Split(' ')]), Is.EqualTo($"-{error}"));
 
     [TestCase("RAFT.IMPORT 1 2 key", "ERR wrong number of arguments for 'raft.import' command")]
@@ -81,13 +81,13 @@ internal sealed class ShardGroupTests
     [TestCase("MIGRATE - - _ - - KEYS", "ERR Didn't provide any keys to migrate")]
     [TestCase("MIGRATE - - _ - - KEYS key key1", "CROSSSLOT Keys in request don't hash to the same slot")]
     [TestCase("MIGRATE - - _ - - KEYS key", "ERR keys are not migratable")]
-    public async Task Keys_go_only_where_the_slots_go(string line, string error) =>
+    public async Task Keys_GoOnlyWhereTheSlotsGo(string line, string error) =>
         Assert.That(await One.AskAsync([.. line.Split(' ').Select(word => word == "_" ? "" : word)]),
             Is.EqualTo($"-{error}"));
 
     /// <summary>The steps of RedisRaft's operators, with a client that follows redirections.</summary>
     [Test]
-    public async Task Slots_move_with_their_keys()
+    public async Task Slots_MoveWithTheirKeys()
     {
         Assert.That(await One.AskAsync("SET", "key", "v", "PX", "1000000"), Is.EqualTo("+OK"));
         Assert.That(await One.AskAsync("RPUSH", "{key}1", "a", "b"), Is.EqualTo(":2"));
@@ -139,7 +139,7 @@ internal sealed class ShardGroupTests
     }
 
     [Test]
-    public async Task All_keys_of_some_slots_go_by_one_command()
+    public async Task AllKeysOfSomeSlots_GoByOneCommand()
     {
         using TestClient client = await One.ConnectAsync();
         await client.PipelineAsync([.. Enumerable.Range(0, 3000).Select(i => new Request("SET", $"key:{i}", $"{i}"))]);
@@ -160,7 +160,7 @@ internal sealed class ShardGroupTests
 
     /// <summary><see cref="MigrationLockTests"/> bounds the time for which it is locked.</summary>
     [Test]
-    public async Task A_large_value_is_changed_while_it_moves()
+    public async Task ALargeValue_IsChanged_WhileItMoves()
     {
         const string Fill = "local text = string.rep('x', 500) for i = 1, 5000 do redis.call('HSET', KEYS[1], ARGV[1] .. i, text) end";
         using TestClient client = await One.ConnectAsync();
@@ -187,7 +187,7 @@ internal sealed class ShardGroupTests
 
     /// <summary>What an operator's program sends may arrive late, when another has gone on.</summary>
     [Test]
-    public async Task Slots_change_only_for_who_knows_them()
+    public async Task Slots_ChangeOnlyForWhoKnowsThem()
     {
         Reply state = await CallAsync("RAFT.SHARDGROUP", "STATE");
         string revision = $"{state.Elements[0].AsString}";
@@ -204,7 +204,7 @@ internal sealed class ShardGroupTests
     [TestCase("fail-connect", "ERR failed to connect to import cluster, try again")]
     [TestCase("fail-import", "ERR failed to submit RAFT.IMPORT command, try again")]
     [TestCase("fail-unlock", "ERR Unable to unlock/delete migrated keys, try again")]
-    public async Task Keys_that_did_not_arrive_are_served_as_before(string failure, string error)
+    public async Task KeysThatDidNotArrive_AreServedAsBefore(string failure, string error)
     {
         Assert.That(await One.AskAsync("SET", "key", "1"), Is.EqualTo("+OK"));
         Assert.That(await One.AskAsync("SET", "{key}gone", "1"), Is.EqualTo("+OK"));
@@ -226,7 +226,7 @@ internal sealed class ShardGroupTests
     }
 
     [Test]
-    public async Task Who_waits_for_a_key_that_leaves_is_told_where_it_went()
+    public async Task WhoWaitsForAKeyThatLeaves_IsToldWhereItWent()
     {
         using TestClient client = await One.ConnectAsync();
         Task<string> waiting = client.AskAsync("BLPOP", "{key}list", "0");
@@ -239,7 +239,7 @@ internal sealed class ShardGroupTests
 
     /// <summary>Half of the keys are there already when the operator thinks better of it.</summary>
     [Test]
-    public async Task A_move_can_be_taken_back()
+    public async Task AMove_CanBeTakenBack()
     {
         foreach (string key in (string[])["key", "{key}1", "{key}2"])
             Assert.That(await One.AskAsync("SET", key, "v"), Is.EqualTo("+OK"));
@@ -256,7 +256,7 @@ internal sealed class ShardGroupTests
     }
 
     [TestCase("--slots 0-9 --to nobody", "no group is called nobody: there are aaaaaaaa")]
-    public void Reshard_says_what_it_cannot_do(string arguments, string reason)
+    public void Reshard_SaysWhatItCannotDo(string arguments, string reason)
     {
         using StringWriter output = new();
         Assert.That(Tool.Run("reshard", [One.Address, .. arguments.Split(' ')], output),
@@ -265,7 +265,7 @@ internal sealed class ShardGroupTests
     }
 
     [Test]
-    public async Task Status_has_a_line_for_each_group()
+    public async Task Status_HasALineForEachGroup()
     {
         await One.AskAsync("SET", "key", "v");
         await _groups.AssignAsync("0 99 1 0, 12539 12539 3 7", "100 199 1 0, 12539 12539 2 7");
@@ -281,7 +281,7 @@ internal sealed class ShardGroupTests
 
     /// <summary>From the log, and from a snapshot.</summary>
     [Test]
-    public async Task Groups_and_moves_survive_a_restart([Values] bool isCompacted)
+    public async Task GroupsAndMoves_SurviveARestart([Values] bool isCompacted)
     {
         Assert.That(await One.AskAsync("SET", "key", "v"), Is.EqualTo("+OK"));
         await _groups.AssignAsync("0 99 1 0, 12539 12539 3 7", "100 199 1 0, 12539 12539 2 7");
@@ -303,7 +303,7 @@ internal sealed class ShardGroupTests
 
     /// <summary>It has not applied its log again yet, which says what it gave away.</summary>
     [Test]
-    public async Task A_node_that_starts_claims_only_its_slots()
+    public async Task ANodeThatStarts_ClaimsOnlyItsSlots()
     {
         Assert.That(await One.AskAsync("RAFT.DEBUG", "COMPACT"), Is.EqualTo("+OK"));
         await _groups.AssignAsync("0 99 1 0", "100 16383 1 0");
@@ -319,7 +319,7 @@ internal sealed class ShardGroupTests
     }
 
     [Test]
-    public async Task Several_groups_have_one_database()
+    public async Task SeveralGroups_HaveOneDatabase()
     {
         Assert.That(await One.AskAsync("SELECT", "1"), Is.EqualTo("-ERR SELECT is not allowed in cluster mode"));
         using TestClient client = await One.ConnectAsync();
@@ -331,7 +331,7 @@ internal sealed class ShardGroupTests
     }
 
     [Test]
-    public async Task Cluster_commands_show_all_groups()
+    public async Task ClusterCommands_ShowAllGroups()
     {
         await _groups.AssignAsync("0 8000 1 0, 8002 8002 3 7", "8001 8001 1 0, 8002 8002 2 7");
         Assert.That(await One.AskAsync("CLUSTER", "SLOTS"), Is.EqualTo(

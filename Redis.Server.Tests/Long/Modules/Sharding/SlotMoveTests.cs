@@ -16,7 +16,7 @@ internal sealed class SlotMoveTests
 
     [Test]
     [Category("Long")]
-    public void Nothing_is_lost_or_doubled()
+    public void Nothing_IsLostOrDoubled()
     {
         for (int seed = 0; seed < TestScale.Of(100); seed++)
             Assert.That(() => Run(seed), Throws.Nothing, $"seed {seed}");
