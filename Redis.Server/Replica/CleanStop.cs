@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Logging;
+using Raft.Storage;
 
 namespace Redis.Server.Replica;
 
@@ -22,8 +23,8 @@ internal sealed class CleanStop(RaftHost host, Listener listener, ClientEvents c
 
     /// <summary>Whether it is worth waiting for entries to be applied.</summary>
     private bool CanCommit => !IsStuck && host.Consensus.Read(
-        (server, _) => server.Configuration.Members.Where(static member => member.IsVoter)
-            .Sum(member => member.Id == server.NodeId || host.Mesh.IsConnected(member.Id) ? 1 : -1) > 0
+        (server, _) => server.Configuration.HasMajority(
+                voter => voter.Id == server.NodeId || host.Mesh.IsConnected(voter.Id))
             || (server.Leader != 0 && server.Leader != server.NodeId && host.Mesh.IsConnected(server.Leader)),
         false);
 

@@ -23,7 +23,7 @@ public sealed class ThriftyReadQuorumTests
         });
         Assert.That(Ask(1), Is.EqualTo("2 3"));
         _spare.OnReply(2, 1);
-        _spare.OnRoundConfirmed(Voters(3));
+        _spare.OnRoundConfirmed(Voters(3), leader: 1);
     }
 
     [Test]
@@ -40,7 +40,7 @@ public sealed class ThriftyReadQuorumTests
         Ask(2);
         _time.Advance(ThriftyReadQuorum.ReleaseDelay);
         _spare.OnReply(3, 2);
-        _spare.OnRoundConfirmed(Voters(3));
+        _spare.OnRoundConfirmed(Voters(3), leader: 1);
         Assert.That((Ask(3), Ask(4)), Is.EqualTo(("2 3", "3")));
         _time.Advance(ThriftyReadQuorum.ReleaseDelay);
         Assert.That(_released, Is.EqualTo([(3, 2L), (2, 4L)]));
@@ -49,14 +49,14 @@ public sealed class ThriftyReadQuorumTests
     [Test]
     public void Nobody_IsSpare_IfTheLastRoundHasNoMajority()
     {
-        _spare.OnRoundConfirmed(Voters(5));
+        _spare.OnRoundConfirmed(Voters(5), leader: 1);
         Assert.That(Ask(2), Is.EqualTo("2 3"));
     }
 
     [Test]
     public void TheReplyOfALearner_MakesNoVoterSpare()
     {
-        _spare.OnRoundConfirmed(Voters(4).With(new Member(2, IsVoter: false, "2")));
+        _spare.OnRoundConfirmed(Voters(4).With(new Member(2, IsVoter: false, "2")), leader: 1);
         Assert.That(Ask(2), Is.EqualTo("2 3"));
     }
 

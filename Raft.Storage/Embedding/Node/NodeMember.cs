@@ -439,11 +439,8 @@ internal sealed class NodeMember
             && _loop.AppliedIndex >= Math.Min(_recoveryIndex, server.Cursors.Last);
     }
 
-    private bool IsConnectedToMajority(RaftServer server)
-    {
-        Member[] voters = [.. server.Configuration.Members.Where(member => member.IsVoter)];
-        return 2 * voters.Count(voter => voter.Id == server.NodeId || IsConnectedTo(voter.Id)) > voters.Length;
-    }
+    private bool IsConnectedToMajority(RaftServer server) =>
+        server.Configuration.HasMajority(voter => voter.Id == server.NodeId || IsConnectedTo(voter.Id));
 
     private bool IsConnectedTo(int peer) => _network.LinkTo(peer)?.Queue is not null;
 

@@ -241,12 +241,20 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
         if (_nodes[node] is not { Member.IsBootstrapping: false, Status: { Role: RaftRole.Leader } status } leader)
             return false;
 
-        int[] voters = [.. status.Configuration.Members.Where(member => member.IsVoter).Select(member => member.Id)];
-        int followers = Enumerable.Range(0, Count).Count(other => _nodes[other] is { } peer
-            && voters.Contains(peer.NodeId)
-            && (other == node || _network.AreConnected(_options[node].Address, _options[other].Address))
-            && peer.Member.State is var state && state.Term == status.Term && state.Leader == leader.NodeId);
-        return followers > voters.Length / 2;
+        int[] followers = [.. Enumerable.Range(0, Count).Select(FollowerIdAt)];
+        return status.Configuration.HasMajority(voter => followers.Contains(voter.Id));
+
+        // Returns 0 unless the node at that position follows the leader.
+        int FollowerIdAt(int other)
+        {
+            if (_nodes[other] is not { } peer)
+                return 0;
+
+            bool isConnected = other == node || _network.AreConnected(_options[node].Address, _options[other].Address);
+            RaftChange state = peer.Member.State;
+            bool follows = state.Term == status.Term && state.Leader == leader.NodeId;
+            return isConnected && follows ? peer.NodeId : 0;
+        }
     }
 
     /// <summary>

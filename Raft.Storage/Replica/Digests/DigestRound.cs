@@ -71,8 +71,7 @@ internal sealed class DigestRound(long index, ClusterConfiguration members, IEnu
     }
 
     /// <summary>Whether these members include a majority of all voters, confirmed or not.</summary>
-    public bool IsQuorum(IEnumerable<int> ids) =>
-        ids.Count(id => members.Find(id) is { IsVoter: true }) > members.Members.Count(member => member.IsVoter) / 2;
+    public bool IsQuorum(IEnumerable<int> ids) => members.HasMajority(voter => ids.Contains(voter.Id));
 
     /// <summary>
     /// Whether a digest may replace other states: a majority of the confirmed voters has it
@@ -83,7 +82,7 @@ internal sealed class DigestRound(long index, ClusterConfiguration members, IEnu
     {
         Member[] voters = [.. members.Members.Where(member => member.IsVoter && !diverged.Contains(member.Id))];
         int[] counted = [.. voters.Select(voter => voter.Id).Except(agreeing.Concat(differing).Except(_confirmed))];
-        return counted.Intersect(agreeing).Count() > counted.Length / 2
+        return counted.Intersect(agreeing).Count() >= Majority.Of(counted.Length)
             || (IsQuorum(agreeing)
                 && voters.All(voter => voter.Role == MemberRole.Witness || agreeing.Contains(voter.Id)));
     }

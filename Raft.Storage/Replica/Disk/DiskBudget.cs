@@ -189,7 +189,8 @@ public sealed class DiskBudget
             _fullMembers.Clear();
 
         bool isFull = IsFull;
-        _lacksMajority = _fullMembers.Count > 0 && !HaveMajority(server, voter => !_fullMembers.Contains(voter));
+        _lacksMajority = _fullMembers.Count > 0
+            && !server.Configuration.HasMajority(_fullMembers, static (voter, full) => !full.Contains(voter.Id));
         if (!isFull && !_lacksMajority)
         {
             if (_refusingSince != 0)
@@ -254,7 +255,8 @@ public sealed class DiskBudget
     {
         bool HasSpace(int voter) => voter != server.NodeId && !_fullMembers.Contains(voter);
         // Choose the most up-to-date voter that has space, has not lost its data, and has replied recently.
-        if (server.Role == RaftRole.Leader && HaveMajority(server, HasSpace) && server.Status().Peers
+        if (server.Role == RaftRole.Leader && server.Configuration.HasMajority(voter => HasSpace(voter.Id))
+            && server.Status().Peers
             .Where(peer => HasSpace(peer.Id) && peer is { IsVoter: true, IsWiped: false }
                 && peer.Silence < server.Options.ElectionTimeout)
             .MaxBy(peer => peer.Match) is { Id: > 0 and var successor })
@@ -262,11 +264,5 @@ public sealed class DiskBudget
             _logger.LogWarning("Node {NodeId} has room on its disk and is to lead", successor);
             server.TransferLeadership(successor);
         }
-    }
-
-    private static bool HaveMajority(RaftServer server, Func<int, bool> counts)
-    {
-        int[] voters = [.. server.Configuration.Members.Where(member => member.IsVoter).Select(member => member.Id)];
-        return 2 * voters.Count(counts) > voters.Length;
     }
 }

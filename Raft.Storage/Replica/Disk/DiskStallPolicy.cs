@@ -59,11 +59,15 @@ internal sealed class DiskStallPolicy
     private static long SyncedByOthers(RaftServer server)
     {
         ClusterConfiguration members = server.Configuration;
-        ILookup<bool, long> matchByIsWitness = server.Status().Peers
-            .Where(peer => peer is { IsVoter: true, IsWiped: false } && peer.Silence < server.Options.ElectionTimeout)
-            .ToLookup(peer => members.Find(peer.Id)?.Role == MemberRole.Witness, static peer => peer.Match);
-        int needed = (members.Members.Count(static member => member.IsVoter) / 2) + 1 - matchByIsWitness[true].Count();
-        return matchByIsWitness[false].OrderDescending().ElementAtOrDefault(Math.Max(needed, 1) - 1);
+        PeerStatus[] responsive = [.. server.Status().Peers.Where(
+            peer => peer is { IsVoter: true, IsWiped: false } && peer.Silence < server.Options.ElectionTimeout)];
+        return responsive.Where(peer => !IsWitness(peer)).Select(peer => peer.Match).OrderDescending()
+            .FirstOrDefault(index => members.HasMajority(index, HasSynced));
+
+        bool IsWitness(PeerStatus peer) => members.Find(peer.Id)?.Role == MemberRole.Witness;
+
+        bool HasSynced(Member voter, long index) =>
+            responsive.Any(peer => peer.Id == voter.Id && (peer.Match >= index || IsWitness(peer)));
     }
 
     /// <summary>Returns the last measurement, or the duration of the present one if that is longer.</summary>

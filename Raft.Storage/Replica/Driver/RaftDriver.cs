@@ -403,7 +403,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     {
         Affinity.Require(ThreadRole.Consensus);
         Counters.ReadRounds++;
-        _readQuorum.OnRoundConfirmed(Steps.Server!.Configuration);
+        _readQuorum.OnRoundConfirmed(Steps.Server!.Configuration, Steps.Server.NodeId);
         Reads.Confirm(readId);
     }
 

@@ -66,18 +66,14 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
     public void OnReply(int from, long round) => Find(from).Answered = _lastAnsweredRound = round;
 
     /// <summary>Called when a round is confirmed. Voters that have not replied by then were not needed.</summary>
-    public void OnRoundConfirmed(ClusterConfiguration members)
+    public void OnRoundConfirmed(ClusterConfiguration members, int leader)
     {
-        (int voters, int answered) = (0, 1); // the leader needs no reply from itself
-        for (int i = 0; i < members.Members.Count; i++)
-            voters += members.Members[i].IsVoter ? 1 : 0;
-
-        foreach (Voter voter in _voters)
-            answered += voter.Answered >= _lastAnsweredRound && members.Find(voter.Id) is { IsVoter: true } ? 1 : 0;
-
         // A commit also releases reads, and the last reply may be to a later round, which no majority has answered.
+        bool isAnswered = members.HasMajority(
+            (Quorum: this, Leader: leader),
+            static (voter, state) => voter.Id == state.Leader || state.Quorum.HasAnswered(voter.Id));
         foreach (Voter voter in _voters)
-            voter.IsSpare = answered > voters / 2 && voter.Answered < _lastAnsweredRound;
+            voter.IsSpare = isAnswered && voter.Answered < _lastAnsweredRound;
     }
 
     /// <summary>Takes the next heartbeat that was held back.</summary>
@@ -97,6 +93,17 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
     {
         _voters.Clear();
         _timer.Cancel();
+    }
+
+    private bool HasAnswered(int id)
+    {
+        foreach (Voter voter in _voters)
+        {
+            if (voter.Id == id)
+                return voter.Answered >= _lastAnsweredRound;
+        }
+
+        return false;
     }
 
     private Voter Find(int id)

@@ -103,14 +103,16 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
     /// </summary>
     private Comparison Compare(ClusterConfiguration members, long localEpoch)
     {
-        long[] ahead =
-            [.. members.Members.Where(member => member.IsVoter)
-                .Select(member => AheadOf(member.Id, localEpoch)).Order()];
-        int majority = (ahead.Length / 2) + 1;
-        long correction = ahead.Length == 0 ? 0
-            : ahead[^majority] > 0 ? ahead[^majority]
-            : Math.Min(ahead[majority - 1], 0);
+        long correction = members.Members.Select(member => AheadOf(member.Id, localEpoch))
+            .Where(offset => offset != 0 && members.HasMajority(offset, IsOffByAtLeast))
+            .DefaultIfEmpty().MaxBy(Math.Abs);
         return new Comparison(members, localEpoch, correction);
+
+        bool IsOffByAtLeast(Member voter, long offset)
+        {
+            long ahead = AheadOf(voter.Id, localEpoch);
+            return offset > 0 ? ahead >= offset : ahead <= offset;
+        }
     }
 
     private long AheadOf(int nodeId, long localEpoch)

@@ -1,3 +1,5 @@
+using Raft.Storage;
+
 namespace Redis.Server.Frontend.Peers;
 
 /// <summary>
@@ -13,7 +15,7 @@ internal static class StopCheck
     /// <param name="ready">How many of the other voters have caught up with a leader.</param>
     public static (bool CanStop, string Reason) Decide(bool isVoter, int others, int running, int ready)
     {
-        int majority = ((others + 1) / 2) + 1;
+        int majority = Majority.Of(others + 1);
         string count = $"{ready} of the {others} other voters are ready, and a majority is {majority}";
         return !isVoter ? (true, "it does not vote")
             : ready >= majority ? (true, count)

@@ -36,7 +36,7 @@ internal sealed class SentinelView(
     /// <summary>False after a long outage, because libraries believe the first Sentinel that names one.</summary>
     public bool NamesMaster => Master is not null && group.Outage != OutageStage.Expired;
 
-    public int Majority => (Group.LeaderFirst.Count(member => member.IsVoter) / 2) + 1;
+    public int Majority => Raft.Storage.Majority.Of(Group.LeaderFirst.Count(member => member.IsVoter));
 
     private Raft.Core.Member? PreviousMaster =>
         _master ?? Group.LeaderFirst.FirstOrDefault(member => member.Id == _lastLeader);
