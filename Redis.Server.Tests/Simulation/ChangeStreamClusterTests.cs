@@ -92,6 +92,51 @@ internal sealed class ChangeStreamClusterTests() : FreshSimulation("--change-str
         Assert.That(Describe(reader.ReadReply().Elements[0].Elements[1]), Is.EqualTo("timer expired"));
     }
 
+    // # stands for the id of the last event.
+    [TestCase(1, "XREAD BLOCK 1000 STREAMS changes #")]
+    [TestCase(2, "XREAD BLOCK 0 STREAMS other changes $ #")]
+    [TestCase(1, "XREADGROUP GROUP g c BLOCK 0 STREAMS changes >")]
+    [TestCase(2, "XREADGROUP GROUP g c BLOCK 1000 NOACK STREAMS changes >")]
+    [TestCase(2, "RAFT.ONCE # XREADGROUP GROUP g c BLOCK 0 STREAMS changes >")]
+    public void AReader_WhoseOwnEntryExpiresAKey_GetsThatEvent(int node, string read)
+    {
+        using SimulatedClient reader = Cluster[node].Connect();
+        reader.Pipeline("CONFIG SET change-stream-events x", "XGROUP CREATE changes g $");
+
+        // Most of these reads arrive after the key's expiry, and before the tick that would remove it.
+        for (int round = 0; round < 5; round++)
+        {
+            reader.Send("XREVRANGE changes + - COUNT 1");
+            string last = reader.ReadReply().Elements[0].Elements[0].AsString;
+            reader.Call($"SET k{round} v PX 1");
+            Cluster.RunFor(round);
+            reader.Send(read.Replace("#", last, StringComparison.Ordinal), "PING");
+
+            Assert.That(Describe(reader.ReadReply().Elements[0].Elements[1]), Is.EqualTo($"k{round} expired"));
+            Assert.That(reader.Read(), Is.EqualTo("PONG"));
+        }
+
+        WaitForBlocked(Cluster[node], 0);
+    }
+
+    [Test]
+    public void AGroupRead_WhoseOwnEntryEvictsAKey_GetsThatEvent([Values(1, 2)] int node)
+    {
+        const string Fill = "for i = 1, 5000 do redis.call('setrange', i, 2000, 'x') end";
+        Cluster = new SimulatedCluster(new ClusterSettings { Options = "--change-stream changes" });
+        foreach (SimulatedNode member in Cluster.Nodes)
+            member.Memory = 8 * Swarm.LittleData;
+
+        Cluster.Form();
+        using SimulatedClient reader = Cluster[node].Connect();
+        reader.Pipeline("CONFIG SET maxmemory 200kb maxmemory-policy allkeys-random change-stream-events e",
+            "XGROUP CREATE changes g $");
+        reader.Send($"EVAL \"{Fill}\" 0", "XREADGROUP GROUP g c BLOCK 1000 STREAMS changes >");
+
+        Assert.That(reader.Read(), Does.Contain("OOM"));
+        Assert.That(Describe(reader.ReadReply().Elements[0].Elements[1]), Does.EndWith(" evicted"));
+    }
+
     [Test]
     public void AfterAFlush_ABlockedReaderGetsTheReset_AndAGroupAnError()
     {

@@ -145,16 +145,13 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
         }
 
         Begin(_reply, operation);
+        PreparedRequest request;
         if (_skipped.Exists(part => part.Includes(EntryPart.PositionOf(entry.Index, ordinal))))
-        {
-            _runner.PrepareSkipped(entry.Payload, out PreparedRequest skipped);
-            _runner.Apply(skipped, entry, client: null, ordinal);
-        }
+            _runner.PrepareSkipped(entry.Payload, out request);
         else
-        {
-            _runner.Apply(_runner.Prepare(entry.Payload), entry, client: null, ordinal);
-        }
+            request = _runner.Prepare(entry.Payload);
 
+        _runner.BeginApply(request, entry.Id.Position, entry.Time, client: null, ordinal);
         if (_reply.Written.IndexOf("ERR internal error"u8) >= 0)
             throw new SimulationException("exception", $"entry {entry.Id} throws: {operation}");
 
@@ -162,6 +159,8 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
             _blocked[entry.Id.Position] = (operation, outcome!);
         else
             outcome?.Reply = _reply.Written.ToArray();
+
+        _runner.EndApply(); // may already serve the command that has just blocked
     }
 
     /// <summary>The reply to a request as a read of the current state; null if a key in it is due by then.</summary>

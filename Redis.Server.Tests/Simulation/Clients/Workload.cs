@@ -116,6 +116,9 @@ internal sealed class Workload
         if (features.HasFlag(Features.BusyScripts))
             _mix = [.. _mix, BeyondTinyLimits];
 
+        if (features.HasFlag(Features.ChangeStream))
+            _mix = [.. _mix, ReadersOfChanges, ReadersOfChanges];
+
         if (features.HasFlag(Features.LittleMemory))
             _mix = [.. _mix, .. Enumerable.Repeat(new WastefulCommands(random, Swarm.LittleData / 2).Next, 3)];
     }
@@ -294,6 +297,21 @@ internal sealed class Workload
         "XGROUP CREATE xg g 0 MKSTREAM", $"XADD xg MAXLEN 20 * j {++_counter}", $"XADD xg MAXLEN 20 * j {_counter}",
         $"XREADGROUP GROUP g c{_random.Next(3)} COUNT 2 BLOCK {_random.Next(1, 30)} STREAMS xg >",
         "XAUTOCLAIM xg g c0 10 0 COUNT 3"));
+
+    /// <summary>Waits for changes while keys are due, so that a read's own entry may expire or evict one.</summary>
+    private Request[] ReadersOfChanges()
+    {
+        const string Stream = ChangeStreamChecker.Key;
+        return Lines(
+            $"XGROUP CREATE {Stream} g{_random.Next(2)} $", $"SET x1 v{++_counter} PX {Pick(1, 2, 4, 8)}",
+            $"HSETEX hx PX {Pick(1, 2, 4, 8)} FIELDS 1 f0 v{_counter}", Read(), Read(), Read());
+
+        string Read()
+        {
+            string options = $"COUNT {++_counter} BLOCK {Pick(1, 3, 20)} STREAMS {Stream}";
+            return Pick($"XREAD {options} $", $"XREADGROUP GROUP g{_random.Next(2)} c {options} >");
+        }
+    }
 
     private Request[] Cardinality() => Lines(Pick($"PFADD hl e{++_counter}", "PFCOUNT hl"));
 

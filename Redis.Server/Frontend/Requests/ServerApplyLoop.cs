@@ -382,6 +382,10 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
                 Faults!.Raise(entry.Payload.Span);
 
             ConfirmCommand(entry.Index, ordinal);
+            bool hasBlocked = _context.State.Waiting.IsWaiting;
+            if (hasBlocked)
+                RegisterWaiter(work, request, entry);
+
             _runner.EndApply();
             if (!ScriptAnswers.OnApplied(entry))
             {
@@ -406,17 +410,25 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
                 SetApplied(entry.Id, entry.Time);
             }
 
-            // If a client of this node waits for this entry, reply to it. Otherwise, if the command has blocked, its
-            // client may be gone. Tell the reconciler, which removes blocked commands that have lost their clients.
-            if (request is not null)
+            if (request is not null && !hasBlocked)
                 Answer(queue!, request, entry);
-            else if (_context.State.Waiting.IsWaiting)
-                Blocked.Reconciler.OnWaiterWithoutClient(work.Proposal.Session);
         }
         while (IsWithinEntry);
 
         PayloadBlock.Release(work.Entry.Payload);
         return true;
+    }
+
+    /// <summary>
+    /// Connects a command that has blocked with its client. This must precede the end of the entry, which may already
+    /// serve the command: the entry's expiries and evictions wake the readers of the stream of changes.
+    /// </summary>
+    private void RegisterWaiter(in Work work, ClientRequest? request, in LogEntry entry)
+    {
+        if (request is null)
+            Blocked.Reconciler.OnWaiterWithoutClient(work.Proposal.Session); // it is at another node, or gone
+        else
+            Blocked.Add(entry.Id.Position, work.Queue!, request, entry.Payload);
     }
 
     /// <summary>
@@ -444,7 +456,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     }
 
     /// <summary>
-    /// Sends the reply to the write that was just applied, unless the write is proposed again, blocks or is redirected,
+    /// Sends the reply to the write that was just applied, unless the write is proposed again or is redirected,
     /// or its reply must be delayed.
     /// </summary>
     private void Answer(RequestQueue queue, ClientRequest write, in LogEntry entry)
@@ -464,11 +476,6 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             }
 
             _context.Reply.NullArray();
-        }
-        else if (_context.State.Waiting.IsWaiting)
-        {
-            Blocked.Add(entry.Id.Position, queue, write, entry.Payload);
-            return;
         }
         else if (_context.State.Slots is not null && (Responder.TryRedirect(queue, entry.Payload)
             || Router?.TryHoldReply(queue, _context.Reply) == true))

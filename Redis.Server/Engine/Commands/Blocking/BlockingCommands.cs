@@ -71,7 +71,10 @@ internal sealed class BlockingCommands
     /// </summary>
     public long SessionId { get; set; }
 
-    /// <summary>Whether the last command blocked. Its reply will be delivered through <see cref="Replies"/>.</summary>
+    /// <summary>
+    /// Whether the last command blocked. Its reply is delivered through <see cref="Replies"/>, possibly as early as at
+    /// the end of its own entry.
+    /// </summary>
     public bool IsWaiting { get; private set; }
 
     /// <summary>Whether a blocked command is being run again.</summary>
